@@ -104,8 +104,8 @@ impl CliError {
 
     /// Adds the fields of a JSON object as partial results.
     #[must_use]
-    pub fn with(mut self, partial: Value) -> Self {
-        if let Value::Object(map) = partial {
+    pub fn with(mut self, partial: impl serde::Serialize) -> Self {
+        if let Value::Object(map) = crate::output::to_json(&partial) {
             self.partial.extend(map);
         }
         self

@@ -1,5 +1,6 @@
 //! Standard output: one JSON object, or tables and sentences. Progress goes to standard error.
 
+mod detail;
 mod rows;
 
 use std::io::{IsTerminal as _, Write as _};
@@ -10,6 +11,7 @@ use quorate_node::telemetry;
 use serde::Serialize;
 use serde_json::Value;
 
+pub use self::detail::Detail;
 pub use self::rows::{TextTable, table};
 use crate::args::Format;
 use crate::error::CliError;
@@ -38,6 +40,21 @@ impl Report {
     #[must_use]
     pub fn new(value: Value, human: impl Into<String>) -> Self {
         Self { value, human: human.into(), exact: None, verbatim: false }
+    }
+
+    /// The report of a result, with this text.
+    #[must_use]
+    pub fn of(result: &impl Serialize, human: impl Into<String>) -> Self {
+        Self::new(to_json(result), human)
+    }
+
+    /// Adds the fields of a further part of the result.
+    #[must_use]
+    pub fn with(mut self, part: &impl Serialize) -> Self {
+        if let (Value::Object(fields), Value::Object(more)) = (&mut self.value, to_json(part)) {
+            fields.extend(more);
+        }
+        self
     }
 
     /// A report whose text is the pretty-printed JSON.
@@ -106,6 +123,16 @@ pub fn print_note(text: &str) {
     }
 }
 
+/// The JSON of a result. Its keys are sorted, so the order of a type's fields does not show in the output. If a
+/// flattened part and a later field have the same name, the later field counts.
+///
+/// # Panics
+/// If the result has no form in JSON.
+#[must_use]
+pub fn to_json(result: &impl Serialize) -> Value {
+    serde_json::to_value(result).expect("a result can be written as JSON")
+}
+
 /// JSON with line breaks.
 #[must_use]
 pub fn pretty(value: &Value) -> String {
@@ -165,10 +192,16 @@ pub fn or_blank(value: Option<impl ToString>) -> String {
 /// Formats a field of an object as one line of text.
 #[must_use]
 pub fn show(value: &Value, key: &str) -> String {
-    match value.get(key) {
-        None | Some(Value::Null) => String::new(),
-        Some(Value::String(text)) => inline(text),
-        Some(other) => other.to_string(),
+    value.get(key).map(shown).unwrap_or_default()
+}
+
+/// Formats any JSON value as one line of text.
+#[must_use]
+pub fn shown(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => inline(text),
+        other => other.to_string(),
     }
 }
 

@@ -81,6 +81,13 @@ impl ApiError {
             _ => None,
         }
     }
+
+    /// The line of the request that the node has refused, counted from 1.
+    #[must_use]
+    pub fn line(&self) -> Option<u64> {
+        let Self::Refused { details, .. } = self else { return None };
+        details.as_ref()?["line"].as_u64()
+    }
 }
 
 /// Turns the error `not_found` into `None`. An unknown group remains an error.

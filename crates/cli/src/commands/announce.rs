@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use quorate_client::Api;
-use serde_json::json;
 
 use crate::args::{AnnounceArgs, AnnounceAs};
 use crate::error::Result;
@@ -22,5 +21,5 @@ pub async fn run(api: &Api, args: AnnounceArgs) -> Result<Report> {
         super::trx::ordered(api, &args.group, trx, Duration::from_secs(args.timeout)).await?;
     }
     let human = format!("announced {} as {kind} ({action}), trx {trx}", answer.sign_pubkey);
-    Ok(Report::new(json!(answer), human))
+    Ok(Report::of(&answer, human))
 }

@@ -41,7 +41,7 @@ pub async fn run(api: &Api, command: ApplicationCommand) -> Result<Report> {
         inline(&change.name),
         inline(&change.key)
     );
-    Ok(Report::new(change.json, human))
+    Ok(Report::of(&change, human))
 }
 
 /// The group, and the key of this node's member in it.

@@ -25,12 +25,12 @@ pub async fn run(api: &Api) -> Result<Report> {
         let message = errors.join("\n");
         return Err(CliError::failed(message)
             .hint("mend the cause; the node also tries again by itself")
-            .with(archive.json));
+            .with(archive));
     }
     let mut rows = table(["group", "up to"]).with_ids(&["group"]);
     for (id, group) in &archive.groups {
         rows.add_row([id.clone(), or_blank(group.last)]);
     }
     let human = format!("{}\n{rows}", archive.to);
-    Ok(Report::new(archive.json, human))
+    Ok(Report::of(&archive, human))
 }

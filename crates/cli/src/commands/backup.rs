@@ -15,9 +15,9 @@ use quorate_node::backup::{
 use quorate_node::config::Secret;
 use quorate_node::data_dir::lock;
 use quorate_node::keystore::{Keystore, password_of};
-use serde_json::json;
+use serde::Serialize;
 
-use super::keys::config_of;
+use super::keys::{Act, config_of};
 use crate::args::{BackupArgs, BackupLedgers, RestoreArgs};
 use crate::error::{CliError, Result};
 use crate::input;
@@ -47,6 +47,13 @@ fn not_restored(error: RestoreError) -> CliError {
         RestoreError::Backup(error) => return failed(error),
     };
     CliError::failed(message).hint(hint)
+}
+
+#[derive(Serialize)]
+struct Backup<'a> {
+    file: &'a Path,
+    bytes: u64,
+    left_out: &'a [String],
 }
 
 /// `quorate backup`.
@@ -86,15 +93,15 @@ pub async fn save(api: &Api, args: &BackupArgs) -> Result<Report> {
     }
     let left_out = done?;
     let bytes = fs::metadata(target).map_err(|e| CliError::file("read", target, &e))?.len();
-    let value = json!({ "file": target, "bytes": bytes, "left_out": left_out });
+    let backup = Backup { file: target, bytes, left_out: &left_out };
     if !left_out.is_empty() {
-        return Err(lacks(&target.display().to_string(), &left_out).with(value));
+        return Err(lacks(&target.display().to_string(), &left_out).with(backup));
     }
     let human = format!(
         "{} ({bytes} bytes); the password of the keystore opens it: keep that elsewhere",
         target.display()
     );
-    Ok(Report::new(value, human))
+    Ok(Report::of(&backup, human))
 }
 
 fn lacks(backup: &str, groups: &[String]) -> CliError {
@@ -205,7 +212,7 @@ fn of_stopped(args: &BackupArgs, dir: &Path, out: impl Write) -> Result<Vec<Stri
     saving::stopped(&config, &keystore, &groups, settings.is_some(), ledgers, &mut out)
         .map_err(failed)?;
     out.flush().map_err(|e: io::Error| CliError::file("write", &args.file, &e))?;
-    super::keys::record(dir, "take backup", json!({}));
+    super::keys::record(dir, &Act::TakeBackup {});
     Ok(groups.left_out())
 }
 
@@ -214,7 +221,7 @@ pub async fn restore(api: &Api, args: &RestoreArgs) -> Result<Report> {
     if let Some(group) = &args.resume {
         let answer = api.resume(group).await?;
         let human = "the node goes on as the only producer as soon as its ledger is complete";
-        return Ok(Report::new(json!(answer), human));
+        return Ok(Report::of(&answer, human));
     }
     let Some(dir) = &args.data_dir else {
         return Err(CliError::usage("name the directory to make with --data-dir"));
@@ -306,6 +313,28 @@ fn next(group: &Saved, dir: &Path) -> (&'static str, Option<String>) {
     }
 }
 
+#[derive(Serialize)]
+struct Restored<'a> {
+    data_dir: &'a Path,
+    groups: Vec<RestoredGroup<'a>>,
+    left_out: &'a [String],
+    /// The command that starts the node.
+    start: String,
+    tokens_suspended: bool,
+    settings_left_out: Option<&'a [String]>,
+}
+
+#[derive(Serialize)]
+struct RestoredGroup<'a> {
+    group_id: &'a str,
+    name: &'a str,
+    role: GroupRole,
+    blocks: Option<u64>,
+    without_state: Option<&'a str>,
+    next: &'static str,
+    command: Option<String>,
+}
+
 fn report(contents: &Contents, dir: &Path) -> Report {
     let mut human = String::new();
     let mut groups = Vec::new();
@@ -318,15 +347,15 @@ fn report(contents: &Contents, dir: &Path) -> Report {
         if let Some(command) = &command {
             human.push_str(&format!("  {command}\n"));
         }
-        groups.push(json!({
-            "group_id": group.id,
-            "name": group.name,
-            "role": group.role,
-            "blocks": group.ledger,
-            "without_state": group.without_state,
-            "next": text,
-            "command": command,
-        }));
+        groups.push(RestoredGroup {
+            group_id: &group.id,
+            name: &group.name,
+            role: group.role,
+            blocks: group.ledger,
+            without_state: group.without_state.as_deref(),
+            next: text,
+            command,
+        });
     }
     for id in &contents.left_out {
         human.push_str(&format!(
@@ -361,8 +390,13 @@ fn report(contents: &Contents, dir: &Path) -> Report {
     human.push_str(&format!(
         "The node whose backup this is must never run again. Start the restored one with\n  {start}"
     ));
-    let left_out = &contents.left_out;
-    let value = json!({ "data_dir": dir, "groups": groups, "left_out": left_out, "start": start,
-        "tokens_suspended": contents.suspends_tokens, "settings_left_out": contents.settings_left_out });
-    Report::new(value, human)
+    let restored = Restored {
+        data_dir: dir,
+        groups,
+        left_out: &contents.left_out,
+        start,
+        tokens_suspended: contents.suspends_tokens,
+        settings_left_out: contents.settings_left_out.as_deref(),
+    };
+    Report::of(&restored, human)
 }

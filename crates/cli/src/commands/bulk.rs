@@ -17,6 +17,7 @@ use quorate_client::ApiError;
 use tokio::time::{Instant, sleep};
 
 use crate::error::CliError;
+use crate::output::Detail;
 
 /// The pauses before a request is repeated double from the first to the last.
 const PAUSES: [Duration; 2] = [Duration::from_millis(20), Duration::from_secs(1)];
@@ -57,12 +58,12 @@ fn stopped(error: CliError, (first, last): (u64, u64), resume: &str) -> CliError
     let counted = error.message.strip_prefix("line ").and_then(|rest| rest.split_once(": "));
     let message =
         format!("stopped at {lines}: {}", counted.map_or(&*error.message, |(_, what)| what));
-    let is_older = error.partial.get("status").is_some_and(|status| status == 404);
+    let is_older = Detail::Status(404).is_in(&error);
     let first_step = if is_older {
         Some("update the node: its release takes no files")
     } else {
         error.hint.as_deref()
     };
     let hint = first_step.map_or(resume.to_owned(), |step| format!("{step}; then {resume}"));
-    CliError { message, ..error }.hint(hint).with(serde_json::json!({ "line": first }))
+    CliError { message, ..error }.hint(hint).with(Detail::Line(first))
 }

@@ -2,16 +2,16 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_crypto::hash::sha256;
+use quorate_crypto::hash::{Digest, sha256};
 use quorate_ledger::anchor::Anchor;
-use quorate_ledger::ccf::Transaction;
 use quorate_ledger::ccf::files::ChunkName;
 use quorate_ledger::ccf::maps::{SERVICE_INFO, SINGLE, ServiceInfo, read_row};
 use quorate_ledger::ccf::snapshot::{self, Snapshot};
+use quorate_ledger::ccf::{Transaction, TxId};
 use quorate_ledger::proofs::{LedgerCheck, LedgerSummary, Reliance, Trust};
 use quorate_storage::blob::FileSource;
 use quorate_storage::disk::RealDisk;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::error::{CliError, Result};
 use crate::input;
@@ -24,6 +24,34 @@ const LEDGER: &str = "ledger";
 /// Maximum size of a chunk file, in bytes, because its positions have 32 bits.
 const MAX_CHUNK: u64 = u32::MAX as u64;
 
+#[derive(Serialize)]
+struct VerifiedLedger<'a> {
+    ok: bool,
+    kind: &'static str,
+    files: usize,
+    entries: u64,
+    begins_after: Option<TxId>,
+    last: TxId,
+    last_signed: TxId,
+    unsigned: u64,
+    signatures: u64,
+    root: Digest,
+    service_status: &'a str,
+    recoveries: Vec<Recovery>,
+    service_certificate_sha256: String,
+    anchored: bool,
+    has_anchor_head: Option<bool>,
+    rests_on: Vec<&'static str>,
+    /// The fields that also tell of the entries after the last signature.
+    unproved: &'static [&'static str],
+}
+
+#[derive(Serialize)]
+struct Recovery {
+    at: TxId,
+    handed_over: bool,
+}
+
 /// Verifies a ledger whose files may be spread over `dirs`. Each is a ledger directory or a node's
 /// directory of a group.
 ///
@@ -34,9 +62,30 @@ pub fn ledger(dirs: &[PathBuf], trust: &Trust) -> Result<Report> {
     ledger.check(trust)?;
     let (anchor, has_certificate) = (trust.anchor.as_ref(), trust.service.is_some());
     let by_owner = trust.group.is_some() && anchor.is_none() && !has_certificate;
-    let mut value = to_json(&ledger, by_owner || anchor.is_some() || has_certificate);
-    value["rests_on"] = Value::from_iter(by_owner.then_some(Reliance::Owner.name()));
-    value["has_anchor_head"] = json!(anchor.map(|anchor| ledger.covers(anchor)));
+    let recoveries =
+        ledger.recoveries.iter().map(|it| Recovery { at: it.at, handed_over: it.handed_over });
+    let verified = VerifiedLedger {
+        ok: true,
+        kind: "ledger",
+        files: ledger.files,
+        entries: ledger.last.seqno - ledger.after.seqno,
+        begins_after: (ledger.after.seqno > 0).then_some(ledger.after),
+        last: ledger.last,
+        last_signed: ledger.signed,
+        unsigned: ledger.unsigned(),
+        signatures: ledger.signatures,
+        root: ledger.root,
+        service_status: &ledger.service_status,
+        recoveries: recoveries.collect(),
+        service_certificate_sha256: hex::encode(sha256(ledger.service_certificate.as_bytes())),
+        anchored: by_owner || anchor.is_some() || has_certificate,
+        has_anchor_head: anchor.map(|anchor| ledger.covers(anchor)),
+        rests_on: Vec::from_iter(by_owner.then_some(Reliance::Owner.name())),
+        unproved: match ledger.unsigned() {
+            0 => &[],
+            _ => &["entries", "last", "root", "service_status", "service_certificate_sha256"],
+        },
+    };
     let basis = match anchor {
         Some(anchor) if ledger.covers(anchor) => format!("they pass through the anchor's entry {}", anchor.head),
         Some(anchor) => {
@@ -46,36 +95,7 @@ pub fn ledger(dirs: &[PathBuf], trust: &Trust) -> Result<Report> {
         None if by_owner => format!("warning: {}", Reliance::Owner),
         None => "warning: no anchor, seed or certificate was given: compare the certificate with what you know".to_owned(),
     };
-    Ok(Report::new(value, text(&ledger).replacen('\n', &format!("\n  {basis}\n"), 1)))
-}
-
-fn to_json(ledger: &LedgerSummary, anchored: bool) -> Value {
-    // These fields also tell of the entries after the last signature.
-    let unproved: &[&str] = if ledger.unsigned() == 0 {
-        &[]
-    } else {
-        &["entries", "last", "root", "service_status", "service_certificate_sha256"]
-    };
-    json!({
-        "ok": true,
-        "kind": "ledger",
-        "files": ledger.files,
-        "entries": ledger.last.seqno - ledger.after.seqno,
-        "begins_after": (ledger.after.seqno > 0).then(|| ledger.after.to_string()),
-        "last": ledger.last.to_string(),
-        "last_signed": ledger.signed.to_string(),
-        "unsigned": ledger.unsigned(),
-        "signatures": ledger.signatures,
-        "root": ledger.root,
-        "service_status": ledger.service_status,
-        "recoveries": ledger.recoveries.iter().map(|recovery| json!({
-            "at": recovery.at.to_string(),
-            "handed_over": recovery.handed_over,
-        })).collect::<Vec<_>>(),
-        "service_certificate_sha256": hex::encode(sha256(ledger.service_certificate.as_bytes())),
-        "anchored": anchored,
-        "unproved": unproved,
-    })
+    Ok(Report::of(&verified, text(&ledger).replacen('\n', &format!("\n  {basis}\n"), 1)))
 }
 
 fn text(ledger: &LedgerSummary) -> String {

@@ -1,8 +1,5 @@
 //! `quorate kv watch` and `quorate kv history`, for groups of every kind.
 
-use quorate_client::answers::Received;
-use quorate_client::answers::kv::History;
-use quorate_client::calls::kv::escape;
 use quorate_client::stream::data::{Gap, Write};
 use quorate_client::stream::{Event, EventKind, Follower, Selection};
 use quorate_client::{Api, ApiError, KvApi};
@@ -74,9 +71,6 @@ pub async fn indexed<T, F: Future<Output = Result<T, ApiError>>>(
 pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()> {
     let HistoryArgs { map, key, reverse, limit, from, target: GroupFlag { group }, .. } = args;
     let kv = KvApi::new(api.clone(), group.as_deref());
-    let order = if *reverse { "newest" } else { "oldest" };
-    let path =
-        format!("{}/app/history?map={}&key={}&order={order}", kv.root(), escape(map), escape(key));
     let (mut next, mut shown, mut missing) = (from.clone().unwrap_or_default(), 0, 0);
     loop {
         let left = limit.unwrap_or(u64::MAX).saturating_sub(shown).min(PAGE);
@@ -84,8 +78,7 @@ pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()
             print_note(&format!("more: --from {next}"));
             return Ok(());
         }
-        let path = format!("{path}&limit={left}&from={}", escape(&next));
-        let Received::<History> { answer: page, json } = match indexed(|| api.get(&path)).await {
+        let page = match indexed(|| kv.history((map, key), *reverse, left, &next)).await {
             // A node of a release without this path has the history in its stream.
             Err(ApiError::Refused { status: 404, .. })
                 if next.is_empty() && !reverse && limit.is_none() =>
@@ -109,15 +102,11 @@ pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()
             note_missing(&gap);
             print(&Event::new(EventKind::Missing, None, &gap), format, None);
         }
-        for (at, change) in page.changes.iter().enumerate() {
-            // The fields of a later release pass through.
-            let mut data = json["changes"][at].as_object().cloned().unwrap_or_default();
-            data.retain(|name, _| name != "offset" && name != "block");
-            let offset = change.offset.parse().ok();
-            print(&Event::new(EventKind::Write, offset, &data), format, Some(map));
+        for event in page.events() {
+            print(&event, format, Some(map));
             shown += 1;
         }
-        next = page.next.unwrap_or_default();
+        next = page.answer.next.unwrap_or_default();
         if next.is_empty() {
             if shown == 0 {
                 print_note(&format!("this node has found no write to {key:?} of map {map:?}"));

@@ -7,18 +7,33 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::Api;
-use quorate_client::answers::own::{StateSegment, StoredState};
+use quorate_crypto::hash::Digest;
 use quorate_ledger::checkpoint::{SEGMENT, StateError, StateProof};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::proofs::{ProofError, Trust};
 use quorate_ledger::state::StateDecoder;
 use quorate_node::memory::Scratch;
-use serde_json::json;
+use serde::Serialize;
 
 use super::verify::Footing;
 use crate::error::{CliError, Result};
 use crate::input;
 use crate::output::{Report, progress};
+
+#[derive(Serialize)]
+struct Downloaded<'a> {
+    group_id: &'a str,
+    block_id: u64,
+    size: u64,
+    file: String,
+}
+
+#[derive(Serialize)]
+struct VerifiedState {
+    kind: &'static str,
+    state_root: Option<Digest>,
+    entries: usize,
+}
 
 /// Writes the node's latest stored state to `out`.
 pub async fn download(api: &Api, group: &str, out: &Path) -> Result<Report> {
@@ -26,19 +41,16 @@ pub async fn download(api: &Api, group: &str, out: &Path) -> Result<Report> {
         CliError::failed("the node has sent a damaged state")
             .hint("ask another node, and run `quorate doctor` on this one")
     };
-    let stored: StoredState = api.get(&format!("/api/v1/group/{group}/checkpoint")).await?;
+    let stored = api.stored_state(group).await?;
     let proof = stored.encoded.decode("encoded").map_err(|_| damaged())?;
     let (block, segments) = (proof.checkpoint.header.id, &proof.checkpoint.segments);
+    let id = proof.checkpoint.header.group.to_string();
     let unwritten = |error| CliError::file("write", out, &error);
     let mut file = File::create(out).map_err(unwritten)?;
     file.write_all(&proof.file_head()).map_err(unwritten)?;
     let bar = progress(segments.count() as u64, "MiB");
     for index in 0..segments.count() {
-        let path = format!(
-            "/api/v1/group/{}/checkpoint/{block}?segment={index}",
-            proof.checkpoint.header.group
-        );
-        let StateSegment { encoded } = api.get(&path).await?;
+        let encoded = api.state_segment(&id, block.0, index).await?.encoded;
         let segment = STANDARD.decode(encoded).map_err(|_| damaged())?;
         if !segments.holds(index, &segment) {
             return Err(damaged());
@@ -51,10 +63,7 @@ pub async fn download(api: &Api, group: &str, out: &Path) -> Result<Report> {
     let human = format!(
         "wrote the state after block {block} ({size} bytes); check it with\n  quorate verify state {out} --anchor ANCHOR"
     );
-    Ok(Report::new(
-        json!({ "group_id": group, "block_id": block, "size": size, "file": out }),
-        human,
-    ))
+    Ok(Report::of(&Downloaded { group_id: group, block_id: block.0, size, file: out }, human))
 }
 
 /// Appends at most `most` bytes of a file to `bytes`.
@@ -123,11 +132,11 @@ pub fn verify(path: &Path, trust: &Trust) -> Result<Report> {
         }
         Ok::<_, CliError>(checkpoint.checked(decoder.finish()).map_err(failed)?.entries())
     })??;
-    let value = json!({ "kind": "state", "state_root": header.state_root(), "entries": entries });
+    let state = VerifiedState { kind: "state", state_root: header.state_root(), entries };
     let human = format!(
         "this is the state of group {} after block {}\n  {entries} keys",
         header.group, header.id
     );
     Ok(Footing::of_views(&views, (header, certificate), &standing)
-        .finish(Report::new(value, human)))
+        .finish(Report::of(&state, human)))
 }

@@ -1,8 +1,8 @@
 //! `quorate committee`: shows the committee of a `bft` group and votes on changes.
 
 use quorate_client::Api;
-use quorate_client::answers::own::{Committee, CommitteeMember, CommitteeVote};
-use serde_json::json;
+use quorate_client::answers::own::{Committee, CommitteeMember};
+use quorate_client::calls::own::CommitteeAction;
 
 use super::{names, proposal};
 use crate::args::{AdmissionPolicy, CommitteeCommand, CommitteeSettings, OwnerFlags};
@@ -10,18 +10,18 @@ use crate::error::Result;
 use crate::output::{Report, or_blank, table};
 
 pub async fn run(api: &Api, command: CommitteeCommand) -> Result<Report> {
-    let only = |group, action| (group, json!({ "action": action }), OwnerFlags::default());
-    let (group, body, flags) = match command {
+    let only = |group, action| (group, action, OwnerFlags::default());
+    let (group, action, flags) = match command {
         CommitteeCommand::Show { group } => return list(api, &group).await,
         CommitteeCommand::Add { group, member, weight, flags } => {
-            (group, json!({ "action": "add", "member": member, "weight": weight }), flags)
+            (group, CommitteeAction::Add { member, weight }, flags)
         }
         CommitteeCommand::Remove { group, member, flags } => {
-            (group, json!({ "action": "remove", "member": member }), flags)
+            (group, CommitteeAction::Remove { member }, flags)
         }
-        CommitteeCommand::Leave { group } => only(group, "leave"),
-        CommitteeCommand::Rotate { group } => only(group, "rotate"),
-        CommitteeCommand::Cancel { group } => only(group, "cancel"),
+        CommitteeCommand::Leave { group } => only(group, CommitteeAction::Leave),
+        CommitteeCommand::Rotate { group } => only(group, CommitteeAction::Rotate),
+        CommitteeCommand::Cancel { group } => only(group, CommitteeAction::Cancel),
         CommitteeCommand::Set(CommitteeSettings {
             group,
             faulty,
@@ -29,19 +29,14 @@ pub async fn run(api: &Api, command: CommitteeCommand) -> Result<Report> {
             admission,
             flags,
         }) => {
-            let body = json!({
-                "action": "settings",
-                "faulty": faulty,
-                "rotate_after": rotate_after,
-                "admission": admission.map(AdmissionPolicy::name),
-            });
-            (group, body, flags)
+            let admission = admission.map(AdmissionPolicy::name);
+            (group, CommitteeAction::Settings { faulty, rotate_after, admission }, flags)
         }
     };
-    let body = proposal::options(api, &group, &flags).await?.added_to(body);
-    let vote: CommitteeVote = api.post(&format!("/api/v1/group/{group}/committee"), &body).await?;
-    if let Some(report) = proposal::outcome(api, &group, &vote, &flags).await? {
-        return Ok(report);
+    let options = proposal::options(api, &group, &flags).await?;
+    let vote = api.change_committee(&group, &action, &options).await?;
+    if let Some(outcome) = proposal::outcome(api, &group, &vote, &vote.proposed, &flags).await? {
+        return Ok(outcome.report);
     }
     let trx = &vote.trx_id;
     if flags.waiting.wait {
@@ -49,31 +44,25 @@ pub async fn run(api: &Api, command: CommitteeCommand) -> Result<Report> {
     }
     let human =
         format!("said by trx {trx}; `quorate committee show {group}` shows what comes of it");
-    Ok(Report::new(json!(vote), human))
+    Ok(Report::of(&vote, human))
 }
 
 async fn list(api: &Api, group: &str) -> Result<Report> {
     let committee = api.committee(group).await?;
     let Committee { view, members, rotate_after, admission, votes_needed, names, .. } =
-        committee.answer;
+        &committee.answer;
     let mut rows =
         table(["member", "weight", "orders", "next committee", "vote"]).with_ids(&["member"]);
     for CommitteeMember { member, weight, place, elected, key_named, vote } in members {
         let place = or_blank(place.map(|place| format!("#{place}")));
         let next = match elected {
-            Some(true) if key_named => "ready",
+            Some(true) if *key_named => "ready",
             Some(true) => "key missing",
             _ => "",
         };
         // Equal votes have equal ids, so a prefix is enough to compare them.
-        let vote = format!("{:.8}", or_blank(vote));
-        rows.add_row([
-            names::of(&names, &member),
-            weight.to_string(),
-            place,
-            next.to_owned(),
-            vote,
-        ]);
+        let vote = format!("{:.8}", or_blank(vote.as_ref()));
+        rows.add_row([names::of(names, member), weight.to_string(), place, next.to_owned(), vote]);
     }
     let interval = match rotate_after {
         0 => "on request".to_owned(),
@@ -83,5 +72,5 @@ async fn list(api: &Api, group: &str) -> Result<Report> {
         "{rows}\nview {view}; {votes_needed} equal votes of those who order take effect; another committee \
          {interval}; admission: {admission}"
     );
-    Ok(Report::new(committee.json, human))
+    Ok(Report::of(&committee, human))
 }

@@ -5,9 +5,10 @@ pub mod takeover;
 
 use std::time::Duration;
 
+use quorate_client::answers::Received;
 use quorate_client::answers::error::Cause;
 use quorate_client::answers::own::{Committee, Standstill};
-use quorate_client::answers::quorum::ChangeProof;
+use quorate_client::answers::quorum::{ChangeProof, ConsensusInfo, StartedChange};
 use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
 use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::change::ChangeResult;
@@ -15,18 +16,68 @@ use quorate_ledger::format::Format;
 use quorate_ledger::proto::Admission;
 use quorate_ledger::trx::MARKERS;
 use quorate_replica::blocks::change::limits::MAX_ATTEMPT_TICKS;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
+use super::proposal::Outcome;
 use super::trx::write_json;
 use super::{names, proposal, standing};
 use crate::args::{ChangeArgs, ConsensusCommand, OwnerFlags};
 use crate::error::{CliError, Result};
-use crate::output::{Report, inline, or_blank, plain, print_note, spinner, table};
+use crate::output::{Detail, Report, inline, or_blank, plain, print_note, spinner, table};
 use crate::wait::{Polled, TimedOut, until};
 
 /// How long the command retries a change whose producer "is not announced". The announcement's
 /// block may reach the owner's node shortly after the producer's.
 const ANNOUNCED_WITHIN: Duration = Duration::from_secs(2);
+
+#[derive(Serialize)]
+struct Current {
+    #[serde(flatten)]
+    now: ConsensusInfo,
+    #[serde(flatten)]
+    status: StatusPart,
+    last_change: Received<ChangeProof>,
+}
+
+/// The fields that `consensus show` passes on from the group's status, as the node has sent them.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct StatusPart {
+    protocol: Value,
+    block_format: Value,
+    leader: Value,
+    regency: Value,
+    waiting_for: Value,
+    health: Value,
+}
+
+#[derive(Serialize)]
+struct Upgraded<'a> {
+    group_id: &'a str,
+    block_format: u8,
+    changed: bool,
+}
+
+#[derive(Serialize)]
+struct Started<'a> {
+    #[serde(flatten)]
+    answer: &'a StartedChange,
+    #[serde(flatten)]
+    reset: ChangeDetail<'a>,
+}
+
+/// What the report of a change adds to the node's answer.
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+enum ChangeDetail<'a> {
+    /// The committee's settings that the change resets.
+    Resets(Vec<String>),
+    /// The same, if the change can also keep them.
+    MayReset(Vec<String>),
+    MissingProducer(Option<&'a [String]>),
+    WaitingFor(Option<&'a Standstill>),
+}
 
 pub async fn run(api: &Api, command: ConsensusCommand) -> Result<Report> {
     match command {
@@ -44,7 +95,7 @@ pub async fn run(api: &Api, command: ConsensusCommand) -> Result<Report> {
             let proof = api.proof(&group, which).await?;
             if let Some(path) = out {
                 // Only the proof fetched by request id has the responses that verification needs.
-                write_json(&path, &api.proof(&group, proof.req_id()).await?.json)?;
+                write_json(&path, &api.proof(&group, proof.req_id()).await?)?;
             }
             Ok(Report::plain(proof.json))
         }
@@ -91,12 +142,9 @@ async fn show_current(api: &Api, group: &str) -> Result<Report> {
         status.waiting_for.as_ref(),
         &[],
     ));
-    let mut value = json!(now);
-    for field in ["protocol", "block_format", "leader", "regency", "waiting_for", "health"] {
-        value[field] = status.json[field].clone();
-    }
-    value["last_change"] = last.json;
-    Ok(Report::new(value, names::in_text(&status.names, &human)))
+    let human = names::in_text(&status.names, &human);
+    let status = StatusPart::deserialize(&status.json).unwrap_or_default();
+    Ok(Report::of(&Current { now, status, last_change: last }, human))
 }
 
 /// The format of the group's blocks. A node that does not report it knows only the first.
@@ -178,7 +226,7 @@ pub async fn upgrade(
         let changed =
             keep_committee(api, group, (wanted, blank_up_to), 1000, OwnerFlags::default()).await;
         changed.map_err(|error| {
-            let is_late = error.partial.get("result").is_some_and(|result| result == "TIMEOUT");
+            let is_late = Detail::Result(ChangeResult::Timeout.as_str()).is_in(&error);
             if !is_late || !Format(wanted).has_history() {
                 return error;
             }
@@ -189,14 +237,14 @@ pub async fn upgrade(
         })?;
     }
     let now = block_format(api, group).await?;
-    let value = json!({ "group_id": group, "block_format": now, "changed": now != before });
+    let upgraded = Upgraded { group_id: group, block_format: now, changed: now != before };
     if now < wanted {
         let message = format!(
             "the blocks have format {now}: a producer runs a release that does not know format {wanted}"
         );
         let hint = "update the nodes of all producers, and repeat the command; --block-format NUMBER asks for an \
                     older format";
-        return Err(CliError::failed(message).hint(hint).with(value));
+        return Err(CliError::failed(message).hint(hint).with(upgraded));
     }
     if now != before && Format(now).has_state_root() {
         // The request for a proof orders the first block of the new format. The node of a member that
@@ -216,7 +264,7 @@ pub async fn upgrade(
              give auditors a new anchor: `quorate group anchor {group}`"
         );
     }
-    Ok(Report::new(value, human))
+    Ok(Report::of(&upgraded, human))
 }
 
 async fn change(api: &Api, args: ChangeArgs, blank_up_to: Option<u64>) -> Result<Report> {
@@ -254,11 +302,10 @@ async fn change(api: &Api, args: ChangeArgs, blank_up_to: Option<u64>) -> Result
         }
         other => Polled::Done(other),
     });
-    let started = match announced.await {
+    let answer = match announced.await {
         Ok(started) => started?,
         Err(_) => start().await?,
     };
-    let (mut started, trx) = (json!(started), started.trx_id);
     if !reset.is_empty() {
         let unless = if stays_bft {
             "unless it keeps all present producers and raises the block format to 4, "
@@ -270,22 +317,25 @@ async fn change(api: &Api, args: ChangeArgs, blank_up_to: Option<u64>) -> Result
             plain(&reset.join(", "))
         ));
     }
-    started[if stays_bft { "may_reset" } else { "resets" }] = reset.into();
-    if let Some(report) = proposal::outcome(api, &args.group, &started, &args.owners).await? {
-        let id = started["proposal_id"].as_str().filter(|_| args.owners.waiting.wait);
+    let reset = if stays_bft { ChangeDetail::MayReset(reset) } else { ChangeDetail::Resets(reset) };
+    let (started, trx) = (Started { answer: &answer, reset }, &answer.trx_id);
+    if let Some(Outcome { report, .. }) =
+        proposal::outcome(api, &args.group, &started, &answer.proposed, &args.owners).await?
+    {
+        let id = answer.proposed.proposal_id.as_ref().filter(|_| args.owners.waiting.wait);
         let Some(id) = id else { return Ok(report) };
-        return approved(api, &args, id, &change, report.value).await;
+        return approved(api, &args, id, &change, &report.value).await;
     }
     if !args.owners.waiting.wait {
         let human = format!(
             "the agreement runs; it succeeded when `quorate trx get {} {trx}` finds the trx",
             args.group
         );
-        return Ok(Report::new(started, human));
+        return Ok(Report::of(&started, human));
     }
     let known = api.proofs(&args.group).await?.len();
-    let look = async || result_of(api, &args.group, &trx, known).await;
-    ended(api, &args, &change, (&format!("trx {trx}"), look), started).await
+    let look = async || result_of(api, &args.group, trx, known).await;
+    ended(api, &args, &change, (&format!("trx {trx}"), look), &started).await
 }
 
 /// Waits for the result of the change that a proposal has approved.
@@ -294,7 +344,7 @@ async fn approved(
     args: &ChangeArgs,
     id: &str,
     change: &ConsensusChange,
-    started: Value,
+    started: &impl Serialize,
 ) -> Result<Report> {
     let group = &args.group;
     let file = api.proposal(group, id).await?.answer.file.and_then(|file| file.decode().ok());
@@ -313,7 +363,7 @@ async fn ended(
     args: &ChangeArgs,
     change: &ConsensusChange,
     (what, look): (&str, impl AsyncFn() -> Polled<String>),
-    mut started: Value,
+    started: &impl Serialize,
 ) -> Result<Report> {
     let ticks_ms = change.agreement_tick * change.agreement_count;
     let (group, timeout) = (&*args.group, args.owners.waiting.timeout.map(Duration::from_secs));
@@ -338,18 +388,18 @@ async fn ended(
             return Err(unfinished(late, group, waiting, started));
         }
     };
-    started["result"] = Value::String(result.clone());
     if result == ChangeResult::Success.as_str() {
-        return Ok(Report::new(
-            started,
-            format!("changed: {what} is ordered, the new committee works"),
-        ));
+        let human = format!("changed: {what} is ordered, the new committee works");
+        return Ok(Report::of(started, human).with(&Detail::Result(&result)));
     }
     let last = api.proof(group, "last").await.map(|last| last.answer).unwrap_or_default();
-    started["missing_producer"] = json!(last.missing_producer);
     let missing = unanswered(&last);
     let text = format!("the agreement ended with {result}{missing}; nothing has changed");
-    Err(CliError::failed(text).hint(advice(&result, &last, change.agreement_tick)).with(started))
+    Err(CliError::failed(text)
+        .hint(advice(&result, &last, change.agreement_tick))
+        .with(started)
+        .with(Detail::Result(&result))
+        .with(ChangeDetail::MissingProducer(last.missing_producer.as_deref())))
 }
 
 /// The result of the change with this trx, before which the node had `known` proofs. A change ends when its trx
@@ -389,11 +439,10 @@ fn unfinished(
     late: TimedOut,
     group: &str,
     waiting: Option<&Standstill>,
-    mut started: Value,
+    started: &impl Serialize,
 ) -> CliError {
     let missing = waiting.iter().flat_map(|waiting| &waiting.members);
     let missing: Vec<String> = missing.map(|member| plain(&member.key)).collect();
-    started["waiting_for"] = json!(waiting);
     let error = if missing.is_empty() {
         CliError::from(late).hint(format!(
             "the change goes on without this command; `quorate consensus history {group}` shows how it ended"
@@ -408,7 +457,7 @@ fn unfinished(
              back; `quorate group status {group}` says why they are missing"
         ))
     };
-    error.with(started)
+    error.with(started).with(ChangeDetail::WaitingFor(waiting))
 }
 
 #[cfg(test)]
@@ -428,7 +477,7 @@ mod tests {
             let (what, last) = ("the end".to_owned(), "; last answer: 5 proofs".to_owned());
             let late = TimedOut { what, limit: Duration::from_secs(40), last };
             let waiting: Option<_> = serde_json::from_value(waiting).expect("a standstill");
-            unfinished(late, "G", waiting.as_ref(), json!({ "trx_id": "T" })).to_json()
+            unfinished(late, "G", waiting.as_ref(), &json!({ "trx_id": "T" })).to_json()
         };
         let members = ["A", "B"].map(|key| json!({ "key": key, "since": "", "seconds": 9 }));
         let error = after(json!({ "what": "epoch", "since": "", "seconds": 9, "there": 1,

@@ -1,11 +1,10 @@
 //! The commands of `quorate group` for members, owners and quotas.
 
 use quorate_client::Api;
-use quorate_client::answers::Received;
 use quorate_client::answers::consortium::{Member, MemberRole, Members, Owners};
 use quorate_client::calls::consortium::{Admission, NewOwners};
 
-use super::proposal::{made, options};
+use super::proposal::{made, made_with, options};
 use crate::args::{CloseArgs, Format, MembersCommand, OwnersArgs, OwnersCommand, Quota, Threshold};
 use crate::error::{CliError, Result};
 use crate::output::{Report, inline, or_blank, print_line, print_note, table};
@@ -23,19 +22,21 @@ pub async fn run(api: &Api, command: MembersCommand, format: Format) -> Result<O
                 print_note(&format!(
                     "this invitation is a secret; {name} gives it to `quorate group join -`"
                 ));
-                print_note(&made(api, &group, &invited.json, &flags).await?.human);
+                print_note(
+                    &made_with(api, &group, &invited, &invited.act.proposed, &flags).await?.human,
+                );
                 return Ok(None);
             }
-            made(api, &group, &invited.json, &flags).await?
+            made_with(api, &group, &invited, &invited.act.proposed, &flags).await?
         }
         MembersCommand::Members { group } | MembersCommand::Quota { group, size: None, .. } => {
-            let Received { answer, json } = api.group_members(&group).await?;
-            Report::new(json, members(&answer))
+            let answer = api.group_members(&group).await?;
+            Report::of(&answer, members(&answer))
         }
         MembersCommand::Remove { group, member, flags } => {
             let act =
                 api.remove_member(&group, &member, &options(api, &group, &flags).await?).await?;
-            made(api, &group, &act.json, &flags).await?
+            made(api, &group, &act, &flags).await?
         }
         MembersCommand::Role { group, member, role, name, flags } => {
             let options = options(api, &group, &flags).await?;
@@ -46,32 +47,32 @@ pub async fn run(api: &Api, command: MembersCommand, format: Format) -> Result<O
                 }
                 None => api.set_role(&group, &member, role, &options).await?,
             };
-            made(api, &group, &act.json, &flags).await?
+            made(api, &group, &act, &flags).await?
         }
         MembersCommand::Owners(OwnersCommand::Show { group }) => {
-            let Received { answer, json } = api.owners(&group).await?;
+            let answer = api.owners(&group).await?;
             let mut rows = table(["owner", "key"]).with_ids(&["key"]);
             answer.owners.iter().for_each(|owner| {
                 rows.add_row([or_blank(owner.name.as_ref()), inline(&owner.key)])
             });
-            Report::new(json, format!("{rows}\n{}", threshold(&answer)))
+            Report::of(&answer, format!("{rows}\n{}", threshold(&answer)))
         }
         MembersCommand::Owners(OwnersCommand::Set(args)) => {
             let (group, flags) = (&args.group, &args.flags);
             let owners = new_owners(&api.owners(group).await?.answer, &args)?;
             let act = api.set_owners(group, &owners, &options(api, group, flags).await?).await?;
-            made(api, group, &act.json, flags).await?
+            made(api, group, &act, flags).await?
         }
         MembersCommand::Close(CloseArgs { group, partner, writer, reader, flags }) => {
             let options = options(api, &group, &flags).await?;
             let act =
                 api.close_group(&group, &[partner, writer, reader].concat(), &options).await?;
-            made(api, &group, &act.json, &flags).await?
+            made(api, &group, &act, &flags).await?
         }
         MembersCommand::Quota { group, size: Some(Quota(bytes)), member, flags } => {
             let options = options(api, &group, &flags).await?;
             let act = api.set_quota(&group, member.as_deref(), bytes, &options).await?;
-            made(api, &group, &act.json, &flags).await?
+            made(api, &group, &act, &flags).await?
         }
         MembersCommand::Application(command) => super::application::run(api, command).await?,
     };

@@ -15,7 +15,7 @@ use quorate_storage::check::{
     Problem, StoredStates, check_entries, check_with, put_state_aside, repair,
 };
 use quorate_storage::disk::{DiskError, RealDisk};
-use serde_json::{Value, json};
+use serde::{Serialize, Serializer};
 
 use super::keys::config_of;
 use crate::args::DoctorArgs;
@@ -67,7 +67,7 @@ pub fn run(args: &DoctorArgs) -> Result<Report> {
             rows.add_row([name.clone(), problem.file.clone(), problem.to_string()]);
         }
         broken += group.left;
-        found.push(group.to_json());
+        found.push(group);
         bar.inc(1);
     }
     bar.finish_and_clear();
@@ -76,15 +76,17 @@ pub fn run(args: &DoctorArgs) -> Result<Report> {
     for what in &clock {
         print_note(&format!("clock: {what}"));
     }
-    let value =
-        json!({ "ok": broken == 0, "repaired": args.repair, "groups": found, "clock": clock });
+    let diagnosis = Diagnosis { ok: broken == 0, repaired: args.repair, groups: found, clock };
     if rows.is_empty() {
-        return Ok(Report::new(value, format!("{count} groups: everything is as it was written")));
+        return Ok(Report::of(
+            &diagnosis,
+            format!("{count} groups: everything is as it was written"),
+        ));
     }
     if broken == 0 {
         let human =
             format!("{rows}\nrepaired; the node fetches what is missing from peers when it starts");
-        return Ok(Report::new(value, human));
+        return Ok(Report::of(&diagnosis, human));
     }
     let message = format!("{broken} problems in {}\n{rows}", args.data_dir.display());
     let hint = if args.repair {
@@ -92,7 +94,7 @@ pub fn run(args: &DoctorArgs) -> Result<Report> {
     } else {
         "stop the node, keep a copy of the directory, then run `quorate doctor --repair`"
     };
-    Err(CliError::failed(message).hint(hint).with(value))
+    Err(CliError::failed(message).hint(hint).with(diagnosis))
 }
 
 /// Finds signs of a wrong system clock in the data directory. They are only warnings, because a
@@ -141,33 +143,48 @@ fn groups(data_dir: &Path) -> Result<Vec<(String, PathBuf)>> {
     Ok(groups)
 }
 
+#[derive(Serialize)]
+struct Diagnosis {
+    ok: bool,
+    repaired: bool,
+    groups: Vec<GroupDiagnosis>,
+    clock: Vec<String>,
+}
+
 /// The problems found in one group, and the repairs made.
+#[derive(Serialize)]
 struct GroupDiagnosis {
-    name: String,
+    group_id: String,
     files: usize,
     entries: u64,
     /// The blocks whose certified headers prove a stored state.
     proved_states: Vec<u64>,
+    #[serde(serialize_with = "problems")]
     problems: Vec<Problem>,
     actions: Vec<String>,
     amnesia: bool,
     /// Number of problems that remain.
+    #[serde(skip)]
     left: usize,
 }
 
-impl GroupDiagnosis {
-    fn to_json(&self) -> Value {
-        let problem = |p: &Problem| json!({ "file": p.file, "offset": p.offset, "id": p.id, "what": p.what, "hint": p.hint });
-        json!({
-            "group_id": self.name,
-            "files": self.files,
-            "entries": self.entries,
-            "proved_states": self.proved_states,
-            "problems": self.problems.iter().map(problem).collect::<Vec<_>>(),
-            "actions": self.actions,
-            "amnesia": self.amnesia,
-        })
+/// The crate of [`Problem`] does not know serde.
+fn problems<S: Serializer>(all: &[Problem], serializer: S) -> Result<S::Ok, S::Error> {
+    #[derive(Serialize)]
+    struct Shown<'a> {
+        file: &'a str,
+        offset: u64,
+        id: Option<u64>,
+        what: &'a str,
+        hint: &'a str,
     }
+    serializer.collect_seq(all.iter().map(|Problem { file, offset, id, what, hint }| Shown {
+        file,
+        offset: *offset,
+        id: *id,
+        what,
+        hint,
+    }))
 }
 
 /// Checks the stored states against their certified blocks. Returns the blocks of those that are proved.
@@ -245,7 +262,7 @@ fn examine(
     };
     let (report, proved_states) = check(&disk)?;
     let mut group = GroupDiagnosis {
-        name: name.to_owned(),
+        group_id: name.to_owned(),
         files: report.files,
         entries: report.entries,
         proved_states,

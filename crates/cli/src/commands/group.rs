@@ -1,10 +1,13 @@
 //! `quorate group`.
 
 use quorate_client::Api;
-use quorate_client::answers::own::{AdmissionState, GroupStatus};
+use quorate_client::answers::Received;
+use quorate_client::answers::operations::KnownMember;
+use quorate_client::answers::own::{AdmissionState, GroupStatus, Health};
 use quorate_client::answers::quorum::{CreatedGroup, GroupInfo, UnopenedGroup};
+use quorate_client::calls::quorum::NewGroup;
 use quorate_ledger::format::Format;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::args::{self, GroupCommand};
 use crate::commands::{
@@ -27,19 +30,19 @@ pub async fn run(api: &Api, command: GroupCommand, format: args::Format) -> Resu
             no_chain_url,
             block_format,
         } => {
-            let mut body = json!({
-                "group_name": name,
-                "consensus_type": consensus,
-                "encryption_type": if private { "private" } else { "public" },
-                "app_key": app_key,
-                "include_chain_url": !no_chain_url,
-                "block_format": block_format,
-            });
+            let new = NewGroup {
+                name: &name,
+                app_key: &app_key,
+                consensus: &consensus,
+                private,
+                chain_url: !no_chain_url,
+                block_format,
+                founder: founder.as_deref(),
+            };
+            let created = api.create(&new).await?;
             if let Some(founder) = founder {
-                (body["consortium"], body["member_name"]) = (true.into(), founder.as_str().into());
-                return founded(api.post("/api/v1/group", &body).await?, &founder).map(Some);
+                return founded(created, &founder).map(Some);
             }
-            let created: CreatedGroup = api.post("/api/v1/group", &body).await?;
             let CreatedGroup { group_id: group, seed, .. } = &created;
             let mut human =
                 format!("created group {group}\n\nothers join with\n  quorate group join '{seed}'");
@@ -61,14 +64,14 @@ pub async fn run(api: &Api, command: GroupCommand, format: args::Format) -> Resu
                      and you let them with\n  quorate group user add {group} KEY"
                 );
             }
-            Ok(Report::new(json!(created), human))
+            Ok(Report::of(&created, human))
         }
         GroupCommand::Join { seed, from_checkpoint, timeout } => {
             join::run(api, &seed, from_checkpoint, timeout).await
         }
         GroupCommand::Seed { group, no_chain_url } => {
             let seed = api.seed(&group, !no_chain_url).await?;
-            Ok(Report::new(json!(seed), seed.seed))
+            Ok(Report::of(&seed, &seed.seed))
         }
         GroupCommand::Anchor { group } => anchor(api, &group).await,
         GroupCommand::List => list(api).await,
@@ -81,7 +84,7 @@ pub async fn run(api: &Api, command: GroupCommand, format: args::Format) -> Resu
         GroupCommand::Prune { group } => {
             let pruned = api.prune_group(&group).await?;
             let human = format!("the ledger on this node begins with block {} now", pruned.first);
-            Ok(Report::new(json!(pruned), human))
+            Ok(Report::of(&pruned, human))
         }
         GroupCommand::Leave { group, clear, yes } => leave::run(api, &group, clear, yes).await,
     };
@@ -101,7 +104,7 @@ fn founded(created: CreatedGroup, founder: &str) -> Result<Report> {
         "created group {group}\nit is closed, and {founder} is its only partner so far; invite each further one with\n  \
          quorate group invite {group} --name NAME --role partner"
     );
-    Ok(Report::new(json!(created), human))
+    Ok(Report::of(&created, human))
 }
 
 /// Prints only the anchor on standard output, so that scripts can take it.
@@ -121,7 +124,18 @@ async fn anchor(api: &Api, group: &str) -> Result<Report> {
         )),
         _ => {}
     }
-    Ok(Report::new(json!(found), found.anchor.to_string()))
+    Ok(Report::of(&found, found.anchor.to_string()))
+}
+
+#[derive(Serialize)]
+struct Status<'a> {
+    #[serde(flatten)]
+    status: &'a Received<GroupStatus>,
+    works: bool,
+    unreachable: Option<Vec<KnownMember>>,
+    /// This program's judgement, if the node has sent none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    health: Option<&'a Health>,
 }
 
 async fn status(api: &Api, group: &str, check: bool, strict: bool) -> Result<Report> {
@@ -134,15 +148,16 @@ async fn status(api: &Api, group: &str, check: bool, strict: bool) -> Result<Rep
     let human = standing::status(&status, &health, absent.as_deref().unwrap_or_default());
     let human = names::in_text(&status.names, &human);
     let fails = (check && !health.works) || (strict && health.state != "ok");
-    let mut status = status.json;
-    (status["works"], status["unreachable"]) = (json!(health.works), json!(absent));
-    if status["health"].is_null() {
-        status["health"] = json!(health);
-    }
+    let shown = Status {
+        status: &status,
+        works: health.works,
+        unreachable: absent,
+        health: status.health.is_none().then_some(&health),
+    };
     if fails {
-        return Err(CliError::failed(human).with(status));
+        return Err(CliError::failed(human).with(shown));
     }
-    Ok(Report::new(status, human))
+    Ok(Report::of(&shown, human))
 }
 
 async fn list(api: &Api) -> Result<Report> {
@@ -168,7 +183,7 @@ async fn list(api: &Api) -> Result<Report> {
         (false, _) => rows.to_string(),
     };
     let unopened: String = groups.unopened.iter().map(unopened).collect();
-    Ok(Report::new(groups.json, human + &unopened))
+    Ok(Report::of(&groups, human + &unopened))
 }
 
 /// What this node's member is in a group.

@@ -1,9 +1,9 @@
 //! The idempotency key with which a command sends a write or a post.
 
 use quorate_client::ApiError;
-use serde_json::json;
 
 use crate::error::{CliError, Result};
+use crate::output::Detail;
 
 /// The key of `--idempotency-key`, or a random one. With it the user can repeat a command whose outcome is open.
 pub struct Key(String);
@@ -32,7 +32,7 @@ impl Key {
             self.0
         );
         let hint = error.hint.as_ref().map_or(repeat.clone(), |hint| format!("{hint}; {repeat}"));
-        error.hint(hint).with(json!({ "idempotency_key": self.0 }))
+        error.hint(hint).with(Detail::IdempotencyKey(&self.0))
     }
 
     /// Converts the error of a write with `convert`, and offers the key unless the node has refused the write.

@@ -6,8 +6,7 @@ mod listing;
 mod posts;
 
 use quorate_client::Api;
-use quorate_client::answers::quorum::JoinedGroup;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::args::ImportCommand;
 use crate::error::{CliError, Result};
@@ -22,19 +21,25 @@ pub async fn run(api: &Api, command: ImportCommand) -> Result<Report> {
     }
 }
 
+#[derive(Serialize)]
+struct ImportedGroup {
+    group_id: String,
+    seed: String,
+}
+
 async fn group(api: &Api, seed: &str) -> Result<Report> {
-    let body = json!({ "seed": input::seed(seed)?, "take_over": true });
-    // Quorum and earlier releases would ignore `take_over`, and join.
+    let seed = input::seed(seed)?;
+    // Quorum and earlier releases would join the group instead.
     if api.node().await?.release.is_none() {
         return Err(CliError::usage(format!("the node at {} cannot import groups", api.url()))
             .hint("name a quorate node of this release with --api URL"));
     }
-    let JoinedGroup { group_id: group, .. } = api.post("/api/v2/group/join", &body).await?;
+    let group = api.import_group(&seed).await?.group_id;
     let seed = api.seed(&group, true).await?.seed;
     let human = format!(
         "imported group {group}\nits ledger is empty, and every member may post\n\n\
          copy its posts with\n  quorate import posts {group} --from URL\n\
          members import their keys, and then join with the new seed\n  quorate group join '{seed}'"
     );
-    Ok(Report::new(json!({ "group_id": group, "seed": seed }), human))
+    Ok(Report::of(&ImportedGroup { group_id: group, seed }, human))
 }

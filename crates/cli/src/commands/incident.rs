@@ -1,11 +1,14 @@
 //! `quorate incident` and `quorate replay`.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{BufReader, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 
 use quorate_client::Api;
+use quorate_crypto::hash::Digest;
+use quorate_ledger::ccf::TxId;
 use quorate_ledger::ids::GroupId;
 use quorate_node::clock::{now_ms, utc};
 use quorate_node::config::Secret;
@@ -14,12 +17,14 @@ use quorate_node::keystore::{Keystore, password_in};
 use quorate_replica::incident::{
     Event, Form, Outline, Position, RecordingError, Replayed, Start, Tally, Until,
 };
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
+use super::keys::Act;
 use crate::args::{Format, IncidentArgs, ReplayArgs};
 use crate::error::{CliError, Result};
 use crate::input;
-use crate::output::{Report, print_line, print_note, show};
+use crate::output::{Report, print_line, print_note, shown};
 
 fn password(file: Option<&Path>) -> Result<Option<Secret>> {
     file.map(password_in).transpose().map_err(|error| CliError::usage(error.to_string()))
@@ -44,6 +49,13 @@ fn unreadable(path: &Path, error: &IncidentError) -> CliError {
 fn open(path: &Path, password: Option<&Secret>) -> Result<Incident<'static>> {
     Incident::open(BufReader::new(input::open(path)?), password)
         .map_err(|error| unreadable(path, &error))
+}
+
+#[derive(Serialize)]
+struct SavedIncident {
+    file: PathBuf,
+    bytes: u64,
+    secrets: bool,
 }
 
 /// `quorate incident`.
@@ -84,7 +96,7 @@ pub async fn save(api: &Api, args: &IncidentArgs) -> Result<Report> {
         "It has no contents and no keys, so `quorate replay` shows its turns and does not run them."
     };
     let human = format!("{} ({bytes} bytes)\n{what}", target.display());
-    Ok(Report::new(json!({ "file": target, "bytes": bytes, "secrets": args.secrets }), human))
+    Ok(Report::of(&SavedIncident { file: target, bytes, secrets: args.secrets }, human))
 }
 
 fn of_directory(args: &IncidentArgs, dir: &Path, out: &File, target: &Path) -> Result<()> {
@@ -110,7 +122,7 @@ fn of_directory(args: &IncidentArgs, dir: &Path, out: &File, target: &Path) -> R
     };
     written.map_err(|error| CliError::file("write", target, &error))?;
     if args.secrets {
-        super::keys::record(dir, "save incident with secrets", json!({ "group_id": group }));
+        super::keys::record(dir, &Act::SaveSecrets { group_id: group });
     }
     Ok(())
 }
@@ -169,7 +181,25 @@ struct Course {
     turns: u64,
     stalled: bool,
     /// The turns at which the node has restarted, lost turns, stalled or panicked.
-    marks: Vec<(u64, u64, String)>,
+    marks: Vec<Mark>,
+}
+
+#[derive(Serialize)]
+struct Mark {
+    turn: u64,
+    time: u64,
+    what: String,
+}
+
+/// The part of [`Course::about`] that the text shows. The file may have anything in these fields.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct About {
+    group_id: Value,
+    chain: Value,
+    version: Value,
+    system: Value,
+    settings: Value,
 }
 
 impl Course {
@@ -180,7 +210,7 @@ impl Course {
             Some(_) if !follows => "turns before this one are not recorded",
             _ => return,
         };
-        self.marks.push((self.turns + 1, start.time.0, what.to_owned()));
+        self.marks.push(Mark { turn: self.turns + 1, time: start.time.0, what: what.to_owned() });
     }
 
     fn turn(&mut self, number: u64, turn: &Outline) {
@@ -188,57 +218,127 @@ impl Course {
         let stalled = turn.stalled.as_ref().filter(|_| !self.stalled);
         let stalled = stalled.map(|reason| format!("the disk refuses writes: {reason}"));
         let panic = turn.panic.as_ref().map(|message| format!("the turn panics: {message}"));
-        self.marks.extend(stalled.into_iter().chain(panic).map(|what| (number, turn.time.0, what)));
+        self.marks.extend(stalled.into_iter().chain(panic).map(|what| Mark {
+            turn: number,
+            time: turn.time.0,
+            what,
+        }));
         self.stalled = turn.stalled.is_some();
     }
 }
 
-fn position_json(position: &Position) -> Value {
-    match position {
-        Position::Blocks { block, hash, epoch, view, pool, producing, leader } => json!({
-            "block": block.0, "hash": hash, "epoch": epoch.0, "view": view.0, "pool": pool,
-            "producing": producing, "leader": leader,
-        }),
-        Position::Log { committed, last, view, role, leader } => json!({
-            "committed": committed.to_string(), "last": last.to_string(), "view": view,
-            "role": role.map(|role| role.name()), "leader": leader.map(|id| id.to_string()),
-        }),
-        Position::Chain { block, settled, main, reason } => {
-            json!({ "block": block, "final": settled, "main": main, "reason": reason })
-        }
+/// The result of `quorate replay`.
+#[derive(Serialize)]
+struct Replay<'a> {
+    secrets: bool,
+    node: &'a Value,
+    turns: u64,
+    run: u64,
+    not_run: &'a BTreeMap<String, u64>,
+    memories_compared: u64,
+    identical: Option<bool>,
+    differences: Vec<Difference<'a>>,
+    reached: bool,
+    first: Option<Moment>,
+    last: Option<Moment>,
+    state: Option<Digest>,
+    buffers: Vec<Buffer<'a>>,
+    marks: &'a [Mark],
+}
+
+#[derive(Serialize)]
+struct Difference<'a> {
+    what: &'a str,
+    recorded: &'a str,
+    replayed: &'a str,
+}
+
+#[derive(Serialize)]
+struct Buffer<'a> {
+    name: &'a str,
+    held: u64,
+    limit: u64,
+}
+
+#[derive(Serialize)]
+struct Moment {
+    time: u64,
+    position: Place,
+}
+
+/// A [`Position`] in the output.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Place {
+    Blocks {
+        block: u64,
+        hash: Digest,
+        epoch: u64,
+        view: u64,
+        pool: usize,
+        producing: bool,
+        leader: Option<u16>,
+    },
+    Log {
+        committed: TxId,
+        last: TxId,
+        view: u64,
+        role: Option<&'static str>,
+        leader: Option<String>,
+    },
+    Chain {
+        block: u64,
+        r#final: Option<u64>,
+        main: u64,
+        reason: String,
+    },
+}
+
+impl Moment {
+    fn of(time: u64, position: &Position) -> Self {
+        let position = match position.clone() {
+            Position::Blocks { block, hash, epoch, view, pool, producing, leader } => {
+                let (block, epoch, view) = (block.0, epoch.0, view.0);
+                Place::Blocks { block, hash, epoch, view, pool, producing, leader }
+            }
+            Position::Log { committed, last, view, role, leader } => {
+                let (role, leader) = (role.map(|it| it.name()), leader.map(|id| id.to_string()));
+                Place::Log { committed, last, view, role, leader }
+            }
+            Position::Chain { block, settled, main, reason } => {
+                Place::Chain { block, r#final: settled, main, reason: reason.into_owned() }
+            }
+        };
+        Self { time, position }
     }
 }
 
-fn summary_json(form: Form, course: &Course, result: &Replayed) -> Value {
-    let marks = course
-        .marks
-        .iter()
-        .map(|(turn, time, what)| json!({ "turn": turn, "time": time, "what": what }));
-    let differences = result
-        .differences
-        .iter()
-        .map(|it| json!({ "what": it.what, "recorded": it.recorded, "replayed": it.replayed }));
-    let buffers = result
-        .buffers
-        .iter()
-        .map(|(name, held, limit)| json!({ "name": name, "held": held, "limit": limit }));
-    let at = |time: u64, position| json!({ "time": time, "position": position_json(position) });
-    json!({
-        "secrets": form == Form::Secrets,
-        "node": course.about,
-        "turns": result.turns,
-        "run": result.run,
-        "not_run": result.not_run,
-        "memories_compared": result.memories,
-        "identical": (result.run > 0).then_some(result.differences.is_empty()),
-        "differences": differences.collect::<Vec<_>>(),
-        "reached": result.reached,
-        "first": result.first.as_ref().map(|(time, position)| at(time.0, position)),
-        "last": result.last.as_ref().map(|last| at(last.time.0, &last.position)),
-        "state": result.state,
-        "buffers": buffers.collect::<Vec<_>>(),
-        "marks": marks.collect::<Vec<_>>(),
-    })
+impl<'a> Replay<'a> {
+    fn of(form: Form, course: &'a Course, result: &'a Replayed) -> Self {
+        let differences = result.differences.iter().map(|it| Difference {
+            what: &it.what,
+            recorded: &it.recorded,
+            replayed: &it.replayed,
+        });
+        let buffers =
+            result.buffers.iter().map(|&(ref name, held, limit)| Buffer { name, held, limit });
+        Self {
+            secrets: form == Form::Secrets,
+            node: &course.about,
+            turns: result.turns,
+            run: result.run,
+            not_run: &result.not_run,
+            memories_compared: result.memories,
+            identical: (result.run > 0).then_some(result.differences.is_empty()),
+            differences: differences.collect(),
+            reached: result.reached,
+            first: result.first.as_ref().map(|(time, position)| Moment::of(time.0, position)),
+            last: result.last.as_ref().map(|last| Moment::of(last.time.0, &last.position)),
+            state: result.state,
+            buffers: buffers.collect(),
+            marks: &course.marks,
+        }
+    }
 }
 
 fn summary(course: &Course, result: &Replayed) -> String {
@@ -246,17 +346,17 @@ fn summary(course: &Course, result: &Replayed) -> String {
     let mut line = |name: &str, value: String| {
         let _ = writeln!(text, "{name:<9} {}", one_line(&value));
     };
-    let about = &course.about;
-    line("group", show(about, "group_id"));
-    if about["chain"].is_string() {
-        line("chain", show(about, "chain"));
+    let about = About::deserialize(&course.about).unwrap_or_default();
+    line("group", shown(&about.group_id));
+    if about.chain.is_string() {
+        line("chain", shown(&about.chain));
     }
-    line("node", format!("quorate {} on {}", show(about, "version"), show(about, "system")));
-    line("settings", show(about, "settings"));
+    line("node", format!("quorate {} on {}", shown(&about.version), shown(&about.system)));
+    line("settings", shown(&about.settings));
     if let Some((at, position)) = &result.first {
         line("from", format!("{}: {position}", time(at.0)));
     }
-    for (turn, at, what) in &course.marks {
+    for Mark { turn, time: at, what } in &course.marks {
         line(&format!("turn {turn}"), format!("{}: {what}", time(*at)));
     }
     if let Some(last) = &result.last {
@@ -345,14 +445,14 @@ pub fn replay(args: &ReplayArgs, format: Format) -> Result<Report> {
         }
     });
     let result = result.map_err(|error| unreadable(&args.file, &error))?;
-    let (value, human) = (summary_json(form, &course, &result), summary(&course, &result));
+    let (replay, human) = (Replay::of(form, &course, &result), summary(&course, &result));
     match verdict(form, args.until.as_ref(), &result) {
-        Ok(verdict) => Ok(Report::new(value, human + &verdict)),
+        Ok(verdict) => Ok(Report::of(&replay, human + &verdict)),
         Err(error) => {
             if format == Format::Human {
                 print_line(human.trim_end());
             }
-            Err(error.with(value))
+            Err(error.with(replay))
         }
     }
 }

@@ -6,8 +6,10 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use quorate_client::Api;
+use quorate_client::answers::operations::{AskedSeed, KnownMember};
+use quorate_client::answers::quorum::JoinedGroup;
 use quorate_ledger::invitation::InvitationTicket;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::commands::peer;
 use crate::error::{CliError, Result};
@@ -24,6 +26,20 @@ const HINT: &str = "nobody of the group was reached yet; the node goes on trying
                     it prints when it starts, and give it to `quorate peer add`; `quorate peer list` \
                     says who is missing, and why";
 
+#[derive(Serialize)]
+struct Joined<'a> {
+    #[serde(flatten)]
+    answer: &'a JoinedGroup,
+    peers: usize,
+    /// This and the next two fields tell why the node has reached no peer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hint: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    members: Option<Vec<KnownMember>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    seeds: Option<Vec<AskedSeed>>,
+}
+
 pub async fn run(
     api: &Api,
     seed: &str,
@@ -38,21 +54,20 @@ pub async fn run(
     if ticket.is_some() {
         return invited::wait(api, &answer, timeout.map(Duration::from_secs)).await;
     }
-    let (mut joined, group, name) = (json!(answer), answer.group_id, inline(&answer.group_name));
+    let (group, name) = (answer.group_id.as_str(), inline(&answer.group_name));
     let mut human = format!("joined group {group} ({name}) as {}", answer.user_pubkey);
     let wait = spinner("looking for the group's nodes");
-    let peers = reached(api, &group).await;
+    let peers = reached(api, group).await;
     wait.finish_and_clear();
-    if let Some(refusal) =
-        api.status(&group).await.ok().and_then(|status| invited::refusal(&status))
+    if let Some(refusal) = api.status(group).await.ok().and_then(|status| invited::refusal(&status))
     {
         return Err(refusal);
     }
-    joined["peers"] = json!(peers);
+    let mut joined = Joined { answer: &answer, peers, hint: None, members: None, seeds: None };
     // The owner may be the group's only member, and then needs no peers.
     let owner = answer.owner_pubkey == answer.user_pubkey;
     if peers == 0 && !owner {
-        joined["hint"] = json!(HINT);
+        joined.hint = Some(HINT);
         human.push_str("\n\n");
         human.push_str(HINT);
         // Older releases do not have this path.
@@ -66,12 +81,12 @@ pub async fn run(
                 human.push('\n');
                 human.push_str(&missing);
             }
-            (joined["members"], joined["seeds"]) = (json!(found.members), json!(found.seeds));
+            (joined.members, joined.seeds) = (Some(found.members), Some(found.seeds));
         }
     } else if peers > 0 {
         human.push_str(&format!("; {peers} of its nodes connected"));
     }
-    Ok(Report::new(joined, human))
+    Ok(Report::of(&joined, human))
 }
 
 /// Waits up to [`LIMIT`] until the group has a peer and is usable. Returns the number of connected

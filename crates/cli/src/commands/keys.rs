@@ -7,15 +7,53 @@ use std::path::Path;
 use std::sync::Arc;
 
 use console::Term;
+use quorate_client::calls::tokens::Resumption;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_crypto::recipient::EncryptPublicKey;
+use quorate_ledger::ids::GroupId;
 use quorate_node::audit;
 use quorate_node::config::{NodeConfig, Overrides, Secret};
-use quorate_node::keystore::{Keystore, KeystoreError, password_in, password_of};
+use quorate_node::keystore::{GroupKeys, Keystore, KeystoreError, password_in, password_of};
 use quorate_node::tokens::Tokens;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::args::{KeysCommand, KeystoreArgs};
 use crate::error::{CliError, Result};
-use crate::output::{Report, print_note, table};
+use crate::output::{Report, print_note, table, to_json};
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum KeysResult {
+    Listed { node_pubkey: MemberPublicKey, groups: Vec<ListedKeys> },
+    Checked { ok: bool, groups: usize },
+    PasswordChanged { ok: bool },
+    Rotated { revoked: Vec<String> },
+}
+
+/// The public keys of a node in one group.
+#[derive(Serialize)]
+pub struct PublicKeys {
+    group_id: GroupId,
+    member_pubkey: MemberPublicKey,
+    encrypt_pubkey: EncryptPublicKey,
+}
+
+impl PublicKeys {
+    pub fn of(group_id: GroupId, keys: &GroupKeys) -> Self {
+        Self {
+            group_id,
+            member_pubkey: keys.member.public(),
+            encrypt_pubkey: keys.encrypt.public(),
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct ListedKeys {
+    #[serde(flatten)]
+    keys: PublicKeys,
+    eth_addr: String,
+}
 
 pub fn run(command: KeysCommand) -> Result<Report> {
     match command {
@@ -129,10 +167,54 @@ pub fn tokens(args: &KeystoreArgs) -> Result<Tokens> {
     Tokens::of(&config, Arc::new(keystore)).map_err(failed)
 }
 
+/// What a command has done to a data directory. The fields are the details in the audit log.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub enum Act<'a> {
+    ChangePassword {},
+    RotateTokenKey {
+        revoked: usize,
+    },
+    ImportKeys {
+        groups: usize,
+    },
+    TakeBackup {},
+    SaveSecrets {
+        group_id: GroupId,
+    },
+    CreateToken {
+        id: &'a str,
+        name: &'a str,
+        role: &'a str,
+        groups: &'a [String],
+        expires_at: Option<&'a str>,
+    },
+    RevokeToken {
+        ids: &'a [String],
+        id: Option<&'a str>,
+        seeds_of: Option<&'a str>,
+    },
+    ResumeToken {
+        ids: &'a [String],
+        #[serde(flatten)]
+        which: &'a Resumption,
+    },
+}
+
 /// Adds an action to the audit log of a data directory. The action has already happened, so a
 /// failure only prints a note.
-pub fn record(dir: &Path, act: &str, details: Value) {
-    if let Err(error) = audit::store_command(dir, act, details) {
+pub fn record(dir: &Path, act: &Act<'_>) {
+    let name = match act {
+        Act::ChangePassword {} => "change password",
+        Act::RotateTokenKey { .. } => "rotate token key",
+        Act::ImportKeys { .. } => "import keys",
+        Act::TakeBackup {} => "take backup",
+        Act::SaveSecrets { .. } => "save incident with secrets",
+        Act::CreateToken { .. } => "create token",
+        Act::RevokeToken { .. } => "revoke token",
+        Act::ResumeToken { .. } => "resume token",
+    };
+    if let Err(error) = audit::store_command(dir, name, to_json(act)) {
         print_note(&format!("the audit log in {} lacks this act: {error}", dir.display()));
     }
 }
@@ -156,21 +238,21 @@ fn change_password(args: &KeystoreArgs, file: Option<&Path>) -> Result<Report> {
         }
     };
     keystore.set_password(&new, config.keystore.work_factor).map_err(failed)?;
-    record(&args.data_dir, "change password", json!({}));
+    record(&args.data_dir, &Act::ChangePassword {});
     let human = "the password is changed; give the node the new one before its next start\n\
                  earlier backups still open with the old one: make a new backup, and destroy them";
-    Ok(Report::new(json!({ "ok": true }), human))
+    Ok(Report::of(&KeysResult::PasswordChanged { ok: true }, human))
 }
 
 fn rotate_token_key(args: &KeystoreArgs) -> Result<Report> {
     let ids = tokens(args)?.rotate_key().map_err(failed)?;
-    record(&args.data_dir, "rotate token key", json!({ "revoked": ids.len() }));
+    record(&args.data_dir, &Act::RotateTokenKey { revoked: ids.len() });
     let human = format!(
         "a new key signs tokens; the node refuses all earlier ones ({} listed, and those in seeds)\n\
          `quorate token create` and `quorate group seed` make new ones",
         ids.len()
     );
-    Ok(Report::new(json!({ "revoked": ids }), human))
+    Ok(Report::of(&KeysResult::Rotated { revoked: ids }, human))
 }
 
 fn list(args: &KeystoreArgs) -> Result<Report> {
@@ -188,15 +270,13 @@ fn list(args: &KeystoreArgs) -> Result<Report> {
             member.eth_address(),
             encrypt.to_string(),
         ]);
-        groups.push(json!({
-            "group_id": group,
-            "member_pubkey": member.to_string(),
-            "eth_addr": member.eth_address(),
-            "encrypt_pubkey": encrypt.to_string(),
-        }));
+        groups.push(ListedKeys {
+            keys: PublicKeys::of(group, &keys),
+            eth_addr: member.eth_address(),
+        });
     }
     let human = format!("node key {node}\n{rows}");
-    Ok(Report::new(json!({ "node_pubkey": node.to_string(), "groups": groups }), human))
+    Ok(Report::of(&KeysResult::Listed { node_pubkey: node, groups }, human))
 }
 
 fn check(args: &KeystoreArgs) -> Result<Report> {
@@ -208,5 +288,5 @@ fn check(args: &KeystoreArgs) -> Result<Report> {
         keystore.group_keys(*group).map_err(failed)?;
     }
     let human = format!("the password opens the keystore and the keys of {} groups", groups.len());
-    Ok(Report::new(json!({ "ok": true, "groups": groups.len() }), human))
+    Ok(Report::of(&KeysResult::Checked { ok: true, groups: groups.len() }, human))
 }

@@ -1,16 +1,19 @@
 //! `quorate kv`: reads and writes the maps of a group.
 
+use std::borrow::Cow;
 use std::io::{IsTerminal as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_client::answers::kv::{Listed, OperationResult, ProvedValue, TxStatus, Written};
+use quorate_client::answers::kv::{
+    Listed, MapInfo, OperationResult, ProvedValue, TxStatus, Written,
+};
 use quorate_client::calls::kv::{Condition, Consistency, KeyRange, WriteOptions};
 use quorate_client::limits::MAX_TEXT;
 use quorate_client::{Api, ApiError, KvApi};
-use serde_json::json;
+use serde::Serialize;
 use serde_json::value::RawValue;
 
 use super::idempotency::Key;
@@ -18,7 +21,86 @@ use super::past::Reader;
 use crate::args::{Format, KvCommand, ReadFlags, WriteFlags};
 use crate::error::{CliError, ErrorKind, Result};
 use crate::input;
-use crate::output::{Report, inline, print_line, table};
+use crate::output::{Detail, Report, inline, print_line, table, to_json};
+
+/// The result of a write.
+#[derive(Serialize)]
+struct Write<'a> {
+    transaction_id: &'a str,
+    status: TxStatus,
+    replayed: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    block: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<&'a str>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    results: &'a [OperationResult],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sum: Option<String>,
+}
+
+/// The result of a read on the node's word.
+#[derive(Serialize)]
+struct Read<'a> {
+    map: &'a str,
+    key: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<&'a str>,
+    value_base64: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<String>,
+    transaction_id: Option<String>,
+    consistency: &'static str,
+}
+
+/// The result of a read that can also show that a key is absent.
+#[derive(Serialize)]
+pub(super) struct KeyState<'a> {
+    pub map: &'a str,
+    pub key: &'a str,
+    pub present: bool,
+    #[serde(flatten)]
+    pub value: Stored<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<Option<String>>,
+}
+
+/// A value in base64, and as text if it is UTF-8.
+#[derive(Serialize)]
+pub(super) struct Stored<'a> {
+    value: Option<&'a str>,
+    value_base64: Option<String>,
+}
+
+impl<'a> Stored<'a> {
+    pub fn of(bytes: Option<&'a [u8]>) -> Self {
+        let value = bytes.and_then(|bytes| str::from_utf8(bytes).ok());
+        Self { value, value_base64: bytes.map(|bytes| STANDARD.encode(bytes)) }
+    }
+}
+
+#[derive(Serialize)]
+struct Page<'a> {
+    map: &'a str,
+    entries: Vec<Entry<'a>>,
+    next: Option<&'a str>,
+}
+
+/// A key with its value. Their texts have U+FFFD for bytes that are not UTF-8.
+#[derive(Serialize)]
+struct Entry<'a> {
+    key: Cow<'a, str>,
+    value: Option<Cow<'a, str>>,
+    key_base64: String,
+    value_base64: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<&'a str>,
+}
+
+#[derive(Serialize)]
+struct Maps {
+    maps: Vec<MapInfo>,
+}
 
 /// Runs the command; `None` if it has already printed its output.
 pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option<Report>> {
@@ -100,7 +182,7 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             let condition = equals(expected, expected_file)?.unwrap_or(Condition::None);
             let condition = if_version.map_or(condition, Condition::Version);
             let (options, once) = options(&flags, condition)?;
-            report(kv.delete(&map, &key, &options).await, &once, &flags)?
+            report(kv.delete(&map, &key, &options).await, None, &once, &flags)?
         }
         KvCommand::Watch(args) => {
             super::changes::watch(api, &args, format).await?;
@@ -114,9 +196,7 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             catch_up(&kv(&args.group), &map, consistency).await?;
             let listed =
                 super::proof_file::save_map(api, args.group, &map, flags.proof(), &file).await?;
-            let mut report = list(&map, &listed);
-            report.value["file"] = json!(file);
-            report
+            list(&map, &listed).with(&Detail::File(&file))
         }
         KvCommand::List { map, prefix, from, to, limit, consistency, target: args, .. } => {
             let kv = kv(&args.group);
@@ -171,19 +251,14 @@ async fn put(
     flags: &WriteFlags,
 ) -> Result<Report> {
     let (options, once) = options(flags, condition)?;
-    report(kv.put(map, key, value, &options).await, &once, flags)
+    report(kv.put(map, key, value, &options).await, None, &once, flags)
 }
 
 async fn add(kv: &KvApi, map: &str, key: &str, amount: i64, flags: &WriteFlags) -> Result<Report> {
     let (options, once) = options(flags, Condition::None)?;
     let mut written = kv.add(map, key, amount, &options).await;
     let result = written.as_mut().ok().and_then(|written| written.results.pop());
-    let mut report = report(written, &once, flags)?;
-    if let Some(sum) = result.and_then(|result| result.sum) {
-        report.human.push_str(&format!("\nsum: {}", inline(&sum)));
-        report.value["sum"] = sum.into();
-    }
-    Ok(report)
+    report(written, result.and_then(|result| result.sum), &once, flags)
 }
 
 async fn batch(kv: &KvApi, ops: &str, flags: &WriteFlags) -> Result<Report> {
@@ -195,7 +270,7 @@ async fn batch(kv: &KvApi, ops: &str, flags: &WriteFlags) -> Result<Report> {
                 .hint(r#"for example: '[{"op": "put", "map": "m", "key": "k", "value": "v"}]'"#)
         })?;
     let (options, once) = options(flags, Condition::None)?;
-    report(kv.batch(&ops, &options).await, &once, flags)
+    report(kv.batch(&ops, &options).await, None, &once, flags)
 }
 
 async fn maps(kv: &KvApi, system: bool) -> Result<Report> {
@@ -207,26 +282,26 @@ async fn maps(kv: &KvApi, system: bool) -> Result<Report> {
         rows.add_row([cell(map.name.as_bytes()), map.keys.to_string(), values.to_owned()]);
     }
     let human = if rows.is_empty() { "no map has keys".to_owned() } else { rows.to_string() };
-    Ok(Report::new(json!({ "maps": maps }), human))
+    Ok(Report::of(&Maps { maps }, human))
 }
 
 /// Reports the result of a write. Without `--early`, a write that is not committed is an error.
-fn report(written: Result<Written, ApiError>, key: &Key, flags: &WriteFlags) -> Result<Report> {
+fn report(
+    written: Result<Written, ApiError>,
+    sum: Option<String>,
+    key: &Key,
+    flags: &WriteFlags,
+) -> Result<Report> {
     let written = written.map_err(|error| key.explain(error, explain))?;
-    let mut value = json!({
-        "transaction_id": written.transaction_id,
-        "status": written.status.name(),
-        "replayed": written.replayed,
-    });
-    if let Some(block) = written.block {
-        value["block"] = block.into();
-    }
-    if let Some(version) = &written.version {
-        value["version"] = json!(version);
-    }
-    if !written.results.is_empty() {
-        value["results"] = json!(written.results);
-    }
+    let write = Write {
+        transaction_id: &written.transaction_id,
+        status: written.status,
+        replayed: written.replayed,
+        block: written.block,
+        version: written.version.as_deref(),
+        results: &written.results,
+        sum: None,
+    };
     let id = &written.transaction_id;
     let group =
         flags.target.group.as_ref().map(|group| format!(" --group {group}")).unwrap_or_default();
@@ -237,7 +312,7 @@ fn report(written: Result<Written, ApiError>, key: &Key, flags: &WriteFlags) -> 
             written.status.name()
         );
         let hint = format!("`quorate tx status {id}{group}` shows what becomes of it");
-        return Err(key.offer(CliError::failed(message).hint(hint).with(value)));
+        return Err(key.offer(CliError::failed(message).hint(hint).with(write)));
     }
     let again = if written.replayed { " (done before, under this key)" } else { "" };
     let block = written.block.map(|block| format!(" in block {block}")).unwrap_or_default();
@@ -249,11 +324,12 @@ fn report(written: Result<Written, ApiError>, key: &Key, flags: &WriteFlags) -> 
         if *result != OperationResult::default() {
             human.push_str(&format!(
                 "\noperation {at}: {}",
-                cell(json!(result).to_string().as_bytes())
+                cell(to_json(result).to_string().as_bytes())
             ));
         }
     }
-    Ok(Report::new(value, human))
+    human.extend(sum.as_ref().map(|sum| format!("\nsum: {}", inline(sum))));
+    Ok(Report::of(&Write { sum, ..write }, human))
 }
 
 async fn get(
@@ -287,20 +363,16 @@ async fn get(
     } else {
         Consistency::Committed
     });
-    let mut value = json!({
-        "map": map,
-        "key": key,
-        "value_base64": STANDARD.encode(&found.body),
-        "transaction_id": found.transaction_id,
-        "consistency": consistency.name(),
-    });
-    if let Some(version) = &found.version {
-        value["version"] = json!(version);
-    }
-    if let Ok(text) = std::str::from_utf8(&found.body) {
-        value["value"] = json!(text);
-    }
-    Ok(Some(Report::new(value, "")))
+    let read = Read {
+        map,
+        key,
+        value: str::from_utf8(&found.body).ok(),
+        value_base64: STANDARD.encode(&found.body),
+        version: found.version,
+        transaction_id: found.transaction_id,
+        consistency: consistency.name(),
+    };
+    Ok(Some(Report::of(&read, "")))
 }
 
 pub(super) fn print_value(value: &[u8]) {
@@ -333,7 +405,7 @@ fn proven(
             None if answer.unreadable => eprintln!("the node cannot decrypt the value"),
             None => eprintln!("there is no key {key:?} in map {map:?}"),
         }
-        let is_write = answer.proof["receipt"].is_object();
+        let is_write = answer.proves_write_only();
         let trust = if is_write { "--service-cert FILE" } else { "--anchor ANCHOR" };
         eprintln!("wrote {0}; check it with `quorate verify value {0} {trust}`", file.display());
         if is_write {
@@ -341,16 +413,14 @@ fn proven(
         }
         return Ok(None);
     }
-    let shown = json!({
-        "map": map,
-        "key": key,
-        "present": value.is_some() || answer.unreadable,
-        "value": value.and_then(|value| String::from_utf8(value).ok()),
-        "value_base64": answer.value,
-        "version": answer.version,
-        "file": file,
-    });
-    Ok(Some(Report::new(shown, "")))
+    let state = KeyState {
+        map,
+        key,
+        present: value.is_some() || answer.unreadable,
+        value: Stored::of(value.as_deref()),
+        version: Some(answer.version.clone()),
+    };
+    Ok(Some(Report::of(&state, "").with(&Detail::File(file))))
 }
 
 /// Bytes of other members as text without control characters.
@@ -362,18 +432,14 @@ pub(super) fn list(map: &str, listed: &Listed) -> Report {
     let mut rows = table(["key", "value"]);
     let mut entries = Vec::new();
     for (at, (key, value)) in listed.entries.iter().enumerate() {
-        let shown = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         rows.add_row([cell(key), cell(value.as_deref().unwrap_or(b"(unreadable)"))]);
-        let mut entry = json!({
-            "key": shown(key),
-            "value": value.as_deref().map(shown),
-            "key_base64": STANDARD.encode(key),
-            "value_base64": value.as_ref().map(|value| STANDARD.encode(value)),
+        entries.push(Entry {
+            key: String::from_utf8_lossy(key),
+            value: value.as_deref().map(String::from_utf8_lossy),
+            key_base64: STANDARD.encode(key),
+            value_base64: value.as_ref().map(|value| STANDARD.encode(value)),
+            version: listed.versions.get(at).and_then(Option::as_deref),
         });
-        if let Some(Some(version)) = listed.versions.get(at) {
-            entry["version"] = json!(version);
-        }
-        entries.push(entry);
     }
     let next = listed.token.as_deref();
     let mut human =
@@ -381,8 +447,7 @@ pub(super) fn list(map: &str, listed: &Listed) -> Report {
     if let Some(next) = next {
         human.push_str(&format!("\nmore: --from {next}"));
     }
-    let value = json!({ "map": map, "entries": entries, "next": next });
-    Report::new(value, human)
+    Report::of(&Page { map, entries, next }, human)
 }
 
 /// Converts an API error, and adds a hint that names commands.

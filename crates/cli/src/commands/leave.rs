@@ -2,14 +2,22 @@
 
 use std::io::IsTerminal as _;
 
+use quorate_client::answers::quorum::LeftGroup;
 use quorate_client::{Api, KvApi};
-use serde_json::json;
+use serde::Serialize;
 
 use super::member::confirm;
 use super::standing::tolerated;
 use crate::args::Format;
 use crate::error::Result;
 use crate::output::{Report, print_note};
+
+#[derive(Serialize)]
+struct Left {
+    #[serde(flatten)]
+    answer: LeftGroup,
+    cleared: bool,
+}
 
 pub async fn run(api: &Api, group: &str, clear: bool, yes: bool) -> Result<Report> {
     let warnings = [ownership(api, group).await, consequence(api, group, clear).await];
@@ -21,14 +29,12 @@ pub async fn run(api: &Api, group: &str, clear: bool, yes: bool) -> Result<Repor
             confirm("leave all the same?", Format::Human)?;
         }
     }
-    let left = api.leave_group(group).await?;
+    let answer = api.leave_group(group).await?;
     if clear {
         api.clear_group(group).await?;
     }
-    let mut left = json!(left);
-    left["cleared"] = clear.into();
     let rest = if clear { "and removed its data" } else { "its data stays" };
-    Ok(Report::new(left, format!("left group {group}; {rest}")))
+    Ok(Report::of(&Left { answer, cleared: clear }, format!("left group {group}; {rest}")))
 }
 
 /// The warning for a node whose member is an owner.

@@ -7,13 +7,36 @@ use quorate_client::answers::Received;
 use quorate_client::answers::cft::{ChangePlan, LatestChange, MemberChange, MemberInfo};
 use quorate_client::calls::consortium::ProposalOptions;
 use quorate_client::{Api, ApiError, KvApi};
-use serde_json::json;
+use serde::Serialize;
 
-use super::{peer, proposal, standing};
+use super::proposal::{self, Outcome};
+use super::{peer, standing};
 use crate::args::{ChangeFlags, Format, MemberCommand, OwnerFlags};
 use crate::error::{CliError, ErrorKind, Result};
 use crate::output::{Report, count, inline, or_blank, print_note, spinner, table};
 use crate::wait::{Polled, until};
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum MemberResult<'a> {
+    Started {
+        plan: Received<ChangePlan>,
+        change: Option<MemberChange>,
+    },
+    Ended {
+        plan: Received<ChangePlan>,
+        change: &'a MemberChange,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        proposal_id: Option<String>,
+    },
+    Aborted {
+        aborted: bool,
+    },
+    Nominated {
+        before: Option<String>,
+        leader: String,
+    },
+}
 
 /// Runs the command.
 pub async fn run(api: &Api, command: MemberCommand, format: Format) -> Result<Report> {
@@ -22,7 +45,7 @@ pub async fn run(api: &Api, command: MemberCommand, format: Format) -> Result<Re
         MemberCommand::List { target: args } => list(&kv(&args.group)).await,
         MemberCommand::Plan { target: args, add, remove } => {
             let (plan, _) = possible_plan(&kv(&args.group), &add, &remove).await?;
-            Ok(Report::new(plan.json, plan_text(&plan.answer, &add, &remove)))
+            Ok(Report::of(&plan, plan_text(&plan.answer, &add, &remove)))
         }
         MemberCommand::Add { nodes, flags } => {
             let kv = kv(&flags.target.group);
@@ -43,7 +66,7 @@ pub async fn run(api: &Api, command: MemberCommand, format: Format) -> Result<Re
 }
 
 async fn list(kv: &KvApi) -> Result<Report> {
-    let Received { answer: members, json } = kv.members().await?;
+    let members = kv.members().await?;
     let mut rows =
         table(["node", "status", "", "has", "behind", "address", "retirement"]).with_ids(&["node"]);
     for node in &members.nodes {
@@ -86,7 +109,7 @@ async fn list(kv: &KvApi) -> Result<Report> {
             human.push_str(&format!("\nnode {id} may not be shut down yet: {why}"));
         }
     }
-    Ok(Report::new(json, human))
+    Ok(Report::of(&members, human))
 }
 
 /// The pending nodes that the leader has heard recently. `member add` without names adds these.
@@ -124,7 +147,7 @@ async fn possible_plan(
     let reason = inline(plan.reason.as_deref().unwrap_or("the service says no"));
     Err(CliError::new(ErrorKind::Refused, format!("this change cannot be made: {reason}"))
         .hint("`quorate member list` shows the nodes and what is under way")
-        .with(plan.json))
+        .with(plan))
 }
 
 async fn change(
@@ -145,20 +168,18 @@ async fn change(
     let started =
         kv.change_on_terms(add, remove, &options).await.map_err(|e| explain(e, &known))?;
     // The approval of a sole owner begins the change at once.
-    if let Some(report) = proposed(kv, &started, &terms).await?
-        && (report.value["status"] != "done" || flags.no_wait)
+    if let Some(Outcome { report, is_done }) = proposed(kv, &started, &terms).await?
+        && (!is_done || flags.no_wait)
     {
         return Ok(report);
     }
     if flags.no_wait {
         let human = "started; `quorate member list` shows how far it is".to_owned();
-        return Ok(Report::new(json!({ "plan": plan.json, "change": started.change }), human));
+        return Ok(Report::of(&MemberResult::Started { plan, change: started.change }, human));
     }
     let ended = follow(kv, Duration::from_secs(flags.timeout)).await?;
-    let mut value = json!({ "plan": plan.json, "change": ended });
-    if let Some(id) = started.proposed.proposal_id {
-        value["proposal_id"] = id.into();
-    }
+    let result =
+        MemberResult::Ended { plan, change: &ended, proposal_id: started.proposed.proposal_id };
     match &*ended.state {
         "Committed" => {
             let human = format!(
@@ -166,18 +187,22 @@ async fn change(
                 or_blank(ended.transaction_id.as_ref()),
                 after_text(kv, add, remove).await,
             );
-            Ok(Report::new(value, human))
+            Ok(Report::of(&result, human))
         }
         state => Err(CliError::failed(format!("the change ended as {state}; nothing has changed"))
             .hint("`quorate member list` shows the nodes; plan and start it again")
-            .with(value)),
+            .with(result)),
     }
 }
 
 /// The report of the proposal that a group with owners has made of a request.
-async fn proposed(kv: &KvApi, answer: &LatestChange, flags: &OwnerFlags) -> Result<Option<Report>> {
+async fn proposed(
+    kv: &KvApi,
+    answer: &LatestChange,
+    flags: &OwnerFlags,
+) -> Result<Option<Outcome>> {
     let Some(group) = &answer.group_id else { return Ok(None) };
-    proposal::outcome(kv.api(), group, answer, flags).await
+    proposal::outcome(kv.api(), group, answer, &answer.proposed, flags).await
 }
 
 /// The summary after a committed change.
@@ -240,11 +265,11 @@ async fn progress_text(kv: &KvApi, change: &MemberChange) -> String {
 
 async fn abort(kv: &KvApi) -> Result<Report> {
     let answer = kv.abort().await.map_err(|e| explain(e, &[]))?;
-    if let Some(report) = proposed(kv, &answer, &OwnerFlags::default()).await? {
-        return Ok(report);
+    if let Some(outcome) = proposed(kv, &answer, &OwnerFlags::default()).await? {
+        return Ok(outcome.report);
     }
     let human = "given up; the nodes are as they were";
-    Ok(Report::new(json!({ "aborted": true }), human))
+    Ok(Report::of(&MemberResult::Aborted { aborted: true }, human))
 }
 
 async fn nominate(kv: &KvApi, limit: Duration) -> Result<Report> {
@@ -267,7 +292,7 @@ async fn nominate(kv: &KvApi, limit: Duration) -> Result<Report> {
         )
     })?;
     let human = format!("node {after} leads now");
-    Ok(Report::new(json!({ "before": before, "leader": after }), human))
+    Ok(Report::of(&MemberResult::Nominated { before, leader: after }, human))
 }
 
 async fn leader_id(kv: &KvApi) -> Result<Option<String>> {

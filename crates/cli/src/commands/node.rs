@@ -30,7 +30,7 @@ pub async fn run(api: &Api, command: NodeCommand, format: Format) -> Result<Opti
             let mut human = format!("{node_type} {node_id} ({node_status}), {node_version}");
             let warnings = node.disk_warning.iter().chain(&node.memory_warning);
             human.extend(warnings.map(|warning| format!("\nwarning: {warning}")));
-            Ok(Some(Report::new(node.json, human)))
+            Ok(Some(Report::of(&node, human)))
         }
     }
 }

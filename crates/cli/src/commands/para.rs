@@ -2,27 +2,24 @@
 
 use std::time::Duration;
 
-use quorate_client::answers::Received;
 use quorate_client::answers::error::Cause;
-use quorate_client::answers::kv::Entries;
 use quorate_client::answers::own::{
-    AssetMovement, Balance, ChainBlock, ChainChange, ChainDetails, ChainProgress, ChainProposal,
-    ChainTrxResult, ChainValue, FinalHeight, MainPart, ParallelChains,
+    ChainDetails, ChainProgress, ChainProposal, ChainTrxResult, FinalHeight, MainPart,
 };
-use quorate_client::answers::quorum::AcceptedTrx;
+use quorate_client::calls::consortium::ProposalOptions;
 use quorate_client::calls::ledger::Claimed;
-use quorate_client::calls::past::Past;
-use quorate_client::{Api, ApiError, At, KvApi};
+use quorate_client::calls::parallel::{ChainAction, Movement, NewValue};
+use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::parallel::{FINAL_MAP, key};
 use quorate_ledger::proofs::{CftFinalFile, FinalFile};
 use quorate_replica::kv::Code;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::block::views_file;
 use super::{names, proof_file, proposal};
 use crate::args::{Format, OwnerFlags, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember};
 use crate::error::{CliError, Result};
-use crate::output::{Report, inline, or_blank, table};
+use crate::output::{Detail, Report, inline, or_blank, table, to_json};
 use crate::wait::{Polled, until};
 
 /// Runs the command; `None` if it has printed everything already.
@@ -34,24 +31,21 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
         ParaCommand::List { group } => list(api, &group).await,
         ParaCommand::Status { group, chain } => status(api, &group, &chain).await,
         ParaCommand::Create(ParaCreate { group, chain, members, empty_block_interval, flags }) => {
-            let body = json!({
-                "action": "create",
-                "title": chain,
-                "members": members,
-                "empty_block_interval": empty_block_interval,
-            });
-            change(api, &group, &chain, body, &flags).await
+            let action =
+                ChainAction::Create { members, empty_block_interval: Some(empty_block_interval) };
+            change(api, &group, &chain, &action, &flags).await
         }
         ParaCommand::Follow { group, chain } => {
-            execute(api, &group, &chain, "follow", &format!("follows {chain}")).await
+            execute(api, &group, &chain, &ChainAction::Follow, &format!("follows {chain}")).await
         }
         ParaCommand::Unfollow { group, chain, force } => {
-            let body = json!({ "action": "unfollow", "title": chain, "force": force });
-            let answer: ChainChange = api.post(&path(&group), &body).await?;
-            Ok(Report::new(json!(answer), format!("this node no longer follows {chain}")))
+            let (action, options) = (ChainAction::Unfollow { force }, ProposalOptions::default());
+            let answer = api.change_chain(&group, &chain, &action, &options).await?;
+            Ok(Report::of(&answer, format!("this node no longer follows {chain}")))
         }
         ParaCommand::Recommit { group, chain } => {
-            execute(api, &group, &chain, "recommit", &format!("executes {chain} again")).await
+            let does = format!("executes {chain} again");
+            execute(api, &group, &chain, &ChainAction::Recommit, &does).await
         }
         ParaCommand::Member(command) => member(api, command).await,
         ParaCommand::Asset(command) => asset(api, command).await,
@@ -62,24 +56,16 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
                         "nothing was sent; `quorate para follow GROUP CHAIN`, or leave out --wait",
                     ));
             }
-            let value = add.map_or_else(|| json!(value), |amount| json!({ "add": amount }));
-            let body = json!({ "entries": [{ "map": map, "key": key, "value": value }] });
-            let answer: AcceptedTrx =
-                api.post(&format!("{}/{chain}/write", path(&group)), &body).await?;
+            let value = add.map_or(NewValue::Set(value), |add| NewValue::Add { add });
+            let answer = api.write_to_chain(&group, &chain, (&map, &key), &value).await?;
             if end.wait {
                 result(api, &group, &chain, &answer.trx_id, end.limit()).await
             } else {
-                Ok(Report::new(json!(answer), format!("accepted as trx {}", answer.trx_id)))
+                Ok(Report::of(&answer, format!("accepted as trx {}", answer.trx_id)))
             }
         }
         ParaCommand::Get { group, chain, map, key, at } => {
-            let query = format!("map={}&key={}{}", escaped(&map), escaped(&key), at_of(at));
-            let path = format!("{}/{chain}/value?{query}", path(&group));
-            let found = api.get::<ChainValue>(&path).await;
-            // Only a node that has read the present says this.
-            if found.as_ref().is_err_and(|error| error.to_string() == "the key has no value") {
-                require_past(&path, at, None)?;
-            }
+            let found = api.chain_value(&group, &chain, (&map, &key), at).await;
             let found = found.map_err(|error| match error {
                 ApiError::Refused { cause: Some(Cause::NoSuchKey), .. } => CliError::from(error)
                     .hint(format!(
@@ -87,23 +73,17 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
                     )),
                 error => error.into(),
             })?;
-            require_past(&path, at, found.at)?;
-            Ok(Report::verbatim(json!(found), found.value))
+            Ok(Report::verbatim(to_json(&found), found.value))
         }
         ParaCommand::Keys { group, chain, map, from, to, limit, at } => {
-            let [from, to] = [from, to].map(|key| escaped(&key.unwrap_or_default()));
-            let query =
-                format!("map={}&from={from}&to={to}&limit={limit}{}", escaped(&map), at_of(at));
-            let path = format!("{}/{chain}/keys?{query}", path(&group));
-            let page: Entries = api.get(&path).await?;
-            require_past(&path, at, page.at)?;
-            let (height, has_more) = (page.at, page.next.is_some());
-            let mut report = super::kv::list(&map, &page.decode(&path)?);
-            if let Some(height) = height {
-                report.value["at"] = json!(height);
-                report.human.extend(has_more.then(|| format!(" --at {height}")));
-            }
-            Ok(report)
+            let [from, to] = [from, to].map(Option::unwrap_or_default);
+            let (page, height) =
+                api.chain_keys(&group, &chain, [&map, &from, &to], limit, at).await?;
+            let mut report = super::kv::list(&map, &page);
+            report
+                .human
+                .extend(height.filter(|_| page.token.is_some()).map(|at| format!(" --at {at}")));
+            Ok(report.with(&height.map(Detail::At)))
         }
         ParaCommand::Trx { group, chain, trx, end } => {
             result(api, &group, &chain, &trx, end.limit()).await
@@ -117,20 +97,11 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
                 settled.block_id,
                 out.display()
             );
-            Ok(Report::new(json!(settled), human))
+            Ok(Report::of(&settled, human))
         }
         ParaCommand::Block { group, chain, height } => block(api, &group, &chain, height).await,
     };
     report.map(Some)
-}
-
-fn at_of(at: Option<At>) -> String {
-    at.map(|at| format!("&at={at}")).unwrap_or_default()
-}
-
-/// Checks that the answer to `at` names its height.
-fn require_past(path: &str, at: Option<At>, height: Option<u64>) -> Result<(), ApiError> {
-    at.map_or(Ok(()), |at| Past::of(path, at, height, ()).map(drop))
 }
 
 const fn standing(is_final: bool) -> &'static str {
@@ -138,7 +109,7 @@ const fn standing(is_final: bool) -> &'static str {
 }
 
 async fn block(api: &Api, group: &str, chain: &str, height: u64) -> Result<Report> {
-    let block: ChainBlock = api.get(&format!("{}/{chain}/block/{height}", path(group))).await?;
+    let block = api.chain_block(group, chain, height).await?;
     let mut rows = table(["trx", "writes", "took effect"]).with_ids(&["trx"]);
     for trx in &block.trxs {
         rows.add_row([&*trx.trx_id, &trx.writes.to_string(), if trx.done { "yes" } else { "no" }]);
@@ -146,7 +117,7 @@ async fn block(api: &Api, group: &str, chain: &str, height: u64) -> Result<Repor
     let (standing, main, hash) = (standing(block.r#final), block.main.block, &block.hash);
     let human =
         format!("{rows}\nblock {height}, {standing}, from block {main} of the group; hash {hash}");
-    Ok(Report::new(json!(block), human))
+    Ok(Report::of(&block, human))
 }
 
 /// `quorate para trx`.
@@ -157,13 +128,12 @@ async fn result(
     trx: &str,
     wait: Option<Duration>,
 ) -> Result<Report> {
-    let path = format!("{}/{chain}/trx/{}", path(group), escaped(trx));
     let found = match wait {
         // A node that does not follow the chain never finds the trx, so do not wait there.
         Some(limit) if api.chain(group, chain).await?.chain.here.is_some() => {
-            final_result(api, &path, limit).await?
+            final_result(api, (group, chain, trx), limit).await?
         }
-        _ => api.get(&path).await?,
+        _ => api.chain_trx(group, chain, trx).await?,
     };
     let standing = standing(found.r#final);
     let human = match (found.height, found.done) {
@@ -184,15 +154,19 @@ async fn result(
             (Some(_), _) => Code::RefusedByRule.hint(),
             _ => "a condition did not hold, a value was no number, or the balance was too low",
         };
-        return Err(CliError::failed(human).with(json!(found)).hint(hint));
+        return Err(CliError::failed(human).with(&found).hint(hint));
     }
-    Ok(Report::new(json!(found), human))
+    Ok(Report::of(&found, human))
 }
 
-/// Waits until the result at `path` is final, or the node has dropped the trx.
-async fn final_result(api: &Api, path: &str, limit: Duration) -> Result<ChainTrxResult> {
+/// Waits until the result is final, or the node has dropped the trx.
+async fn final_result(
+    api: &Api,
+    (group, chain, trx): (&str, &str, &str),
+    limit: Duration,
+) -> Result<ChainTrxResult> {
     let ended = until("the final result of the trx", limit, || async {
-        match api.get::<ChainTrxResult>(path).await {
+        match api.chain_trx(group, chain, trx).await {
             Ok(found) if found.r#final => Polled::Done(Ok(found)),
             Ok(found) => Polled::NotYet(format!("block {} is not final", or_blank(found.height))),
             Err(ApiError::Refused { code, .. }) if code == "not_found" => {
@@ -216,7 +190,7 @@ pub async fn proof(
     chain: &str,
     height: u64,
 ) -> Result<(Value, FinalHeight)> {
-    let settled: FinalHeight = api.get(&format!("{}/{chain}/final/{height}", path(group))).await?;
+    let settled = api.final_height(group, chain, height).await?;
     let record = chain.parse().map(|title| key(&title, &height.to_be_bytes())).unwrap_or_default();
     let (title, height) = (chain.to_owned(), Some(height));
     if let Some(id) = &settled.transaction_id {
@@ -224,10 +198,10 @@ pub async fn proof(
         let receipt = kv.receipt(id).await?.ok_or_else(|| {
             CliError::failed("the node is still loading the receipt").hint("try again in a moment")
         })?;
-        let entry = super::stream::entry(api, Some(group), id).await?.as_str().map(str::to_owned);
+        let entry = super::stream::entry(api, Some(group), id).await?;
         let (group_id, lineage) = (Some(group.to_owned()), Some(super::tx::lineage(&kv).await?));
         let file = CftFinalFile { group_id, title, height, receipt, entry, lineage };
-        return Ok((json!(file), settled));
+        return Ok((to_json(&file), settled));
     }
     let older = async || {
         let written = api.written(group, settled.block_id).await?.encoded;
@@ -243,14 +217,6 @@ pub async fn proof(
     Ok((file, settled))
 }
 
-fn path(group: &str) -> String {
-    format!("/api/v1/group/{group}/parallel")
-}
-
-fn escaped(text: &str) -> String {
-    percent_encoding::utf8_percent_encode(text, percent_encoding::NON_ALPHANUMERIC).to_string()
-}
-
 async fn asset(api: &Api, command: ParaAsset) -> Result<Report> {
     let (action, on, flags) = match command {
         ParaAsset::Issue { on, flags } => ("issue", on, flags),
@@ -258,68 +224,63 @@ async fn asset(api: &Api, command: ParaAsset) -> Result<Report> {
         ParaAsset::Deposit(on) => ("deposit", on, OwnerFlags::default()),
         ParaAsset::Withdraw(on) => ("withdraw", on, OwnerFlags::default()),
         ParaAsset::Balance { group, asset, member } => {
-            let member =
-                member.map_or_else(String::new, |member| format!("?member={}", escaped(&member)));
-            let path = format!("/api/v1/group/{group}/assets/{asset}{member}");
-            let balance: Balance = api.get(&path).await?;
+            let balance = api.balance(&group, &asset, member.as_deref()).await?;
             let mut rows = table(["where", &asset]);
             rows.add_row(["the group", &balance.amount.to_string()]);
             for (title, amount) in &balance.chains {
                 rows.add_row([format!("chain {title}"), amount.to_string()]);
             }
-            return Ok(Report::new(json!(balance), rows.to_string()));
+            return Ok(Report::of(&balance, rows.to_string()));
         }
     };
     let ParaAmount { group, asset, amount, to, chain } = on;
-    let body = json!({
-        "action": action,
-        "asset": asset,
-        "amount": amount,
-        "to": to,
-        "title": chain,
-    });
-    let body = proposal::options(api, &group, &flags).await?.added_to(body);
-    let answer: AssetMovement = api.post(&format!("/api/v1/group/{group}/assets"), &body).await?;
-    if let Some(report) = proposal::outcome(api, &group, &answer, &flags).await? {
-        return Ok(report);
+    let movement = Movement { action, asset: &asset, amount, to, title: chain };
+    let options = proposal::options(api, &group, &flags).await?;
+    let answer = api.move_asset(&group, &movement, &options).await?;
+    if let Some(outcome) = proposal::outcome(api, &group, &answer, &answer.proposed, &flags).await?
+    {
+        return Ok(outcome.report);
     }
     wait_for_block(api, &group, Some(&answer.trx_id), &flags).await?;
     let human = format!(
         "accepted as trx {}; `quorate para asset balance {group} {asset}` shows what comes of it",
         answer.trx_id
     );
-    Ok(Report::new(json!(answer), human))
+    Ok(Report::of(&answer, human))
 }
 
 /// Asks the node to execute a chain. `does` describes the action in the report.
-async fn execute(api: &Api, group: &str, chain: &str, action: &str, does: &str) -> Result<Report> {
-    let body = json!({ "action": action, "title": chain });
-    let answer: ChainChange = api.post(&path(group), &body).await?;
+async fn execute(
+    api: &Api,
+    group: &str,
+    chain: &str,
+    action: &ChainAction,
+    does: &str,
+) -> Result<Report> {
+    let answer = api.change_chain(group, chain, action, &ProposalOptions::default()).await?;
     let human =
         format!("this node {does}; `quorate para status {group} {chain}` shows how far it is");
-    Ok(Report::new(json!(answer), human))
+    Ok(Report::of(&answer, human))
 }
 
 async fn member(api: &Api, command: ParaMember) -> Result<Report> {
-    let about = |action, member| json!({ "action": action, "member": member });
     let flags = match &command {
         ParaMember::Add(on) | ParaMember::Remove(on) => on.flags.clone(),
         _ => OwnerFlags::default(),
     };
-    let (group, chain, mut body) = match command {
-        ParaMember::Add(on) => (on.group, on.chain, about("add", Some(on.member))),
-        ParaMember::Remove(on) => (on.group, on.chain, about("remove", Some(on.member))),
-        ParaMember::Join(on) => (on.group, on.chain, about("join", on.member)),
-        ParaMember::Quit(on) => (on.group, on.chain, about("quit", on.member)),
+    let (group, chain, action) = match command {
+        ParaMember::Add(on) => (on.group, on.chain, ChainAction::Add { member: on.member }),
+        ParaMember::Remove(on) => (on.group, on.chain, ChainAction::Remove { member: on.member }),
+        ParaMember::Join(on) => (on.group, on.chain, ChainAction::Join { member: on.member }),
+        ParaMember::Quit(on) => (on.group, on.chain, ChainAction::Quit { member: on.member }),
         ParaMember::Vote { group, chain, proposal, against } => {
-            (group, chain, json!({ "action": "vote", "proposal": proposal, "approve": !against }))
+            (group, chain, ChainAction::Vote { proposal, approve: !against })
         }
         ParaMember::Cancel { group, chain, proposal } => {
-            (group, chain, json!({ "action": "cancel", "proposal": proposal }))
+            (group, chain, ChainAction::Cancel { proposal })
         }
     };
-    body["title"] = chain.clone().into();
-    change(api, &group, &chain, body, &flags).await
+    change(api, &group, &chain, &action, &flags).await
 }
 
 /// With `--wait`, waits until a trx has taken effect in the main group.
@@ -342,52 +303,52 @@ async fn change(
     api: &Api,
     group: &str,
     chain: &str,
-    body: Value,
+    action: &ChainAction,
     flags: &OwnerFlags,
 ) -> Result<Report> {
-    let body = proposal::options(api, group, flags).await?.added_to(body);
-    let answer: ChainChange = api.post(&path(group), &body).await?;
-    if let Some(report) = proposal::outcome(api, group, &answer, flags).await? {
-        return Ok(report);
+    let options = proposal::options(api, group, flags).await?;
+    let answer = api.change_chain(group, chain, action, &options).await?;
+    if let Some(outcome) = proposal::outcome(api, group, &answer, &answer.proposed, flags).await? {
+        return Ok(outcome.report);
     }
     wait_for_block(api, group, answer.trx_id.as_deref(), flags).await?;
     let human = format!(
         "said by trx {}; `quorate para status {group} {chain}` shows what comes of it",
         or_blank(answer.trx_id.as_ref())
     );
-    Ok(Report::new(json!(answer), human))
+    Ok(Report::of(&answer, human))
 }
 
 async fn list(api: &Api, group: &str) -> Result<Report> {
-    let list: Received<ParallelChains> = api.get(&path(group)).await?;
+    let list = api.chains(group).await?;
     let mut rows = table(["chain", "members", "final height", "height here", "state here"]);
-    for chain in list.answer.chains {
+    for chain in &list.chains {
         rows.add_row([
-            chain.title,
+            chain.title.clone(),
             chain.members.len().to_string(),
-            chain.r#final.map_or(0, |last| last.height).to_string(),
+            chain.r#final.as_ref().map_or(0, |last| last.height).to_string(),
             or_blank(chain.here.as_ref().map(|here| here.height)),
-            chain.here.map_or_else(|| "not followed".to_owned(), |here| here.state),
+            chain.here.as_ref().map_or("not followed", |here| &here.state).to_owned(),
         ]);
     }
-    Ok(Report::new(list.json, rows.to_string()))
+    Ok(Report::of(&list, rows.to_string()))
 }
 
 async fn status(api: &Api, group: &str, chain: &str) -> Result<Report> {
     let found = api.chain(group, chain).await?;
-    let ChainDetails { chain, next, proposals } = found.answer;
+    let ChainDetails { chain, next, proposals } = &found.answer;
     let names = names::fetch(api, group).await;
     let mut rows = table(["member", "result"]).with_ids(&["member"]);
-    for member in chain.members {
-        let said = next.commits.iter().find(|commit| commit.member == member);
+    for member in &chain.members {
+        let said = next.commits.iter().find(|commit| commit.member == *member);
         let result = format!("{:.16}", said.map_or("nothing yet", |said| &said.outcome.hash));
-        rows.add_row([names::of(&names, &member), result]);
+        rows.add_row([names::of(&names, member), result]);
     }
-    let settled = match chain.r#final {
+    let settled = match &chain.r#final {
         Some(last) => format!("height {} is final", last.height),
         None => "no height is final yet".to_owned(),
     };
-    let here = match chain.here {
+    let here = match &chain.here {
         Some(ChainProgress { height, sent, committed, explanation, .. }) => {
             format!(
                 "this node: produced {height}, sent {sent}, committed {committed}; {explanation}"
@@ -398,9 +359,9 @@ async fn status(api: &Api, group: &str, chain: &str) -> Result<Report> {
     let mut human =
         format!("{rows}\n{settled}; the results above are for height {}\n{here}", next.height);
     for ChainProposal { proposal, member, joins, r#for: votes, against, .. } in proposals {
-        let (member, change) = (names::of(&names, &member), if joins { "joins" } else { "quits" });
+        let (member, change) = (names::of(&names, member), if *joins { "joins" } else { "quits" });
         human +=
             &format!("\nproposal {proposal}: {member} {change}; {votes} for, {against} against");
     }
-    Ok(Report::new(found.json, human))
+    Ok(Report::of(&found, human))
 }

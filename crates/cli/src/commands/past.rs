@@ -10,18 +10,19 @@ use quorate_client::calls::ledger::Claimed;
 use quorate_client::group::{self, Anchor, Group, Options, Standing};
 use quorate_client::{Api, ApiError, At, KvApi};
 use quorate_ledger::anchor::AnchorKind;
-use quorate_ledger::proofs::Content;
+use quorate_ledger::ids::TrxId;
 use quorate_ledger::proofs::proof::{Facts, KeyFact, WriteFact};
+use quorate_ledger::proofs::{Content, TakenOver};
 use quorate_ledger::state::entry::Version;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
 use super::changes::{WAITING, indexed};
-use super::kv::{self, cell, explain};
+use super::kv::{self, KeyState, Stored, cell, explain};
 use super::proof_file;
-use super::verify::show_content;
 use crate::args::{Format, HistoryArgs, ReadFlags};
 use crate::error::{CliError, Result};
-use crate::output::{Report, inline, print_line, print_note, table, text};
+use crate::output::{Detail, Report, or_blank, print_line, print_note, table};
 
 /// Writes that `kv history` asks for in one proof.
 const PAGE: u64 = 1000;
@@ -36,8 +37,54 @@ pub struct Reader<'a> {
     pub file: Option<PathBuf>,
 }
 
-/// Keys with their contents, and the fields of JSON that say after which block.
-type Found = (Vec<KeyFact>, Value);
+/// Keys with their contents.
+type Found<'a> = (Vec<KeyFact>, Source<'a>);
+
+/// After which block the command has read, and what proves the answer.
+#[derive(Default, Serialize)]
+struct Source<'a> {
+    at: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    file: Option<&'a Path>,
+    #[serde(flatten)]
+    verified: Option<Verified>,
+}
+
+/// How far a verified answer can be believed.
+#[derive(Serialize)]
+struct Verified {
+    verified: bool,
+    time: String,
+    level: &'static str,
+    rests_on: Vec<&'static str>,
+    takeovers: Vec<TakenOver>,
+}
+
+/// The source of a verified history, which ends with the block `head`.
+#[derive(Serialize)]
+struct Head {
+    head: u64,
+    #[serde(flatten)]
+    verified: Verified,
+}
+
+#[derive(Serialize)]
+struct Revisions<'a> {
+    changes: Vec<Revision<'a>>,
+    next: Option<String>,
+}
+
+#[derive(Serialize)]
+struct Revision<'a> {
+    version: String,
+    block: u64,
+    time: String,
+    trx_id: TrxId,
+    deleted: bool,
+    unreadable: bool,
+    #[serde(flatten)]
+    value: Stored<'a>,
+}
 
 impl Reader<'_> {
     /// Whether this module answers; else the command reads the present and trusts the node.
@@ -66,8 +113,8 @@ impl Reader<'_> {
         key: &str,
         (format, show_version): (Format, bool),
     ) -> Result<Option<Report>> {
-        let mut unit = "block";
-        let (facts, mut value) =
+        let (mut unit, mut version) = ("block", None);
+        let (facts, source) =
             match (self.flags.at, self.file.is_some() || self.flags.anchor.is_some()) {
                 (Some(at), false) => {
                     let kv = self.kv();
@@ -76,47 +123,51 @@ impl Reader<'_> {
                         .map_err(explain)?;
                     unit = self.unit().await;
                     print_note(&format!("after {unit} {}", past.block));
-                    let version = past.found.as_ref().and_then(|found| found.version.clone());
+                    version = Some(past.found.as_ref().and_then(|found| found.version.clone()));
                     let content =
                         past.found.map_or(Content::Absent, |found| Content::Plain(found.body));
                     (
                         vec![KeyFact::unversioned(map, key.as_bytes(), content)],
-                        json!({ "at": past.block, "version": version }),
+                        Source { at: past.block, ..Source::default() },
                     )
                 }
                 _ => self.proved(map, Some(key.as_bytes())).await?,
             };
         let fact =
             facts.into_iter().find(|fact| fact.key == key.as_bytes()).ok_or_else(other_proof)?;
-        (value["map"], value["key"]) = (json!(map), json!(key));
-        value["present"] = json!(fact.content != Content::Absent);
-        if let Some(version) = fact.version.filter(|_| fact.content != Content::Absent) {
-            value["version"] = json!(version.to_string());
-        }
-        show_content(&fact.content, &mut value);
-        let absent = format!("there is no key {key:?} in map {map:?} after {unit} {}", value["at"]);
+        let present = fact.content != Content::Absent;
+        let proved = fact.version.filter(|_| present).map(|version| Some(version.to_string()));
+        let state = KeyState {
+            map,
+            key,
+            present,
+            value: Stored::of(fact.content.plain()),
+            version: proved.or(version),
+        };
+        let named = state.version.clone().flatten();
+        let absent = format!("there is no key {key:?} in map {map:?} after {unit} {}", source.at);
         match (&fact.content, format) {
             (Content::Absent, _) if self.file.is_none() => {
                 let hint =
                     format!("`quorate kv history {map} {key}` shows when it has had a value");
-                return Err(CliError::failed(absent).hint(hint).with(value));
+                return Err(CliError::failed(absent).hint(hint).with(state).with(source));
             }
-            _ if show_version && value["version"].is_null() => {
+            _ if show_version && named.is_none() => {
                 let hint = "values have versions from block format 5 on, if the node has the block of their write";
                 return Err(CliError::failed("the node names no version of the value").hint(hint));
             }
-            (_, Format::Human) if show_version => print_line(&inline(text(&value, "version"))),
+            (_, Format::Human) if show_version => print_line(&or_blank(named)),
             (Content::Plain(bytes), Format::Human) => kv::print_value(bytes),
             (Content::Absent, Format::Human) => print_note(&absent),
             (Content::Unreadable, Format::Human) => print_note("the node cannot decrypt the value"),
-            _ => return Ok(Some(Report::new(value, ""))),
+            _ => return Ok(Some(Report::of(&state, "").with(&source))),
         }
         Ok(None)
     }
 
     /// `quorate kv list`. A proof has the whole map.
     pub async fn list(&self, map: &str, range: KeyRange<'_>, limit: usize) -> Result<Report> {
-        let (listed, fields) =
+        let (listed, source) =
             match (self.flags.at, self.file.is_some() || self.flags.anchor.is_some()) {
                 (Some(at), false) => {
                     let kv = self.kv();
@@ -134,29 +185,24 @@ impl Reader<'_> {
                             .map_err(explain)?;
                     }
                     print_note(&format!("after {} {}", self.unit().await, past.block));
-                    (past.found, json!({ "at": past.block }))
+                    (past.found, Source { at: past.block, ..Source::default() })
                 }
                 _ => {
-                    let (facts, fields) = self.proved(map, None).await?;
+                    let (facts, source) = self.proved(map, None).await?;
                     let rows = facts
                         .into_iter()
                         .map(|it| (it.key, it.content.plain().map(<[u8]>::to_vec)));
-                    (Listed { entries: rows.collect(), ..Listed::default() }, fields)
+                    (Listed { entries: rows.collect(), ..Listed::default() }, source)
                 }
             };
         let mut report = kv::list(map, &listed);
         if listed.token.is_some() {
-            report.human += &format!(" --at {}", fields["at"]);
+            report.human += &format!(" --at {}", source.at);
         }
-        fields
-            .as_object()
-            .into_iter()
-            .flatten()
-            .for_each(|(name, it)| report.value[name] = it.clone());
-        Ok(report)
+        Ok(report.with(&source))
     }
 
-    async fn proved(&self, map: &str, key: Option<&[u8]>) -> Result<Found> {
+    async fn proved(&self, map: &str, key: Option<&[u8]>) -> Result<Found<'_>> {
         kv::catch_up(&self.kv(), map, self.consistency).await?;
         match (&self.file, self.flags) {
             (Some(file), ReadFlags { at: Some(at), .. }) => self.saved((map, key, at), file).await,
@@ -164,7 +210,11 @@ impl Reader<'_> {
         }
     }
 
-    async fn saved(&self, (map, key, at): (&str, Option<&[u8]>, At), file: &Path) -> Result<Found> {
+    async fn saved<'f>(
+        &self,
+        (map, key, at): (&str, Option<&[u8]>, At),
+        file: &'f Path,
+    ) -> Result<Found<'f>> {
         let (facts, json) = self.claimed(Claimed::Past(map, key, at)).await?;
         let Facts::Past(past) = facts else { return Err(other_proof()) };
         if past.map != map || past.is_whole != key.is_none() || at.fit(&past) == Fit::Other {
@@ -179,7 +229,7 @@ impl Reader<'_> {
             ));
         }
         save(file, &json, &format!(" --at {demand}"))?;
-        Ok((past.entries, json!({ "at": block, "file": file })))
+        Ok((past.entries, Source { at: block, file: Some(file), verified: None }))
     }
 
     /// What the node's proof claims, and its file. It does not check who has signed.
@@ -208,7 +258,7 @@ impl Reader<'_> {
         ))
     }
 
-    async fn verified(&self, map: &str, key: Option<&[u8]>) -> Result<Found> {
+    async fn verified(&self, map: &str, key: Option<&[u8]>) -> Result<Found<'_>> {
         let ((mut group, anchor), mut has_said) = (self.open()?, false);
         let fact = |key: &[u8], value: Option<Vec<u8>>| {
             KeyFact::unversioned(map, key, value.map_or(Content::Absent, Content::Plain))
@@ -242,7 +292,8 @@ impl Reader<'_> {
                 "warning: a cft group proves this write to the key, but not that no later one exists",
             );
         }
-        Ok((facts, standing_of(position.block, &standing)))
+        let verified = Some(standing_of(position.block, standing));
+        Ok((facts, Source { at: position.block, file: None, verified }))
     }
 
     /// `quorate kv history`, newest first.
@@ -260,7 +311,7 @@ impl Reader<'_> {
                 return Err(other_proof());
             }
             save(file, &json, "")?;
-            return Ok(revisions(&found.writes, group::older(&found), json!({ "file": file })));
+            return Ok(revisions(&found.writes, group::older(&found), Detail::File(file)));
         }
         let (mut group, _) = self.open()?;
         let first = group.history(map, key, from, page(0)).await.map_err(unverified)?;
@@ -280,9 +331,8 @@ impl Reader<'_> {
             // Later pages may have moved the anchor, and inherit all that the first has rested on.
             (next, standing) = (further.next, Standing { time: standing.time, ..further.standing });
         }
-        let mut fields = standing_of(first.position.block, &standing);
-        fields["head"] = fields.as_object_mut().and_then(|it| it.remove("at")).unwrap_or_default();
-        Ok(revisions(&writes, next, fields))
+        let head = first.position.block;
+        Ok(revisions(&writes, next, Head { head, verified: standing_of(head, standing) }))
     }
 }
 
@@ -296,7 +346,7 @@ fn save(file: &Path, json: &Value, demand: &str) -> Result<()> {
 }
 
 /// Says how far a verified answer can be believed.
-fn standing_of(block: u64, standing: &Standing) -> Value {
+fn standing_of(block: u64, standing: Standing) -> Verified {
     let (time, level) = (format_time(standing.time), standing.level.name());
     print_note(&format!("verified after block {block} of {time}, level {level}"));
     standing.rests_on.iter().for_each(|reliance| print_note(&format!("warning: {reliance}")));
@@ -307,11 +357,15 @@ fn standing_of(block: u64, standing: &Standing) -> Value {
         ));
     }
     let rests_on = Vec::from_iter(standing.rests_on.iter().map(|reliance| reliance.name()));
-    json!({ "at": block, "time": time, "verified": true, "level": level, "rests_on": rests_on, "takeovers": standing.takeovers })
+    Verified { verified: true, time, level, rests_on, takeovers: standing.takeovers }
 }
 
-/// Adds proved writes to the fields of a report. `next` is the version of the write before them.
-pub(super) fn revisions(writes: &[WriteFact], next: Option<Version>, mut value: Value) -> Report {
+/// Reports proved writes with the fields of their `source`. `next` is the version of the write before them.
+pub(super) fn revisions(
+    writes: &[WriteFact],
+    next: Option<Version>,
+    source: impl Serialize,
+) -> Report {
     let (mut rows, mut changes) = (table(["version", "time", "trx", "value"]), Vec::new());
     for WriteFact { entry, item, time } in writes {
         let (version, time) = (entry.version.unwrap_or_default(), format_time(*time));
@@ -321,24 +375,23 @@ pub(super) fn revisions(writes: &[WriteFact], next: Option<Version>, mut value: 
             Content::Unreadable => "(unreadable)".to_owned(),
         };
         rows.add_row([version.to_string(), time.clone(), item.to_string(), shown]);
-        let mut change = json!({
-            "version": version.to_string(),
-            "block": version.block,
-            "time": time,
-            "trx_id": item,
-            "deleted": entry.content == Content::Absent,
-            "unreadable": entry.content == Content::Unreadable,
+        changes.push(Revision {
+            version: version.to_string(),
+            block: version.block.0,
+            time,
+            trx_id: *item,
+            deleted: entry.content == Content::Absent,
+            unreadable: entry.content == Content::Unreadable,
+            value: Stored::of(entry.content.plain()),
         });
-        show_content(&entry.content, &mut change);
-        changes.push(change);
     }
     let end = match next {
         Some(next) => format!("more: --from {next}"),
         None if writes.is_empty() => "the key has no write of block format 5".to_owned(),
         None => "the key has no earlier write of block format 5".to_owned(),
     };
-    (value["changes"], value["next"]) = (json!(changes), json!(next.map(|next| next.to_string())));
-    Report::new(value, if writes.is_empty() { end } else { format!("{rows}\n{end}") })
+    let human = if writes.is_empty() { end } else { format!("{rows}\n{end}") };
+    Report::of(&Revisions { changes, next: next.map(|next| next.to_string()) }, human).with(&source)
 }
 
 fn other_proof() -> CliError {

@@ -3,12 +3,8 @@
 use std::time::Duration;
 
 use quorate_client::Api;
-use quorate_client::answers::Received;
-use quorate_client::answers::operations::{
-    AddedPeer, AddedPeers, KnownMember, PeerList, Reach, RemovedPeer,
-};
+use quorate_client::answers::operations::{AddedPeer, KnownMember, PeerList, Reach};
 use quorate_node::clock::seconds_since;
-use serde_json::json;
 
 use crate::args::PeerCommand;
 use crate::error::{CliError, Result};
@@ -22,18 +18,17 @@ pub async fn run(api: &Api, command: PeerCommand) -> Result<Report> {
         PeerCommand::List => list(api).await,
         PeerCommand::Add { addresses } => add(api, &addresses).await,
         PeerCommand::Remove { peer } => {
-            let removed: Received<RemovedPeer> =
-                api.post("/api/v1/peers/remove", &json!({ "peer_id": peer })).await?;
+            let removed = api.remove_peer(&peer).await?;
             if !removed.known {
                 return Err(CliError::failed(format!("peer {peer} is not known here"))
-                    .with(removed.json)
+                    .with(removed)
                     .hint("`quorate peer list` shows the peers of the node"));
             }
             let human = format!(
                 "forgot the addresses of {peer}; it may connect again, and members of its groups may \
                  name it again"
             );
-            Ok(Report::new(removed.json, human))
+            Ok(Report::of(&removed, human))
         }
     }
 }
@@ -61,12 +56,11 @@ async fn list(api: &Api) -> Result<Report> {
         human.push_str("\n\nmembers that cannot be reached\n");
         human.push_str(&missing);
     }
-    Ok(Report::new(found.json, human))
+    Ok(Report::of(&found, human))
 }
 
 async fn add(api: &Api, addresses: &[String]) -> Result<Report> {
-    let result: Received<AddedPeers> =
-        api.post("/api/v1/peers", &json!({ "addresses": addresses })).await?;
+    let result = api.add_peers(addresses).await?;
     let line = |AddedPeer { address, peer_id, kept, connected, error }: &AddedPeer| {
         let error = error.as_deref().unwrap_or_default();
         match (connected, kept) {
@@ -80,10 +74,10 @@ async fn add(api: &Api, addresses: &[String]) -> Result<Report> {
     let lines: Vec<String> = result.added.iter().map(line).collect();
     if result.added.iter().any(|added| !added.connected && !added.kept) {
         return Err(CliError::failed(lines.join("\n"))
-            .with(result.json)
+            .with(result)
             .hint("give the whole address that the other node prints when it starts"));
     }
-    Ok(Report::new(result.json, lines.join("\n")))
+    Ok(Report::of(&result, lines.join("\n")))
 }
 
 /// How long ago a peer or member was last connected.

@@ -7,20 +7,19 @@ use std::path::Path;
 use std::time::Duration;
 
 use quorate_client::answers::Received;
-use quorate_client::answers::consortium::{Proposal, ProposalStatus, Proposed, Verdict};
+use quorate_client::answers::consortium::{OwnersAct, Proposal, ProposalStatus, Proposed, Verdict};
 use quorate_client::answers::error::Cause;
 use quorate_client::calls::consortium::{ProposalOptions, Until};
 use quorate_client::{Api, ApiError};
-use serde::{Deserialize as _, Serialize};
-use serde_json::{Value, json};
+use serde::Serialize;
 use tokio::time::Instant;
 
-pub use self::offline::{NAMES_UNSIGNED, write_for_owners};
+pub use self::offline::{NAMES_UNSIGNED, Signed, write_for_owners};
 use super::consensus::takeover;
 use crate::args::{OwnerFlags, ProposalCommand, VoteArgs, WaitFlags};
 use crate::error::{CliError, Result};
 use crate::input;
-use crate::output::{Report, print_note, spinner};
+use crate::output::{Detail, Report, print_note, spinner};
 use crate::wait::{Polled, until};
 
 /// How long a command waits until a proposal or a vote has reached this node's ledger. After that it reports them as
@@ -31,6 +30,25 @@ const ONE_WAIT: Duration = Duration::from_secs(20);
 /// The digits of a proposal's id, and the fewest that stand for it.
 const DIGITS: std::ops::RangeInclusive<usize> = 4..=64;
 
+/// The end of a command that has made a proposal or voted on one.
+pub struct Outcome {
+    pub report: Report,
+    /// Whether the proposal has taken effect.
+    pub is_done: bool,
+}
+
+/// The node's answer to such a command, and its proposal as far as the command has seen it.
+#[derive(Serialize)]
+struct Followed<'a, A> {
+    #[serde(flatten)]
+    answer: &'a A,
+    proposal_id: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    status: Option<ProposalStatus>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    proposal: Option<&'a Received<Proposal>>,
+}
+
 pub async fn run(api: &Api, command: ProposalCommand) -> Result<Report> {
     match command {
         ProposalCommand::List { group, all, ids } => list(api, &group, all, ids).await,
@@ -40,9 +58,10 @@ pub async fn run(api: &Api, command: ProposalCommand) -> Result<Report> {
                 offline::write(&path, found.file.as_ref(), &group)?;
             }
             if waiting.wait {
-                return follow(api, &group, &found.proposal_id, json!({}), waiting, true).await;
+                let ended = follow(api, &group, &found.proposal_id, &(), waiting, true).await?;
+                return Ok(ended.report);
             }
-            Ok(Report::new(found.json, text::whole(&found.answer, &group)))
+            Ok(Report::of(&found, text::whole(&found.answer, &group)))
         }
         ProposalCommand::Approve(args) => vote(api, args, Verdict::Approve).await,
         ProposalCommand::Reject(args) => vote(api, args, Verdict::Reject).await,
@@ -66,7 +85,7 @@ pub async fn options(api: &Api, group: &str, flags: &OwnerFlags) -> Result<Propo
     })
 }
 
-/// The report of an owner's command that has got this answer; `None` if the node has acted directly.
+/// The end of an owner's command that has got this answer, of which `proposed` is a part; `None` if the node has acted directly.
 ///
 /// # Errors
 /// If the proposal has ended without effect, or `--wait` has timed out.
@@ -74,23 +93,38 @@ pub async fn outcome(
     api: &Api,
     group: &str,
     answer: &impl Serialize,
+    proposed: &Proposed,
     flags: &OwnerFlags,
-) -> Result<Option<Report>> {
-    let answer = json!(answer);
-    let Proposed { proposal_id, draft } = Proposed::deserialize(&answer).unwrap_or_default();
+) -> Result<Option<Outcome>> {
     if let Some(path) = &flags.out {
-        offline::write(path, draft.as_ref(), group)?;
-        return Ok(Some(Report::new(answer, "this is a draft: the node has sent nothing")));
+        offline::write(path, proposed.draft.as_ref(), group)?;
+        let report = Report::of(answer, "this is a draft: the node has sent nothing");
+        return Ok(Some(Outcome { report, is_done: false }));
     }
-    let Some(id) = proposal_id else { return Ok(None) };
-    follow(api, group, &id, answer, flags.waiting, true).await.map(Some)
+    let Some(id) = &proposed.proposal_id else { return Ok(None) };
+    follow(api, group, id, answer, flags.waiting, true).await.map(Some)
 }
 
 /// As [`outcome`], for the acts that are always proposals.
-pub async fn made(api: &Api, group: &str, answer: &Value, flags: &OwnerFlags) -> Result<Report> {
-    let report = outcome(api, group, answer, flags).await?;
-    report
-        .ok_or_else(|| CliError::failed("the node's answer names no proposal").with(answer.clone()))
+pub async fn made(
+    api: &Api,
+    group: &str,
+    act: &Received<OwnersAct>,
+    flags: &OwnerFlags,
+) -> Result<Report> {
+    made_with(api, group, act, &act.proposed, flags).await
+}
+
+/// As [`made`], for an answer of another type.
+pub async fn made_with(
+    api: &Api,
+    group: &str,
+    answer: &impl Serialize,
+    proposed: &Proposed,
+    flags: &OwnerFlags,
+) -> Result<Report> {
+    let report = outcome(api, group, answer, proposed, flags).await?.map(|outcome| outcome.report);
+    report.ok_or_else(|| CliError::failed("the node's answer names no proposal").with(answer))
 }
 
 /// The proposal once `until` holds, or as it is after `limit`.
@@ -115,17 +149,17 @@ async fn state(
     }
 }
 
-/// Reports a proposal after the command that has made it or voted on it, whose JSON is `answer`. If the command has
+/// Reports a proposal after the command that has made it or voted on it, which has got `answer`. If the command has
 /// `wanted` the proposal, every other end than its effect is an error; otherwise its effect is one.
 async fn follow(
     api: &Api,
     group: &str,
     id: &str,
-    mut answer: Value,
+    answer: &impl Serialize,
     waiting: WaitFlags,
     wanted: bool,
-) -> Result<Report> {
-    answer["proposal_id"] = id.into();
+) -> Result<Outcome> {
+    let answer = Followed { answer, proposal_id: id, status: None, proposal: None };
     let limit = waiting.timeout.map(Duration::from_secs);
     let watched = async {
         let first = limit.map_or(STORED_WITHIN, |limit| {
@@ -150,13 +184,17 @@ async fn follow(
         ended
     };
     let later = format!("`quorate proposal show {group} {id}` shows what becomes of it");
-    let Received { answer: now, mut json } = watched.await.map_err(|error: CliError| {
+    let mut now = watched.await.map_err(|error: CliError| {
         let hint =
             error.hint.as_ref().map_or_else(|| later.clone(), |hint| format!("{hint}; {later}"));
-        error.hint(hint).with(answer.clone())
+        error.hint(hint).with(&answer)
     })?;
-    json.as_object_mut().map(|fields| fields.remove("file"));
-    (answer["status"], answer["proposal"]) = (json!(now.status), json);
+    now.take_file();
+    let answer = Followed { status: Some(now.status), proposal: Some(&now), ..answer };
+    let outcome = Outcome {
+        report: Report::of(&answer, text::whole(&now, group)),
+        is_done: now.status == ProposalStatus::Done,
+    };
     match now.status {
         ProposalStatus::Open if waiting.wait => Err(CliError::failed(format!(
             "proposal {id} has not ended in time: {}",
@@ -168,10 +206,8 @@ async fn follow(
             Err(CliError::failed(format!("proposal {id} has taken effect all the same"))
                 .with(answer))
         }
-        ProposalStatus::Open | ProposalStatus::Done => {
-            Ok(Report::new(answer, text::whole(&now, group)))
-        }
-        _ if !wanted => Ok(Report::new(answer, text::whole(&now, group))),
+        ProposalStatus::Open | ProposalStatus::Done => Ok(outcome),
+        _ if !wanted => Ok(outcome),
         _ => Err(CliError::failed(format!("proposal {id} has no effect: {}", text::status(&now)))
             .hint("repeat the command that has made it, if you still want that")
             .with(answer)),
@@ -225,7 +261,7 @@ async fn find(
         Err(_) => look().await?.ok_or_else(|| {
             CliError::failed(format!("this node knows no proposal {given}; it may have expired"))
                 .hint(listed)
-                .with(json!({ "reason": "unknown_proposal" }))
+                .with(Detail::Reason("unknown_proposal"))
         }),
     }
 }
@@ -248,21 +284,20 @@ async fn vote(api: &Api, args: VoteArgs, verdict: Verdict) -> Result<Report> {
         api.vote(&group, &found.proposal_id, if accepts { Verdict::Accept } else { verdict })
             .await?
     };
-    follow(api, &group, &voted.answer.proposal_id, voted.json, waiting, verdict == Verdict::Approve)
-        .await
+    let wanted = verdict == Verdict::Approve;
+    Ok(follow(api, &group, &voted.proposal_id, &voted, waiting, wanted).await?.report)
 }
 
 async fn list(api: &Api, group: &str, all: bool, ids: bool) -> Result<Report> {
-    let Received { answer, mut json } = api.proposals(group).await?;
-    let is_shown = |proposal: &&Proposal| all || proposal.status == ProposalStatus::Open;
-    if let Some(listed) = json["proposals"].as_array_mut() {
-        listed.retain(|proposal| all || proposal["status"] == ProposalStatus::Open.name());
+    let mut listed = api.proposals(group).await?;
+    let known = listed.proposals.len();
+    if !all {
+        listed.keep_open();
     }
-    let shown = Vec::from_iter(answer.proposals.iter().filter(is_shown));
     let human = if ids {
-        Vec::from_iter(shown.iter().map(|proposal| &*proposal.proposal_id)).join("\n")
+        Vec::from_iter(listed.proposals.iter().map(|proposal| &*proposal.proposal_id)).join("\n")
     } else {
-        text::list(&shown, answer.proposals.len() - shown.len(), group)
+        text::list(&listed.proposals, known - listed.proposals.len(), group)
     };
-    Ok(Report::new(json, human))
+    Ok(Report::of(&listed, human))
 }

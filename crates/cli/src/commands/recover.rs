@@ -4,13 +4,13 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_ledger::proofs::LedgerSummary;
+use quorate_ledger::ccf::TxId;
 use quorate_node::config::NodeConfig;
 use quorate_node::data_dir::lock;
 use quorate_node::groups::cft::{self, CftError, Recovered, Recovery};
 use quorate_node::keystore::Keystore;
 use quorate_node::node::address_of;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use super::cft_ledger::read_ledger;
 use super::keys::config_of;
@@ -26,6 +26,28 @@ const CERTIFICATE: &str = "service_cert.pem";
 /// Number of views that a recovery advances, so that no message of an old leader belongs to the new
 /// view.
 const VIEW_STEP: u64 = 2;
+
+/// What a recovery keeps and drops.
+#[derive(Serialize)]
+struct Plan<'a> {
+    group_id: &'a str,
+    directory: &'a Path,
+    keeps_up_to: TxId,
+    drops: u64,
+    dropped_up_to: TxId,
+    new_view: u64,
+    signatures: u64,
+    service_status: &'a str,
+}
+
+#[derive(Serialize)]
+struct Done<'a> {
+    plan: Plan<'a>,
+    node_id: &'a str,
+    committed: TxId,
+    service_certificate: &'a Path,
+    signatures: u64,
+}
 
 /// Shows what a recovery would keep and drop, then performs it after confirmation.
 ///
@@ -49,10 +71,19 @@ pub fn run(args: &RecoverArgs, format: Format) -> Result<Report> {
         )
         .hint("recover from another node's directory"));
     }
-    let plan = plan(&group, &dir, &ledger);
-    let human = plan_text(&group, &ledger);
+    let plan = Plan {
+        group_id: &group,
+        directory: &dir,
+        keeps_up_to: ledger.signed,
+        drops: ledger.unsigned(),
+        dropped_up_to: ledger.last,
+        new_view: ledger.last.view + VIEW_STEP,
+        signatures: ledger.signatures,
+        service_status: &ledger.service_status,
+    };
+    let human = plan_text(&plan);
     if args.dry_run {
-        return Ok(Report::new(plan, format!("{human}\nnothing was changed")));
+        return Ok(Report::of(&plan, format!("{human}\nnothing was changed")));
     }
     if !args.yes {
         print_note(&human);
@@ -63,13 +94,13 @@ pub fn run(args: &RecoverArgs, format: Format) -> Result<Report> {
     let certificate = dir.join(CERTIFICATE);
     std::fs::write(&certificate, &recovered.service_certificate)
         .map_err(|e| CliError::file("write", &certificate, &e))?;
-    let value = json!({
-        "plan": plan,
-        "node_id": recovered.node_id,
-        "committed": recovered.committed.to_string(),
-        "service_certificate": certificate,
-        "signatures": after.signatures,
-    });
+    let done = Done {
+        plan,
+        node_id: &recovered.node_id,
+        committed: recovered.committed,
+        service_certificate: &certificate,
+        signatures: after.signatures,
+    };
     let human = format!(
         "recovered: everything up to {} is committed again, as node {}\n  certificate of the new service: \
          {}\nstart the node with `quorate node run`; the others leave the group, clear it, and join by \
@@ -78,7 +109,7 @@ pub fn run(args: &RecoverArgs, format: Format) -> Result<Report> {
         recovered.node_id,
         certificate.display(),
     );
-    Ok(Report::new(value, human))
+    Ok(Report::of(&done, human))
 }
 
 /// Opens the node's keystore and performs the recovery.
@@ -110,32 +141,17 @@ fn recover(config: NodeConfig, group: &str, dir: PathBuf) -> Result<Recovered> {
     })
 }
 
-fn plan(group: &str, dir: &Path, ledger: &LedgerSummary) -> Value {
-    json!({
-        "group_id": group,
-        "directory": dir,
-        "keeps_up_to": ledger.signed.to_string(),
-        "drops": ledger.unsigned(),
-        "dropped_up_to": ledger.last.to_string(),
-        "new_view": ledger.last.view + VIEW_STEP,
-        "signatures": ledger.signatures,
-        "service_status": ledger.service_status,
-    })
-}
-
-fn plan_text(group: &str, ledger: &LedgerSummary) -> String {
-    let dropped = match ledger.unsigned() {
+fn plan_text(plan: &Plan<'_>) -> String {
+    let Plan { group_id, keeps_up_to, signatures, new_view, .. } = plan;
+    let dropped = match plan.drops {
         0 => "nothing: the last entry is signed".to_owned(),
-        n => format!("{n} entries behind it, up to {}: signed by nobody", ledger.last),
+        n => format!("{n} entries behind it, up to {}: signed by nobody", plan.dropped_up_to),
     };
     format!(
-        "group {group}\n  keeps    everything up to signature {} ({} signatures hold)\n  drops    \
-         {dropped}\n  then     a new service identity, linked to the old one; view {}; this node is \
+        "group {group_id}\n  keeps    everything up to signature {keeps_up_to} ({signatures} signatures hold)\n  drops    \
+         {dropped}\n  then     a new service identity, linked to the old one; view {new_view}; this node is \
          the only one, others join anew\n  lost     what other nodes committed and this ledger does \
-         not have",
-        ledger.signed,
-        ledger.signatures,
-        ledger.last.view + VIEW_STEP,
+         not have"
     )
 }
 

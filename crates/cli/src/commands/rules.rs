@@ -1,14 +1,12 @@
 //! `quorate kv rules`: shows, tries and changes the rules for the values of maps.
 
 use quorate_cel::{Budget, Error, Rule, Scope, Sender, Transaction, Write};
-use quorate_client::answers::Received;
-use quorate_client::answers::rules::{RuleCheck, ValueRule};
+use quorate_client::answers::rules::{RefusedEntry, RuleCheck, ValueRule};
 use quorate_client::calls::rules::TestedWrite;
 use quorate_client::{Api, ApiError};
 use quorate_ledger::govern::Coverage;
 use quorate_replica::limits::MAX_TRX_UNITS;
 use serde::Serialize;
-use serde_json::json;
 use serde_json::value::RawValue;
 
 use super::proposal::{made, options};
@@ -20,10 +18,10 @@ use crate::output::{Report, inline, print_note};
 pub async fn run(api: &Api, command: RulesCommand) -> Result<Report> {
     match command {
         RulesCommand::List { target } => {
-            let Received { answer, json } = api.rules(&group_of(api, &target).await?).await?;
-            let rules = Vec::from_iter(answer.rules.into_iter().map(shown));
-            Ok(Report::new(
-                json,
+            let answer = api.rules(&group_of(api, &target).await?).await?;
+            let rules = Vec::from_iter(answer.rules.iter().cloned().map(shown));
+            Ok(Report::of(
+                &answer,
                 if rules.is_empty() { "there are no rules".to_owned() } else { rules.join("\n") },
             ))
         }
@@ -105,7 +103,7 @@ async fn change(
     let group = &group_of(api, target).await?;
     let act =
         api.set_rule(group, (map, prefix), expression, &options(api, group, flags).await?).await?;
-    made(api, group, &act.json, flags).await
+    made(api, group, &act, flags).await
 }
 
 fn eval(EvalArgs { expression, old, new, key, sender }: &EvalArgs) -> Result<Report> {
@@ -135,14 +133,19 @@ async fn test(api: &Api, args: RuleTestArgs) -> Result<Report> {
     rule.as_deref().map(checked).transpose()?;
     let add = add.map(|amount| amount.to_string());
     let write = TestedWrite { map, key, value, add, sender, expression: rule, prefix };
-    let Received { answer, json } = api.test_rules(&group_of(api, &target).await?, &write).await?;
-    match answer.message {
-        Some(message) => Err(CliError::failed(inline(&message)).with(json)),
-        None => Ok(Report::new(json, "the rules accept this write")),
+    let answer = api.test_rules(&group_of(api, &target).await?, &write).await?;
+    match &answer.message {
+        Some(message) => Err(CliError::failed(inline(message)).with(&answer)),
+        None => Ok(Report::of(&answer, "the rules accept this write")),
     }
 }
 
 async fn check(api: &Api, group: &str, draft: &ValueRule) -> Result<Report> {
+    #[derive(Serialize)]
+    struct Checked {
+        checked: u64,
+        refused: Vec<RefusedEntry>,
+    }
     let mut all = RuleCheck::default();
     loop {
         let page = api.check_rule(group, draft, all.next.as_deref()).await?;
@@ -162,5 +165,5 @@ async fn check(api: &Api, group: &str, draft: &ValueRule) -> Result<Report> {
         all.refused.len(),
         all.checked
     );
-    Ok(Report::new(json!({ "checked": all.checked, "refused": all.refused }), human))
+    Ok(Report::of(&Checked { checked: all.checked, refused: all.refused }, human))
 }

@@ -14,6 +14,7 @@ use serde_json::Value;
 use super::block::block_file;
 use super::verify::typed;
 use crate::error::{CliError, Result};
+use crate::output::to_json;
 
 /// The field of the proof file. Verifiers that do not know it check the header alone.
 const FIELD: &str = "sealed_block";
@@ -27,7 +28,7 @@ pub async fn add(api: &Api, group: &str, block: u64, proof: &mut Value) -> Resul
     }
     let file = block_file(api, group, block).await?;
     let key = &file.chain.views.decode("views")?.cipher_key;
-    let file = serde_json::json!(file).to_string();
+    let file = to_json(&file).to_string();
     let sealed = cipher::seal(key, &mut rand::rng(), FIELD.as_bytes(), file.as_bytes());
     proof[FIELD] = STANDARD.encode(sealed).into();
     Ok(())

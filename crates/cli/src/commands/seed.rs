@@ -2,12 +2,12 @@
 
 use quorate_ledger::proofs::Trust;
 use quorate_ledger::seed::{Seed, SeedError};
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::args::SeedCommand;
 use crate::error::{CliError, Result};
 use crate::input;
-use crate::output::{Report, show};
+use crate::output::{Report, shown, to_json};
 
 /// Runs the command.
 pub fn run(command: SeedCommand) -> Result<Report> {
@@ -18,20 +18,24 @@ pub fn run(command: SeedCommand) -> Result<Report> {
 /// Reports all fields of a seed, given as a URL or a file. Fails if its signature is invalid.
 fn inspect(url: &str) -> Result<Report> {
     let seed = Seed::parse(&input::seed(url)?).map_err(|error| refused(&error))?;
-    let value = serde_json::to_value(seed.inspect()).expect("an inspection is JSON");
-    seed.verify().map_err(|error| refused(&error).with(value.clone()))?;
+    let value = to_json(&seed.inspect());
+    seed.verify().map_err(|error| refused(&error).with(&value))?;
     // A table would wrap the hashes and keys that users want to copy.
     let fields = value.as_object().into_iter().flatten();
     let lines: String =
-        fields.map(|(name, _)| format!("{name:<17} {}\n", show(&value, name))).collect();
+        fields.map(|(name, field)| format!("{name:<17} {}\n", shown(field))).collect();
     Ok(Report::new(value, format!("{lines}\nthe owner's signature holds")))
 }
 
 /// An error that names the fields at fault.
 fn refused(error: &SeedError) -> CliError {
-    let fields: Vec<String> = error.fields().iter().map(char::to_string).collect();
+    #[derive(Serialize)]
+    struct Faults {
+        signature_valid: bool,
+        fields: Vec<char>,
+    }
     CliError::failed(error.to_string())
-        .with(json!({ "signature_valid": false, "fields": Value::from(fields) }))
+        .with(Faults { signature_valid: false, fields: error.fields() })
         .hint("ask the owner for the seed again; a seed must be copied to the last character")
 }
 
@@ -47,6 +51,8 @@ pub fn trust(url: &str) -> Result<Trust> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
 
     const SEED: &str = include_str!("../../../../vectors/quorum.json");

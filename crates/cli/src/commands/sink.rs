@@ -4,12 +4,17 @@ use std::time::Duration;
 
 use quorate_client::Api;
 use quorate_connect::{Job, Progress, nats, postgres};
-use serde_json::json;
+use serde::Serialize;
 
 use super::stream::{note_missing, selected};
 use crate::args::{NatsArgs, PostgresArgs, SinkArgs, SinkCommand};
 use crate::error::Result;
 use crate::output::{Report, print_note};
+
+#[derive(Serialize)]
+struct Copied {
+    copied: usize,
+}
 
 /// Runs the command.
 pub async fn run(api: &Api, command: SinkCommand) -> Result<Report> {
@@ -31,5 +36,5 @@ pub async fn run(api: &Api, command: SinkCommand) -> Result<Report> {
                 .await?
         }
     };
-    Ok(Report::new(json!({ "copied": copied }), format!("copied {copied} events")))
+    Ok(Report::of(&Copied { copied }, format!("copied {copied} events")))
 }

@@ -7,7 +7,6 @@ use quorate_client::stream::data::{BlockEnd, Gap, Origin, Post, Write};
 use quorate_client::stream::{self, Event, EventKind, FollowError, Follower};
 use quorate_client::{Api, KvApi};
 use quorate_ledger::ccf::TxId;
-use serde_json::Value;
 
 use super::seed::verified;
 use super::trx::{UNREADABLE, describe};
@@ -170,7 +169,7 @@ async fn main_service(api: &Api, groups: &[&str]) -> Result<String> {
 }
 
 /// The entry of a transaction in the ledger of a `cft` group, in base64.
-pub async fn entry(api: &Api, group: Option<&str>, id: &str) -> Result<Value> {
+pub async fn entry(api: &Api, group: Option<&str>, id: &str) -> Result<Option<String>> {
     let id: TxId = id.parse().map_err(|_| {
         CliError::usage(format!("{id} is no transaction id")).hint("an id is VIEW.SEQNO")
     })?;
@@ -182,7 +181,7 @@ pub async fn entry(api: &Api, group: Option<&str>, id: &str) -> Result<Value> {
     while let Some(event) = events.next().await? {
         let data: BlockEnd = event.read().unwrap_or_default();
         if event.kind == EventKind::Block && data.transaction_id == Some(id.to_string()) {
-            return Ok(data.entry.into());
+            return Ok(data.entry);
         }
         if event.kind == EventKind::StateEnd || event.kind == EventKind::Block {
             break;

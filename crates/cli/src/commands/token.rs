@@ -5,20 +5,28 @@ use std::path::Path;
 
 use quorate_client::Api;
 use quorate_client::answers::Received;
-use quorate_client::answers::operations::{
-    AuditLog, AuditRecord, ChangedTokens, CreatedToken, ListedToken, TokenList,
-};
+use quorate_client::answers::operations::{AuditLog, AuditRecord, ListedToken};
+use quorate_client::calls::tokens::{Resumption, Revocation, TokenRequest};
 use quorate_node::audit;
 use quorate_node::tokens::{NewToken, Resume, Revoke, Role, TokenError, Tokens, text_of};
-use serde_json::{Value, json};
+use serde::Serialize;
 
-use super::keys;
+use super::keys::{self, Act};
 use crate::args::{
     CreateTokenArgs, KeystoreArgs, ResumeTokenArgs, RevokeTokenArgs, TokenCommand, TokenPlace,
 };
 use crate::error::{CliError, Result};
 use crate::input;
-use crate::output::{Report, inline, or_blank, print_note, table};
+use crate::output::{Report, inline, or_blank, print_note, table, to_json};
+
+/// The listed tokens, or the ids of those that a command has changed.
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+enum TokenResult {
+    Tokens(Vec<ListedToken>),
+    Revoked(Vec<String>),
+    Resumed(Vec<String>),
+}
 
 pub async fn run(api: &Api, command: TokenCommand) -> Result<Report> {
     match command {
@@ -59,49 +67,48 @@ async fn create(api: &Api, args: CreateTokenArgs) -> Result<Report> {
     let expires_at = input::time::end(&args.expires).map_err(|why| {
         CliError::usage(format!("--expires {} is no time", args.expires)).hint(why)
     })?;
-    let made: Received<CreatedToken> = match open(&args.place)? {
+    let made = match open(&args.place)? {
         Some((dir, tokens)) => {
             let (name, groups) = (args.name, args.groups);
             let new = NewToken { name, role, groups, expires_at, holder: None };
             let answer = tokens.create(new, None).map_err(refused)?;
-            let json = json!(answer);
-            let details = ["id", "name", "role", "groups", "expires_at"]
-                .map(|name| (name, json[name].clone()));
-            keys::record(dir, "create token", Value::from_iter(details));
-            Received { answer, json }
+            let ListedToken { id, name, role, groups, expires_at, .. } = &answer.listed;
+            let expires_at = expires_at.as_deref();
+            keys::record(dir, &Act::CreateToken { id, name, role, groups, expires_at });
+            Received { json: to_json(&answer), answer }
         }
         None => {
-            let request = json!({
-                "name": args.name,
-                "role": role,
-                "allow_groups": args.groups,
-                "expires_at": text_of(expires_at),
-                "member": args.member,
-                "member_of": args.member_of,
-            });
-            api.post("/app/api/v1/token", &request).await?
+            let request = TokenRequest {
+                name: &args.name,
+                role: role.name(),
+                allow_groups: &args.groups,
+                expires_at: text_of(expires_at),
+                member: args.member.as_deref(),
+                member_of: args.member_of.as_deref(),
+            };
+            api.create_token(&request).await?
         }
     };
-    let ListedToken { id, role, expires_at, made_by, member, .. } = made.answer.listed;
+    let ListedToken { id, role, expires_at, made_by, member, .. } = &made.listed;
     if args.member.is_some() && member.is_none() {
         return Err(CliError::failed("the node's release cannot bind tokens to members")
             .hint(format!("update it, and revoke the unbound token {id}")));
     }
     // Standard output has the token alone, for `TOKEN=$(quorate token create ...)`.
-    let end = or_blank(expires_at);
+    let end = or_blank(expires_at.as_ref());
     print_note(&format!(
         "{role} token {id}, valid until {end}; `quorate token revoke {id}` refuses it"
     ));
     if let Some(parent) = made_by {
         print_note(&format!("it ends at the latest with your token {parent}"));
     }
-    Ok(Report::new(made.json, made.answer.token))
+    Ok(Report::of(&made, &made.token))
 }
 
 async fn list(api: &Api, place: &TokenPlace) -> Result<Report> {
     let tokens = match open(place)? {
         Some((_, tokens)) => tokens.list(),
-        None => api.get::<TokenList>("/app/api/v1/token/list").await?.tokens,
+        None => api.tokens().await?.tokens,
     };
     let headings = ["id", "name", "role", "groups", "valid until (UTC)", "state"];
     let mut rows = table(headings).with_ids(&["groups"]).with_times(&headings[4..5]);
@@ -111,7 +118,7 @@ async fn list(api: &Api, place: &TokenPlace) -> Result<Report> {
         rows.add_row([&one.id, &name, &one.role, &groups, &end, &state(one)]);
     }
     let human = if rows.is_empty() { "no tokens".to_owned() } else { rows.to_string() };
-    Ok(Report::new(json!({ "tokens": tokens }), human))
+    Ok(Report::of(&TokenResult::Tokens(tokens), human))
 }
 
 /// Describes whether a token is valid, and on which member and parent token it depends.
@@ -134,7 +141,7 @@ async fn revoke(api: &Api, args: RevokeTokenArgs) -> Result<Report> {
     let RevokeTokenArgs { which, seeds_of, place } = args;
     // A JWT has two dots; ids have none.
     let is_token = |text: &str| text.starts_with("ey") && text.matches('.').count() == 2;
-    let (what, request, human) = match (which, seeds_of) {
+    let (what, request, human) = match (which, &seeds_of) {
         (_, Some(group)) => {
             let id = group.parse().map_err(|_| {
                 CliError::usage(format!("{group} is no group id"))
@@ -143,14 +150,14 @@ async fn revoke(api: &Api, args: RevokeTokenArgs) -> Result<Report> {
             let human = format!(
                 "refused: the tokens in all seeds of {group} that were given out until now"
             );
-            (Revoke::Seeds(id), json!({ "seeds_of": group }), human)
+            (Revoke::Seeds(id), Revocation::SeedsOf(group.clone()), human)
         }
         (Some(token), None) if is_token(&token) => {
-            let request = json!({ "token": token });
+            let request = Revocation::Token(token.clone());
             (Revoke::Token(token), request, "refused: this token".to_owned())
         }
         (Some(name), None) => {
-            let (request, human) = (json!({ "id": name }), format!("refused: token {name}"));
+            let (request, human) = (Revocation::Id(name.clone()), format!("refused: token {name}"));
             (Revoke::Named(name), request, human)
         }
         (None, None) => return Err(CliError::usage("name a token")),
@@ -158,38 +165,36 @@ async fn revoke(api: &Api, args: RevokeTokenArgs) -> Result<Report> {
     let ids = match open(&place)? {
         Some((dir, tokens)) => {
             let ids = tokens.revoke(&what, false).map_err(refused)?;
-            let details =
-                json!({ "ids": ids, "id": request["id"], "seeds_of": request["seeds_of"] });
-            keys::record(dir, "revoke token", details);
+            let id = if let Revoke::Named(name) = &what { Some(name.as_str()) } else { None };
+            keys::record(dir, &Act::RevokeToken { ids: &ids, id, seeds_of: seeds_of.as_deref() });
             ids
         }
-        None => api.post::<ChangedTokens>("/app/api/v1/token/revoke", &request).await?.ids,
+        None => api.revoke_tokens(&request).await?.ids,
     };
     let human = match ids.len() {
         0 | 1 => human,
         all => format!("{human}, and {} made with it", all - 1),
     };
-    Ok(Report::new(json!({ "revoked": ids }), human))
+    Ok(Report::of(&TokenResult::Revoked(ids), human))
 }
 
 async fn resume(api: &Api, args: ResumeTokenArgs) -> Result<Report> {
-    let (what, mut request, human) = match args.which {
-        Some(name) => (Resume::Named(name.clone()), json!({ "id": name }), format!("token {name}")),
-        None if args.seeds => {
-            (Resume::Seeds, json!({ "seeds": true }), "the tokens in seeds".to_owned())
+    let (what, request, human) = match args.which {
+        Some(name) => {
+            (Resume::Named(name.clone()), Resumption::Id(name.clone()), format!("token {name}"))
         }
-        None => (Resume::All, json!({ "all": true }), "all tokens of the backup".to_owned()),
+        None if args.seeds => (Resume::Seeds, Resumption::Seeds, "the tokens in seeds".to_owned()),
+        None => (Resume::All, Resumption::All, "all tokens of the backup".to_owned()),
     };
     let ids = match open(&args.place)? {
         Some((dir, tokens)) => {
             let ids = tokens.resume(&what).map_err(refused)?;
-            request["ids"] = json!(ids);
-            keys::record(dir, "resume token", request);
+            keys::record(dir, &Act::ResumeToken { ids: &ids, which: &request });
             ids
         }
-        None => api.post::<ChangedTokens>("/app/api/v1/token/resume", &request).await?.ids,
+        None => api.resume_tokens(&request).await?.ids,
     };
-    Ok(Report::new(json!({ "resumed": ids }), format!("accepted again, unless revoked: {human}")))
+    Ok(Report::of(&TokenResult::Resumed(ids), format!("accepted again, unless revoked: {human}")))
 }
 
 async fn log(api: &Api, num: usize, dir: Option<&Path>) -> Result<Report> {
@@ -199,19 +204,19 @@ async fn log(api: &Api, num: usize, dir: Option<&Path>) -> Result<Report> {
             let records = dir.read_dir().and_then(|_| audit::latest(dir, num));
             AuditLog { records: records.map_err(|e| CliError::file("read", dir, &e))? }
         }
-        None => api.get(&format!("/api/v1/audit?num={num}")).await?,
+        None => api.audit_log(num).await?,
     };
     let lines: Vec<String> = log.records.iter().map(line).collect();
     let human =
         if lines.is_empty() { "no administrative acts".to_owned() } else { lines.join("\n") };
-    Ok(Report::new(json!(log), human))
+    Ok(Report::of(&log, human))
 }
 
 /// A record of the audit log on one line, for `grep`. Texts of callers stay quoted.
 fn line(record: &AuditRecord) -> String {
     let mut line = format!("{}  {}  by {}", record.time, record.act, record.caller);
     if let Some(id) = &record.token_id {
-        line += &format!(" with token {} ({id})", json!(record.token_name));
+        line += &format!(" with token {} ({id})", to_json(&record.token_name));
     }
     let details = record.details.as_object().into_iter().flatten();
     let details = details.filter(|(_, value)| !value.is_null());

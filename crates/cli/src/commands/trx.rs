@@ -4,8 +4,8 @@ use std::io::{Cursor, Read as _};
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_client::answers::kv::{TransactionStatus, TxStatus};
-use quorate_client::answers::quorum::{AcceptedTrx, Outcome, ShownTrx};
+use quorate_client::answers::kv::{BlockRange, TransactionStatus, TxStatus};
+use quorate_client::answers::quorum::{Outcome, ShownTrx};
 use quorate_client::answers::rules::RefusedWrite;
 use quorate_client::calls::ledger::Claimed;
 use quorate_client::{Api, ApiError, KvApi};
@@ -13,10 +13,9 @@ use quorate_ledger::proofs::ReceiptFile;
 use quorate_ledger::proto::TrxType;
 use quorate_ledger::result::{RuleRefusal, TrxResult};
 use quorate_node::limits::MAX_TEXT;
-use reqwest::Method;
 use serde::{Deserialize as _, Serialize};
+use serde_json::Value;
 use serde_json::value::RawValue;
-use serde_json::{Value, json};
 
 use super::block::{first_block, views_file};
 use super::bulk::posts;
@@ -25,7 +24,7 @@ use super::proof_file;
 use crate::args::{CodePage, DEFAULT_API, Format, ProofFlags, TrxCommand, TrxListArgs};
 use crate::error::{CliError, ErrorKind, Result};
 use crate::input::{self, Lines};
-use crate::output::{Report, inline, one_line, spinner, table, utc};
+use crate::output::{Detail, Report, inline, one_line, pretty, spinner, table, to_json, utc};
 use crate::wait::{Polled, look, until};
 
 /// How long a command asks the node why a wait has failed.
@@ -80,6 +79,15 @@ fn posts_of(data: String) -> Result<Input> {
     Lines::of(&input::name(path), all, CodePage::Utf8).map(Input::Many)
 }
 
+#[derive(Serialize)]
+struct Posted<'a> {
+    trx_id: &'a str,
+    replayed: bool,
+    /// The trx in its block, after a wait.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    trx: Option<ShownTrx>,
+}
+
 async fn post(
     api: &Api,
     group: &str,
@@ -94,40 +102,26 @@ async fn post(
     if !data.get().starts_with('{') {
         return Err(CliError::usage("the data is not a JSON object").hint("'{\"a\": 1}'"));
     }
-    let (path, body) = (format!("/api/v1/group/{group}/content"), format!(r#"{{"data":{data}}}"#));
-    let answer =
-        api.call(Method::POST, &path, body.into(), &[("idempotency-key", key.text())]).await;
-    let answer = answer.map_err(|error| key.explain(error, CliError::from))?;
-    let Ok(AcceptedTrx { trx_id: trx }) = serde_json::from_slice(&answer.body) else {
-        return Err(ApiError::Unexpected { path, reason: "it has no trx_id".to_owned() }.into());
+    let answer = api.post_once(group, &data, key.text()).await;
+    let (id, replayed) = answer.map_err(|error| key.explain(error, CliError::from))?;
+    let again = if replayed { " (sent before, under this key)" } else { "" };
+    let (trx, human) = match wait {
+        None => (None, format!("accepted: trx {id} is durable and will be ordered{again}")),
+        Some(limit) => {
+            (Some(ordered(api, group, &id, limit).await?), format!("ordered: trx {id}{again}"))
+        }
     };
-    let mut value = json!({ "trx_id": trx, "replayed": answer.replayed });
-    let again = if answer.replayed { " (sent before, under this key)" } else { "" };
-    let Some(limit) = wait else {
-        let human = format!("accepted: trx {trx} is durable and will be ordered{again}");
-        return Ok(Report::new(value, human));
-    };
-    value["trx"] = json!(ordered(api, group, &trx, limit).await?);
-    Ok(Report::new(value, format!("ordered: trx {trx}{again}")))
+    Ok(Report::of(&Posted { trx_id: &id, replayed, trx }, human))
 }
 
-/// An ordered trx; `None` if the node knows no block with it. Unlike [`Api::trx`], it fails if the node
-/// lacks that block.
-async fn look_up(api: &Api, group: &str, trx: &str) -> Result<Option<ShownTrx>, ApiError> {
-    match api.get(&format!("/api/v1/trx/{group}/{trx}")).await {
-        Err(ApiError::Refused { code, cause: None, .. }) if code == "not_found" => Ok(None),
-        found => found.map(Some),
-    }
-}
-
-/// The error of [`look_up`]. A missing block is a failed search, and no refusal.
+/// The error of [`Api::held_trx`]. A missing block is a failed search, and no refusal.
 fn not_shown(error: ApiError, trx: &str) -> CliError {
     let is_pruned = error.is_pruned();
-    let error = CliError::from(error).with(json!({ "trx_id": trx }));
+    let error = CliError::from(error).with(Detail::TrxId(trx));
     if !is_pruned {
         return error;
     }
-    CliError { kind: ErrorKind::Failed, ..error }.with(json!({ "reason": "pruned" }))
+    CliError { kind: ErrorKind::Failed, ..error }.with(Detail::Reason("pruned"))
 }
 
 /// What to do about a trx that no block of the node has after a wait.
@@ -160,6 +154,15 @@ pub async fn ordered(api: &Api, group: &str, trx: &str, limit: Duration) -> Resu
     found
 }
 
+/// Why a trx in a block has no effect.
+#[derive(Serialize)]
+struct WithoutEffect<'a> {
+    trx_id: &'a str,
+    result: Outcome,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refused: Option<RefusedWrite>,
+}
+
 /// [`ordered`], without a spinner.
 pub(super) async fn taken_effect(
     api: &Api,
@@ -168,7 +171,7 @@ pub(super) async fn taken_effect(
     limit: Duration,
 ) -> Result<ShownTrx> {
     let found = until(&format!("trx {trx} in a block"), limit, || async {
-        match look_up(api, group, trx).await {
+        match api.held_trx(group, trx).await {
             Err(error) if error.is_dropped() || error.is_pruned() => Polled::Done(Err(error)),
             other => look(other.map(|found| found.map(Ok))),
         }
@@ -177,7 +180,7 @@ pub(super) async fn taken_effect(
     let found = match found {
         Ok(found) => found.map_err(|error| not_shown(error, trx))?,
         Err(late) => {
-            let error = CliError::from(late).with(json!({ "trx_id": trx }));
+            let error = CliError::from(late).with(Detail::TrxId(trx));
             // A node that has not answered the wait must not prolong it.
             let hint = tokio::time::timeout(ADVICE_LIMIT, advice(api, group, trx)).await;
             return Err(CliError { hint: hint.ok(), ..error });
@@ -185,16 +188,13 @@ pub(super) async fn taken_effect(
     };
     match result(api, group, &found).await? {
         Some(result) if result != Outcome::Known(TrxResult::Done) => {
-            let mut fields = json!({ "trx_id": trx, "result": result });
-            let why = match refusal(api, group, trx, Some(&result)).await {
-                Some(refused) => {
-                    fields["refused"] = json!(refused);
-                    RuleRefusal::from(refused).to_string()
-                }
+            let refused = refusal(api, group, trx, Some(&result)).await;
+            let why = match refused.clone() {
+                Some(refused) => RuleRefusal::from(refused).to_string(),
                 None => result.to_string(),
             };
             Err(CliError::failed(format!("trx {trx} is in a block, but {why}"))
-                .with(fields)
+                .with(WithoutEffect { trx_id: trx, result, refused })
                 .hint("it will never take effect; read the present state, and send a new trx"))
         }
         _ => Ok(found),
@@ -241,6 +241,7 @@ pub const UNREADABLE: &str = "(encrypted)";
 /// A post with its JSON content exactly as the ledger has it.
 #[derive(Serialize)]
 struct Post {
+    /// Already JSON, whose keys are sorted.
     #[serde(flatten)]
     trx: Value,
     #[serde(rename = "Content", skip_serializing_if = "Option::is_none")]
@@ -250,7 +251,7 @@ struct Post {
 impl Post {
     /// A decrypted post, and its text for the terminal.
     fn read(post: &ShownTrx) -> (Self, String) {
-        let trx = json!(post);
+        let trx = to_json(post);
         if post.unreadable {
             return (Self { trx, content: None }, UNREADABLE.to_owned());
         }
@@ -261,6 +262,14 @@ impl Post {
     }
 }
 
+#[derive(Serialize)]
+struct Found {
+    #[serde(flatten)]
+    trx: ShownTrx,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refused: Option<RefusedWrite>,
+}
+
 async fn get(
     api: &Api,
     group: &str,
@@ -268,7 +277,7 @@ async fn get(
     receipt: Option<&Path>,
     proof: ProofFlags,
 ) -> Result<Report> {
-    let Some(found) = look_up(api, group, trx).await.map_err(|error| not_shown(error, trx))? else {
+    let Some(found) = api.held_trx(group, trx).await.map_err(|error| not_shown(error, trx))? else {
         let message = format!("trx {trx} is not in a block of group {group}");
         return Err(match first_block(api, group).await {
             0 | 1 => CliError::failed(message)
@@ -295,10 +304,7 @@ async fn get(
     let content = decrypted.and_then(|post| post.content);
     let result = result(api, group, &found).await?;
     let refused = refusal(api, group, trx, result.as_ref()).await;
-    let mut trx = json!(ShownTrx { result, ..found });
-    if let Some(refused) = refused {
-        trx["refused"] = json!(refused);
-    }
+    let trx = to_json(&Found { trx: ShownTrx { result, ..found }, refused });
     Ok(Report::exact(&Post { trx, content }, None))
 }
 
@@ -318,9 +324,9 @@ struct Page {
     trxs: Vec<Post>,
     /// The value of `--start` for the next page, if there is one.
     next: Option<String>,
-    /// The blocks whose posts the node lacks: `first` and `last`.
+    /// The blocks whose posts the node lacks.
     #[serde(skip_serializing_if = "Option::is_none")]
-    missing: Option<Value>,
+    missing: Option<BlockRange>,
 }
 
 async fn list(api: &Api, args: &TrxListArgs, format: Format) -> Result<Report> {
@@ -367,12 +373,12 @@ async fn list(api: &Api, args: &TrxListArgs, format: Format) -> Result<Report> {
     if last > 0 {
         human += &format!("\nthis node lacks the posts of blocks 1 to {last}");
     }
-    let missing = (last > 0).then(|| json!({ "first": 1, "last": last }));
+    let missing = (last > 0).then_some(BlockRange { first: 1, last });
     Ok(Report::exact(&Page { trxs, next, missing }, Some(human)))
 }
 
 /// Writes a JSON file for `quorate verify`.
 pub fn write_json(path: &Path, file: &impl Serialize) -> Result<()> {
-    let text = crate::output::pretty(&json!(file));
+    let text = pretty(&to_json(file));
     std::fs::write(path, text + "\n").map_err(|e| CliError::file("write", path, &e))
 }

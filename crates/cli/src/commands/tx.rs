@@ -8,12 +8,13 @@ use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::cft::root::Lineage;
 use quorate_ledger::proofs::CftReceiptFile;
 use quorate_ledger::result::RuleRefusal;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
 use super::trx::write_json;
 use crate::args::TxCommand;
 use crate::error::{CliError, Result};
-use crate::output::{Report, spinner};
+use crate::output::{Report, spinner, to_json};
 use crate::wait::{Polled, TimedOut, until};
 
 /// Timeout for the node to load the ledger entries of a receipt.
@@ -40,10 +41,10 @@ pub async fn run(api: &Api, command: TxCommand) -> Result<Report> {
                 let mut fields = Vec::new();
                 if with_writes {
                     let entry = super::stream::entry(api, target.group.as_deref(), &id).await?;
-                    fields.push((CftReceiptFile::ENTRY, entry));
+                    fields.push((CftReceiptFile::ENTRY, entry.into()));
                 }
                 if with_certificate {
-                    fields.push((CftReceiptFile::LINEAGE, json!(lineage(&kv).await?)));
+                    fields.push((CftReceiptFile::LINEAGE, to_json(&lineage(&kv).await?)));
                 }
                 Ok(fields)
             };
@@ -76,9 +77,9 @@ async fn status(kv: &KvApi, id: &str, wait: Option<Duration>) -> Result<Report> 
     }
     let unknown = unknown(&found);
     id.clone_into(&mut found.transaction_id);
-    let value = json!(found);
-    let TransactionStatus { status: found, reason, refused, .. } = found;
-    let reason = refused.map(|it| format!("refused_by_rule: {}", RuleRefusal::from(it))).or(reason);
+    let (found, tx) = (found.status, found);
+    let refused = tx.refused.clone().map(RuleRefusal::from);
+    let reason = refused.map(|it| format!("refused_by_rule: {it}")).or_else(|| tx.reason.clone());
     let without_effect =
         format!("it has changed nothing ({})", reason.as_deref().unwrap_or_default());
     let words = match found {
@@ -93,10 +94,10 @@ async fn status(kv: &KvApi, id: &str, wait: Option<Duration>) -> Result<Report> 
     };
     if wait.is_some() && found != TxStatus::Committed {
         return Err(
-            CliError::failed(format!("transaction {id} is {}: {words}", found.name())).with(value)
+            CliError::failed(format!("transaction {id} is {}: {words}", found.name())).with(tx)
         );
     }
-    Ok(Report::new(value, format!("{}: {words}", found.name())))
+    Ok(Report::of(&tx, format!("{}: {words}", found.name())))
 }
 
 /// What it means that a node does not know a transaction.
@@ -105,6 +106,13 @@ fn unknown(tx: &TransactionStatus) -> String {
         format!(", or be in one of the blocks 1 to {}, which this node lacks", missing.last)
     });
     format!("this node knows nothing of it; it may still arrive{}", older.unwrap_or_default())
+}
+
+#[derive(Serialize)]
+struct SavedReceipt<'a> {
+    transaction_id: &'a str,
+    file: &'a Path,
+    cose: bool,
 }
 
 async fn receipt(
@@ -153,13 +161,12 @@ async fn receipt(
     if let Some(path) = certificate {
         write_certificate(kv, path).await?;
     }
-    let value = json!({ "transaction_id": id, "file": out, "cose": cose });
     let human = format!(
         "wrote {}\ncheck it without any node:\n  quorate verify receipt {} --service-cert FILE",
         out.display(),
         out.display()
     );
-    Ok(Report::new(value, human))
+    Ok(Report::of(&SavedReceipt { transaction_id: id, file: out, cose }, human))
 }
 
 /// The present certificate of a service, as a file carries it. An anchor since the last recovery vouches for it.

@@ -1,8 +1,9 @@
 //! `quorate group user`: manages the readers of a private group.
 
 use quorate_client::Api;
-use quorate_client::answers::own::{UserChange, Users};
-use serde_json::json;
+use quorate_client::answers::own::Users;
+use quorate_ledger::proto::UserItem;
+use serde::Serialize;
 
 use super::{names, proposal};
 use crate::args::{UserArgs, UserCommand};
@@ -20,12 +21,11 @@ pub async fn run(api: &Api, command: UserCommand) -> Result<Report> {
 async fn change(api: &Api, args: UserArgs, add: bool) -> Result<Report> {
     let UserArgs { group, user, flags } = args;
     let wait = flags.waiting.wait;
-    let action = if add { "add" } else { "remove" };
-    let body = json!({ "group_id": group, "user_pubkey": user, "action": action, "memo": "" });
-    let body = proposal::options(api, &group, &flags).await?.added_to(body);
-    let answer: UserChange = api.post("/api/v1/group/upduser", &body).await?;
-    if let Some(report) = proposal::outcome(api, &group, &answer, &flags).await? {
-        return Ok(report);
+    let options = proposal::options(api, &group, &flags).await?;
+    let answer = api.change_user(&group, &user, add, &options).await?;
+    if let Some(outcome) = proposal::outcome(api, &group, &answer, &answer.proposed, &flags).await?
+    {
+        return Ok(outcome.report);
     }
     let (trx, user) = (&answer.trx_id, names::of(&names::fetch(api, &group).await, &user));
     if wait {
@@ -33,7 +33,7 @@ async fn change(api: &Api, args: UserArgs, add: bool) -> Result<Report> {
         if is_approved(&api.users(&group).await?, &answer.user_pubkey) != add {
             let why = format!("trx {trx} is in a block and has changed nothing");
             return Err(CliError::failed(why)
-                .with(json!(answer))
+                .with(&answer)
                 .hint("the user may have taken its announcement back: `quorate group user list`"));
         }
     }
@@ -45,11 +45,19 @@ async fn change(api: &Api, args: UserArgs, add: bool) -> Result<Report> {
             format!("{user} cannot read the posts made after trx {trx} is in a block")
         }
     };
-    Ok(Report::new(json!(answer), human))
+    Ok(Report::of(&answer, human))
 }
 
 fn is_approved(users: &Users, key: &str) -> bool {
     users.users.iter().any(|user| user.user_pubkey == key)
+}
+
+#[derive(Serialize)]
+struct Readers<'a> {
+    owner: Option<&'a String>,
+    owners: &'a [String],
+    users: Vec<UserItem>,
+    asking: Vec<String>,
 }
 
 async fn list(api: &Api, group: &str) -> Result<Report> {
@@ -80,6 +88,6 @@ async fn list(api: &Api, group: &str) -> Result<Report> {
     for key in &asking {
         rows.add_row([names::of(&names, key), "asks".to_owned(), String::new()]);
     }
-    let value = json!({ "owner": owners.first(), "owners": owners, "users": users.users, "asking": asking });
-    Ok(Report::new(value, rows.to_string()))
+    let readers = Readers { owner: owners.first(), owners: &owners, users: users.users, asking };
+    Ok(Report::of(&readers, rows.to_string()))
 }

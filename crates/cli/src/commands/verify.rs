@@ -35,7 +35,6 @@ use self::contents::describe;
 pub(super) use self::footing::Footing;
 use self::footing::Origin;
 pub(super) use self::row::prove as prove_row;
-pub(super) use self::value::show as show_content;
 use super::{cft_ledger, sealed_block};
 use crate::args::{VerifyArgs, VerifyCommand};
 use crate::error::{CliError, Result};

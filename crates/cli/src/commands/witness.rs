@@ -2,52 +2,44 @@
 
 use quorate_client::Api;
 use quorate_client::answers::Received;
-use quorate_client::answers::own::{
-    ForkProof, FoundFork, GroupStatus, SignedCheckpoint, Witness, WitnessList, WitnessedLog,
-};
-use serde_json::{Value, json};
+use quorate_client::answers::own::{FoundFork, GroupStatus, Witness, WitnessList, WitnessedLog};
+use serde::Serialize;
+use serde_json::Value;
 
 use super::standing::duration;
 use crate::args::{WitnessCommand, WitnessPair};
 use crate::error::{CliError, Result};
 use crate::output::{Report, inline, or_blank, pretty, table};
 
-const PATH: &str = "/api/v1/witnesses";
+#[derive(Serialize)]
+#[serde(untagged)]
+enum WitnessResult<'a> {
+    Key { key: &'a str },
+    Fork { file: String, finding: &'a Value },
+}
 
 pub async fn run(api: &Api, command: WitnessCommand) -> Result<Report> {
     match command {
         WitnessCommand::Add { pair, url, every } => add(api, &pair, url, every).await,
-        WitnessCommand::List => Ok(list(api.get(PATH).await?)),
-        WitnessCommand::Remove(pair) => {
-            let (path, body) = request(&pair);
-            let group = pair.group.unwrap_or_default();
-            let human = match (pair.witness, pair.key) {
-                (Some(other), _) => format!(
-                    "this node no longer records group {group} in group {other}; the records stay"
-                ),
-                (_, Some(key)) => format!("this node no longer asks {} to cosign group {group}", key.name()),
-                _ => "this node takes no more checkpoints with that key; it remembers the log's last one".to_owned(),
-            };
-            Ok(Report::new(api.post(&format!("{path}/remove"), &body).await?, human))
-        }
+        WitnessCommand::List => Ok(list(api.witnesses().await?)),
+        WitnessCommand::Remove(pair) => remove(api, &pair).await,
         WitnessCommand::Key { group } => {
             let key = match group {
                 Some(group) => log_key(api, &group).await?,
                 None => own_key(api).await?,
             };
-            Ok(Report::new(json!({ "key": key }), inline(&key)))
+            Ok(Report::of(&WitnessResult::Key { key: &key }, inline(&key)))
         }
         WitnessCommand::Fork { group, number, out } => {
-            let proof: Received<ForkProof> =
-                api.get(&format!("/api/v1/group/{group}/forks/{number}")).await?;
+            let proof = api.fork(&group, number).await?;
             std::fs::write(&out, pretty(&proof.json))
                 .map_err(|e| CliError::file("write", &out, &e))?;
             let human = format!(
                 "wrote {0}; check it with `quorate verify fork {0} --seed SEED`",
                 out.display()
             );
-            Ok(Report::new(
-                json!({ "file": out.display().to_string(), "finding": proof.finding }),
+            Ok(Report::of(
+                &WitnessResult::Fork { file: out.display().to_string(), finding: &proof.finding },
                 human,
             ))
         }
@@ -62,38 +54,51 @@ fn interval(ms: u64) -> String {
     format!("{} {name}", ms / unit)
 }
 
-/// The path and the body that name who witnesses what.
-fn request(pair: &WitnessPair) -> (String, Value) {
-    if let Some(key) = &pair.log {
-        return (format!("{PATH}/logs"), json!({ "key": key, "origin": pair.origin }));
-    }
+/// The group and its witness in a pair that names no log.
+fn named(pair: &WitnessPair) -> (&str, String) {
     let witness = pair.witness.clone().or_else(|| pair.key.as_ref().map(ToString::to_string));
-    (PATH.to_owned(), json!({ "group_id": pair.group, "witness_id": witness }))
+    (pair.group.as_deref().unwrap_or_default(), witness.unwrap_or_default())
+}
+
+async fn remove(api: &Api, pair: &WitnessPair) -> Result<Report> {
+    if let Some(key) = &pair.log {
+        let human =
+            "this node takes no more checkpoints with that key; it remembers the log's last one";
+        return Ok(Report::of(&api.remove_log(key, pair.origin.as_deref()).await?, human));
+    }
+    let (group, other) = named(pair);
+    let human = match &pair.key {
+        Some(key) => format!("this node no longer asks {} to cosign group {group}", key.name()),
+        None => {
+            format!("this node no longer records group {group} in group {other}; the records stay")
+        }
+    };
+    Ok(Report::of(&api.remove_witness(group, &other).await?, human))
 }
 
 async fn log_key(api: &Api, group: &str) -> Result<String> {
-    Ok(api.get::<SignedCheckpoint>(&format!("/api/v1/group/{group}/tlog")).await?.key)
+    Ok(api.signed_checkpoint(group).await?.key)
 }
 
 async fn own_key(api: &Api) -> Result<String> {
-    let key = api.get::<WitnessList>(PATH).await?.key;
+    let key = api.witnesses().await?.answer.key;
     key.ok_or_else(|| CliError::failed("this node cosigns no checkpoints").hint("update the node"))
 }
 
 async fn add(api: &Api, pair: &WitnessPair, url: Option<String>, every: u64) -> Result<Report> {
-    let (path, mut body) = request(pair);
-    let Some(group) = &pair.group else {
-        let log: Received<WitnessedLog> = api.post(&path, &body).await?;
+    if let Some(key) = &pair.log {
+        let log = api.add_log(key, pair.origin.as_deref()).await?;
         let human = format!(
-            "this node cosigns the checkpoints of {}\nits key: {}\nits URL: {}{PATH}",
+            "this node cosigns the checkpoints of {}\nits key: {}\nits URL: {}/api/v1/witnesses",
             inline(&log.origin),
             inline(&own_key(api).await?),
             api.url()
         );
-        return Ok(Report::new(log.json, human));
-    };
-    (body["every_ms"], body["url"]) = (every.into(), url.into());
-    let (added, every) = (api.post(&path, &body).await?, interval(every));
+        return Ok(Report::of(&log, human));
+    }
+    let (group, witness) = named(pair);
+    let added = api.add_witness(group, &witness, url.as_deref(), every).await?;
+    let every = interval(every);
     let human = match &pair.witness {
         Some(other) => format!(
             "this node records the head of group {group} in group {other}, every {every} while it moves\n\
@@ -106,7 +111,7 @@ async fn add(api: &Api, pair: &WitnessPair, url: Option<String>, every: u64) -> 
             inline(&log_key(api, group).await?)
         ),
     };
-    Ok(Report::new(added, human))
+    Ok(Report::of(&added, human))
 }
 
 /// The id of a group, or the name in a server's key.
@@ -148,7 +153,7 @@ fn list(list: Received<WitnessList>) -> Report {
                 "\n  not served: its keys were removed, or the node was restored from a backup";
         }
     }
-    Report::new(list.json, human)
+    Report::of(&list, human)
 }
 
 /// The lines of `group status` about the group's witnesses and forks. Each begins with a line break.

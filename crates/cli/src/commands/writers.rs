@@ -2,20 +2,19 @@
 
 use quorate_client::Api;
 use quorate_client::answers::Received;
-use quorate_client::answers::own::{Writers, WritersChange};
-use serde_json::{Value, json};
+use quorate_client::answers::own::Writers;
+use quorate_client::calls::own::WritersAction;
 
 use super::{names, proposal};
 use crate::args::{RuleArgs, WritersCommand};
 use crate::error::{CliError, Result};
-use crate::output::{Report, or_blank, table};
+use crate::output::{Detail, Report, or_blank, table};
 
 pub async fn run(api: &Api, command: WritersCommand) -> Result<Report> {
     match command {
         WritersCommand::List { group } => Ok(report(api.writers(&group).await?)),
         WritersCommand::Set { rule, member, everyone, .. } => {
-            change(api, rule, json!({ "action": "set", "writers": member, "everyone": everyone }))
-                .await
+            change(api, rule, &WritersAction::Set { writers: member, everyone }).await
         }
         WritersCommand::Remove(rule) => {
             let prefix = rule.prefix.as_deref().unwrap_or_default();
@@ -27,25 +26,23 @@ pub async fn run(api: &Api, command: WritersCommand) -> Result<Report> {
                     CliError::failed(message).hint("`quorate kv writers list` shows the rules")
                 );
             }
-            change(api, rule, json!({ "action": "remove" })).await
+            change(api, rule, &WritersAction::Remove).await
         }
     }
 }
 
 /// Orders a change or a vote, and shows the rules after its block.
-async fn change(api: &Api, rule: RuleArgs, mut body: Value) -> Result<Report> {
+async fn change(api: &Api, rule: RuleArgs, action: &WritersAction) -> Result<Report> {
     let RuleArgs { map, prefix, group, flags } = rule;
-    (body["map"], body["prefix"]) = (map.into(), prefix.unwrap_or_default().into());
-    let body = proposal::options(api, &group, &flags).await?.added_to(body);
-    let answer: WritersChange = api.post(&format!("/api/v1/group/{group}/writers"), &body).await?;
-    if let Some(report) = proposal::outcome(api, &group, &answer, &flags).await? {
-        return Ok(report);
+    let (prefix, options) =
+        (prefix.unwrap_or_default(), proposal::options(api, &group, &flags).await?);
+    let answer = api.change_writers(&group, (&map, &prefix), action, &options).await?;
+    if let Some(outcome) = proposal::outcome(api, &group, &answer, &answer.proposed, &flags).await?
+    {
+        return Ok(outcome.report);
     }
-    let trx_id = answer.trx_id;
-    super::trx::ordered(api, &group, &trx_id, flags.waiting.for_block()).await?;
-    let mut now = api.writers(&group).await?;
-    now.json["trx_id"] = trx_id.into();
-    Ok(report(now))
+    super::trx::ordered(api, &group, &answer.trx_id, flags.waiting.for_block()).await?;
+    Ok(report(api.writers(&group).await?).with(&Detail::TrxId(&answer.trx_id)))
 }
 
 fn report(now: Received<Writers>) -> Report {
@@ -71,5 +68,5 @@ fn report(now: Received<Writers>) -> Report {
     } else {
         rows.to_string()
     };
-    Report::new(now.json, human)
+    Report::of(&now, human)
 }

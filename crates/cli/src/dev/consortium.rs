@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use quorate_client::answers::consortium::{MemberRole, ProposalStatus, Proposed, Verdict};
 use quorate_client::answers::error::Cause;
-use quorate_client::answers::own::WritersChange;
 use quorate_client::calls::consortium::{ProposalOptions, Until};
 use quorate_client::calls::kv::WriteOptions;
+use quorate_client::calls::own::WritersAction;
 use quorate_client::{Api, ApiError, KvApi};
-use serde_json::json;
 
 use super::Steps;
 use crate::cluster::Cluster;
@@ -102,10 +101,9 @@ impl Consortium {
 
     /// The founder asks for a rule about `tracking`, and waits until its proposal is in a block.
     async fn propose(&self, writer: &str) -> Result<String> {
-        let (founder, body) =
-            (&self.partners[0], json!({ "action": "set", "map": "tracking", "writers": [writer] }));
-        let change: WritersChange =
-            founder.post(&format!("/api/v1/group/{}/writers", self.id), &body).await?;
+        let (founder, options) = (&self.partners[0], ProposalOptions::default());
+        let action = WritersAction::Set { writers: vec![writer.to_owned()], everyone: false };
+        let change = founder.change_writers(&self.id, ("tracking", ""), &action, &options).await?;
         let id = id_of(change.proposed)?;
         let now = founder.wait_for_proposal(&self.id, &id, Until::Stored, LIMIT).await?;
         if !now.stored || now.status != ProposalStatus::Open {

@@ -16,7 +16,6 @@ mod steps;
 use std::path::Path;
 
 use serde::Serialize;
-use serde_json::json;
 
 use crate::args::{DevArgs, Format};
 use crate::cluster::{Cluster, Role};
@@ -35,8 +34,14 @@ pub async fn run(args: &DevArgs, format: Format) -> Result<Option<Report>> {
     }
 }
 
+#[derive(Serialize)]
+struct Played<'a, O> {
+    #[serde(flatten)]
+    outcome: O,
+    steps: &'a [StepReport],
+}
+
 /// Runs all steps on a network of child processes. Without `--exit` the network then stays up.
-/// The fields of `O` and the steps make the object of `--output json`.
 async fn play<O: Default + Serialize>(
     args: &DevArgs,
     format: Format,
@@ -66,15 +71,14 @@ async fn play<O: Default + Serialize>(
         Err(_) => Ok(()),
     };
     drop(cluster);
-    let mut value = json!(outcome);
-    value["steps"] = json!(steps.done());
+    let played = Played { outcome, steps: steps.done() };
     match result.and(stopped) {
         Ok(()) => {
             let seconds = steps.elapsed().as_secs_f32();
             let human = format!("every step held; everything ended after {seconds:.1} s");
-            Ok(Some(Report::new(value, human)))
+            Ok(Some(Report::of(&played, human)))
         }
-        Err(error) => Err(error.with(value)),
+        Err(error) => Err(error.with(played)),
     }
 }
 

@@ -6,11 +6,11 @@
 
 use std::time::Duration;
 
-use quorate_client::answers::own::{ChainChange, ChainDetails, ChainTrxResult};
-use quorate_client::answers::quorum::AcceptedTrx;
+use quorate_client::answers::own::ChainDetails;
+use quorate_client::calls::consortium::ProposalOptions;
+use quorate_client::calls::parallel::{ChainAction, NewValue};
 use quorate_ledger::proofs::{FinalHeight, ProofFile};
 use serde::Serialize;
-use serde_json::json;
 
 use super::Steps;
 use super::scenario::{announce, change, create, join};
@@ -95,10 +95,9 @@ async fn watch<T>(
 }
 
 async fn found(group: &Group) -> Result<((), String)> {
-    let keys: Vec<&String> = MEMBERS.iter().map(|name| &group.member(name).key).collect();
-    let body = json!({ "action": "create", "title": CHAIN, "members": keys });
-    let path = format!("/api/v1/group/{}/parallel", group.id);
-    let _: ChainChange = group.owner().api.post(&path, &body).await?;
+    let members = MEMBERS.iter().map(|name| group.member(name).key.clone()).collect();
+    let action = ChainAction::Create { members, empty_block_interval: None };
+    group.owner().api.change_chain(&group.id, CHAIN, &action, &ProposalOptions::default()).await?;
     for name in MEMBERS {
         watch("the members follow the chain", group, name, |shown| shown.chain.here).await?;
     }
@@ -106,12 +105,10 @@ async fn found(group: &Group) -> Result<((), String)> {
 }
 
 async fn put(group: &Group, value: &str) -> Result<u64> {
-    let path = format!("/api/v1/group/{}/parallel/{CHAIN}", group.id);
-    let api = &group.owner().api;
-    let body = json!({ "entries": [{ "map": "stock", "key": "apples", "value": value }] });
-    let AcceptedTrx { trx_id } = api.post(&format!("{path}/write"), &body).await?;
-    let path = format!("{path}/trx/{trx_id}");
-    let height = || async { look(api.get(&path).await.map(|trx: ChainTrxResult| trx.height)) };
+    let (api, value) = (&group.owner().api, NewValue::Set(Some(value.to_owned())));
+    let id = api.write_to_chain(&group.id, CHAIN, ("stock", "apples"), &value).await?.trx_id;
+    let height =
+        || async { look(api.chain_trx(&group.id, CHAIN, &id).await.map(|trx| trx.height)) };
     Ok(until("the write is in the chain", LIMIT, height).await?)
 }
 

@@ -8,11 +8,13 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
+use super::Received;
 use super::error::ErrorBody;
 use super::rules::RefusedWrite;
 use super::schemas::AnyObject;
 use crate::ApiError;
 use crate::stream::data::Write;
+use crate::stream::{Event, EventKind};
 
 /// Status of a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
@@ -208,6 +210,14 @@ pub struct ProvedValue {
     pub proof: Value,
 }
 
+impl ProvedValue {
+    /// Whether the proof is the receipt of a `cft` group, which shows a write but not that it is the latest.
+    #[must_use]
+    pub fn proves_write_only(&self) -> bool {
+        self.proof["receipt"].is_object()
+    }
+}
+
 /// The file that `quorate verify value` checks: with proof, before block format 5 also with views, or in a `cft` group
 /// with map, key, receipt and entry. Proof, views, key and entry are in base64.
 #[derive(ToSchema)]
@@ -340,4 +350,15 @@ pub struct Change {
     pub block: u64,
     #[serde(flatten)]
     pub write: Write,
+}
+
+impl Received<History> {
+    /// The changes as events of a stream, with the fields that a later release has added to them.
+    pub fn events(&self) -> impl Iterator<Item = Event> {
+        self.changes.iter().enumerate().map(|(at, change)| {
+            let mut data = self.json["changes"][at].as_object().cloned().unwrap_or_default();
+            data.retain(|name, _| name != "offset" && name != "block");
+            Event::new(EventKind::Write, change.offset.parse().ok(), &data)
+        })
+    }
 }

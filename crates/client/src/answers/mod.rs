@@ -13,10 +13,10 @@ pub mod quorum;
 pub mod rules;
 pub mod schemas;
 
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
-/// An answer, with the JSON from which it was read. A program that passes the answer on takes the JSON, because
+/// An answer, with the JSON from which it was read. It serializes as that JSON, because
 /// a node of another release may send more or fewer fields than the type has.
 #[derive(Debug)]
 pub struct Received<T> {
@@ -31,6 +31,12 @@ impl<T> std::ops::Deref for Received<T> {
 
     fn deref(&self) -> &T {
         &self.answer
+    }
+}
+
+impl<T> Serialize for Received<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.json.serialize(serializer)
     }
 }
 

@@ -7,7 +7,9 @@ use serde_json::json;
 use quorate_ledger::parallel::Title;
 
 use crate::answers::Received;
-use crate::answers::operations::{ArchiveRun, ArchiveStatus, NodeInfo, PeerList, ResumedGroup};
+use crate::answers::operations::{
+    AddedPeers, ArchiveRun, ArchiveStatus, NodeInfo, PeerList, RemovedPeer, ResumedGroup,
+};
 use crate::{Api, ApiError};
 
 /// Idle timeout of a backup download. The node opens all ledgers before it sends the first part,
@@ -23,6 +25,16 @@ impl Api {
     /// The node's peers, and the members of its groups.
     pub async fn peers(&self) -> Result<Received<PeerList>, ApiError> {
         self.get("/api/v1/peers").await
+    }
+
+    /// Makes the node connect to these addresses, and keep them.
+    pub async fn add_peers(&self, addresses: &[String]) -> Result<Received<AddedPeers>, ApiError> {
+        self.post("/api/v1/peers", &json!({ "addresses": addresses })).await
+    }
+
+    /// Makes the node forget the addresses of a peer.
+    pub async fn remove_peer(&self, peer: &str) -> Result<Received<RemovedPeer>, ApiError> {
+        self.post("/api/v1/peers/remove", &json!({ "peer_id": peer })).await
     }
 
     /// A backup of the node, to be read part by part.

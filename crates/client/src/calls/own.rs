@@ -1,10 +1,37 @@
 //! Calls of the paths that quorate adds to quorum's API.
 
-use serde_json::Value;
+#![allow(missing_docs, reason = "an item has a comment where its name and type do not say it all")]
 
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::consortium::ProposalOptions;
 use crate::answers::Received;
-use crate::answers::own::{ChainDetails, Committee, GroupStatus, Users, Writers};
+use crate::answers::own::{
+    Committee, CommitteeVote, GroupStatus, StateSegment, StoredState, UserChange, Users, Writers,
+    WritersChange,
+};
 use crate::{Api, ApiError};
+
+/// What a member says about the committee of a `bft` group. A setting that is `None` stays as it is.
+#[derive(Clone, Debug, Serialize)]
+#[serde(tag = "action", rename_all = "snake_case")]
+pub enum CommitteeAction<'a> {
+    Add { member: String, weight: u32 },
+    Remove { member: String },
+    Leave,
+    Rotate,
+    Cancel,
+    Settings { faulty: Option<u32>, rotate_after: Option<u64>, admission: Option<&'a str> },
+}
+
+/// A change of the rule that says who writes some keys.
+#[derive(Clone, Debug, Serialize)]
+#[serde(tag = "action", rename_all = "snake_case")]
+pub enum WritersAction {
+    Set { writers: Vec<String>, everyone: bool },
+    Remove,
+}
 
 impl Api {
     /// How far a group is on this node, and what is wrong with it.
@@ -27,13 +54,56 @@ impl Api {
         self.get(&format!("/api/v1/group/{group}/writers")).await
     }
 
-    /// One parallel chain of a group.
-    pub async fn chain(
+    /// Votes on the committee, or proposes its change to the owners.
+    pub async fn change_committee(
         &self,
         group: &str,
-        title: &str,
-    ) -> Result<Received<ChainDetails>, ApiError> {
-        self.get(&format!("/api/v1/group/{group}/parallel/{title}")).await
+        action: &CommitteeAction<'_>,
+        options: &ProposalOptions,
+    ) -> Result<CommitteeVote, ApiError> {
+        self.post(&format!("/api/v1/group/{group}/committee"), &options.added_to(json!(action)))
+            .await
+    }
+
+    /// Lets a user read the posts of a private group, or with `add` false ends that.
+    pub async fn change_user(
+        &self,
+        group: &str,
+        user: &str,
+        add: bool,
+        options: &ProposalOptions,
+    ) -> Result<UserChange, ApiError> {
+        let action = if add { "add" } else { "remove" };
+        let body = json!({ "group_id": group, "user_pubkey": user, "action": action, "memo": "" });
+        self.post("/api/v1/group/upduser", &options.added_to(body)).await
+    }
+
+    /// Changes who may write the keys of a map that begin with a prefix.
+    pub async fn change_writers(
+        &self,
+        group: &str,
+        (map, prefix): (&str, &str),
+        action: &WritersAction,
+        options: &ProposalOptions,
+    ) -> Result<WritersChange, ApiError> {
+        let mut body = options.added_to(json!(action));
+        (body["map"], body["prefix"]) = (map.into(), prefix.into());
+        self.post(&format!("/api/v1/group/{group}/writers"), &body).await
+    }
+
+    /// The proof of the latest state that the node has stored.
+    pub async fn stored_state(&self, group: &str) -> Result<StoredState, ApiError> {
+        self.get(&format!("/api/v1/group/{group}/checkpoint")).await
+    }
+
+    /// One segment of the stored state after a block.
+    pub async fn state_segment(
+        &self,
+        group: &str,
+        block: u64,
+        index: usize,
+    ) -> Result<StateSegment, ApiError> {
+        self.get(&format!("/api/v1/group/{group}/checkpoint/{block}?segment={index}")).await
     }
 
     /// The JSON of any path below that of a group, such as `genesis`.

@@ -2,8 +2,9 @@
 
 use reqwest::Method;
 
-use super::kv::{Consistency, KeyRange, KvApi, is_no_key, level, list_path, place};
-use crate::answers::kv::{Entries, Listed};
+use super::kv::{Consistency, KeyRange, KvApi, escape, is_no_key, level, list_path, place};
+use crate::answers::Received;
+use crate::answers::kv::{Entries, History, Listed};
 use crate::http::RawResponse;
 use crate::{ApiError, At};
 
@@ -65,5 +66,21 @@ impl KvApi {
         let path = format!("{}&at={at}", list_path(map, range, limit, consistency));
         let page: Entries = self.get(&path).await?;
         Past::of(&path, at, page.at, page.decode(&path)?)
+    }
+
+    /// A page of the writes to a key. `from` is empty, or the `next` of the page before.
+    pub async fn history(
+        &self,
+        (map, key): (&str, &str),
+        newest_first: bool,
+        limit: u64,
+        from: &str,
+    ) -> Result<Received<History>, ApiError> {
+        let [map, key, from] = [map, key, from].map(escape);
+        let order = if newest_first { "newest" } else { "oldest" };
+        self.get(format!(
+            "/app/history?map={map}&key={key}&order={order}&limit={limit}&from={from}"
+        ))
+        .await
     }
 }

@@ -1,7 +1,9 @@
 //! Calls of the paths that quorate shares with quorum.
 
+use reqwest::Method;
 use serde::Serialize;
 use serde_json::json;
+use serde_json::value::RawValue;
 
 use crate::answers::Received;
 use crate::answers::quorum::{
@@ -40,6 +42,25 @@ pub struct ChangeOptions {
     pub proposal: super::consortium::ProposalOptions,
 }
 
+/// The group that a node is to create.
+#[derive(Clone, Debug)]
+pub struct NewGroup<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// The name of its application.
+    pub app_key: &'a str,
+    /// `poa`, `bft` or `cft`.
+    pub consensus: &'a str,
+    /// Whether posts are encrypted to the approved users.
+    pub private: bool,
+    /// Whether the seed names the node's API.
+    pub chain_url: bool,
+    /// `None`: the node's default.
+    pub block_format: Option<u8>,
+    /// The name of the first partner, which makes the group a consortium.
+    pub founder: Option<&'a str>,
+}
+
 impl Api {
     /// The groups of the node.
     pub async fn groups(&self) -> Result<Received<Groups>, ApiError> {
@@ -70,6 +91,27 @@ impl Api {
             }),
         )
         .await
+    }
+
+    /// Creates a group of any kind.
+    pub async fn create(&self, group: &NewGroup<'_>) -> Result<CreatedGroup, ApiError> {
+        let mut body = json!({
+            "group_name": group.name,
+            "consensus_type": group.consensus,
+            "encryption_type": if group.private { "private" } else { "public" },
+            "app_key": group.app_key,
+            "include_chain_url": group.chain_url,
+            "block_format": group.block_format,
+        });
+        if let Some(founder) = group.founder {
+            (body["consortium"], body["member_name"]) = (true.into(), founder.into());
+        }
+        self.post("/api/v1/group", &body).await
+    }
+
+    /// Begins a new ledger for the group of quorum that has this seed. A node without a `release` would join instead.
+    pub async fn import_group(&self, seed: &str) -> Result<JoinedGroup, ApiError> {
+        self.post("/api/v2/group/join", &json!({ "seed": seed, "take_over": true })).await
     }
 
     /// Joins a group by its seed URL. With `from_checkpoint` the node downloads a state from the
@@ -119,6 +161,23 @@ impl Api {
         Ok(posted.trx_id)
     }
 
+    /// Posts under an idempotency key. Returns the trx id, and whether the node had the post already.
+    pub async fn post_once(
+        &self,
+        group: &str,
+        data: &RawValue,
+        key: &str,
+    ) -> Result<(String, bool), ApiError> {
+        let (path, body) =
+            (format!("/api/v1/group/{group}/content"), format!(r#"{{"data":{data}}}"#));
+        let answer =
+            self.call(Method::POST, &path, body.into(), &[("idempotency-key", key)]).await?;
+        match serde_json::from_slice(&answer.body) {
+            Ok(AcceptedTrx { trx_id }) => Ok((trx_id, answer.replayed)),
+            Err(_) => Err(ApiError::Unexpected { path, reason: "it has no trx_id".to_owned() }),
+        }
+    }
+
     /// Posts of a group, decrypted.
     pub async fn content(
         &self,
@@ -145,6 +204,14 @@ impl Api {
     /// An ordered trx; `None` if there is no such trx (yet).
     pub async fn trx(&self, group: &str, trx: &str) -> Result<Option<ShownTrx>, ApiError> {
         if_found(self.get(&format!("/api/v1/trx/{group}/{trx}")).await)
+    }
+
+    /// As [`Self::trx`], but fails if the node knows the trx and lacks its block.
+    pub async fn held_trx(&self, group: &str, trx: &str) -> Result<Option<ShownTrx>, ApiError> {
+        match self.get(&format!("/api/v1/trx/{group}/{trx}")).await {
+            Err(ApiError::Refused { code, cause: None, .. }) if code == "not_found" => Ok(None),
+            found => found.map(Some),
+        }
     }
 
     /// A block; `None` if there is no such block (yet).

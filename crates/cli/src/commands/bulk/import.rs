@@ -13,7 +13,7 @@ use quorate_client::calls::bulk::{parts, put_line};
 use quorate_client::calls::kv::{Condition, Consistency};
 use quorate_client::limits::MAX_WRITES_AT_ONCE;
 use quorate_client::{Api, ApiError, KvApi};
-use serde_json::json;
+use serde::Serialize;
 use tokio::task::JoinSet;
 
 use super::rows::{self, Rows};
@@ -39,6 +39,25 @@ struct Tally {
     written: u64,
     unchanged: u64,
     refused: Vec<(Record, ApiError)>,
+}
+
+#[derive(Serialize)]
+struct Imported<'a> {
+    map: &'a str,
+    rows: u64,
+    written: u64,
+    unchanged: u64,
+    refused: u64,
+    refusals: &'a [Refusal],
+    lines_above_header: Vec<u64>,
+    notes: Vec<String>,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord, Serialize)]
+struct Refusal {
+    line: u64,
+    key: String,
+    message: String,
 }
 
 /// Writes rows to one map.
@@ -81,27 +100,30 @@ pub async fn run(api: &Api, args: KvImportArgs) -> Result<Report> {
             bar.suspend(|| print_note(&format!("line {line} is refused: {message}")));
             refused += 1;
             if listed.len() < LISTED_REFUSALS {
-                listed.push((line, key, message));
+                listed.push(Refusal { line, key, message });
             }
         }
         bar.set_position(written + unchanged + refused);
     }
     listed.sort();
-    let refusals =
-        listed.iter().map(|(line, key, why)| json!({ "line": line, "key": key, "message": why }));
-    let value = json!({
-        "map": importer.map, "rows": records.count, "written": written, "unchanged": unchanged,
-        "refused": refused, "refusals": Vec::from_iter(refusals), "lines_above_header": titles,
-        "notes": notes,
-    });
+    let imported = Imported {
+        map: &importer.map,
+        rows: records.count,
+        written,
+        unchanged,
+        refused,
+        refusals: &listed,
+        lines_above_header: titles,
+        notes,
+    };
     let done = format!("{written} written, {unchanged} had their value already");
     let rows = count(records.count, "row");
-    if let Some((line, _, why)) = listed.first() {
+    if let Some(Refusal { line, message: why, .. }) = listed.first() {
         let message = format!("{refused} of {rows} refused, {done}; line {line}: {why}");
-        let error = CliError::new(ErrorKind::Refused, message).with(value);
+        let error = CliError::new(ErrorKind::Refused, message).with(imported);
         return Err(error.hint(format!("mend these lines, and {RESUME}")));
     }
-    Ok(Report::new(value, format!("imported {rows} into {:?}: {done}", importer.map)))
+    Ok(Report::of(&imported, format!("imported {rows} into {:?}: {done}", importer.map)))
 }
 
 /// The condition under which a key gets a value; `None` if it has that value.

@@ -14,7 +14,7 @@ use quorate_ledger::batch::MAX_ITEM_PAYLOAD;
 use quorate_ledger::ids::TrxId;
 use quorate_ledger::limits::MAX_POST_DEPTH;
 use quorate_ledger::post;
-use serde_json::json;
+use serde::Serialize;
 use serde_json::value::RawValue;
 
 use super::spool::{Record, Records, Spool, span};
@@ -22,7 +22,7 @@ use super::{Backoff, is_passing, stopped};
 use crate::commands::trx::taken_effect;
 use crate::error::{CliError, Result};
 use crate::input::Lines;
-use crate::output::{Report, count, progress};
+use crate::output::{Detail, Report, count, progress};
 
 const RESUME: &str =
     "run the same command again, with the same file and node: it posts nothing twice";
@@ -30,6 +30,14 @@ const RESUME: &str =
 const PRIVATE_POSTS: usize = 128;
 /// The longest list of posts that a node gives.
 const LISTED: u64 = 1000;
+
+#[derive(Serialize)]
+struct Posted {
+    posts: u64,
+    replayed: u64,
+    /// `None` for a post whose block the node has removed.
+    trx_ids: Vec<Option<TrxId>>,
+}
 
 /// Checks that the line that was read last is one JSON object, and returns it without white space around it.
 pub(super) fn object<'a>(lines: &Lines, line: &'a str) -> Result<&'a str> {
@@ -102,7 +110,7 @@ pub async fn run(
                     }
                     None => stopped(error.into(), span(&part), RESUME),
                 };
-                return Err(error.with(json!({ "posts": ids.len() })));
+                return Err(error.with(Detail::Posts(ids.len())));
             }
         };
         replayed += if are_repeated { part.len() as u64 } else { 0 };
@@ -137,7 +145,7 @@ pub async fn run(
     } else if replayed > 0 {
         human += &format!("\n{replayed} of them were sent before");
     }
-    Ok(Report::new(json!({ "posts": records.count, "replayed": replayed, "trx_ids": ids }), human))
+    Ok(Report::of(&Posted { posts: records.count, replayed, trx_ids: ids }, human))
 }
 
 async fn send(
@@ -159,8 +167,7 @@ async fn send(
 
 /// The line of the file about which the node complains.
 fn line_in(error: &ApiError, part: &[Record]) -> Option<u64> {
-    let ApiError::Refused { details: Some(details), .. } = error else { return None };
-    let index = usize::try_from(details.get("line")?.as_u64()?).ok()?.checked_sub(1)?;
+    let index = usize::try_from(error.line()?).ok()?.checked_sub(1)?;
     Some(part.get(index)?.line)
 }
 

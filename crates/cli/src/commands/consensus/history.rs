@@ -7,12 +7,17 @@ use quorate_client::answers::quorum::ChangeProof;
 use quorate_client::at::format_time;
 use quorate_ledger::view::{Link, ViewChain};
 use serde::Serialize;
-use serde_json::json;
 
 use super::unanswered;
 use crate::commands::names;
 use crate::error::Result;
-use crate::output::{Report, inline, show, table};
+use crate::output::{Report, inline, or_blank, table};
+
+#[derive(Serialize)]
+struct History {
+    proofs: Vec<ChangeProof>,
+    changes: Vec<Change>,
+}
 
 /// A request of the owner, or an election by the committee of a `bft` group.
 #[derive(Default, Serialize)]
@@ -70,7 +75,7 @@ pub async fn run(api: &Api, group: &str) -> Result<Report> {
     changes.append(&mut elections);
     compare(&mut changes);
     let human = names::in_text(&names::fetch(api, group).await, &(render(&changes) + &silent));
-    Ok(Report::new(json!({ "proofs": proofs, "changes": changes }), human))
+    Ok(Report::of(&History { proofs, changes }, human))
 }
 
 /// The number and time of the block of each successful request by its nonce, and all elections.
@@ -124,18 +129,16 @@ fn render(changes: &[Change]) -> String {
         .with_times(&["time"]);
     let mut moves = String::new();
     for change in changes {
-        let fields = json!(change);
-        let cell = |name| show(&fields, name);
-        let count = change.producers.len().to_string();
+        let nonce = or_blank(change.nonce);
+        let when = change.time.clone().unwrap_or_else(|| format!("change {nonce}"));
         rows.add_row([
-            cell("nonce"),
-            cell("result"),
-            cell("req_id"),
-            count,
-            cell("answered"),
-            cell("time"),
+            nonce,
+            inline(&change.result),
+            or_blank(change.req_id.as_ref()),
+            change.producers.len().to_string(),
+            or_blank(change.answered),
+            or_blank(change.time.as_ref()),
         ]);
-        let when = change.time.clone().unwrap_or_else(|| format!("change {}", cell("nonce")));
         for (verb, keys) in [("went", &change.went), ("came", &change.came)] {
             moves.extend(keys.iter().map(|key| format!("\n{when}  {verb}  {key}")));
         }

@@ -8,11 +8,11 @@ use quorate_client::answers::Received;
 use quorate_client::answers::consortium::{NamedKey, TakeoverFile, Takeovers};
 use quorate_ledger::certificate::TakeoverDraft;
 use quorate_ledger::govern::Names;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::args::{SignArgs, TakeoverArgs};
 use crate::commands::keys;
-use crate::commands::proposal::{NAMES_UNSIGNED, write_for_owners};
+use crate::commands::proposal::{NAMES_UNSIGNED, Signed, write_for_owners};
 use crate::commands::trx::write_json;
 use crate::error::{CliError, Result};
 use crate::output::{Report, inline, print_note, spinner};
@@ -24,9 +24,9 @@ fn listed(keys: &[NamedKey]) -> String {
 }
 
 /// The standing of a takeover. `none` is the text if none waits.
-fn report(Received { answer, mut json }: Received<Takeovers>, group: &str, none: &str) -> Report {
-    let Some(now) = answer.takeover else { return Report::new(json, none) };
-    json["takeover"].as_object_mut().map(|fields| fields.remove("file"));
+fn report(mut takeovers: Received<Takeovers>, group: &str, none: &str) -> Report {
+    takeovers.take_file();
+    let Some(now) = &takeovers.takeover else { return Report::of(&takeovers, none) };
     let mut human = format!(
         "the takeover of block {} waits; its hash is {}",
         now.block_id,
@@ -50,7 +50,7 @@ fn report(Received { answer, mut json }: Received<Takeovers>, group: &str, none:
             listed(&now.other_votes)
         );
     }
-    Report::new(json, human)
+    Report::of(&takeovers, human)
 }
 
 pub async fn run(api: &Api, args: TakeoverArgs) -> Result<Report> {
@@ -75,13 +75,13 @@ pub async fn run(api: &Api, args: TakeoverArgs) -> Result<Report> {
     })
     .await;
     bar.finish_and_clear();
-    let now = found.map_err(|_| {
+    let mut now = found.map_err(|_| {
         CliError::failed("no takeover waits for signatures on this node").hint(format!(
             "ask the node of a producer that stays, after the owners have approved the change; \
          `quorate consensus takeover {group}` shows who must consent first"
         ))
     })??;
-    write_for_owners(&path, &now.takeover.as_ref().and_then(|it| it.file.as_ref()), &group)?;
+    write_for_owners(&path, &now.take_file(), &group)?;
     Ok(report(now, &group, ""))
 }
 
@@ -122,10 +122,7 @@ pub fn sign(args: &SignArgs, (file, mut draft): (TakeoverFile, TakeoverDraft)) -
         "signed the takeover; hand the file in at the node that has written it:\n  quorate proposal approve {group} {}",
         args.file.display()
     );
-    Ok(Report::new(
-        json!({ "group_id": group, "key": key.public(), "words": words, "file": args.file }),
-        human,
-    ))
+    Ok(Report::of(&Signed { group_id: group, key: key.public(), words, file: &args.file }, human))
 }
 
 /// `quorate proposal approve` of such a file.

@@ -16,10 +16,10 @@ use quorate_crypto::recipient::{EncryptKey, open_with_password};
 use quorate_ledger::ids::GroupId;
 use quorate_node::config::Secret;
 use quorate_node::keystore::{GroupKeys, Keystore, KeystoreError, password_in};
-use serde_json::json;
+use serde::Serialize;
 
 use crate::args::ImportKeysArgs;
-use crate::commands::keys;
+use crate::commands::keys::{self, Act, PublicKeys};
 use crate::error::{CliError, Result};
 use crate::input;
 use crate::output::{Report, progress, table};
@@ -30,6 +30,13 @@ const MAX_KEY_FILE: u64 = 64 * 1024;
 const NODE_KEY: &str = "default";
 /// The name of the key that is a relay node's identity.
 const RELAY_KEY: &str = "relaynode_default";
+
+#[derive(Serialize)]
+struct ImportedKeys<'a> {
+    groups: Vec<PublicKeys>,
+    node_key_imported: bool,
+    skipped: &'a [String],
+}
 
 pub fn run(args: &ImportKeysArgs) -> Result<Report> {
     let config = keys::config(&args.keystore)?;
@@ -71,21 +78,19 @@ pub fn run(args: &ImportKeysArgs) -> Result<Report> {
             errors.push(error.to_string());
             continue;
         }
-        let (member, encrypt) = (keys.member.public().to_string(), keys.encrypt.public());
-        imported
-            .push(json!({ "group_id": group, "member_pubkey": member, "encrypt_pubkey": encrypt }));
-        rows.add_row([group.to_string(), member]);
+        imported.push(PublicKeys::of(*group, keys));
+        rows.add_row([group.to_string(), keys.member.public().to_string()]);
     }
     let count = imported.len();
-    keys::record(dir, "import keys", json!({ "groups": count }));
-    let value = json!({ "groups": imported, "node_key_imported": same_peer, "skipped": skipped });
+    keys::record(dir, &Act::ImportKeys { groups: count });
+    let result = ImportedKeys { groups: imported, node_key_imported: same_peer, skipped: &skipped };
     if !errors.is_empty() {
         let message = format!(
             "imported the keys of {count} of {} groups:\n{}",
             groups.len(),
             errors.join("\n")
         );
-        return Err(CliError::failed(message).with(value));
+        return Err(CliError::failed(message).with(result));
     }
     let peer = if same_peer { "the peer id that it had in quorum" } else { "a peer id of its own" };
     let mut human =
@@ -96,7 +101,7 @@ pub fn run(args: &ImportKeysArgs) -> Result<Report> {
     if skipped.contains(&format!("sign_{RELAY_KEY}")) {
         human += "\nimport the relay node's key into a keystore of its own, with --relay";
     }
-    Ok(Report::new(value, human))
+    Ok(Report::of(&result, human))
 }
 
 /// The names of the signing keys in a directory, sorted.

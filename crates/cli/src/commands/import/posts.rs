@@ -9,7 +9,6 @@ use quorate_ledger::ids::GroupId;
 use quorate_ledger::proto::{Trx, TrxType};
 use quorate_ledger::trx;
 use serde::Serialize;
-use serde_json::json;
 
 use super::listing::Listing;
 use crate::args::ImportPostsArgs;
@@ -44,20 +43,19 @@ pub async fn run(api: &Api, args: &ImportPostsArgs) -> Result<Report> {
     let timeout = Duration::from_secs(args.timeout);
     let mut importer = Importer { api, group, timeout, counts: Counts::default() };
     let ended = importer.copy(&Api::new(&args.from, args.from_token.clone())).await;
-    let value = json!(importer.counts);
-    ended.map_err(|error| error.with(value.clone()))?;
+    ended.map_err(|error| error.with(&importer.counts))?;
     let Counts { imported, present, left_out } = importer.counts;
     let human = format!(
         "imported {imported} posts with their authors' signatures; {present} were there already"
     );
     if left_out > 0 {
         return Err(CliError::failed(format!("left out {left_out} posts; {human}"))
-            .with(value)
+            .with(importer.counts)
             .hint(
                 "standard error names each with the reason; keep quorum's data if you need them",
             ));
     }
-    Ok(Report::new(value, human))
+    Ok(Report::of(&importer.counts, human))
 }
 
 impl Importer<'_> {

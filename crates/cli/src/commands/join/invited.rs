@@ -3,21 +3,43 @@
 use std::time::Duration;
 
 use quorate_client::Api;
-use quorate_client::answers::consortium::MemberRole;
+use quorate_client::answers::consortium::{Member, MemberRole, NamedKey, OpenInvitation};
 use quorate_client::answers::own::{AdmissionState, GroupStatus};
 use quorate_client::answers::quorum::JoinedGroup;
-use serde_json::json;
+use quorate_ledger::anchor::Anchor;
+use serde::Serialize;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{HINT, LIMIT};
 use crate::commands::consortium;
 use crate::error::{CliError, Result};
-use crate::output::{Report, inline, or_blank, print_note};
+use crate::output::{Detail, Report, inline, or_blank, print_note};
 
 /// Polling interval. An approval can take days.
 const INTERVAL: Duration = Duration::from_millis(200);
 /// How long a step lasts before the command says what it waits for.
 const QUIET: Duration = Duration::from_secs(1);
+
+#[derive(Serialize)]
+struct Admitted<'a> {
+    #[serde(flatten)]
+    answer: &'a JoinedGroup,
+    name: Option<&'a String>,
+    role: Option<MemberRole>,
+    members: &'a [Member],
+    invitations: &'a [OpenInvitation],
+    owners: &'a [NamedKey],
+    threshold: usize,
+    peers: usize,
+    anchor: Anchor,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum NotAdmitted<'a> {
+    Refused { group_id: &'a str, user_pubkey: &'a str, reason: AdmissionState },
+    Late { group_id: &'a str, user_pubkey: &'a str, waits_for: String },
+}
 
 /// The error for a node that the group will not admit.
 pub fn refusal(status: &GroupStatus) -> Option<CliError> {
@@ -26,14 +48,17 @@ pub fn refusal(status: &GroupStatus) -> Option<CliError> {
     let hint = format!(
         "join again with a new invitation, or forget the group with `quorate group leave {group} --clear`"
     );
-    let fields =
-        json!({ "group_id": group, "user_pubkey": admission.member, "reason": admission.state });
+    let fields = NotAdmitted::Refused {
+        group_id: group,
+        user_pubkey: &admission.member,
+        reason: admission.state,
+    };
     Some(CliError::failed(inline(&admission.message)).hint(hint).with(fields))
 }
 
 /// Adds to the error of a group that is not ready on this node that the node is not admitted, if that is the cause.
 pub async fn explain(api: &Api, group: &str, error: CliError) -> CliError {
-    if error.partial.get("status").is_none_or(|status| status != 503) {
+    if !Detail::Status(503).is_in(&error) {
         return error;
     }
     let status = timeout(LIMIT, api.status(group)).await.ok().and_then(Result::ok);
@@ -95,7 +120,11 @@ pub async fn wait(api: &Api, joined: &JoinedGroup, limit: Option<Duration>) -> R
             let untold = if obstacle == said { String::new() } else { format!(": {obstacle}") };
             return Err(CliError::failed(format!("the join has not ended in time{untold}"))
                 .hint("the node goes on without this command; repeat it to wait again")
-                .with(json!({ "group_id": group, "user_pubkey": joined.user_pubkey, "waits_for": obstacle })));
+                .with(NotAdmitted::Late {
+                    group_id: group,
+                    user_pubkey: &joined.user_pubkey,
+                    waits_for: obstacle,
+                }));
         }
         if obstacle != last {
             (last, since) = (obstacle, Instant::now());
@@ -117,11 +146,16 @@ pub async fn wait(api: &Api, joined: &JoinedGroup, limit: Option<Duration>) -> R
         consortium::members(&members),
         consortium::threshold(&owners),
     );
-    let mut value = json!(joined);
-    (value["name"], value["role"]) = (json!(name), json!(role));
-    (value["members"], value["invitations"]) = (json!(members.members), json!(members.invitations));
-    (value["owners"], value["threshold"]) = (json!(owners.owners), json!(owners.threshold));
-    (value["peers"], value["anchor"]) =
-        (json!(api.status(group).await?.peers), json!(api.anchor(group).await?.anchor));
-    Ok(Report::new(value, human))
+    let admitted = Admitted {
+        answer: joined,
+        name,
+        role,
+        members: &members.members,
+        invitations: &members.invitations,
+        owners: &owners.owners,
+        threshold: owners.threshold,
+        peers: api.status(group).await?.peers,
+        anchor: api.anchor(group).await?.anchor,
+    };
+    Ok(Report::of(&admitted, human))
 }

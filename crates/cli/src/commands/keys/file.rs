@@ -10,12 +10,11 @@ use quorate_crypto::recipient::{open_with_password, seal_with_password};
 use quorate_node::config::Secret;
 use quorate_node::keystore::password_in;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::{ask, ask_for_new, has_terminal};
 use crate::error::{CliError, Result};
 use crate::input;
-use crate::output::{Report, pretty, print_note};
+use crate::output::{Report, pretty, print_note, to_json};
 
 /// The JSON of a key file.
 #[derive(Serialize, Deserialize)]
@@ -28,6 +27,12 @@ enum KeyFile {
         /// An age file with the 32 secret bytes, in base64.
         secret: String,
     },
+}
+
+#[derive(Serialize)]
+struct Created<'a> {
+    key: MemberPublicKey,
+    file: &'a Path,
 }
 
 /// The password in a file, or else the one that `asked` gets on the terminal.
@@ -55,7 +60,7 @@ pub fn create(path: &Path, password_file: Option<&Path>) -> Result<Report> {
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     // Only its owner can read this file, and it is removed unless it is complete.
     let mut part = tempfile::NamedTempFile::new_in(dir).map_err(unwritten)?;
-    writeln!(part, "{}", pretty(&json!(file)))
+    writeln!(part, "{}", pretty(&to_json(&file)))
         .and_then(|()| part.as_file().sync_all())
         .map_err(unwritten)?;
     part.persist_noclobber(path).map_err(|error| unwritten(error.error))?;
@@ -64,7 +69,7 @@ pub fn create(path: &Path, password_file: Option<&Path>) -> Result<Report> {
         "wrote {}; no backup of a node has this key, so keep a copy",
         path.display()
     ));
-    Ok(Report::new(json!({ "key": key.public(), "file": path }), key.public().to_string()))
+    Ok(Report::of(&Created { key: key.public(), file: path }, key.public().to_string()))
 }
 
 /// The key in a file of [`create`], or in that of a client's signer, which has 64 hexadecimal digits.

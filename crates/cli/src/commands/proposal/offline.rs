@@ -3,8 +3,10 @@
 use std::path::Path;
 
 use quorate_client::answers::consortium::{ProposalFile, Verdict};
+use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::govern::{self, FileError, Names};
-use serde_json::json;
+use quorate_ledger::ids::GroupId;
+use serde::Serialize;
 
 use crate::args::SignArgs;
 use crate::commands::consensus::takeover;
@@ -18,6 +20,22 @@ use crate::output::{Report, print_note, utc};
 pub const NAMES_UNSIGNED: &str =
     "no signature covers the names of members in this file: compare the keys";
 
+/// The result of `quorate proposal sign`, also for a takeover.
+#[derive(Serialize)]
+pub struct Signed<'a> {
+    pub group_id: GroupId,
+    pub key: MemberPublicKey,
+    pub words: Vec<String>,
+    pub file: &'a Path,
+}
+
+/// What that result adds for a proposal.
+#[derive(Serialize)]
+struct Voted {
+    proposal_id: String,
+    verdict: govern::Verdict,
+}
+
 /// Writes the file of a node's answer, and says what to do with it.
 pub fn write(path: &Path, file: Option<&ProposalFile>, group: &str) -> Result<()> {
     let file =
@@ -26,7 +44,7 @@ pub fn write(path: &Path, file: Option<&ProposalFile>, group: &str) -> Result<()
 }
 
 /// Writes a file that `quorate proposal sign` takes, and says what to do with it.
-pub fn write_for_owners(path: &Path, file: &impl serde::Serialize, group: &str) -> Result<()> {
+pub fn write_for_owners(path: &Path, file: &impl Serialize, group: &str) -> Result<()> {
     // A slip of the hand must not cost a key, or votes that were collected.
     if path.exists() {
         return Err(CliError::usage(format!("{} exists", path.display()))
@@ -72,11 +90,8 @@ fn words(file: &govern::ProposalFile) -> String {
     text += &format!("\nfor group {}, until {}", proposal.group, utc(proposal.expiry));
     text += &super::text::acts(&file.words(), &proposal.memo);
     for vote in &file.record.votes {
-        text += &format!(
-            "\nvote of {}: {}",
-            names.key(&vote.key),
-            json!(vote.verdict).as_str().unwrap_or_default()
-        );
+        text +=
+            &format!("\nvote of {}: {}", names.key(&vote.key), Verdict::from(vote.verdict).name());
     }
     text + "\n" + NAMES_UNSIGNED
 }
@@ -110,6 +125,6 @@ pub fn sign(args: &SignArgs) -> Result<Report> {
         "signed proposal {id}; any member hands the file in with\n  quorate proposal {command} {group} {}",
         args.file.display()
     );
-    let value = json!({ "group_id": group, "proposal_id": id, "key": vote.key, "verdict": vote.verdict, "words": file.words(), "file": args.file });
-    Ok(Report::new(value, human))
+    let signed = Signed { group_id: group, key: vote.key, words: file.words(), file: &args.file };
+    Ok(Report::of(&signed, human).with(&Voted { proposal_id: id, verdict: vote.verdict }))
 }

@@ -83,14 +83,14 @@ pub fn whole(proposal: &Proposal, group: &str) -> String {
 }
 
 /// A list of proposals. It leaves out so many `ended` ones.
-pub fn list(proposals: &[&Proposal], ended: usize, group: &str) -> String {
+pub fn list(proposals: &[Proposal], ended: usize, group: &str) -> String {
     let entries = proposals.iter().map(|one| format!("{}\nstatus: {}", heading(one), status(one)));
     let mut text = Vec::from_iter(entries).join("\n\n");
     text += if proposals.is_empty() { "no proposal is open" } else { "\n" };
     if ended > 0 {
         text += &format!("\n--all also shows the {} that ended", count(ended as u64, "proposal"));
     }
-    if proposals.iter().any(|proposal| proposal.waits_for_this_node()) {
+    if proposals.iter().any(Proposal::waits_for_this_node) {
         text += &format!(
             "\nthis node can vote: `quorate proposal approve {group} PROPOSAL`, or `reject`"
         );

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{NamedKey, ProposalFile};
+use crate::answers::Received;
 
 /// What the answer of an owner's path gains if the act is not carried out directly.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -160,4 +161,22 @@ pub struct Voted {
     pub group_id: String,
     pub proposal_id: String,
     pub trx_id: String,
+}
+
+impl Received<Proposals> {
+    /// Drops the proposals that have ended.
+    pub fn keep_open(&mut self) {
+        self.answer.proposals.retain(|proposal| proposal.status == ProposalStatus::Open);
+        if let Some(listed) = self.json["proposals"].as_array_mut() {
+            listed.retain(|proposal| proposal["status"] == ProposalStatus::Open.name());
+        }
+    }
+}
+
+impl Received<Proposal> {
+    /// Takes the file out of the answer.
+    pub fn take_file(&mut self) -> Option<ProposalFile> {
+        self.json.as_object_mut()?.remove("file");
+        self.answer.file.take()
+    }
 }

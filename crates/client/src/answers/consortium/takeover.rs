@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{NamedKey, Names};
+use crate::answers::Received;
 use crate::answers::schemas::Base64;
 
 /// What a node knows of a takeover.
@@ -65,5 +66,14 @@ impl TakeoverFile {
             return Err("this is no file of a takeover".to_owned());
         }
         self.takeover.decode("takeover").map_err(|error| error.to_string())
+    }
+}
+
+impl Received<Takeovers> {
+    /// Takes the file out of the answer.
+    pub fn take_file(&mut self) -> Option<TakeoverFile> {
+        let takeover = self.answer.takeover.as_mut()?;
+        self.json["takeover"].as_object_mut()?.remove("file");
+        takeover.file.take()
     }
 }
