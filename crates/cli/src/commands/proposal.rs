@@ -85,7 +85,8 @@ pub async fn options(api: &Api, group: &str, flags: &OwnerFlags) -> Result<Propo
     })
 }
 
-/// The end of an owner's command that has got this answer, of which `proposed` is a part; `None` if the node has acted directly.
+/// The end of an owner's command that has got this answer, of which `proposed` is a part; `None` if the node has
+/// acted directly.
 ///
 /// # Errors
 /// If the proposal has ended without effect, or `--wait` has timed out.
