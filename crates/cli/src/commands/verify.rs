@@ -43,7 +43,6 @@ use self::footing::Origin;
 use self::kind::Marks;
 pub use self::kind::run_any;
 pub(super) use self::row::prove as prove_row;
-pub(super) use self::value::show as show_content;
 use super::{cft_ledger, sealed_block};
 use crate::args::{VerifyArgs, VerifyCommand};
 use crate::error::{CliError, Result};
