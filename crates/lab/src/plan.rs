@@ -6,9 +6,10 @@ mod picture;
 use quorate_cli::args::PlanArgs;
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::{Report, print_note, progress, table};
-use quorate_simulator::whatif::conditions::Conditions;
+use quorate_ledger::view::Protocol;
 use quorate_simulator::whatif::costs::Costs;
 use quorate_simulator::whatif::{Demand, Prediction, Scenario, predict};
+use quorate_simulator::world::conditions::Conditions;
 use serde_json::json;
 
 /// Makes a prediction for each combination of committee size and load.
@@ -16,12 +17,15 @@ pub async fn run(args: &PlanArgs) -> Result<Report> {
     let conditions = conditions(args)?;
     let cores = args.cores.unwrap_or_else(|| if args.loopback { own_cores() } else { 2 });
     let loads = loads(args);
+    let protocol = Protocol::from_name(&args.protocol).expect("clap accepts only protocols");
     let (costs, source) = costs(args).await?;
     let mut predictions = Vec::new();
     for demand in &loads {
         for nodes in &args.nodes {
             let (warm_up, blocks) = length(*nodes, args.blocks);
             let scenario = Scenario {
+                protocol,
+                consortium: args.consortium,
                 nodes: *nodes,
                 conditions: conditions.clone(),
                 cores,
@@ -41,6 +45,7 @@ pub async fn run(args: &PlanArgs) -> Result<Report> {
     std::fs::write(&args.svg, picture).map_err(|e| CliError::file("write", &args.svg, &e))?;
     let value = json!({
         "protocol": args.protocol,
+        "consortium": args.consortium,
         "trx_bytes": args.trx,
         "interval_ms": args.interval,
         "cores": cores,
@@ -99,7 +104,7 @@ async fn costs(args: &PlanArgs) -> Result<(Costs, String)> {
         };
         let costs: Costs = serde_json::from_str(&quorate_cli::input::text(path)?)
             .map_err(|error| wrong(&error))?;
-        costs.check(args.trx as u64).map_err(|error| wrong(&error))?;
+        costs.check(args.trx as u64, args.consortium).map_err(|error| wrong(&error))?;
         return Ok((costs, format!("from {}", path.display())));
     }
     let costs = machine::measure(args.trx).await?;
@@ -125,7 +130,7 @@ fn one(scenario: &Scenario) -> Result<Prediction> {
     let all = (scenario.warm_up + scenario.blocks) as u64;
     let load = match scenario.demand {
         Demand::UnderWay(count) => format!("{count} under way"),
-        Demand::Rate(rate) => format!("{rate} posts/s"),
+        Demand::Rate(rate) => format!("{rate} trx/s"),
     };
     let bar = progress(all, &format!("{} nodes, {load}", scenario.nodes));
     let result = predict(scenario, |blocks| {
@@ -145,8 +150,9 @@ fn headline(args: &PlanArgs, cores: usize) -> String {
         (None, _) => "eight regions".to_owned(),
     };
     let of = if args.loopback { "for all" } else { "each" };
+    let kind = if args.consortium { " consortium" } else { "" };
     format!(
-        "{}: {network}, {cores} cores {of}, trxs of {} bytes, epoch interval {} ms",
+        "{}{kind}: {network}, {cores} cores {of}, trxs of {} bytes, epoch interval {} ms",
         args.protocol, args.trx, args.interval
     )
 }

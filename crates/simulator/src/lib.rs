@@ -28,7 +28,6 @@ pub mod shrink;
 pub mod store;
 pub mod trade;
 pub mod traitor;
-pub mod whatif;
 pub mod world;
 
 use std::panic::AssertUnwindSafe;
@@ -48,6 +47,7 @@ use crate::properties::Violation;
 use crate::shrink::{Reduction, Shrunk};
 use crate::traitor::{Attack, BlockTraitor, ObservedCore, PoaTraitor};
 use crate::world::chains::{self, MainProtocol};
+pub use crate::world::whatif;
 use crate::world::{AuditPlan, CftWorld, Lines, Plan, PoaWorld, SeedResult, World};
 
 /// One in this many seeds runs the real cryptography, which is too slow for all of them.

@@ -8,15 +8,18 @@
 //! | `clockwork` | the event queue and the machines' clocks |
 //! | `network` | routes packets and injects network faults |
 //! | `lines` | gives the links a bandwidth |
+//! | [`conditions`] | regions, round-trip times and uplinks of a real network |
 //! | `fate` | injects the scheduled faults, and ends all faults |
 //! | `nodes` | starts and crashes machines, and runs their turns |
 //! | [`poa`] | `poa` and `bft` groups: producers, traitors, consensus changes |
 //! | [`cft`] | `cft` groups: membership changes, clients that retry |
 //! | [`chains`] | a parallel chain over a group of any protocol |
+//! | [`whatif`] | a `poa` or `bft` group whose work takes processor time, for predictions |
 
 pub mod cft;
 pub mod chains;
 mod clockwork;
+pub mod conditions;
 mod fate;
 mod lines;
 mod network;
@@ -24,6 +27,7 @@ mod nodes;
 pub mod play;
 pub mod poa;
 mod replays;
+pub mod whatif;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -46,6 +50,7 @@ use crate::faults::{Counts, Faults, Outage, ScheduledFault};
 use crate::properties::Violation;
 use crate::traitor::Attack;
 pub use cft::CftWorld;
+use conditions::Conditions;
 pub use lines::Lines;
 use play::SimulatedProtocol;
 pub use poa::PoaWorld;
@@ -110,6 +115,8 @@ pub struct Plan {
     pub batches: bool,
     /// The bandwidth of the links, and an overload after the faults. `cft` has none.
     pub lines: Option<Lines>,
+    /// The network of a prediction. It replaces the random delays, and gives the lines their delay and bandwidth.
+    pub conditions: Option<Conditions>,
     /// Whether the machines have heartbeats, so that `poa` groups rest. Without them they act as earlier releases.
     pub rests: bool,
     /// Whether the trace is printed as it happens.
@@ -168,6 +175,7 @@ impl Plan {
             bursts: false,
             batches: false,
             lines: None,
+            conditions: None,
             rests: false,
             trace: false,
         }

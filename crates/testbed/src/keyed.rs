@@ -36,15 +36,26 @@ pub struct Work {
     pub opened: u64,
     /// Total size of the opened texts, in bytes.
     pub opened_bytes: u64,
+    /// Signatures of view keys for which [a hash has stood in](crate::signatures::stand_in).
+    pub by_views: Signatures,
+    /// The same for the keys of members.
+    pub by_members: Signatures,
+}
+
+/// Counts the signatures of one scheme.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Signatures {
+    /// Signatures made.
+    pub made: u64,
+    /// Signatures checked.
+    pub checked: u64,
 }
 
 thread_local! {
-    static WORK: Cell<Work> = const { Cell::new(Work {
-        shares: 0, combined: 0, verified: 0, sealed: 0, sealed_bytes: 0, opened: 0, opened_bytes: 0,
-    }) };
+    static WORK: Cell<Work> = Cell::default();
 }
 
-fn work(count: impl FnOnce(&mut Work)) {
+pub(crate) fn work(count: impl FnOnce(&mut Work)) {
     WORK.with(|cell| {
         let mut work = cell.get();
         count(&mut work);

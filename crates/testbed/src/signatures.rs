@@ -12,6 +12,8 @@ use std::collections::BTreeMap;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::hook::{Hook, install_hook};
 
+use crate::keyed::{Signatures, work};
+
 /// So many signatures are remembered at least, the last ones made; and at most twice as many.
 const REMEMBERED: usize = 8 * 1024;
 
@@ -90,22 +92,31 @@ impl Drop for Memory {
 /// The hook that follows the mode of its thread.
 struct Simulated;
 
+/// What stands in for a signature: a hash of all arguments, and the last 32 bytes of the key. The digests of the
+/// simulator's seeds depend on these bytes.
+fn hash_instead(key: &[u8], domain: &str, digest: &Digest) -> Option<[u8; 64]> {
+    MODE.with_borrow(|mode| matches!(mode, Mode::StandsIn)).then(|| {
+        let hasher = Hasher::new("quorate.simulated-signature.v1").field(key);
+        let hash = hasher.field(domain.as_bytes()).field(digest.as_bytes()).finish();
+        let mut bytes = [0; 64];
+        bytes[..32].copy_from_slice(hash.as_bytes());
+        bytes[32..].copy_from_slice(&key[key.len() - 32..]);
+        bytes
+    })
+}
+
+/// Counts an operation in the scheme of this key. A view key has 32 bytes, and a member's key 33.
+fn count(key: &[u8], operation: impl FnOnce(&mut Signatures)) {
+    work(|work| operation(if key.len() == 32 { &mut work.by_views } else { &mut work.by_members }));
+}
+
 impl Hook for Simulated {
-    /// A hash of all arguments, and the last 32 bytes of the key. The digests of the simulator's seeds
-    /// depend on these bytes.
     fn instead(&self, key: &[u8], domain: &str, digest: &Digest) -> Option<[u8; 64]> {
-        MODE.with_borrow(|mode| matches!(mode, Mode::StandsIn)).then(|| {
-            let hasher = Hasher::new("quorate.simulated-signature.v1").field(key);
-            let hash = hasher.field(domain.as_bytes()).field(digest.as_bytes()).finish();
-            let mut bytes = [0; 64];
-            bytes[..32].copy_from_slice(hash.as_bytes());
-            bytes[32..].copy_from_slice(&key[key.len() - 32..]);
-            bytes
-        })
+        hash_instead(key, domain, digest).inspect(|_| count(key, |its| its.made += 1))
     }
 
     fn exchange(&self, drawn: &[u8; 32], receiver: &[u8; 32]) -> Option<[u8; 32]> {
-        self.instead(receiver, "quorate.exchange", &Digest(*drawn))?.first_chunk().copied()
+        hash_instead(receiver, "quorate.exchange", &Digest(*drawn))?.first_chunk().copied()
     }
 
     fn note(&self, key: &[u8], domain: &str, digest: &Digest, signature: &[u8; 64]) {
@@ -120,7 +131,8 @@ impl Hook for Simulated {
     }
 
     fn known(&self, key: &[u8], domain: &str, digest: &Digest, signature: &[u8]) -> Option<bool> {
-        if let Some(instead) = self.instead(key, domain, digest) {
+        if let Some(instead) = hash_instead(key, domain, digest) {
+            count(key, |its| its.checked += 1);
             return Some(signature == instead);
         }
         let signature = <&[u8; 64]>::try_from(signature).ok()?;

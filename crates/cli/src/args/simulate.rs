@@ -94,9 +94,13 @@ pub enum SimCommand {
 /// Flags of `sim plan`.
 #[derive(Args, Clone, Debug)]
 pub struct PlanArgs {
-    /// Protocol.
-    #[arg(long, default_value = "poa", value_parser = ["poa"])]
+    /// The ordering protocol. With --consortium the default is bft.
+    #[arg(long, default_value = "poa", value_parser = ["poa", "bft"])]
+    #[arg(default_value_if("consortium", "true", "bft"))]
     pub protocol: String,
+    /// Predict a consortium whose partners write keys under a rule, instead of an open group of posts.
+    #[arg(long)]
+    pub consortium: bool,
     /// Sizes of committees, 4 to 100.
     #[arg(long, value_delimiter = ',', default_value = "4,7,16")]
     pub nodes: Vec<usize>,
@@ -109,14 +113,14 @@ pub struct PlanArgs {
     /// Cores of each node (2 by default), or of this machine with --loopback (all by default).
     #[arg(long)]
     pub cores: Option<usize>,
-    /// Payload of a trx in bytes.
+    /// Bytes of a post, or of a written value.
     #[arg(long, default_value_t = 250, value_name = "BYTES")]
     pub trx: usize,
     /// Number of trxs in flight, and so the largest batch of an epoch. The fixed block size (900
     /// KiB) also limits the batch.
     #[arg(long, value_delimiter = ',', default_value = "2400", value_name = "COUNTS")]
     pub batch: Vec<usize>,
-    /// Run an open loop with this many posts per second instead.
+    /// Run an open loop with this many trxs per second instead.
     #[arg(long, value_delimiter = ',', conflicts_with = "batch", value_name = "RATES")]
     pub rate: Vec<u64>,
     /// Epoch interval in milliseconds.
@@ -125,7 +129,7 @@ pub struct PlanArgs {
     /// Blocks to measure; by default fewer for larger committees.
     #[arg(long)]
     pub blocks: Option<usize>,
-    /// Leave out the crash of a node after the measurement.
+    /// Leave out the crashes after the measurement.
     #[arg(long)]
     pub no_crash: bool,
     /// Seed of the random generator.

@@ -24,7 +24,7 @@ use quorate_node::config::text;
 use quorate_node::tokens;
 use quorate_simulator::scenario::{self, Options};
 use quorate_simulator::shrink::Reduction;
-use quorate_simulator::whatif::conditions::Conditions;
+use quorate_simulator::world::conditions::Conditions;
 use serde_json::Value;
 
 use crate::fixtures::{golden, group, rng};

@@ -54,7 +54,7 @@ fn try_draw<'a>(
         &loads,
         &[("p50", |p| Some(p.latency_p50_ms)), ("p99", |p| Some(p.latency_p99_ms))],
     );
-    diagram(&areas[1], "latency from post to block", "ms", &latency)?;
+    diagram(&areas[1], "latency from request to block", "ms", &latency)?;
     let sent = one("", |p| Some(p.sent_mbit));
     diagram(&areas[2], "sent by each node, mean", "Mbit/s", &sent)?;
     let recovery = curves(
@@ -89,7 +89,7 @@ fn curves(
     for (under_way, rate) in loads {
         let of = match (under_way, rate) {
             (Some(count), _) => format!("{count} under way"),
-            (None, rate) => format!("{} posts/s", rate.unwrap_or(0)),
+            (None, rate) => format!("{} trx/s", rate.unwrap_or(0)),
         };
         for (place, (name, figure)) in figures.iter().enumerate() {
             let mine = predictions.iter().filter(|p| (p.under_way, p.rate) == (*under_way, *rate));

@@ -2,6 +2,9 @@
 //!
 //! A line schedules packets as `quorate_p2p` does: small ones first, and large ones and trxs by turns. It tells each
 //! member what is under way, as the acknowledgements of real streams do.
+//!
+//! With [`Lines`] each line has its own bandwidth. With [conditions](super::conditions) the lines of a machine share
+//! its uplink, and deliver their packets in order.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -42,7 +45,7 @@ pub struct Lines {
 struct Waiting<K> {
     to: MemberId,
     packet: Rc<Packet<K>>,
-    /// The delay that faults add, in microseconds.
+    /// The delay that faults or jitter add, in microseconds.
     delay: u64,
     queued: u64,
     left: usize,
@@ -58,6 +61,8 @@ pub(super) struct Line<K> {
     is_busy: bool,
     /// The packets that have left and are not acknowledged: when each was queued and arrives, and its length.
     flying: VecDeque<(u64, u64, usize)>,
+    /// When the last packet that has left arrives.
+    last_arrival: u64,
     /// All bytes that it has sent.
     pub carried: u64,
 }
@@ -65,7 +70,7 @@ pub(super) struct Line<K> {
 impl<K> Default for Line<K> {
     fn default() -> Self {
         let (queues, flying) = Default::default();
-        Self { queues, turn: 1, bytes: 0, is_busy: false, flying, carried: 0 }
+        Self { queues, turn: 1, bytes: 0, is_busy: false, flying, last_arrival: 0, carried: 0 }
     }
 }
 
@@ -81,6 +86,14 @@ impl<K> Line<K> {
 }
 
 impl<P: SimulatedProtocol> World<P> {
+    /// The bytes per ms and the delay in microseconds of a line; `None` if links have no bandwidth in this run.
+    fn line_shape(&self, from: usize, to: usize) -> Option<(u64, u64)> {
+        match &self.plan.conditions {
+            Some(conditions) => Some((conditions.bytes_per_ms(), conditions.travel_us(from, to))),
+            None => self.plan.lines.map(|lines| (lines.bytes_per_ms, lines.delay_ms * MS)),
+        }
+    }
+
     /// Puts a packet on its line. It arrives `delay` microseconds later than the line alone would bring it.
     pub(super) fn enqueue(
         &mut self,
@@ -103,10 +116,9 @@ impl<P: SimulatedProtocol> World<P> {
 
     /// Lets a line that is free send its next bytes.
     pub(super) fn send_chunk(&mut self, from: usize, to: usize) {
-        let (Some(lines), Some(line)) = (self.plan.lines, self.lines.get_mut(&(from, to))) else {
-            return;
-        };
-        let delay = lines.delay_ms * MS;
+        let Some((bytes_per_ms, delay)) = self.line_shape(from, to) else { return };
+        let Some(line) = self.lines.get_mut(&(from, to)) else { return };
+        let has_conditions = self.plan.conditions.is_some();
         line.flying.retain(|(_, arrives, _)| arrives + delay > self.now);
         let next =
             [0, line.turn, 3 - line.turn].into_iter().find(|class| !line.queues[*class].is_empty());
@@ -114,7 +126,11 @@ impl<P: SimulatedProtocol> World<P> {
         let Some(class) = next else { return };
         let first = &mut line.queues[class][0];
         let chunk = first.left.min(CHUNK);
-        let free = self.now + (chunk as u64 * MS).div_ceil(lines.bytes_per_ms);
+        let free = if has_conditions {
+            self.nodes[from].line.carry_chunk(chunk, bytes_per_ms, self.now)
+        } else {
+            self.now + (chunk as u64 * MS).div_ceil(bytes_per_ms)
+        };
         first.left -= chunk;
         line.bytes -= chunk;
         line.carried += chunk as u64;
@@ -126,7 +142,10 @@ impl<P: SimulatedProtocol> World<P> {
         if is_whole
             && let Some(Waiting { to, packet, delay: more, .. }) = line.queues[class].pop_front()
         {
-            self.at(free + delay + more, WorldEvent::Deliver { from, to, packet });
+            let earliest = if has_conditions { line.last_arrival } else { 0 };
+            let arrival = earliest.max(free + delay + more);
+            line.last_arrival = arrival;
+            self.at(arrival, WorldEvent::Deliver { from, to, packet });
         }
         self.at(free, WorldEvent::LineFree { from, to });
     }
@@ -142,15 +161,19 @@ impl<P: SimulatedProtocol> World<P> {
 
     /// The links of a machine that have a load; `None` if links have no bandwidth in this run.
     pub(super) fn link_loads(&self, node: usize) -> Option<Vec<LinkLoad>> {
-        let (lines, now) = (self.plan.lines?, self.now);
-        let delay = lines.delay_ms * MS;
+        let ((bytes_per_ms, _), now) = (self.line_shape(node, node)?, self.now);
+        let busy = self.lines.range((node, 0)..(node + 1, 0)).filter(|(_, line)| line.is_busy);
+        let sharing = if self.plan.conditions.is_some() { busy.count().max(1) } else { 1 };
+        let trickle = self.plan.lines.is_some_and(|lines| lines.trickle);
         let load = |other: usize| {
+            let (_, delay) = self.line_shape(other, node)?;
             let of =
                 |ends, at| self.lines.get(&ends).map_or((0, 0), |line| line.not_arrived(now, at));
             let (sending, bytes) = of((node, other), now.saturating_sub(delay));
             let arriving = of((other, node), now).0.saturating_sub(delay);
-            let mut figures = [sending / MS, bytes as u64 / lines.bytes_per_ms, arriving / MS];
-            if lines.trickle && self.nodes[other].traitor {
+            let backlog_ms = (bytes * sharing) as u64 / bytes_per_ms;
+            let mut figures = [sending / MS, backlog_ms, arriving / MS];
+            if trickle && self.nodes[other].traitor {
                 figures = [FEIGNED_MS; 3];
             }
             let [sending_ms, backlog_ms, arriving_ms] = figures;

@@ -14,6 +14,12 @@ use super::{MS, MemberId, World, WorldEvent, node_of};
 
 /// Maximum delay of a packet without faults, in ms.
 const QUIET_DELAY_MS: u64 = 10;
+/// Overhead of a packet on a stream, in bytes: header with the group (21), yamux (12), Noise (18).
+const STREAM_OVERHEAD: u64 = 51;
+/// Payload of one TCP segment at an MTU of 1,500, in bytes.
+const SEGMENT: u64 = 1_448;
+/// The Ethernet, IP and TCP headers of a segment, in bytes.
+const SEGMENT_OVERHEAD: u64 = 66;
 
 /// A machine's uplink.
 #[derive(Clone, Copy, Debug, Default)]
@@ -24,6 +30,10 @@ pub(super) struct Uplink {
     pub until: u64,
     /// When it will have sent all queued packets.
     free_at: u64,
+    /// The bytes that its lines have handed to TCP, if the plan has conditions.
+    pub handed: u64,
+    /// The same with the headers of TCP, IP and Ethernet.
+    pub sent: u64,
 }
 
 impl Uplink {
@@ -32,7 +42,21 @@ impl Uplink {
         if self.until <= now || self.bytes_per_ms == 0 {
             return now;
         }
-        self.free_at = self.free_at.max(now) + len as u64 * MS / self.bytes_per_ms;
+        self.occupy(len as u64, self.bytes_per_ms, now)
+    }
+
+    /// Queues a line's chunk with all its headers behind those of the machine's other lines, and returns when it will
+    /// have been sent.
+    pub(super) fn carry_chunk(&mut self, len: usize, bytes_per_ms: u64, now: u64) -> u64 {
+        let handed = len as u64 + STREAM_OVERHEAD;
+        let sent = handed + handed.div_ceil(SEGMENT) * SEGMENT_OVERHEAD;
+        self.handed += handed;
+        self.sent += sent;
+        self.occupy(sent, bytes_per_ms, now)
+    }
+
+    fn occupy(&mut self, bytes: u64, bytes_per_ms: u64, now: u64) -> u64 {
+        self.free_at = self.free_at.max(now) + bytes * MS / bytes_per_ms;
         self.free_at
     }
 }
@@ -169,6 +193,11 @@ impl<P: SimulatedProtocol> World<P> {
     }
 
     fn deliver(&mut self, from: usize, to: MemberId, packet: Rc<Packet<P::PacketCache>>) {
+        if let Some(conditions) = &self.plan.conditions {
+            let most = conditions.travel_us(from, to.node) * conditions.jitter_percent / 100;
+            let jitter = self.rng.random_range(0..=most);
+            return self.enqueue(from, to, packet, jitter);
+        }
         let most = if self.faulty { self.plan.faults.delay_ms.max(2) } else { QUIET_DELAY_MS };
         let mut delay = self.rng.random_range(MS..=most * MS);
         if delay > QUIET_DELAY_MS * MS {

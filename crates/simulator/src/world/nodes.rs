@@ -2,10 +2,8 @@
 
 use std::fmt;
 
-use rand::RngExt;
-
 use super::play::{SimulatedProtocol, StartResult};
-use super::{MS, MemberId, World, WorldEvent};
+use super::{MemberId, World, WorldEvent};
 use crate::faults::{DiskDamage, Outage};
 use crate::properties::limits;
 
@@ -36,7 +34,7 @@ impl<P: SimulatedProtocol> World<P> {
             P::opened(self, place, &turn);
             self.dispatch(place, turn);
             for other in (0..self.nodes.len()).filter(|&other| other != node) {
-                let moment = self.now + self.rng.random_range(MS..20 * MS);
+                let moment = self.now + P::handshake_us(self, node, other);
                 self.at(moment, WorldEvent::Connect { place, other });
                 let there = MemberId { node: other, ..place };
                 self.at(moment, WorldEvent::Connect { place: there, other: node });
@@ -91,12 +89,29 @@ impl<P: SimulatedProtocol> World<P> {
         let (sync_us, life) = (machine.sync_us, machine.life);
         self.measure(place);
         P::taken(self, place, &turn);
+        let Some(turn) = P::prolongs(self, place, turn) else {
+            self.seat_mut(place).waits = true;
+            return;
+        };
         if wrote && sync_us > 0 {
             let until = self.now + sync_us;
             self.seat_mut(place).busy_until = until;
             return self.at(until, WorldEvent::Release { place, life, turn: Box::new(turn) });
         }
         self.dispatch(place, turn);
+    }
+
+    /// Ends a turn that the protocol has [prolonged](SimulatedProtocol::prolongs), at the time `until`.
+    pub(super) fn end_turn(
+        &mut self,
+        place: MemberId,
+        life: u64,
+        turn: Box<P::TurnOutput>,
+        until: u64,
+    ) {
+        self.seat_mut(place).busy_until = until;
+        self.at(until, WorldEvent::Release { place, life, turn });
+        self.at(until, WorldEvent::Free { place });
     }
 
     /// Releases the outputs of a turn, then lets the member do its deferred writes.

@@ -1,7 +1,8 @@
 //! What the simulator must know about a protocol.
 //!
 //! The world provides machines, clocks, packets, disks and faults. [`SimulatedProtocol`] has everything that is
-//! specific to a protocol. Most of its hooks receive the whole world.
+//! specific to a protocol. Most of its hooks receive the whole world. The defaults of the hooks for faults suit a run
+//! without those faults.
 
 use std::rc::Rc;
 
@@ -10,9 +11,10 @@ use quorate_consensus::footprint::Footprint;
 use quorate_crypto::hash::Digest;
 use quorate_replica::api::PeerRef;
 use quorate_replica::link::LinkLoad;
+use rand::RngExt as _;
 
 use super::network::Packet;
-use super::{MemberId, World};
+use super::{MS, MemberId, World};
 use crate::faults::DiskDamage;
 
 /// The result of starting a machine.
@@ -61,7 +63,7 @@ pub trait SimulatedProtocol: Sized {
         None
     }
     /// Rewrites a packet's header to the next wire version.
-    fn foreign(packet: &mut [u8]);
+    fn foreign(_packet: &mut [u8]) {}
     /// Runs a member's turn. Also returns whether it wrote to its disk.
     fn turn(
         member: &mut Self::Member,
@@ -75,6 +77,10 @@ pub trait SimulatedProtocol: Sized {
     fn open(world: &mut World<Self>, node: usize) -> StartResult<Self::TurnOutput>;
     /// Runs after a member has opened, before the outputs of its first turn are released.
     fn opened(world: &mut World<Self>, place: MemberId, first: &Self::TurnOutput);
+    /// How many microseconds a machine that has just started needs to connect to another.
+    fn handshake_us(world: &mut World<Self>, _node: usize, _other: usize) -> u64 {
+        world.rng.random_range(MS..20 * MS)
+    }
     /// Runs before a member's turn, and may add to its inputs.
     fn begins(_: &mut World<Self>, _place: MemberId, _inputs: &mut Vec<Self::Input>) {}
     /// Sends the packets that a turn releases before its disk has synced. It runs even if the power
@@ -82,6 +88,15 @@ pub trait SimulatedProtocol: Sized {
     fn left(_: &mut World<Self>, _place: MemberId, _turn: &mut Self::TurnOutput) {}
     /// Runs after a turn that the machine has survived, before its other outputs are released.
     fn taken(_: &mut World<Self>, _place: MemberId, _turn: &Self::TurnOutput) {}
+    /// Returns a turn that lasts as long as the disk's sync. A protocol that times its turns keeps the turn instead,
+    /// and the member takes no other until the protocol has called `World::end_turn`.
+    fn prolongs(
+        _: &mut World<Self>,
+        _place: MemberId,
+        turn: Self::TurnOutput,
+    ) -> Option<Self::TurnOutput> {
+        Some(turn)
+    }
     /// Sends what a turn released, and shows it to the checkers.
     fn dispatch(world: &mut World<Self>, place: MemberId, turn: Self::TurnOutput);
     /// Lets a member do the writes that follow a turn, which it may defer if `lazy`. Returns when
@@ -100,17 +115,21 @@ pub trait SimulatedProtocol: Sized {
     fn happen(world: &mut World<Self>, happening: Self::Event);
 
     /// Runs just before a machine loses power.
-    fn stops(world: &mut World<Self>, node: usize);
+    fn stops(_: &mut World<Self>, _node: usize) {}
     /// Runs after a power loss and the disk damage that comes with it.
     fn stopped(world: &mut World<Self>, node: usize);
     /// Damages a disk, if the protocol's fault model allows it.
-    fn harm(world: &mut World<Self>, node: usize, harm: DiskDamage);
+    fn harm(_: &mut World<Self>, _node: usize, _: DiskDamage) {}
     /// Returns whether a machine may misdirect writes for a while.
-    fn goes_astray(world: &mut World<Self>, node: usize) -> bool;
+    fn goes_astray(_: &mut World<Self>, _node: usize) -> bool {
+        false
+    }
     /// Runs when a machine's disk faults end.
-    fn mended(world: &mut World<Self>, node: usize);
+    fn mended(_: &mut World<Self>, _node: usize) {}
     /// Lets the operator stop a damaged machine after the fault phase. Returns whether it did.
-    fn operate(world: &mut World<Self>, node: usize) -> bool;
+    fn operate(_: &mut World<Self>, _node: usize) -> bool {
+        false
+    }
     /// Whether the protocol's own routing drops a packet between two machines.
     fn misses(_: &mut World<Self>, _from: usize, _to: usize) -> bool {
         false
@@ -119,7 +138,7 @@ pub trait SimulatedProtocol: Sized {
     /// Describes a member's state for the report of a violation.
     fn stands(world: &World<Self>, place: MemberId) -> String;
     /// Runs the final checks, which are too expensive for every turn.
-    fn examine(world: &mut World<Self>);
+    fn examine(_: &mut World<Self>) {}
     /// The number of decisions and the digest of the run.
     fn came_to(&self) -> (u64, Digest);
 }

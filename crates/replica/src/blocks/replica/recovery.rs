@@ -266,9 +266,18 @@ impl<C: Core> Replica<C> {
             return Ok((this, out));
         };
         let descriptor = &config.descriptor;
-        let chain =
+        let mut chain =
             Chain::new::<C::Generation>(descriptor, config.key_ring(keeper.stored()), documents)
                 .map_err(|error| OpenError::Documents(error.to_string()))?;
+        let assumes = assumed.is_some();
+        if let Some(Assumed { view, keys }) = assumed {
+            let secret = keys.map(|(key, joint)| {
+                (view_secret(view.number), Self::encode_secret(&(key, Some(joint))))
+            });
+            // The stored blocks are executed again in the view that has made them.
+            chain.assume(view);
+            sorted.secrets.extend(secret);
+        }
         let due = match kept {
             Some(kept) => ledger.reopen::<C::Generation, J>(
                 &config,
@@ -287,14 +296,6 @@ impl<C: Core> Replica<C> {
         };
         if let Some(snapshot) = due {
             out.record(snapshot);
-        }
-        let assumes = assumed.is_some();
-        if let Some(Assumed { view, keys }) = assumed {
-            let secret = keys.map(|(key, joint)| {
-                (view_secret(view.number), Self::encode_secret(&(key, Some(joint))))
-            });
-            ledger.assume(view);
-            sorted.secrets.extend(secret);
         }
         sorted.begins = created.is_some() || assumes;
         let pending = ledger.uncertified::<C::Generation, J>(

@@ -50,6 +50,13 @@ impl Chain {
         Ok(chain)
     }
 
+    /// Puts a view in force that no block has made. See [`crate::blocks::Assumed`].
+    pub(in crate::blocks::replica) fn assume(&mut self, view: View) {
+        let parent = (BlockId(0), self.documents.genesis.hash());
+        self.views.push(Arc::new(View { parent, ..view }));
+        self.find_origin();
+    }
+
     /// Extends the chain by a block of this member's ledger. Returns what the block writes.
     pub(in crate::blocks::replica) fn replay<G: KeyGeneration>(
         &mut self,
@@ -228,14 +235,6 @@ impl Ledger {
         }
         chain.jump_to(&block, state, None, views);
         Ok(())
-    }
-
-    /// Puts a view in force that no block has made. See [`crate::blocks::Assumed`].
-    pub(in crate::blocks::replica) fn assume(&mut self, view: View) {
-        let chain = self.chain.as_mut().expect("an assumed view follows the genesis view");
-        let parent = (BlockId(0), chain.documents.genesis.hash());
-        chain.views.push(Arc::new(View { parent, ..view }));
-        chain.find_origin();
     }
 
     /// TKO-4: the block of a note, if it follows the head. Damage may have cut the ledger back.

@@ -1,4 +1,4 @@
-//! The modelled network: regions, round-trip times and bandwidth.
+//! The network of a prediction: regions, round-trip times and bandwidth.
 
 use serde::{Deserialize, Serialize};
 
@@ -110,6 +110,11 @@ impl Conditions {
             return wrong("jitter_percent", why);
         }
         Ok(())
+    }
+
+    /// Each node's outgoing bandwidth, in bytes per ms.
+    pub(super) const fn bytes_per_ms(&self) -> u64 {
+        self.bandwidth_mbit * 125
     }
 
     /// How long a packet travels from one node to another, without jitter, in microseconds.

@@ -16,27 +16,26 @@ use quorate_crypto::member::MemberKey;
 use quorate_crypto::recipient::EncryptKey;
 use quorate_crypto::threshold::{NodeIndex, Purpose, Share, Threshold as _};
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::block::Block;
+use quorate_ledger::audience::Credential;
+use quorate_ledger::block::{Block, BlockHeader};
 use quorate_ledger::certificate::BlockVote;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{Epoch, ViewNumber};
-use quorate_ledger::proto::Trx;
-use quorate_ledger::view::View;
+use quorate_ledger::result::TrxResult;
+use quorate_ledger::view::Protocol;
 use quorate_replica::api::Ticket;
 use quorate_replica::blocks::BlockDriver;
-use quorate_replica::blocks::api::{Command, GroupConfig, Input, Notice, Output};
+use quorate_replica::blocks::api::{Command, Input, Notice, Output};
 use quorate_replica::blocks::wire::{self, Inbound, VerifyContext};
-use quorate_replica::limits::SNAPSHOT_BLOCKS;
-use quorate_storage::store::GroupStore;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha20Rng;
 
-use super::costs::{CommitteeCosts, Costs};
-use super::engine::{BEGIN_MS, peer};
-use super::load::{Demand, Load};
-use super::{Core, Message, descriptor, stage};
+use super::costs::{CommitteeCosts, Costs, MAX_VALUE_BYTES};
+use super::load::Load;
+use super::{Core, Message, stage};
 use crate::disk::FaultyDisk;
+use crate::world::{BEGIN, peer};
 
 /// A monotonic clock in nanoseconds. The thread's processor time is best, because it excludes other
 /// programs. The clock may be coarse, since samples are long.
@@ -74,12 +73,13 @@ pub fn measure(
     mut progress: impl FnMut(&str),
 ) -> Costs {
     let mut costs = Costs { trx_bytes: trx_bytes as u64, ..Costs::invented(0) };
+    progress("trxs and blocks");
+    let block = posts(&mut costs, trx_bytes, clock);
+    puts(&mut costs, trx_bytes, clock);
     progress("signatures and hashes");
-    signatures(&mut costs, clock);
+    signatures(&mut costs, &block, clock);
     progress("threshold cryptography");
     let combine = threshold(&mut costs, clock);
-    progress("trxs and blocks");
-    trxs(&mut costs, trx_bytes, clock);
     costs.committees = sizes
         .iter()
         .map(|nodes| {
@@ -150,15 +150,15 @@ struct GroupKeys {
 fn group(rng: &mut ChaCha20Rng) -> GroupKeys {
     let owner = MemberKey::generate(rng);
     let encrypt = EncryptKey::generate(rng);
-    let descriptor = descriptor(&owner, rng);
+    let descriptor = stage::descriptor(&owner, Protocol::Poa, rng);
     GroupKeys { owner, encrypt, descriptor }
 }
 
-fn signatures(costs: &mut Costs, clock: Clock<'_>) {
+fn signatures(costs: &mut Costs, block: &Block, clock: Clock<'_>) {
     let mut rng = rng();
     let group = group(&mut rng);
     let keys = stage::committee(1, &mut rng);
-    let view = Arc::new(stage::view(&group.descriptor, &[&group.owner], &keys, 500));
+    let view = Arc::new(stage::view(&group.descriptor, &[group.owner.public()], &keys, 500));
     let key = &keys[0].0;
     let text = vec![7u8; TEXT];
     costs.hash_kib = time(clock, || sha256(&text)) * 1024 / TEXT as u64;
@@ -170,34 +170,12 @@ fn signatures(costs: &mut Costs, clock: Clock<'_>) {
     let frame = sign();
     let context = VerifyContext { group: id, views: vec![Arc::clone(&view)], known: None };
     costs.frame_verify = time(clock, || wire::verify::<Message>(&frame, &context));
-    let header = block(&view, Vec::new()).header;
+    let header = BlockHeader { view: view.number, ..block.header.clone() };
     let vote = || BlockVote::sign(&header, NodeIndex(0), key, &group.owner);
     costs.vote_sign = time(clock, vote);
     let vote = vote();
     assert!(vote.verify(&view), "an own vote is good");
     costs.vote_verify = time(clock, || vote.verify(&view));
-}
-
-fn block(view: &View, trxs: Vec<Trx>) -> Block {
-    let head = quorate_replica::blocks::block_maker::Head {
-        id: quorate_ledger::ids::BlockId(0),
-        hash: view.parent.1,
-        timestamp: 0,
-        view: ViewNumber(0),
-        epoch: Epoch(0),
-        last_view_change: quorate_ledger::ids::BlockId(0),
-    };
-    let planned = quorate_replica::executor::Planned::unchecked(0, trxs);
-    Arc::unwrap_or_clone(
-        quorate_replica::blocks::block_maker::build(
-            view,
-            (&head, Default::default()),
-            Epoch(1),
-            planned,
-            None,
-        )
-        .block,
-    )
 }
 
 /// Real threshold keys of a committee.
@@ -260,10 +238,12 @@ fn threshold(costs: &mut Costs, clock: Clock<'_>) -> Vec<(usize, u64)> {
 /// A replica of a group with a single producer.
 struct SingleReplica {
     env: Env,
-    driver: BlockDriver<Core, GroupStore<FaultyDisk>>,
+    driver: stage::Driver,
     context: VerifyContext,
     tickets: u64,
+    /// Number of trxs that its blocks have carried out.
     ordered: usize,
+    last: Option<Arc<Block>>,
 }
 
 impl SingleReplica {
@@ -277,29 +257,24 @@ impl SingleReplica {
     }
 
     fn begin(group: &GroupKeys, member: &MemberKey, create: bool) -> Self {
-        let config = GroupConfig {
-            descriptor: group.descriptor.clone(),
-            member: member.clone(),
-            encrypt: group.encrypt.clone(),
-            create,
-            genesis_format: None,
-            from_checkpoint: false,
-            anchor_head: Default::default(),
-            snapshot_blocks: SNAPSHOT_BLOCKS,
-        };
-        let (store, recovered) = super::open_store(&FaultyDisk::new(1), 1);
-        let mut env = Env { now: Time(BEGIN_MS), rng: rng() };
+        let config = stage::config(&group.descriptor, member, &group.encrypt, create);
+        let (store, recovered) = stage::open_store(&FaultyDisk::new(1), 1);
+        let mut env = Env { now: Time(BEGIN), rng: rng() };
         let opened = BlockDriver::open(&mut env, config, recovered, store);
         let (driver, _) = opened.expect("there is nothing that could be damaged");
         let context = VerifyContext { group: group.descriptor.id, views: Vec::new(), known: None };
-        Self { env, driver, context, tickets: 0, ordered: 0 }
+        Self { env, driver, context, tickets: 0, ordered: 0, last: None }
     }
 
     fn turn(&mut self, inputs: Vec<Input<Message>>) {
         for output in self.driver.turn(&mut self.env, inputs).outputs {
             match output {
-                Output::Reply(_, reply) => drop(reply.expect("a good post is taken")),
-                Output::Notice(Notice::Committed { block, .. }) => self.ordered += block.trxs.len(),
+                Output::Reply(_, reply) => drop(reply.expect("a good trx is taken")),
+                Output::Notice(Notice::Committed { block, .. }) => {
+                    self.ordered +=
+                        block.results.iter().filter(|it| **it == TrxResult::Done).count();
+                    self.last = Some(block);
+                }
                 _ => {}
             }
         }
@@ -337,73 +312,112 @@ impl SingleReplica {
         said.iter().filter_map(open).collect()
     }
 
-    fn submit(&mut self, trxs: &[Trx]) -> Vec<Input<Message>> {
-        let command = |trx: &Trx| {
-            self.tickets += 1;
-            Input::Command(Ticket(self.tickets), Command::SubmitSigned(Box::new(trx.clone())))
-        };
-        trxs.iter().map(command).collect()
+    fn command(&mut self, command: Command) -> Input<Message> {
+        self.tickets += 1;
+        Input::Command(Ticket(self.tickets), command)
     }
 
-    fn bundle(&self, trxs: &[Trx]) -> Arc<[u8]> {
+    /// Takes a turn, and returns its nanoseconds.
+    fn timed_turn(&mut self, inputs: Vec<Input<Message>>, clock: Clock<'_>) -> u64 {
+        let from = clock();
+        self.turn(inputs);
+        clock() - from
+    }
+
+    /// Orders [`ROUNDS`] blocks of trxs from clients, and as many of trxs from a peer whose member is `sender`.
+    fn order(&mut self, load: &mut Load, sender: &MemberKey, clock: Clock<'_>) -> TrxCosts {
         use prost::Message as _;
-        let encoded: Vec<Arc<[u8]>> = trxs.iter().map(|trx| trx.encode_to_vec().into()).collect();
-        Arc::clone(wire::encode_trxs(&self.context.group, &encoded).bytes())
+        let count = (BLOCK / (load.payload_bytes() + ENVELOPE)).clamp(1, BLOCK_TRXS);
+        let credential = Credential { member: sender.public(), has_key: true };
+        let (mut sum, before) = (TrxCosts::default(), self.ordered);
+        let submit = |this: &mut Self, load: &mut Load| {
+            let trx = load.make(this.env.now);
+            this.command(Command::SubmitSigned(Box::new(trx)))
+        };
+        // A producer that rests orders a trx at once. The interval after its block keeps the measured steps apart.
+        self.env.now = self.env.now.after(1_000);
+        let first = submit(self, load);
+        self.turn(vec![first]);
+        for _ in 0..ROUNDS {
+            let inputs = (0..count).map(|_| submit(self, load)).collect();
+            let ordered = self.ordered;
+            sum.admit += self.timed_turn(inputs, clock);
+            assert_eq!(self.ordered, ordered, "the trxs wait for the next epoch");
+            let written = self.driver.journal().disk().wear().bytes;
+            self.env.now = self.env.now.after(1_000);
+            sum.order += self.timed_turn(vec![Input::Wake], clock);
+            sum.written += self.driver.journal().disk().wear().bytes - written;
+
+            let encode = |_| load.make(self.env.now).encode_to_vec().into();
+            let others: Vec<Arc<[u8]>> = (0..count).map(encode).collect();
+            let packet = wire::encode_trxs(&self.context.group, &others);
+            let from = clock();
+            let inbound = wire::verify(packet.bytes(), &self.context).expect("the bundle is good");
+            sum.verify += clock() - from;
+            sum.pool +=
+                self.timed_turn(vec![Input::Shown(peer(1), Some(credential), inbound)], clock);
+            self.epoch();
+        }
+        assert_eq!(self.ordered - before, 1 + 2 * ROUNDS * count, "every trx is carried out");
+        let TrxCosts { admit, verify, pool, order, written } = sum;
+        let [admit, verify, pool, order, written] =
+            [admit, verify, pool, order, written].map(|sum| sum / (ROUNDS * count) as u64);
+        TrxCosts { admit, verify, pool, order, written }
     }
 }
 
-fn trxs(costs: &mut Costs, trx_bytes: usize, clock: Clock<'_>) {
+/// The nanoseconds of the steps of a trx.
+#[derive(Default)]
+struct TrxCosts {
+    admit: u64,
+    verify: u64,
+    pool: u64,
+    order: u64,
+    /// The bytes that its block writes for it. The model charges them separately, so `order` must lose their cost.
+    written: u64,
+}
+
+/// Measures the costs of a post, and returns a full block.
+fn posts(costs: &mut Costs, trx_bytes: usize, clock: Clock<'_>) -> Arc<Block> {
+    let text = vec![7u8; TEXT];
+    costs.write_kib = time(clock, || text.clone()) * 1024 / TEXT as u64;
     let group = group(&mut rng());
-    let id = group.descriptor.id;
-    let cipher = group.descriptor.cipher_key.clone();
-    let mut load = Load::new(Demand::Rate(1), id, cipher, trx_bytes, 1);
-    let count = (BLOCK / (trx_bytes + ENVELOPE)).clamp(1, BLOCK_TRXS);
     let mut solo = SingleReplica::open(&group);
     solo.epoch();
     costs.turn = time(clock, || solo.turn(vec![Input::Wake]));
-    let (mut admit, mut order, mut pool, mut verify) = (0, 0, 0, 0);
-    let (mut last, mut bytes) = (Vec::new(), 0);
-    let took = |clock: Clock<'_>, sum: &mut u64, what: &mut dyn FnMut()| {
-        let from = clock();
-        what();
-        *sum += clock() - from;
-    };
-    for _ in 0..ROUNDS {
-        let posts: Vec<Trx> = (0..count).map(|_| load.make(0)).collect();
-        let mut inputs = solo.submit(&posts);
-        took(clock, &mut admit, &mut || solo.turn(std::mem::take(&mut inputs)));
-        let wear = solo.driver.journal().disk().wear().bytes;
-        took(clock, &mut order, &mut || solo.epoch());
-        bytes = solo.driver.journal().disk().wear().bytes - wear;
-        last = posts;
-
-        let others: Vec<Trx> = (0..count).map(|_| load.make(0)).collect();
-        let packet = solo.bundle(&others);
-        let mut found = None;
-        took(clock, &mut verify, &mut || {
-            found = wire::verify::<Message>(&packet, &solo.context).ok();
-        });
-        let inbound: Inbound<Message> = found.take().expect("the bundle is good");
-        let mut inputs = vec![Input::Inbound(peer(1), inbound)];
-        took(clock, &mut pool, &mut || solo.turn(std::mem::take(&mut inputs)));
-        solo.epoch();
-    }
-    assert_eq!(solo.ordered, 2 * ROUNDS * count, "every post is ordered");
-    let fetched = (2 * ROUNDS * count) as u64;
-    let [check, replay] = replay(&group, &mut solo, clock);
-    (costs.trx_check, costs.trx_replay) = (check / fetched, replay / fetched);
-    let each = |sum: u64| sum / (ROUNDS * count) as u64;
-    (costs.trx_admit, costs.trx_verify, costs.trx_pool) = (each(admit), each(verify), each(pool));
-    let text = vec![7u8; TEXT];
-    costs.write_kib = time(clock, || text.clone()) * 1024 / TEXT as u64;
-    // Subtract the simulated disk's copying, because the model charges writes separately.
-    let written = Costs::bytes(costs.write_kib, bytes) / count as u64;
-    costs.trx_order = each(order).saturating_sub(written);
-    costs.trx_replay = costs.trx_replay.saturating_sub(written);
-    let view = stage::view(&group.descriptor, &[&group.owner], &[], 500);
-    let encoded = block(&view, last).to_bytes();
+    let post = solo.order(&mut Load::posts(&group.descriptor, trx_bytes, 1), &group.owner, clock);
+    let written = Costs::bytes(costs.write_kib, post.written);
+    (costs.trx_admit, costs.trx_verify, costs.trx_pool) = (post.admit, post.verify, post.pool);
+    costs.trx_order = post.order.saturating_sub(written);
+    let [check, apply] = replay(&group, &mut solo, clock).map(|sum| sum / solo.ordered as u64);
+    (costs.trx_check, costs.trx_replay) = (check, apply.saturating_sub(written));
+    let block = solo.last.expect("it has made blocks");
+    let encoded = block.to_bytes();
     let read = time(clock, || Block::from_bytes(&encoded).expect("a good block"));
     costs.block_kib = read * 1024 / encoded.len() as u64;
+    block
+}
+
+/// Measures the costs of a write in a consortium of one partner, unless its values would be too large.
+fn puts(costs: &mut Costs, trx_bytes: usize, clock: Clock<'_>) {
+    (costs.put_admit, costs.put_pool, costs.put_order) = (0, 0, 0);
+    if trx_bytes as u64 > MAX_VALUE_BYTES {
+        return;
+    }
+    let group = group(&mut rng());
+    let mut solo = SingleReplica::open(&group);
+    for acts in stage::founding(&[(group.owner.public(), group.encrypt.public())]) {
+        let proposal = stage::propose(&solo.driver, &group.owner, acts, &mut solo.env);
+        let input = solo.command(proposal);
+        solo.turn(vec![input]);
+        // The second block puts the group's new key in force.
+        (0..2).for_each(|_| solo.epoch());
+    }
+    let partners = vec![group.owner.clone()];
+    let mut load = Load::puts(group.descriptor.id, &solo.driver, partners, trx_bytes, 1);
+    let put = solo.order(&mut load, &group.owner, clock);
+    (costs.put_admit, costs.put_pool) = (put.admit, put.pool);
+    costs.put_order = put.order.saturating_sub(Costs::bytes(costs.write_kib, put.written));
 }
 
 /// Lets a new node fetch the ledger of `other`. Returns the nanoseconds spent verifying it and
@@ -468,10 +482,11 @@ fn committee(
 fn messages(n: usize, clock: Clock<'_>) -> (u64, u64) {
     let mut rng = rng();
     let owners: Vec<MemberKey> = (0..n).map(|_| MemberKey::generate(&mut rng)).collect();
-    let members: Vec<&MemberKey> = owners.iter().collect();
+    let members: Vec<_> = owners.iter().map(MemberKey::public).collect();
+    let descriptor = stage::descriptor(&owners[0], Protocol::Poa, &mut rng);
     let keys = stage::committee(n, &mut rng);
-    let view = Arc::new(stage::view(&descriptor(&owners[0], &mut rng), &members, &keys, 500));
-    let mut env = Env { now: Time(BEGIN_MS), rng };
+    let view = Arc::new(stage::view(&descriptor, &members, &keys, 500));
+    let mut env = Env { now: Time(BEGIN), rng };
     let open = |(i, (key, keys)): (usize, &(ViewKey, _))| {
         let setup = Setup {
             view: Arc::clone(&view),
@@ -550,7 +565,7 @@ mod tests {
         };
         let mut said = Vec::new();
         let costs = measure(250, &[4], &mut clock, |what| said.push(what.to_owned()));
-        assert_eq!(costs.check(250), Ok(()));
+        assert_eq!(costs.check(250, true), Ok(()));
         assert_eq!(said.len(), 4);
         assert!(costs.trx_verify > 0 && costs.committees[0].message > 0);
         assert_eq!(costs.packet, 0, "the caller measures it");

@@ -5,6 +5,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The largest value that a predicted consortium writes, in bytes. Its rule can read such a value within its budget.
+pub const MAX_VALUE_BYTES: u64 = 16 * 1024;
+
 /// Costs that depend on the size of the committee, in nanoseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -68,6 +71,16 @@ pub struct Costs {
     /// Applying a trx of a block that others made and that has been checked, on the group's thread:
     /// rules, execution, index.
     pub trx_replay: u64,
+    /// As [`Costs::trx_admit`], for a consortium's write of a key under a rule. This entry and the next two are 0 in
+    /// tables of release 0.4.0 and earlier, and for values of more than [`MAX_VALUE_BYTES`].
+    #[serde(default)]
+    pub put_admit: u64,
+    /// As [`Costs::trx_pool`], for such a write.
+    #[serde(default)]
+    pub put_pool: u64,
+    /// As [`Costs::trx_order`], for such a write.
+    #[serde(default)]
+    pub put_order: u64,
     /// Reading a KiB of a gossiped block that is known already.
     pub block_kib: u64,
     /// The fixed cost of sealing a proposal.
@@ -137,16 +150,28 @@ pub enum CostsError {
         /// Payload asked for.
         asked: u64,
     },
+    /// A consortium's values would be too large.
+    #[error("trx: a consortium is predicted with values of up to {MAX_VALUE_BYTES} bytes, not {0}")]
+    ValueBytes(u64),
+    /// It lacks the costs of a consortium's writes.
+    #[error("the table has no costs of writes, which a consortium needs: measure again")]
+    NoWrites,
     /// Its committees are missing or out of order.
     #[error("committees: at least one size is needed, ascending")]
     Committees,
 }
 
 impl Costs {
-    /// Checks that the table fits the trxs to be simulated.
-    pub fn check(&self, trx_bytes: u64) -> Result<(), CostsError> {
+    /// Checks that the table fits the trxs to be simulated: posts, or the writes of a consortium.
+    pub fn check(&self, trx_bytes: u64, consortium: bool) -> Result<(), CostsError> {
+        if consortium && trx_bytes > MAX_VALUE_BYTES {
+            return Err(CostsError::ValueBytes(trx_bytes));
+        }
         if self.trx_bytes != trx_bytes {
             return Err(CostsError::TrxBytes { found: self.trx_bytes, asked: trx_bytes });
+        }
+        if consortium && self.put_admit == 0 {
+            return Err(CostsError::NoWrites);
         }
         let ascend = self.committees.windows(2).all(|pair| pair[0].nodes < pair[1].nodes);
         if self.committees.is_empty() || !ascend {
@@ -229,6 +254,9 @@ impl Costs {
             trx_pool: 3_000,
             trx_order: 20_000,
             trx_replay: 15_000,
+            put_admit: 80_000,
+            put_pool: 10_000,
+            put_order: 60_000,
             block_kib: 2_000,
             seal: 1_500_000,
             seal_kib: 500,
@@ -285,9 +313,19 @@ mod tests {
     #[test]
     fn a_table_is_checked_before_it_is_used() {
         let mut costs = Costs::invented(250);
-        assert_eq!(costs.check(250), Ok(()));
-        assert_eq!(costs.check(100), Err(CostsError::TrxBytes { found: 250, asked: 100 }));
+        assert_eq!(costs.check(250, true), Ok(()));
+        assert_eq!(costs.check(100, false), Err(CostsError::TrxBytes { found: 250, asked: 100 }));
+        assert_eq!(costs.check(20_000, true), Err(CostsError::ValueBytes(20_000)));
         costs.committees.reverse();
-        assert_eq!(costs.check(250), Err(CostsError::Committees));
+        assert_eq!(costs.check(250, false), Err(CostsError::Committees));
+    }
+
+    #[test]
+    fn a_table_of_an_earlier_release_predicts_posts_but_no_consortium() {
+        let mut table = serde_json::to_value(Costs::invented(250)).expect("a table is JSON");
+        table.as_object_mut().expect("an object").retain(|name, _| !name.starts_with("put_"));
+        let costs: Costs = serde_json::from_value(table).expect("it can be read");
+        assert_eq!(costs.check(250, false), Ok(()));
+        assert_eq!(costs.check(250, true), Err(CostsError::NoWrites));
     }
 }

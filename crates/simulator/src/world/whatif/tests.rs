@@ -1,9 +1,14 @@
-use super::conditions::Conditions;
+use quorate_ledger::view::Protocol;
+
 use super::costs::Costs;
-use super::{Demand, Prediction, SECOND, Scenario, WhatIfError, predict};
+use super::{Demand, Prediction, Scenario, TimedWorld, WhatIfError, predict};
+use crate::world::MS;
+use crate::world::conditions::Conditions;
 
 fn scenario(nodes: usize) -> Scenario {
     Scenario {
+        protocol: Protocol::Poa,
+        consortium: false,
         nodes,
         conditions: Conditions {
             regions: vec!["here".to_owned(), "there".to_owned()],
@@ -22,6 +27,12 @@ fn scenario(nodes: usize) -> Scenario {
         crash: false,
         seed: 1,
     }
+}
+
+/// The main path with a light load.
+fn consortium(nodes: usize) -> Scenario {
+    let demand = Demand::UnderWay(10);
+    Scenario { protocol: Protocol::Bft, consortium: true, demand, ..scenario(nodes) }
 }
 
 fn of(scenario: &Scenario) -> Prediction {
@@ -43,14 +54,48 @@ fn the_same_seed_and_table_give_the_same_prediction() {
 
 #[test]
 fn an_idle_group_neither_sends_frames_nor_syncs() {
-    let _memory = quorate_testbed::signatures::remember();
-    let mut engine = scenario(4).engine();
-    let [early, late] = [10, 20].map(|seconds| {
-        engine.run_until(seconds * SECOND, |_| false);
-        let work = engine.nodes.iter().map(|node| (node.sent_bytes, node.disk.wear().syncs));
+    let _memory = quorate_testbed::signatures::stand_in();
+    let mut world = TimedWorld::new(&scenario(4));
+    let [early, late] = [(); 2].map(|()| {
+        world.pass(10_000 * MS).expect("all properties hold");
+        let work = world.nodes.iter().map(|node| (node.line.sent, node.disk.wear().syncs));
         work.collect::<Vec<_>>()
     });
     assert_eq!(early, late);
+}
+
+#[test]
+fn a_consortium_writes_under_its_rule_and_replaces_a_crashed_leader() {
+    let prediction = of(&Scenario { crash: true, ..consortium(4) });
+    // `bft` does not wait for the interval of 500 ms.
+    assert!(prediction.latency_p50_ms < 400.0 && prediction.trx_per_second > 0.0, "{prediction:?}");
+    let recovery = prediction.recovery.expect("a crash was asked for");
+    assert!((500.0..recovery.down_ms).contains(&recovery.gap_ms), "{prediction:?}");
+}
+
+#[test]
+fn a_consortium_pays_the_costs_of_writes() {
+    for protocol in Protocol::ELIGIBLE {
+        let cheap = Scenario { protocol, ..consortium(4) };
+        let mut dear = cheap.clone();
+        dear.costs.put_order *= 100;
+        let first = of(&cheap);
+        assert_eq!(first, of(&cheap));
+        assert!(of(&dear).busy_percent > first.busy_percent, "{first:?}");
+    }
+}
+
+#[test]
+fn each_protocol_pays_for_its_signatures() {
+    for protocol in Protocol::ELIGIBLE {
+        let cheap = Scenario { protocol, demand: Demand::UnderWay(10), ..scenario(4) };
+        let mut dear = cheap.clone();
+        dear.costs.frame_verify *= 50;
+        dear.costs.vote_verify += dear.costs.frame_verify - cheap.costs.frame_verify;
+        let [cheap, dear] = [cheap, dear].map(|it| of(&it).threads.swap_remove(2));
+        assert_eq!(dear.kind, "verifying");
+        assert!(dear.percent > 5.0 * cheap.percent, "{dear:?} {cheap:?}");
+    }
 }
 
 #[test]
@@ -114,6 +159,10 @@ fn what_makes_no_sense_is_refused() {
     assert_eq!(refused(scenario(101)), WhatIfError::Nodes(101));
     let none = Scenario { demand: Demand::UnderWay(0), ..scenario(4) };
     assert_eq!(refused(none), WhatIfError::Zero("load"));
+    let flood = Scenario { demand: Demand::Rate(1_000_001), ..scenario(4) };
+    assert_eq!(refused(flood), WhatIfError::Rate(1_000_001));
+    let raft = Scenario { protocol: Protocol::Cft, ..scenario(4) };
+    assert_eq!(refused(raft), WhatIfError::Protocol(Protocol::Cft));
     let other = Scenario { trx_bytes: 100, ..scenario(4) };
     assert!(refused(other).to_string().contains("measure again"));
     let mut wrong = scenario(4);
