@@ -553,7 +553,7 @@ fn deliver(cores: &mut [Core], env: &mut Env, wave: Wave) -> (Wave, u64) {
 
 #[cfg(test)]
 mod tests {
-    use super::measure;
+    use super::{Costs, MAX_VALUE_BYTES, measure, puts};
 
     #[test]
     fn the_table_is_complete() {
@@ -569,5 +569,18 @@ mod tests {
         assert_eq!(said.len(), 4);
         assert!(costs.trx_verify > 0 && costs.committees[0].message > 0);
         assert_eq!(costs.packet, 0, "the caller measures it");
+    }
+
+    #[test]
+    fn writes_are_measured_up_to_the_largest_value() {
+        let (mut now, mut costs) = (0, Costs::invented(0));
+        let mut clock = || {
+            now += 1_000_000;
+            now
+        };
+        puts(&mut costs, MAX_VALUE_BYTES as usize, &mut clock);
+        assert!(costs.put_admit > 0 && costs.put_order > 0, "{costs:?}");
+        puts(&mut costs, MAX_VALUE_BYTES as usize + 1, &mut clock);
+        assert_eq!((costs.put_admit, costs.put_order), (0, 0));
     }
 }
