@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use quorate_client::Api;
 use quorate_client::group;
+use quorate_client::stream::FollowError;
 use quorate_connect::SinkError;
 use quorate_connect::audit::{self, Audit, Difference, Kind, Migration, Outcome, Version};
 use quorate_connect::source::event::Row;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
 use crate::args::{AuditArgs, AuditCommand, Format};
 use crate::error::{CliError, ErrorKind, Result};
@@ -16,6 +18,15 @@ use crate::output::{Report, count, inline, print_line, print_note, spinner};
 
 const NEEDS_SEED: &str = "a group that has begun before block format 5 needs --seed, also after an upgrade. \
     `quorate group seed GROUP` prints it";
+
+#[derive(Serialize)]
+struct Judged<'a> {
+    #[serde(flatten)]
+    outcome: &'a Outcome,
+    ok: bool,
+    /// Whether the audit could compare everything.
+    complete: bool,
+}
 
 /// Runs the command.
 pub async fn run(api: &Api, command: AuditCommand, format: Format) -> Result<Report> {
@@ -44,26 +55,25 @@ pub async fn run(api: &Api, command: AuditCommand, format: Format) -> Result<Rep
     bar.finish_and_clear();
     let outcome = outcome.map_err(failure)?;
     let is_ok = outcome.is_clean() && (!strict || outcome.unchecked.is_empty());
-    let (mut value, text) = (json!(outcome), describe(&outcome));
-    value["ok"] = json!(is_ok);
-    value["complete"] = json!(outcome.unchecked.is_empty());
-    if is_ok && outcome.unchecked.is_empty() {
-        return Ok(Report::new(value, text + "\nno row was changed, added or deleted in secret"));
+    let judged = Judged { outcome: &outcome, ok: is_ok, complete: outcome.unchecked.is_empty() };
+    let text = describe(&outcome);
+    if is_ok && judged.complete {
+        return Ok(Report::of(&judged, text + "\nno row was changed, added or deleted in secret"));
     } else if is_ok {
         // Standard error reaches the mail of cron also if the report goes to a file.
         print_note(
             "warning: the audit is incomplete. A secret change can hide in what it has not compared, for example in a \
              row whose salt an administrator has deleted. --strict fails for that",
         );
-        return Ok(Report::new(
-            value,
+        return Ok(Report::of(
+            &judged,
             text + "\nincomplete: nothing was found in what could be compared",
         ));
     }
     if format == Format::Human {
         print_line(&text);
     }
-    Err(verdict(&outcome).with(value))
+    Err(verdict(&outcome).with(judged))
 }
 
 fn verdict(outcome: &Outcome) -> CliError {
@@ -89,7 +99,7 @@ fn failure(error: audit::Error) -> CliError {
             "nothing was compared. Start `quorate source postgres`, ask another node with --api URL, or wait longer with \
              --timeout SECONDS",
         ),
-        audit::Error::Stream(quorate_client::stream::FollowError::NeedsSeed(_)) => CliError::usage(message).hint(NEEDS_SEED),
+        audit::Error::Stream(FollowError::NeedsSeed(_)) => CliError::usage(message).hint(NEEDS_SEED),
         audit::Error::Stream(error) => error.into(),
         audit::Error::Head(group::Error::Node(error)) => error.into(),
         audit::Error::Head(group::Error::Seed(_)) => CliError::usage(message),

@@ -10,7 +10,7 @@ use quorate_client::Api;
 use quorate_connect::source::{self, Job, Progress};
 use quorate_node::config::SourceConfig;
 use quorate_node::telemetry;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::args::{Command, EraseArgs, Format, RecordArgs, SourceArgs, SourceCommand};
 use crate::error::{CliError, Result};
@@ -21,6 +21,20 @@ const NODE_PAUSE: Duration = Duration::from_secs(5);
 
 /// Timeout for the database where no flag gives one, in seconds.
 const TIMEOUT_S: u64 = 10;
+
+/// The result of a command, as one field that is named as its variant.
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Outcome<'a> {
+    /// What a dry run would alter.
+    Statements(&'a [String]),
+    /// The number of the ledger's last event.
+    Seq(u64),
+    /// How many salts an erasure has deleted.
+    Salts(usize),
+    /// The steps of a removal.
+    Done(&'a [String]),
+}
 
 /// The name of a table, whose schema a user may leave out.
 pub(super) fn with_schema(table: &str) -> String {
@@ -50,10 +64,10 @@ pub async fn run(api: &Api, command: SourceCommand, format: Format) -> Result<Op
                 let lines = Vec::from_iter(statements.iter().map(|statement| inline(statement)));
                 let human =
                     if lines.is_empty() { "-- nothing to alter".into() } else { lines.join("\n") };
-                return Ok(Some(Report::new(json!({ "statements": statements }), human)));
+                return Ok(Some(Report::of(&Outcome::Statements(&statements), human)));
             }
             let seq = source::record(&job).await?;
-            Report::new(json!({ "seq": seq }), format!("the ledger has {}", count(seq, "event")))
+            Report::of(&Outcome::Seq(seq), format!("the ledger has {}", count(seq, "event")))
         }
         SourceCommand::Prove(args) => super::verify::prove_row(api, &args).await?,
         SourceCommand::Events(args) => {
@@ -62,15 +76,15 @@ pub async fn run(api: &Api, command: SourceCommand, format: Format) -> Result<Op
         SourceCommand::Erase(EraseArgs { group, table, key, name, url, ca }) => {
             let source = SourceArgs { group, url, name, slot: None, ca, timeout: TIMEOUT_S };
             let salts = source::erase(&job(api, source, &show), &with_schema(&table), &key).await?;
-            Report::new(
-                json!({ "salts": salts }),
+            Report::of(
+                &Outcome::Salts(salts),
                 format!("deleted {}", count(salts as u64, "salt")),
             )
         }
         SourceCommand::Remove(source) => {
             let done = source::remove(&job(api, source, &show)).await?;
             let human = if done.is_empty() { "nothing to remove".into() } else { done.join("\n") };
-            Report::new(json!({ "done": done }), human)
+            Report::of(&Outcome::Done(&done), human)
         }
     };
     Ok(Some(report))

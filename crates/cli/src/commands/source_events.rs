@@ -7,12 +7,11 @@ use quorate_client::{Api, KvApi};
 use quorate_connect::source::event::{Event, Op};
 use quorate_connect::source::reader::{Entry, Reader, Recorded};
 use quorate_connect::source::record::POSITIONS;
-use serde_json::json;
 
 use super::stream::{selected, visible};
 use crate::args::{EventsArgs, Format, Selection};
 use crate::error::{CliError, Result};
-use crate::output::{one_line, print_line, print_note};
+use crate::output::{one_line, print_line, print_note, to_json};
 
 /// Runs the command.
 pub async fn run(api: &Api, args: EventsArgs, format: Format) -> Result<()> {
@@ -31,7 +30,7 @@ pub async fn run(api: &Api, args: EventsArgs, format: Format) -> Result<()> {
             print_note(&format!("warning: {warning}"));
         }
         print_line(&match format {
-            Format::Json => one_line(&json!(entry).to_string()),
+            Format::Json => one_line(&to_json(&entry).to_string()),
             Format::Human => visible(&human(&entry)),
         });
     }
@@ -52,7 +51,7 @@ fn human(Entry { offset, recorded }: &Entry) -> String {
                 Op::Delete => "delete",
                 Op::Truncate => "truncate",
             };
-            let row = after.as_ref().or(before.as_ref()).map(|row| format!(" {}", json!(row)));
+            let row = after.as_ref().or(before.as_ref()).map(|row| format!(" {}", to_json(row)));
             (*ts_ms, format!("{verb} {}{}", source.name(), row.unwrap_or_default()))
         }
     };

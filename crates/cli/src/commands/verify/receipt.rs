@@ -14,9 +14,10 @@ use serde::Serialize;
 
 use super::contents::{ShownTrx, describe};
 use super::footing::Footing;
-use super::value::{ShownValue, got};
+use super::value::got;
 use super::{bytes_named, bytes_of, claim_of, json_of, name_of, other_claim, trust, typed};
 use crate::args::{VerifyArgs, WrittenArgs};
+use crate::commands::kv::Stored;
 use crate::error::{CliError, Result};
 use crate::input;
 use crate::output::Report;
@@ -59,7 +60,7 @@ struct Written<'a> {
     key: &'a str,
     deleted: bool,
     #[serde(flatten)]
-    value: ShownValue<'a>,
+    value: Stored<'a>,
     unreadable: bool,
 }
 
@@ -184,6 +185,6 @@ fn proves(
     }
     report.human += &format!("\n{key} of {map} {got}");
     let (deleted, unreadable) = (content == Content::Absent, content == Content::Unreadable);
-    let written = Written { map, key, deleted, value: ShownValue::of(&content), unreadable };
+    let written = Written { map, key, deleted, value: Stored::of(content.plain()), unreadable };
     Ok(report.with(&WithWrite { written }))
 }

@@ -11,29 +11,15 @@ use quorate_ledger::proofs::proof::{Facts, KeyFact};
 use quorate_ledger::proofs::{Content, ProvedValue, ProvedWrite, ValueFile, WriteFile};
 use quorate_ledger::state::entry::Version;
 use serde::Serialize;
-use serde_json::Value;
 
 use super::footing::Footing;
 use super::kind::Marks;
 use super::receipt::entry_report;
 use super::{bytes_named, claim_of, name_of, other_claim, past, read, trust, typed};
 use crate::args::{VerifyArgs, WrittenArgs};
+use crate::commands::kv::Stored;
 use crate::error::{CliError, Result};
 use crate::output::{Report, count};
-
-/// A value in base64, and as text if it is UTF-8.
-#[derive(Serialize)]
-pub(super) struct ShownValue<'a> {
-    value: Option<&'a str>,
-    value_base64: Option<String>,
-}
-
-impl<'a> ShownValue<'a> {
-    pub fn of(content: &'a Content) -> Self {
-        let value = content.plain().and_then(|value| str::from_utf8(value).ok());
-        Self { value, value_base64: content.plain().map(|value| STANDARD.encode(value)) }
-    }
-}
 
 #[derive(Serialize)]
 struct ShownKey<'a> {
@@ -44,7 +30,7 @@ struct ShownKey<'a> {
     unreadable: bool,
     version: Option<String>,
     #[serde(flatten)]
-    value: ShownValue<'a>,
+    value: Stored<'a>,
 }
 
 impl<'a> ShownKey<'a> {
@@ -56,7 +42,7 @@ impl<'a> ShownKey<'a> {
             present: fact.content != Content::Absent,
             unreadable: fact.content == Content::Unreadable,
             version: fact.version.map(|version| version.to_string()),
-            value: ShownValue::of(&fact.content),
+            value: Stored::of(fact.content.plain()),
         }
     }
 }
@@ -185,11 +171,6 @@ pub(super) fn got(content: &Content) -> String {
         Content::Unreadable => format!("got {CLOSED}"),
         Content::Absent => "was deleted".to_owned(),
     }
-}
-
-/// Adds the fields that show a value to a JSON object.
-pub(in crate::commands) fn show(content: &Content, object: &mut Value) {
-    *object = Report::of(object, "").with(&ShownValue::of(content)).value;
 }
 
 /// The quotes escape line breaks, so a key cannot add lines to the report.
