@@ -14,7 +14,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
-use super::figures::failed;
+use super::failed;
 
 /// The line between two nodes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

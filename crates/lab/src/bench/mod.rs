@@ -1,25 +1,41 @@
-//! `quorate bench`: benchmarks that run real nodes on this machine.
+//! `quorate bench`: benchmarks that run real nodes on this machine. Each is a preset of one load
+//! generator.
+//!
+//! | module | what it is |
+//! |---|---|
+//! | `subject` | the servers: a network of quorate nodes, of this or an earlier program, or etcd |
+//! | `workload` | the requests, and how their answers are judged |
+//! | `generator` | the clients, which send a workload at a pace for a window of time |
+//! | `measured` | the result of a load: rate, latencies, errors and processor time |
+//! | `report` | figures as tables, as JSON and in the file of `--write` |
+//! | `presets` | the commands, which choose the above and add their kills, starts and joins |
 
-mod document;
-mod figures;
-mod kv;
-mod ledger;
+mod audit;
+mod generator;
 pub mod lines;
-mod load;
-mod memory;
+mod measured;
 mod per_post;
-mod posts;
+mod presets {
+    pub mod kv;
+    pub mod ledger;
+    pub mod load;
+    pub mod memory;
+    pub mod posts;
+    pub mod rules;
+    pub mod source;
+    pub mod state;
+}
 pub(crate) mod process_usage;
-mod rules;
+mod report;
 pub mod signed;
-mod source;
-mod state;
+mod subject;
 mod traffic;
 mod wire;
+mod workload;
 
 pub(crate) use per_post::per_post;
 use quorate_cli::args::BenchCommand;
-use quorate_cli::error::Result;
+use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::{Report, print_note};
 use quorate_cli::programs::product;
 use quorate_node::release::{IS_QUICK_BUILD, QUICK_BUILD};
@@ -33,18 +49,26 @@ fn is_quick_build() -> bool {
 }
 
 /// Runs a benchmark.
+///
+/// # Errors
+/// If a server does not start or refuses a request, or if a check of its answers or its ledger fails.
 pub async fn run(command: BenchCommand) -> Result<Report> {
     if is_quick_build() {
         print_note(&format!("warning: these figures come from {QUICK_BUILD}"));
     }
     match command {
-        BenchCommand::Load(args) => load::run(&args).await,
-        BenchCommand::Posts(args) => posts::run(&args).await,
-        BenchCommand::Kv(args) => kv::run(&args).await,
-        BenchCommand::State(args) => state::run(&args).await,
-        BenchCommand::Memory(args) => memory::run(&args).await,
-        BenchCommand::Rules(args) => rules::run(&args).await,
-        BenchCommand::Source(args) => source::run(&args).await,
-        BenchCommand::Ledger(args) => ledger::run(&args).await,
+        BenchCommand::Load(args) => presets::load::run(&args).await,
+        BenchCommand::Posts(args) => presets::posts::run(&args).await,
+        BenchCommand::Kv(args) => presets::kv::run(&args).await,
+        BenchCommand::State(args) => presets::state::run(&args).await,
+        BenchCommand::Memory(args) => presets::memory::run(&args).await,
+        BenchCommand::Rules(args) => presets::rules::run(&args).await,
+        BenchCommand::Source(args) => presets::source::run(&args).await,
+        BenchCommand::Ledger(args) => presets::ledger::run(&args).await,
     }
+}
+
+/// Any error as the failure of a benchmark.
+fn failed(error: impl std::fmt::Display) -> CliError {
+    CliError::failed(error.to_string())
 }

@@ -1,6 +1,7 @@
 //! Measures the processor time of a post at the client and at a single producer, and their costs
 //! when idle.
 
+use std::cell::RefCell;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -9,8 +10,9 @@ use quorate_cli::cluster::Cluster;
 use quorate_cli::error::{CliError, Result};
 use tokio::time::sleep;
 
-use super::load::{WARM_UP, WATCH_EVERY, form, load, sign};
+use super::presets::load::posting::{WARM_UP, WATCH_EVERY, load, prepare};
 use super::process_usage::{named_threads_ns, threads_ns};
+use super::subject::network::{Links, Site};
 
 /// Duration of the idle measurement.
 const IDLE: Duration = Duration::from_secs(3);
@@ -74,12 +76,10 @@ pub async fn per_post(binary: &Path, trx_bytes: usize) -> Result<PerPost> {
         log: "warn".to_owned(),
         write: None,
     };
-    let mut cluster = Cluster::new(binary, None)?;
-    cluster.set_log("warn");
-    let group = form(&mut cluster, &args.protocol, args.nodes.into(), args.interval).await?;
-    let start = restart(&mut cluster).await?;
-    let node = cluster.node("p1").pid();
-    let node = node.ok_or_else(|| CliError::failed("the node of our own has ended"))?;
+    let site = Site { program: Some(binary), format: None, ..Site::new(&args.protocol, 1) };
+    let mut network = Site { links: Links::Bootstrap, ..site }.start().await?;
+    let start = restart(&mut network.cluster).await?;
+    let (group, node) = (network.group(), network.pids()[0]);
     let used = || -> Result<[u64; 2]> { Ok([threads_ns(std::process::id())?, threads_ns(node)?]) };
     let since = |before: [u64; 2]| -> Result<[u64; 2]> {
         let now = used()?;
@@ -108,20 +108,25 @@ pub async fn per_post(binary: &Path, trx_bytes: usize) -> Result<PerPost> {
     let paced = LoadArgs { rate: Some(PACE), ..args.clone() };
     let (mut loads, mut posts) = (Vec::new(), 0);
     for args in [&paced, &args] {
-        let signed = sign(&group, args)?;
+        let (signed, posted) = (prepare(group, args)?, RefCell::default());
         let (api, before, began) = (named_threads_ns(node, is_api)?, used()?, Instant::now());
-        let (run, _) = load(&group, signed, args, Duration::from_secs(args.seconds)).await?;
-        posts += run.all;
-        let loaded = since(before)?;
-        let api = named_threads_ns(node, is_api)?.saturating_sub(api);
-        let busy = (loaded[0] + loaded[1]) as f64 / began.elapsed().as_nanos() as f64;
-        let looks = (WARM_UP + Duration::from_secs(SECONDS)).as_millis() / WATCH_EVERY.as_millis();
+        let length = WARM_UP + Duration::from_secs(SECONDS);
+        let usage = async {
+            sleep(length).await;
+            let (loaded, api) =
+                (since(before)?, named_threads_ns(node, is_api)?.saturating_sub(api));
+            Ok((loaded, api, (loaded[0] + loaded[1]) as f64 / began.elapsed().as_nanos() as f64))
+        };
+        let ((loaded, api, busy), ()) =
+            tokio::try_join!(usage, load(network.target(), group, signed, args, &posted))?;
+        let (run, looks) = (posted.take(), length.as_millis() / WATCH_EVERY.as_millis());
+        posts += run.measured.acknowledged;
         let each = |used: u64, look: u64| used.saturating_sub(looks as u64 * look) / run.all.max(1);
         let client = each(loaded[0], client_look);
         loads.push((client, each(loaded[1], server_look), each(api, server_look), busy));
     }
-    let with_ledger = restart(&mut cluster).await?;
-    cluster.stop().await?;
+    let with_ledger = restart(&mut network.cluster).await?;
+    network.cluster.stop().await?;
     let start_trx = with_ledger.saturating_sub(start) / posts.max(1);
     let [paced, (client, server, api, busy)] = loads[..] else {
         return Err(CliError::failed("two loads have been measured"));

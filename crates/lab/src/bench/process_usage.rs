@@ -30,6 +30,11 @@ pub fn cpu_seconds(pid: u32) -> Result<f64> {
     }
 }
 
+/// The sum of [`cpu_seconds`] over some processes.
+pub fn cpu_of(pids: &[u32]) -> Result<f64> {
+    pids.iter().map(|pid| cpu_seconds(*pid)).sum()
+}
+
 /// Bytes that the process has caused to be written to disks, in whole pages.
 pub fn written_bytes(pid: u32) -> Result<u64> {
     io_counter(pid, "write_bytes: ")

@@ -11,7 +11,7 @@ use quorate_ledger::trx::{self, TrxType};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::figures::now_ns;
+use super::measured::now_ns;
 
 /// A signed post.
 #[derive(Clone, Debug)]

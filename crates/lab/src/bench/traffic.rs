@@ -1,5 +1,6 @@
 //! Reads the traffic between nodes, and other counters, from their metrics.
 
+use quorate_cli::cluster::{Cluster, NodeProcess};
 use quorate_cli::error::{CliError, Result};
 use quorate_client::Api;
 
@@ -13,11 +14,11 @@ pub struct SentBytes {
 }
 
 impl SentBytes {
-    /// Reads the counters of all nodes.
-    pub async fn so_far(apis: &[Api]) -> Result<Self> {
+    /// Reads the counters of all nodes but the bootstrap node.
+    pub async fn so_far(cluster: &Cluster) -> Result<Self> {
         let (mut all, mut streams) = (Vec::new(), Vec::new());
-        for api in apis {
-            let text = metrics(api).await?;
+        for api in cluster.members().map(NodeProcess::api) {
+            let text = metrics(&api).await?;
             let missing =
                 || CliError::failed(format!("{} does not count what it sends", api.url()));
             all.push(

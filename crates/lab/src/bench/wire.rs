@@ -1,24 +1,27 @@
-//! Minimal clients for HTTP/1.1, HTTP/2, gRPC and quorate's websocket stream. They send requests
-//! that were encoded before the measurement.
+//! Minimal clients for HTTP/1.1, HTTP/2, gRPC and quorate's websocket stream, and a pool of their
+//! connections.
 
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::fmt::Write as _;
-use std::io;
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use futures::{SinkExt as _, StreamExt as _};
 use h2::client::SendRequest;
-use http::{HeaderMap, Request};
+use http::HeaderMap;
+pub use quorate_cli::args::KvWire as Transport;
+use quorate_cli::error::CliError;
 use quorate_client::answers::kv::StreamError;
 use serde::Deserialize;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Mutex, Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
+use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
-use tokio_tungstenite::tungstenite::{self, Message};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
 /// Connect timeout; short because all servers are local.
@@ -35,80 +38,64 @@ const STREAM: &str = "/app/stream";
 const READ: usize = 16 * 1024;
 /// Maximum number of requests that the client batches into one websocket message.
 const MOST_ASKS: usize = 1024;
+/// Number of requests in flight on a shared connection. HTTP/2 servers often allow 100 streams.
+const SHARE: usize = 100;
+/// The host that every request names, so that one request serves for all servers.
+const HOST: &str = "127.0.0.1";
 
-/// The transport of requests.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Transport {
-    /// HTTP/1.1, a connection per client.
-    Http1,
-    /// HTTP/2 without TLS and without negotiation, many clients on a connection.
-    Http2,
-    /// gRPC: HTTP/2 whose result is in the trailers.
-    Grpc,
-    /// `GET /app/stream` of the main service: a websocket, many clients on a connection.
-    Stream,
-}
-
-/// A request, already encoded for each transport.
+/// A request, encoded for its transport. Clones are cheap.
 #[derive(Clone, Debug)]
-pub struct Prepared {
-    /// The head for HTTP/2.
-    head: Request<()>,
-    /// The body for HTTP/2.
-    body: Bytes,
-    /// The whole request for HTTP/1.1.
-    line: Bytes,
-    /// The JSON that follows the request id in a line of the websocket stream.
-    said: Bytes,
+pub enum Request {
+    /// Head and body.
+    Http1(Bytes),
+    /// HTTP/2 without TLS and without negotiation. gRPC has its result in the trailers.
+    Http2 { head: Rc<http::Request<()>>, body: Bytes, grpc: bool },
+    /// The JSON that follows the request's id in a line of the websocket stream.
+    Line(Bytes),
 }
 
-impl Prepared {
-    /// A request to a server at `authority`.
-    ///
-    /// # Panics
-    /// If the path or a header is not valid HTTP.
-    pub fn new(
-        method: &str,
-        authority: &str,
-        path: &str,
-        headers: &[(&str, &str)],
-        body: impl Into<Bytes>,
-    ) -> Self {
-        let body = body.into();
-        let mut head = Request::builder().method(method).uri(format!("http://{authority}{path}"));
-        let mut line = format!("{method} {path} HTTP/1.1\r\nhost: {authority}\r\n");
-        for (name, value) in headers {
-            head = head.header(*name, *value);
-            line.push_str(&format!("{name}: {value}\r\n"));
+type Headers<'a> = &'a [(&'a str, &'a str)];
+
+impl Request {
+    /// A request for HTTP/2 if that is the transport, else for HTTP/1.1.
+    pub fn http(wire: Transport, method: &str, path: &str, headers: Headers, body: &[u8]) -> Self {
+        if wire == Transport::Http2 {
+            return Self::http2(method, path, headers, body.to_owned(), false);
         }
-        line.push_str(&format!("content-length: {}\r\n\r\n", body.len()));
-        let mut line = line.into_bytes();
-        line.extend_from_slice(&body);
-        let head = head.body(()).expect("our own requests are correct");
-        Self { head, body, line: line.into(), said: Bytes::new() }
+        let mut head = format!("{method} {path} HTTP/1.1\r\nhost: {HOST}\r\n");
+        head.extend(headers.iter().flat_map(|(name, value)| [*name, ": ", *value, "\r\n"]));
+        write!(head, "content-length: {}\r\n\r\n", body.len()).expect("a text takes all");
+        Self::Http1([head.as_bytes(), body].concat().into())
     }
 
-    /// A request for the websocket stream alone: a JSON object without its opening brace.
-    pub fn only_on_stream(said: String) -> Self {
-        Self { head: Request::new(()), body: Bytes::new(), line: Bytes::new(), said: said.into() }
+    fn http2(method: &str, path: &str, headers: Headers, body: Vec<u8>, grpc: bool) -> Self {
+        let head = http::Request::builder().method(method).uri(format!("http://{HOST}{path}"));
+        let head = headers.iter().fold(head, |head, (name, value)| head.header(*name, *value));
+        let head = Rc::new(head.body(()).expect("our own requests are correct"));
+        Self::Http2 { head, body: body.into(), grpc }
     }
 
-    /// Sets the request's form for the websocket stream: a JSON object, to which the sender adds an
-    /// id.
-    pub fn on_stream(self, said: &serde_json::Value) -> Self {
-        let said = said.to_string();
-        let rest = said.strip_prefix('{').expect("an object");
-        Self { said: Bytes::copy_from_slice(rest.as_bytes()), ..self }
+    pub fn get(path: &str) -> Self {
+        Self::http(Transport::Http1, "GET", path, &[], &[])
     }
-}
 
-/// Frames a gRPC message: compression flag 0, length, bytes.
-pub fn grpc_frame(message: &impl prost::Message) -> Bytes {
-    let length = u32::try_from(message.encoded_len()).expect("our own messages are small");
-    let mut frame = vec![0];
-    frame.extend_from_slice(&length.to_be_bytes());
-    frame.extend_from_slice(&message.encode_to_vec());
-    frame.into()
+    pub fn post(path: &str, json: impl AsRef<[u8]>) -> Self {
+        let headers = [("content-type", "application/json")];
+        Self::http(Transport::Http1, "POST", path, &headers, json.as_ref())
+    }
+
+    pub fn grpc(method: &str, message: &impl prost::Message) -> Self {
+        let length = u32::try_from(message.encoded_len()).expect("our own messages are small");
+        // A frame has the compression flag 0, the length and the message.
+        let frame = [&[0][..], &length.to_be_bytes(), &message.encode_to_vec()].concat();
+        let headers = [("content-type", "application/grpc"), ("te", "trailers")];
+        Self::http2("POST", method, &headers, frame, true)
+    }
+
+    /// A JSON object for the websocket stream, to which the sender adds an id.
+    pub fn line(object: String) -> Self {
+        Self::Line(Bytes::from(object).slice(1..))
+    }
 }
 
 /// Why a request has failed.
@@ -127,108 +114,142 @@ pub enum WireError {
     },
 }
 
-impl From<h2::Error> for WireError {
-    fn from(error: h2::Error) -> Self {
-        Self::Lost(error.to_string())
+impl From<WireError> for CliError {
+    fn from(error: WireError) -> Self {
+        Self::failed(format!("the load generator: {error}"))
     }
 }
 
-impl From<tungstenite::Error> for WireError {
-    fn from(error: tungstenite::Error) -> Self {
-        Self::Lost(error.to_string())
-    }
+fn lost(why: impl ToString) -> WireError {
+    WireError::Lost(why.to_string())
 }
 
-impl From<io::Error> for WireError {
-    fn from(error: io::Error) -> Self {
-        Self::Lost(error.to_string())
-    }
+/// The connections to one server. All its requests must have the same transport.
+pub struct Pool {
+    to: SocketAddr,
+    /// The channels without a request in flight.
+    idle: RefCell<Vec<Channel>>,
+    /// Held while a shared connection is made, so that the other clients wait for it.
+    connecting: Mutex<()>,
+    limit: Option<Semaphore>,
 }
 
-/// A client's handle to a connection, which other clients may share.
-pub enum Channel {
-    /// An exclusive HTTP/1.1 connection.
-    Http1 {
-        /// The connection.
-        stream: TcpStream,
-        /// The read buffer.
-        input: BytesMut,
-    },
-    /// A shared HTTP/2 connection.
-    Http2 {
-        /// Opens streams.
-        send: SendRequest<Bytes>,
-        /// Whether the result is in the trailers.
-        grpc: bool,
-    },
-    /// A shared websocket.
-    Stream {
-        /// The queue of the task that owns the websocket.
-        asks: mpsc::UnboundedSender<StreamRequest>,
-    },
-}
-
-impl Channel {
-    /// Connects.
-    pub async fn connect(to: SocketAddr, wire: Transport) -> Result<Self, WireError> {
-        let late = |_| WireError::Lost(format!("{to} does not take the connection"));
-        let stream = timeout(CONNECT_LIMIT, TcpStream::connect(to)).await.map_err(late)??;
-        stream.set_nodelay(true)?;
-        match wire {
-            Transport::Http1 => {
-                return Ok(Self::Http1 { stream, input: BytesMut::with_capacity(16 * 1024) });
-            }
-            Transport::Stream => {
-                let config = WebSocketConfig::default().read_buffer_size(READ);
-                let url = format!("ws://{to}{STREAM}");
-                let upgrade = client_async_with_config(url, stream, Some(config));
-                let (socket, _) = timeout(CONNECT_LIMIT, upgrade).await.map_err(late)??;
-                let (asks, asked) = mpsc::unbounded_channel();
-                // The task exits when the last handle is dropped. If it fails, the requests fail.
-                tokio::spawn(converse(socket, asked));
-                return Ok(Self::Stream { asks });
-            }
-            Transport::Http2 | Transport::Grpc => {}
-        }
-        let handshake = h2::client::Builder::new()
-            .initial_window_size(WINDOW)
-            .initial_connection_window_size(WINDOW)
-            .enable_push(false)
-            .handshake(stream);
-        let (send, connection) = timeout(CONNECT_LIMIT, handshake).await.map_err(late)??;
-        // The task exits when the last handle is dropped. If it fails, the requests fail.
-        tokio::spawn(connection);
-        Ok(Self::Http2 { send, grpc: wire == Transport::Grpc })
-    }
-
-    /// Another handle to the same connection; `None` for HTTP/1.1.
-    pub fn share(&self) -> Option<Self> {
-        match self {
-            Self::Http1 { .. } => None,
-            Self::Http2 { send, grpc } => Some(Self::Http2 { send: send.clone(), grpc: *grpc }),
-            Self::Stream { asks } => Some(Self::Stream { asks: asks.clone() }),
-        }
+impl Pool {
+    /// `limit` is the most requests in flight.
+    pub fn new(to: SocketAddr, limit: Option<usize>) -> Self {
+        let limit = limit.map(Semaphore::new);
+        Self { to, idle: RefCell::default(), connecting: Mutex::default(), limit }
     }
 
     /// Sends a request and waits for the whole answer.
-    pub async fn call(&mut self, request: &Prepared) -> Result<Bytes, WireError> {
-        match self {
-            Self::Http1 { stream, input } => call_http1(stream, input, request).await,
-            Self::Http2 { send, grpc } => call_http2(send, *grpc, request).await,
-            Self::Stream { asks } => {
-                let (answer, wait) = oneshot::channel();
-                let lost = || WireError::Lost("the stream ended".to_owned());
-                asks.send(StreamRequest { said: request.said.clone(), answer })
-                    .map_err(|_| lost())?;
-                wait.await.map_err(|_| lost())?
+    pub async fn call(&self, request: &Request) -> Result<Bytes, WireError> {
+        let _permit = match &self.limit {
+            Some(limit) => limit.acquire().await.ok(),
+            None => None,
+        };
+        let idle = self.idle.borrow_mut().pop();
+        let mut channel = match idle {
+            Some(channel) => channel,
+            // The box keeps the state of a handshake out of every client's future.
+            None => Box::pin(self.connect(request)).await?,
+        };
+        let answer = channel.call(request).await;
+        match answer {
+            // The server may have ended, and with it the other connections.
+            Err(WireError::Lost(_)) => self.idle.borrow_mut().clear(),
+            _ => self.idle.borrow_mut().push(channel),
+        }
+        answer
+    }
+
+    async fn connect(&self, request: &Request) -> Result<Channel, WireError> {
+        if let Request::Http1(_) = request {
+            return Channel::connect(self.to, request).await;
+        }
+        let _connecting = self.connecting.lock().await;
+        if let Some(channel) = self.idle.borrow_mut().pop() {
+            return Ok(channel);
+        }
+        let channel = Channel::connect(self.to, request).await?;
+        self.idle.borrow_mut().extend((1..SHARE).filter_map(|_| channel.share()));
+        Ok(channel)
+    }
+}
+
+/// A handle to a connection, for one request at a time.
+enum Channel {
+    /// An exclusive connection and its read buffer.
+    Http1(TcpStream, BytesMut),
+    /// A shared connection.
+    Http2(SendRequest<Bytes>),
+    /// The queue of the task that owns a shared websocket.
+    Stream(mpsc::UnboundedSender<StreamRequest>),
+}
+
+impl Channel {
+    /// Connects with the transport of `request`. The task of a shared connection exits when the last
+    /// handle is dropped. If it fails, the requests fail.
+    async fn connect(to: SocketAddr, request: &Request) -> Result<Self, WireError> {
+        let late = |_| lost(format!("{to} does not take the connection"));
+        let stream =
+            timeout(CONNECT_LIMIT, TcpStream::connect(to)).await.map_err(late)?.map_err(lost)?;
+        stream.set_nodelay(true).map_err(lost)?;
+        match request {
+            Request::Http1(_) => Ok(Self::Http1(stream, BytesMut::with_capacity(16 * 1024))),
+            Request::Http2 { .. } => {
+                let handshake = h2::client::Builder::new()
+                    .initial_window_size(WINDOW)
+                    .initial_connection_window_size(WINDOW)
+                    .enable_push(false)
+                    .handshake(stream);
+                let (send, connection) =
+                    timeout(CONNECT_LIMIT, handshake).await.map_err(late)?.map_err(lost)?;
+                tokio::spawn(connection);
+                Ok(Self::Http2(send))
             }
+            Request::Line(_) => {
+                let config = WebSocketConfig::default().read_buffer_size(READ);
+                let url = format!("ws://{to}{STREAM}");
+                let upgrade = client_async_with_config(url, stream, Some(config));
+                let (socket, _) =
+                    timeout(CONNECT_LIMIT, upgrade).await.map_err(late)?.map_err(lost)?;
+                let (asks, asked) = mpsc::unbounded_channel();
+                tokio::spawn(converse(socket, asked));
+                Ok(Self::Stream(asks))
+            }
+        }
+    }
+
+    /// Another handle to the same connection; `None` for HTTP/1.1.
+    fn share(&self) -> Option<Self> {
+        match self {
+            Self::Http1(..) => None,
+            Self::Http2(send) => Some(Self::Http2(send.clone())),
+            Self::Stream(asks) => Some(Self::Stream(asks.clone())),
+        }
+    }
+
+    async fn call(&mut self, request: &Request) -> Result<Bytes, WireError> {
+        match (self, request) {
+            (Self::Http1(stream, input), Request::Http1(all)) => {
+                call_http1(stream, input, all).await
+            }
+            (Self::Http2(send), Request::Http2 { head, body, grpc }) => {
+                call_http2(send, head, body, *grpc).await
+            }
+            (Self::Stream(asks), Request::Line(said)) => {
+                let (answer, wait) = oneshot::channel();
+                asks.send(StreamRequest { said: said.clone(), answer })
+                    .map_err(|_| lost("the stream ended"))?;
+                wait.await.map_err(|_| lost("the stream ended"))?
+            }
+            _ => unreachable!("the requests of a pool have one transport"),
         }
     }
 }
 
 /// A queued request for the websocket, with the channel for its response.
-#[derive(Debug)]
-pub struct StreamRequest {
+struct StreamRequest {
     said: Bytes,
     answer: oneshot::Sender<Result<Bytes, WireError>>,
 }
@@ -304,25 +325,25 @@ fn hand_out(message: &Bytes, open: &mut PendingRequests) -> bool {
 }
 
 async fn call_http2(
-    send: &mut SendRequest<Bytes>,
+    send: &SendRequest<Bytes>,
+    head: &http::Request<()>,
+    body: &Bytes,
     grpc: bool,
-    request: &Prepared,
 ) -> Result<Bytes, WireError> {
-    let mut ready = send.clone().ready().await?;
-    let empty = request.body.is_empty();
-    let (answer, mut stream) = ready.send_request(request.head.clone(), empty)?;
-    if !empty {
-        stream.send_data(request.body.clone(), true)?;
+    let mut ready = send.clone().ready().await.map_err(lost)?;
+    let (answer, mut stream) = ready.send_request(head.clone(), body.is_empty()).map_err(lost)?;
+    if !body.is_empty() {
+        stream.send_data(body.clone(), true).map_err(lost)?;
     }
-    let (head, mut body) = answer.await?.into_parts();
+    let (head, mut body) = answer.await.map_err(lost)?.into_parts();
     let mut bytes = Bytes::new();
     while let Some(chunk) = body.data().await {
-        let chunk = chunk?;
-        body.flow_control().release_capacity(chunk.len())?;
+        let chunk = chunk.map_err(lost)?;
+        body.flow_control().release_capacity(chunk.len()).map_err(lost)?;
         bytes = joined(bytes, chunk);
     }
     if grpc {
-        let trailers = body.trailers().await?;
+        let trailers = body.trailers().await.map_err(lost)?;
         let (status, said) = grpc_status(trailers.as_ref().unwrap_or(&head.headers));
         if status != 0 {
             return Err(WireError::Refused { status, said });
@@ -330,12 +351,15 @@ async fn call_http2(
         // The body is one uncompressed message after a prefix of 5 bytes.
         return Ok(bytes.slice(bytes.len().min(5)..));
     }
-    let status = head.status.as_u16();
+    accepted(head.status.as_u16(), bytes)
+}
+
+/// The body of an HTTP answer, if its status is 200.
+fn accepted(status: u16, body: Bytes) -> Result<Bytes, WireError> {
     if status != 200 {
-        let said = String::from_utf8_lossy(&bytes).into_owned();
-        return Err(WireError::Refused { status, said });
+        return Err(WireError::Refused { status, said: String::from_utf8_lossy(&body).into() });
     }
-    Ok(bytes)
+    Ok(body)
 }
 
 /// Concatenates two chunks. The usual body of a single chunk is not copied.
@@ -357,36 +381,28 @@ fn grpc_status(headers: &HeaderMap) -> (u16, String) {
 async fn call_http1(
     stream: &mut TcpStream,
     input: &mut BytesMut,
-    request: &Prepared,
+    request: &[u8],
 ) -> Result<Bytes, WireError> {
-    stream.write_all(&request.line).await?;
+    stream.write_all(request).await.map_err(lost)?;
     input.clear();
-    loop {
-        if stream.read_buf(input).await? == 0 {
-            return Err(WireError::Lost("the server closed it".to_owned()));
-        }
-        if let Some((status, head, length)) = parse_head(input)? {
-            while input.len() < head + length {
-                if stream.read_buf(input).await? == 0 {
-                    return Err(WireError::Lost("the server closed it".to_owned()));
-                }
-            }
+    let mut parsed = None;
+    while stream.read_buf(input).await.map_err(lost)? > 0 {
+        parsed = if parsed.is_some() { parsed } else { parse_head(input)? };
+        if let Some((status, head, length)) = parsed
+            && input.len() >= head + length
+        {
             input.advance(head);
-            let body = input.split_to(length).freeze();
-            if status != 200 {
-                let said = String::from_utf8_lossy(&body).into_owned();
-                return Err(WireError::Refused { status, said });
-            }
-            return Ok(body);
+            return accepted(status, input.split_to(length).freeze());
         }
     }
+    Err(lost("the server closed it"))
 }
 
 /// Status, length of the head and of the body; `None` if the head is not complete.
 fn parse_head(input: &[u8]) -> Result<Option<(u16, usize, usize)>, WireError> {
     let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
     let mut answer = httparse::Response::new(&mut headers);
-    let strange = |what: String| WireError::Lost(format!("the answer is strange: {what}"));
+    let strange = |what: String| lost(format!("the answer is strange: {what}"));
     let head = match answer.parse(input).map_err(|e| strange(e.to_string()))? {
         httparse::Status::Complete(head) => head,
         httparse::Status::Partial if input.len() > MAX_ANSWER => {
@@ -420,11 +436,13 @@ mod tests {
 
     #[test]
     fn a_request_is_the_same_on_both_lines() {
-        let request = Prepared::new("PUT", "h:1", "/a?b=c", &[("x-y", "z")], "body");
-        let line = "PUT /a?b=c HTTP/1.1\r\nhost: h:1\r\nx-y: z\r\ncontent-length: 4\r\n\r\nbody";
-        assert_eq!(request.line, line);
-        assert_eq!(request.head.uri(), "http://h:1/a?b=c");
-        assert_eq!(request.body, "body");
+        let request = |wire| Request::http(wire, "PUT", "/a?b=c", &[("x-y", "z")], b"body");
+        let line =
+            "PUT /a?b=c HTTP/1.1\r\nhost: 127.0.0.1\r\nx-y: z\r\ncontent-length: 4\r\n\r\nbody";
+        assert!(matches!(request(Transport::Http1), Request::Http1(all) if all == line));
+        let Request::Http2 { head, body, .. } = request(Transport::Http2) else { panic!("HTTP/2") };
+        assert_eq!(head.uri(), "http://127.0.0.1/a?b=c");
+        assert_eq!(body, "body");
     }
 
     #[test]

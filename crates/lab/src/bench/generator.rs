@@ -1,0 +1,262 @@
+//! The load generator. Each of its clients sends a request of a [`Workload`], waits for the answer,
+//! and then sends the next request when the [`Pace`] allows.
+//!
+//! All clients run on the caller's thread, which shares the machine with the servers.
+
+use std::cell::{Cell, RefCell};
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::TryStreamExt as _;
+use futures::stream::FuturesUnordered;
+use quorate_cli::error::Result;
+use tokio::sync::Semaphore;
+use tokio::task::unconstrained;
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+
+use super::measured::Measured;
+use super::process_usage::cpu_of;
+use super::wire::{Pool, Request, WireError};
+use super::workload::{BACK_OFF, Reaction, Verdict, Workload};
+
+/// How long a client repeats one request before the load fails; longer than any pause of a node.
+const PATIENCE: Duration = Duration::from_secs(300);
+/// Stands for a window without an end; longer than any benchmark.
+const FOREVER: Duration = Duration::from_secs(365 * 24 * 3600);
+
+/// The servers that get a load.
+#[derive(Clone)]
+pub struct Target {
+    pub addresses: Vec<SocketAddr>,
+    /// The processes whose processor time counts.
+    pub pids: Vec<u32>,
+}
+
+impl Target {
+    /// Sends all requests to one of the servers. The processor time of the others still counts.
+    pub fn only(self, server: usize) -> Self {
+        Self { addresses: vec![self.addresses[server]], ..self }
+    }
+}
+
+/// When a client that has its answer sends the next request.
+#[derive(Clone, Copy)]
+pub enum Pace<'a> {
+    /// At once.
+    Closed,
+    /// When it has a permit for each operation, and then after a random pause of at most `jitter`.
+    /// The caller adds permits as it sees operations in blocks.
+    Gated { permits: &'a Semaphore, jitter: Duration },
+    /// So that all clients together send so many operations in a second. They fall behind only while
+    /// all of them wait for answers, and catch up afterwards.
+    Rate(u64),
+}
+
+/// How long the clients send, and which answers count.
+#[derive(Clone, Copy)]
+pub enum Window {
+    /// Until the workload ends. All answers count.
+    Whole,
+    /// For so long. All answers count, and the window ends with the last one.
+    Drained(Duration),
+    /// For a warm-up and then for `length`. Only the answers during `length` count.
+    Steady { warm_up: Duration, length: Duration },
+}
+
+/// How the generator loads its target.
+pub struct Load<'a> {
+    pub target: Target,
+    pub clients: usize,
+    pub pace: Pace<'a>,
+    pub window: Window,
+    /// Whether the requests go to the servers in turn. Otherwise each client keeps its server.
+    pub rotates: bool,
+    /// Most requests in flight to each server. A request that waits counts that time as latency.
+    pub per_server: Option<usize>,
+    /// How long the clients wait for open answers after they have stopped sending; by default for ever.
+    pub linger: Option<Duration>,
+}
+
+impl Load<'_> {
+    /// A closed loop whose clients are spread over the servers.
+    pub const fn closed(target: Target, clients: usize, window: Window) -> Self {
+        let pace = Pace::Closed;
+        Self { target, clients, pace, window, rotates: false, per_server: None, linger: None }
+    }
+
+    pub async fn run(&self, workload: &Workload<'_>) -> Result<Measured> {
+        let (servers, own) = (&self.target.pids, [std::process::id()]);
+        let (before, began) = ((cpu_of(servers)?, cpu_of(&own)?), Instant::now());
+        let (from, length) = match self.window {
+            Window::Whole => (began, FOREVER),
+            Window::Drained(length) => (began, length),
+            Window::Steady { warm_up, length } => (began + warm_up, length),
+        };
+        let (end, is_steady) = (from + length, matches!(self.window, Window::Steady { .. }));
+        let pool = |to: &SocketAddr| Pool::new(*to, self.per_server);
+        let run = Run {
+            load: self,
+            workload,
+            pools: self.target.addresses.iter().map(pool).collect(),
+            began,
+            end,
+            window: from..if is_steady { end } else { end + FOREVER },
+            next: 0.into(),
+            measured: RefCell::default(),
+        };
+        let clients = FuturesUnordered::from_iter((0..self.clients).map(|n| run.client(n)));
+        // All clients share this task. Tokio would stop it after 128 operations, and poll the rest twice.
+        let clients = unconstrained(clients.try_collect());
+        timeout_at(end + self.linger.unwrap_or(FOREVER), clients).await.unwrap_or(Ok(()))?;
+        Ok(Measured {
+            seconds: if is_steady { length } else { began.elapsed() }.as_secs_f64(),
+            server_cpu_seconds: cpu_of(servers)? - before.0,
+            client_cpu_seconds: cpu_of(&own)? - before.1,
+            ..run.measured.take()
+        })
+    }
+}
+
+/// What the clients of a running load share.
+struct Run<'a> {
+    load: &'a Load<'a>,
+    workload: &'a Workload<'a>,
+    /// The connections to each server.
+    pools: Vec<Pool>,
+    began: Instant,
+    /// When the clients stop sending.
+    end: Instant,
+    window: Range<Instant>,
+    /// The number of the next request.
+    next: Cell<u64>,
+    measured: RefCell<Measured>,
+}
+
+impl Run<'_> {
+    async fn client(&self, client: usize) -> Result<()> {
+        while let Some((number, sent)) = self.turn().await {
+            let request = (self.workload.request)(number)?;
+            self.measured.borrow_mut().sent += 1;
+            let server = if self.load.rotates { number as usize } else { client };
+            let answer = self.send(&request, server, sent).await?;
+            let now = Instant::now();
+            let Some(answer) = answer else {
+                self.measured.borrow_mut().given_up += u64::from(self.window.contains(&now));
+                continue;
+            };
+            let Verdict { trxs, refused } = (self.workload.judge)(number, &answer)?;
+            {
+                let mut measured = self.measured.borrow_mut();
+                let acknowledged = (self.workload.operations - refused) as u64;
+                measured.acknowledged += acknowledged;
+                measured.trxs.extend(trxs.into_iter().map(|id| (id, sent)));
+                if self.window.contains(&now) {
+                    measured.operations += acknowledged;
+                    measured.latencies.push(now - sent);
+                }
+            }
+            if let (Pace::Gated { permits, .. }, 1..) = (self.load.pace, refused) {
+                // No block will return the permits of refused operations.
+                sleep(BACK_OFF).await;
+                permits.add_permits(refused);
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until the pace allows a request, and returns its number and the time. `None` ends the client.
+    async fn turn(&self) -> Option<(u64, Instant)> {
+        let (number, operations) =
+            (self.next.replace(self.next.get() + 1), self.workload.operations);
+        match self.load.pace {
+            _ if number >= self.workload.requests => return None,
+            Pace::Closed => {}
+            Pace::Gated { permits, jitter } => {
+                let acquired = timeout_at(self.end, permits.acquire_many(operations as u32));
+                acquired.await.ok()?.ok()?.forget();
+                if !jitter.is_zero() {
+                    sleep(jitter.mul_f64(rand::random())).await;
+                }
+            }
+            Pace::Rate(rate) => {
+                let due = number as f64 * operations as f64 / rate.max(1) as f64;
+                sleep_until(self.end.min(self.began + Duration::from_secs_f64(due))).await;
+            }
+        }
+        let now = Instant::now();
+        (now < self.end).then_some((number, now))
+    }
+
+    /// Sends a request, and repeats it as the workload asks. Returns the answer, unless it gives up.
+    async fn send(
+        &self,
+        request: &Request,
+        mut server: usize,
+        sent: Instant,
+    ) -> Result<Option<Bytes>> {
+        loop {
+            let error = match self.pools[server % self.pools.len()].call(request).await {
+                Ok(answer) => return Ok(Some(answer)),
+                Err(error) => error,
+            };
+            let is_full = matches!(error, WireError::Refused { status: 429, .. });
+            self.measured.borrow_mut().pool_full += u64::from(is_full);
+            let pause = match (self.workload.on_error)(&error) {
+                Reaction::GiveUp => None,
+                Reaction::Repeat(pause) if sent.elapsed() < PATIENCE => Some(pause),
+                Reaction::NextServer(pause) if sent.elapsed() < PATIENCE => {
+                    server += 1;
+                    Some(pause)
+                }
+                _ => return Err(error.into()),
+            };
+            if let Some(pause) = pause {
+                sleep_until(self.end.min(Instant::now() + pause)).await;
+            }
+            if pause.is_none() || Instant::now() >= self.end {
+                self.measured.borrow_mut().first_failure.get_or_insert_with(|| error.to_string());
+                return Ok(None);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// A server for one connection, which answers with these statuses.
+    async fn server(statuses: &'static [u16]) -> SocketAddr {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = listener.local_addr().expect("an address");
+        tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.expect("a client");
+            for status in statuses {
+                assert!(stream.read(&mut [0; 1024]).await.expect("a request") > 0);
+                let answer = format!("HTTP/1.1 {status} X\r\ncontent-length: 0\r\n\r\n");
+                stream.write_all(answer.as_bytes()).await.expect("the client waits");
+            }
+        });
+        address
+    }
+
+    #[tokio::test]
+    async fn each_reaction_to_an_error_counts_as_it_should() {
+        let counts = async |reaction| {
+            let addresses = vec![server(&[429, 200, 200]).await, server(&[200]).await];
+            let load = Load::closed(Target { addresses, pids: vec![] }, 1, Window::Whole);
+            let workload = Workload::new(10, |_| Request::get("/")).times(2);
+            let it = load.run(&workload.on_error(move |_| reaction)).await.ok()?;
+            Some([it.sent, it.operations, it.given_up, it.pool_full])
+        };
+        assert_eq!(counts(Reaction::Fail).await, None);
+        assert_eq!(counts(Reaction::GiveUp).await, Some([2, 10, 1, 1]));
+        assert_eq!(counts(Reaction::Repeat(Duration::ZERO)).await, Some([2, 20, 0, 1]));
+        assert_eq!(counts(Reaction::NextServer(Duration::ZERO)).await, Some([2, 20, 0, 1]));
+    }
+}

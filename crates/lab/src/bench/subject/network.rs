@@ -1,0 +1,219 @@
+//! A network of quorate nodes `p1`.., all of which are the producers of its groups.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use quorate_cli::cluster::{CftGroup, Cluster, Group, NodeProcess, Role};
+use quorate_cli::error::Result;
+use quorate_cli::programs::product;
+use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
+use tokio::time::Instant;
+
+use super::poll;
+use crate::bench::failed;
+use crate::bench::generator::{Load, Target, Window};
+use crate::bench::lines::{Line, Lines};
+use crate::bench::measured::Measured;
+use crate::bench::process_usage::{cpu_of, memory};
+use crate::bench::workload::maps::Writes;
+use crate::bench::workload::{Reaction, Workload};
+
+/// The shortest epoch interval, in milliseconds.
+pub const INTERVAL_MS: u64 = 500;
+/// Polling interval.
+pub const POLL: Duration = Duration::from_millis(10);
+/// Timeout for steps that take a few blocks.
+pub const PATIENCE: Duration = Duration::from_secs(120);
+/// How many groups are formed at the same time. More would make their consensus changes time out.
+const FORMED_AT_ONCE: usize = 8;
+/// Number of keys in each trx that fills a map.
+const FILLED_AT_ONCE: usize = 1000;
+/// Most operations in flight during [`Network::load`]: about three full blocks.
+const IN_FLIGHT: usize = 40_000;
+/// Pause before a client of [`Network::load`] repeats a request that a full pool has refused.
+const BACK_OFF: Duration = Duration::from_millis(200);
+
+/// How the nodes reach each other.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Links {
+    /// Each node dials the earlier ones.
+    Direct,
+    /// The nodes find each other through a bootstrap node.
+    Bootstrap,
+    /// Each node dials the earlier ones through such a line.
+    Lines(Line),
+}
+
+/// The nodes and groups that a benchmark wants.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct Site<'a> {
+    /// The program of the nodes, if it is not this release's.
+    pub program: Option<&'a Path>,
+    pub protocol: &'a str,
+    pub nodes: usize,
+    pub groups: usize,
+    /// The block format; `None` takes that of new groups.
+    pub format: Option<u8>,
+    /// The epoch interval. With `None` the groups stay as `p1` has created them.
+    pub interval_ms: Option<u64>,
+    pub links: Links,
+    /// The nodes' configuration by dotted keys.
+    pub settings: &'a [(&'a str, &'a str)],
+    /// The words before the command of each node with direct links.
+    pub wrapper: &'a [String],
+    /// The nodes' log filter.
+    pub log: &'a str,
+    /// The directory that keeps the nodes' data, in place of a temporary one.
+    pub keep: Option<&'a Path>,
+}
+
+impl<'a> Site<'a> {
+    /// One group of block format 5 on nodes with default settings.
+    pub const fn new(protocol: &'a str, nodes: usize) -> Self {
+        Self {
+            program: None,
+            protocol,
+            nodes,
+            groups: 1,
+            format: Some(5),
+            interval_ms: Some(INTERVAL_MS),
+            links: Links::Direct,
+            settings: &[],
+            wrapper: &[],
+            log: "warn",
+            keep: None,
+        }
+    }
+
+    pub async fn start(self) -> Result<Network> {
+        let program = self.program.map_or_else(product, |program| Ok(program.to_owned()))?;
+        let (mut cluster, mut lines) = (Cluster::new(&program, self.keep)?, None);
+        cluster.set_log(self.log);
+        cluster.set_settings(self.settings);
+        let names = Vec::from_iter((1..=self.nodes).map(|n| format!("p{n}")));
+        match self.links {
+            Links::Direct => {
+                for name in &names {
+                    cluster.spawn_wrapped(name, Role::Producer, self.wrapper)?;
+                    cluster.ready().await?;
+                }
+            }
+            Links::Bootstrap => cluster.start(self.nodes, 0).await?,
+            Links::Lines(line) => {
+                lines = Some(Lines::start_peers(&mut cluster, self.nodes, line).await?);
+            }
+        }
+        let (groups, cft) = if self.protocol == "cft" {
+            (Vec::new(), Some(CftGroup::form(cluster.nodes(), "bench").await?))
+        } else {
+            let forming = stream::iter(0..self.groups).map(|_| self.form(&cluster, &names));
+            (forming.buffered(FORMED_AT_ONCE).try_collect().await?, None)
+        };
+        Ok(Network { cluster, groups, cft, lines })
+    }
+
+    async fn form(&self, cluster: &Cluster, names: &[String]) -> Result<Group> {
+        let mut group =
+            Group::create_in(self.format, self.protocol, cluster.node("p1"), "bench").await?;
+        let Some(epoch_tick) = self.interval_ms else { return Ok(group) };
+        for name in &names[1..] {
+            group.join(cluster.node(name)).await?;
+        }
+        group.announce(&names[1..]).await?;
+        let options = ChangeOptions { block_format: self.format, ..ChangeOptions::default() };
+        group
+            .change_on(&ConsensusChange { epoch_tick, ..group.committee(names) }, &options)
+            .await?;
+        Ok(group)
+    }
+}
+
+/// The running nodes of a [`Site`]. Dropping it kills them.
+pub struct Network {
+    pub cluster: Cluster,
+    /// The groups of the protocols `poa` and `bft`.
+    pub groups: Vec<Group>,
+    /// The group of the protocol `cft`.
+    pub cft: Option<CftGroup>,
+    pub lines: Option<Lines>,
+}
+
+impl Network {
+    /// The first `poa` or `bft` group.
+    pub fn group(&self) -> &Group {
+        &self.groups[0]
+    }
+
+    /// The id of the first group of any protocol.
+    pub fn id(&self) -> &str {
+        self.cft.as_ref().map_or_else(|| &self.group().id, |group| &group.id)
+    }
+
+    /// The directory in which a node has the files of the first group.
+    pub fn dir(&self, node: &str) -> PathBuf {
+        self.cluster.node(node).dir().join("groups").join(self.id())
+    }
+
+    pub fn pids(&self) -> Vec<u32> {
+        self.cluster.members().filter_map(NodeProcess::pid).collect()
+    }
+
+    /// The APIs of all nodes.
+    pub fn target(&self) -> Target {
+        let address = |node: &NodeProcess| node.info().api.strip_prefix("http://")?.parse().ok();
+        let addresses = self.cluster.members().map(|node| address(node).expect("a local URL"));
+        Target { addresses: addresses.collect(), pids: self.pids() }
+    }
+
+    /// The present and the highest resident memory of a node, in bytes.
+    pub fn memory(&self, node: &str) -> Result<(u64, u64)> {
+        memory(self.cluster.node(node).pid().ok_or_else(|| failed(format!("{node} has ended")))?)
+    }
+
+    /// Waits until all pools are empty and all producers have the same head, and returns that.
+    pub async fn idle(&self) -> Result<u64> {
+        let late = "the producers have not ordered all that they have accepted";
+        poll(POLL, PATIENCE, late, async || {
+            let mut heads = Vec::new();
+            for member in &self.group().members {
+                let status = member.api.status(self.id()).await.ok();
+                heads.push(status.filter(|status| status.pool == 0).map(|status| status.head));
+            }
+            Ok(heads[0].filter(|_| heads.iter().all(|head| *head == heads[0])))
+        })
+        .await
+    }
+
+    /// Runs a closed loop on all producers, and measures it until all of them have its last block.
+    pub async fn load(
+        &self,
+        workload: Workload<'_>,
+        clients: usize,
+        window: Window,
+    ) -> Result<Measured> {
+        self.idle().await?;
+        let load =
+            Load::closed(self.target(), clients.min(IN_FLIGHT / workload.operations), window);
+        let (before, began) = (cpu_of(&self.pids())?, Instant::now());
+        let measured = load.run(&workload.when_busy(Reaction::Repeat(BACK_OFF))).await?;
+        self.idle().await?;
+        let seconds = began.elapsed().as_secs_f64();
+        Ok(Measured { seconds, server_cpu_seconds: cpu_of(&self.pids())? - before, ..measured })
+    }
+
+    /// Writes each of so many keys once. `put` makes the operation for the key with a number.
+    pub async fn fill(&self, keys: u64, put: &dyn Fn(u64) -> String) -> Result<()> {
+        let writes = Writes::new(self.id(), FILLED_AT_ONCE, put).each(0..keys);
+        self.load(writes, usize::MAX, Window::Whole).await.map(drop)
+    }
+}
+
+/// Kills all nodes but the bootstrap node at once, and starts them again.
+pub async fn restart_all(cluster: &mut Cluster) -> Result<()> {
+    let members = cluster.nodes_mut().iter_mut().filter(|node| node.role() != Role::Bootstrap);
+    let mut members = Vec::from_iter(members);
+    members.iter_mut().for_each(|node| node.kill());
+    members.iter_mut().try_for_each(|node| node.start())?;
+    cluster.ready().await
+}
