@@ -180,12 +180,12 @@ impl<'a> Incident<'a> {
         }
     }
 
-    /// Replays the file with the code that the node's groups run: see [`incident::replay`].
+    /// Replays the file with the code that the node's groups run: see [`quorate_replica::replay()`].
     pub fn replay(
         mut self,
         until: Option<&Until>,
         report: &mut dyn FnMut(Event<'_>),
     ) -> Result<Replayed, IncidentError> {
-        Ok(incident::replay::<Ordering, NodeKeys>(&mut self.entries, until, report)?)
+        Ok(quorate_replica::replay::<Ordering, NodeKeys>(&mut self.entries, until, report)?)
     }
 }

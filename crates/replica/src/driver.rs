@@ -21,7 +21,7 @@ use crate::machine::Machine;
 
 /// The result of one turn.
 #[derive(Debug)]
-pub struct TurnOutput<O = crate::blocks::api::Output> {
+pub struct TurnOutput<O> {
     /// What the caller has to dispatch, in this order. The records that these outputs depend on are
     /// durable.
     pub outputs: Vec<O>,

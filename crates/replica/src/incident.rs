@@ -34,7 +34,7 @@ use quorate_crypto::keygen::KeyGeneration;
 pub use self::outline::{Difference, Outline, Start, Tally};
 pub use self::position::{Position, Until};
 pub use self::record::{SegmentLimits, Sink};
-pub use self::replay::{Event, Replayed, replay};
+pub use self::replay::{Event, Replayed};
 pub(crate) use self::tape::filed;
 pub use self::tape::{Filed, Question, answer};
 

@@ -1,15 +1,21 @@
-//! Operations, options and errors of key-value requests, in groups of every kind.
+//! Key-value requests in groups of every kind: their operations, options and errors, and how they are executed.
 //!
 //! Error codes have the names that CCF gives them, where CCF has the same error.
 
+mod execute;
 mod image;
+pub mod limits;
 
 use std::sync::Arc;
 
 use quorate_consensus::image::Image;
 use quorate_ledger::ccf::TxId;
+pub use quorate_ledger::cft::request::version_of;
 use quorate_ledger::result::Breach;
-use quorate_ledger::state::Value;
+use quorate_ledger::state::{Value, WriteError};
+
+pub(crate) use self::execute::{ExecutionResult, execute};
+pub use self::execute::{check_ops, read_state};
 
 /// One operation of a request on a named map. Maps with names like `public:...` are readable in the
 /// ledger; all others are encrypted. Later operations of a request see the writes of earlier ones.
@@ -241,5 +247,11 @@ impl Error {
     #[must_use]
     pub fn new(code: Code, message: impl Into<String>) -> Self {
         Self { code, message: message.into(), pending: None, broken: None }
+    }
+}
+
+impl From<WriteError> for Error {
+    fn from(error: WriteError) -> Self {
+        Self::new(Code::RequestBodyTooLarge, error.to_string())
     }
 }

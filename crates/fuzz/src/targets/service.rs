@@ -14,9 +14,8 @@ use quorate_ledger::ids::TrxId;
 use quorate_ledger::proto::TrxType;
 use quorate_ledger::state::State;
 use quorate_replica::cft::api::{Command, Input, MemberChange, PeerRef, Reply, Ticket, TxStatus};
-use quorate_replica::cft::version_of;
 use quorate_replica::cft::wire::{Introduction, JoinAnswer, JoinRequest, Packet};
-use quorate_replica::kv::{Code, Consistency, Error, Op, OpResult};
+use quorate_replica::kv::{Code, Consistency, Error, Op, OpResult, version_of};
 
 use crate::fixtures::group::{self, GROUP};
 use crate::fixtures::service::{Leader, NOTARY, key, put, secret, write};

@@ -17,7 +17,7 @@ use quorate_ledger::state::SYSTEM;
 use quorate_ledger::trx::MARKERS;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::query::progress::Progress;
-use quorate_replica::cft::check_ops;
+use quorate_replica::kv::check_ops;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 

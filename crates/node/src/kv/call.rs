@@ -7,8 +7,7 @@ use quorate_ledger::ccf::TxId;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::state::Value;
 use quorate_replica::cft::api::{self, Reply};
-use quorate_replica::cft::version_of;
-use quorate_replica::kv::{Code, Consistency, Op, OpResult, Wait};
+use quorate_replica::kv::{Code, Consistency, Op, OpResult, Wait, version_of};
 
 use super::{COMMIT_WAIT_MS, Caller, Error, IdempotencyKey, Store, TxStatus};
 use crate::groups::cft::unexpected;

@@ -10,7 +10,7 @@ use quorate_client::stream::is_hidden;
 use quorate_ledger::ids::BlockId;
 use quorate_ledger::state::{SYSTEM, State};
 use quorate_replica::api::QueryError;
-use quorate_replica::cft::check_ops;
+use quorate_replica::kv::check_ops;
 use tokio::time::Instant;
 
 use super::prover::CATCH_UP;
@@ -52,7 +52,7 @@ impl Past {
     fn of(op: &Op, at: u64, page: Page, is_cft: bool) -> Self {
         let rows = page.rows.into_iter().map(|(key, row)| {
             let version = match is_cft {
-                true => Some(quorate_replica::cft::version_of(&row.value)),
+                true => Some(quorate_replica::kv::version_of(&row.value)),
                 false => row.version.map(|version| version.to_string()),
             };
             (key, Content::Plain(row.value), version)

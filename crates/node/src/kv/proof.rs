@@ -10,7 +10,7 @@ use quorate_ledger::ccf::entry::PUBLIC;
 use quorate_ledger::proofs::proof::ProofFile;
 use quorate_ledger::proofs::{Encoded, ValueFile, ViewsFile, WriteFile};
 use quorate_ledger::state::Maps as _;
-use quorate_replica::cft::check_ops;
+use quorate_replica::kv::check_ops;
 use serde::Serialize;
 
 use super::prover::{self, ProveError, Question, Subject, Unproved};

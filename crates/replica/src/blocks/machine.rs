@@ -16,12 +16,15 @@ use crate::api::Ticket;
 use crate::blocks::api::{Command, CommandError, GroupConfig, GroupStatus, Input, Notice, Output};
 use crate::blocks::query::BlockLedger;
 use crate::blocks::replica::{Assumed, OpenError, Replica};
-use crate::driver::{Driver, TurnOutput};
+use crate::driver::{self, Driver};
 use crate::incident::journal::Reads;
 use crate::machine::Machine;
 
 /// The driver of a `poa` or `bft` group.
 pub type BlockDriver<C, J> = Driver<Blocks<C>, J>;
+
+/// The result of one turn of a [`BlockDriver`].
+pub type TurnOutput = driver::TurnOutput<Output>;
 
 /// A replica, and how much of it is durable.
 pub struct Blocks<C: Core> {

@@ -40,7 +40,7 @@ pub(crate) mod replica;
 pub mod rest;
 pub mod wire;
 
-pub use machine::{BlockDriver, Blocks};
+pub use machine::{BlockDriver, Blocks, TurnOutput};
 pub use replica::{
     Assumed, AuditError, HistoryCheck, HistoryError, KEYS_SECRET, LastWord, OpenError, Replay,
     Replica, audit_state, genesis_note, genesis_of, returned,

@@ -23,7 +23,7 @@ use quorate_ledger::govern::{
 use quorate_ledger::ids::GroupId;
 use quorate_ledger::proto::ParallelItem;
 use quorate_ledger::result::Reason;
-use quorate_ledger::state::{Maps, State, StateView, WriteError, WriteSet};
+use quorate_ledger::state::{Maps, State, StateView, WriteSet};
 
 use super::api::{MemberChange, NodeId};
 use super::execute::ReadState;
@@ -105,10 +105,6 @@ pub(super) struct Governed {
     pub change: Option<MemberChange>,
 }
 
-fn too_large(error: WriteError) -> Error {
-    Error::new(Code::RequestBodyTooLarge, error.to_string())
-}
-
 /// Executes a GOVERN trx after the last appended transaction. `at` is the transaction that it is to be, and
 /// `change_rows` gives the rows of a change of the nodes.
 pub(super) fn execute(
@@ -148,13 +144,13 @@ pub(super) fn execute(
         }
     }
     if record.status == Status::Done && record.proposal.acts.iter().any(needs_this_release) {
-        nodes::shut_out_earlier_releases(store, &mut done.writes).map_err(too_large)?;
+        nodes::shut_out_earlier_releases(store, &mut done.writes)?;
     }
-    state.put(PROPOSALS, id.0, record.to_bare_bytes()).map_err(too_large)?;
-    state.put(GROUP, TIME, now.to_be_bytes()).map_err(too_large)?;
+    state.put(PROPOSALS, id.0, record.to_bare_bytes())?;
+    state.put(GROUP, TIME, now.to_be_bytes())?;
     let owners = govern::owners_or(&state, &founder);
-    executor::govern::tidy(&mut state, &owners, now).map_err(too_large)?;
-    parallel::add_named(&mut done.writes, state.writes()).map_err(too_large)?;
+    executor::govern::tidy(&mut state, &owners, now)?;
+    parallel::add_named(&mut done.writes, state.writes())?;
     Ok(done)
 }
 
@@ -171,7 +167,7 @@ fn act(
     };
     match &proposal.acts[..] {
         [Act::Owners(next)] => {
-            state.put(GROUP, maps::OWNERS, next.to_bare_bytes()).map_err(too_large)?;
+            state.put(GROUP, maps::OWNERS, next.to_bare_bytes())?;
             Ok(Governed { writes: WriteSet::new(), change: None })
         }
         [Act::Rule { coverage, expression }] => {

@@ -1,26 +1,8 @@
 //! The limits of every buffer and queue of a `cft` member, and what happens when one is reached.
 
-use quorate_ledger::state::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE};
-
 /// Largest number of transactions between two signatures, whatever is configured. The tree over
 /// them must fit into one value of a map.
 pub const MAX_SIGNATURE_TX_COUNT: u64 = 20_000;
-
-/// Largest number of operations in one request. A request with more is refused
-/// (`RequestBodyTooLarge`).
-pub const MAX_OPS: usize = 10_000;
-
-/// Largest sum of the bytes of names, keys and values in one request: enough to compare the largest
-/// value and to replace it. A larger request is refused, as with [`MAX_OPS`].
-pub const MAX_REQUEST: usize = 2 * MAX_VALUE + MAX_MAP_NAME + MAX_KEY;
-
-/// Largest number of entries that all range operations of one request together return. If there are
-/// more, the result tells so.
-pub const MAX_RANGE: usize = 10_000;
-
-/// Largest sum of the bytes in the results of one request. If a read finds more, it is refused; a
-/// range ends earlier.
-pub const MAX_RESULTS: usize = 4 * 1024 * 1024;
 
 /// Largest sum of the bytes of the values whose versions one request compares. A request with more is refused.
 pub const MAX_VERSIONED: usize = 4 * 1024 * 1024;
@@ -32,9 +14,6 @@ pub const TURN_UNITS: u64 = 256 * 1024;
 /// Largest weight of the writes that share an entry, in bytes: their names, keys and values, and about 200 for each write.
 /// A further write begins the next entry. It is small because the proof of each write has the whole entry.
 pub const SHARED_BYTES: usize = 64 * 1024;
-
-/// Longest idempotency key, in bytes.
-pub const MAX_IDEMPOTENCY_KEY: usize = 128;
 
 /// Largest number of idempotency keys that are remembered. A new one replaces the oldest.
 pub const MAX_IDEMPOTENCY: usize = 100_000;
@@ -53,9 +32,6 @@ pub const IDEMPOTENCY_FORGET: usize = 2;
 /// Largest number of callers that wait for a commit. Further ones are refused
 /// (`TooManyPendingTransactions`).
 pub const MAX_WAITERS: usize = 65_536;
-
-/// Longest time for which a caller can wait for a commit. If it asks for more, it waits this long.
-pub const MAX_WAIT_MS: u64 = 600_000;
 
 /// Largest number of commands that wait for a leader or for its answer. Further ones are refused
 /// (`TooManyPendingTransactions`).

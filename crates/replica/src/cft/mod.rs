@@ -10,7 +10,7 @@
 //! | [`wire`] | packets between nodes |
 //! | [`keys`] | what a member needs keys for |
 //! | [`log`] | what a member needs from the log on its disk |
-//! | `kv`, `execute` | committed state and the writes after it; operations of a request |
+//! | `kv`, `execute` | committed state and the writes after it; which of them a request reads |
 //! | `effort` | how much a turn may compute for requests |
 //! | `chain` | entries, Merkle tree, chunks, and what is not signed yet |
 //! | `nodes` | the nodes' rows in the ledger, and what they mean to the protocol |
@@ -50,7 +50,6 @@ mod waits;
 pub mod wire;
 
 pub use driver::{CftDriver, CftLedger, CftTurnOutput, DeferredWork, OpenError, Sender};
-pub use execute::{check_ops, read_state, version_of};
 pub use filed::filed_entries;
 pub use parallel::adds;
 

@@ -38,7 +38,7 @@ use crate::executor::parallel::terms::{Past, Place};
 use crate::executor::{self, Payload, Refusal, parallel};
 use crate::kv::{Code, Error};
 use crate::limits::MAX_BLOCKS;
-use crate::parallel::{ChainRecord, MainGroup, MainHeights, MainLedger, standing};
+use crate::main_group::{ChainRecord, MainGroup, MainHeights, MainLedger, standing};
 
 /// The block format by whose rules the leader executes. The next leader may run a release that knows no
 /// newer one. It would make heights final without their pending writes, which would then be lost.
@@ -215,10 +215,9 @@ pub(super) fn execute(
     parallel::admit(|| owners.acts_alone(sender), RULES, &maps, sender, &item)
         .and_then(|()| parallel::check_main_blocks(&item, |id| hash_of(&maps, id)))
         .map_err(refused)?;
-    let appended = append(&maps, (nanoseconds(now), at), (id, sender, &item), bytes);
-    let (mut writes, _) = appended.map_err(too_large)?;
+    let (mut writes, _) = append(&maps, (nanoseconds(now), at), (id, sender, &item), bytes)?;
     if has(&item, MapWriteOp::Add) {
-        nodes::shut_out_earlier_releases(store, &mut writes).map_err(too_large)?;
+        nodes::shut_out_earlier_releases(store, &mut writes)?;
     }
     Ok(writes)
 }
@@ -240,7 +239,7 @@ pub(super) fn decree(
     parallel::admit(|| true, RULES, maps, &sender, &item).map_err(refused)?;
     let trx =
         trx::unsigned(&proposal.proposer, proposal.group, TrxType::Parallel, data, id, (now, 0));
-    match append(maps, (now, at), (&id, &sender, &item), &trx.encode_to_vec()).map_err(too_large)? {
+    match append(maps, (now, at), (&id, &sender, &item), &trx.encode_to_vec())? {
         (writes, true) => Ok(writes),
         (_, false) => {
             Err(Error::new(Code::PreconditionFailed, "there would be too much of the asset"))
@@ -274,10 +273,6 @@ fn refused(refusal: Refusal) -> Error {
         _ => Code::PreconditionFailed,
     };
     Error::new(code, refusal.to_string())
-}
-
-fn too_large(error: WriteError) -> Error {
-    Error::new(Code::RequestBodyTooLarge, error.to_string())
 }
 
 /// Refuses a trx if its part for the group itself writes to maps that only the service may write.

@@ -11,7 +11,7 @@ use crate::api::{QueryError, Ticket};
 use crate::blocks::OpenError;
 use crate::blocks::api::{Command, CommandError, Input, Notice, Output, Reply};
 use crate::blocks::query::progress::Progress;
-use crate::parallel::MainGroup as _;
+use crate::main_group::MainGroup as _;
 use crate::testing::{MemoryJournal, Net, START, TestDriver, config, env};
 
 fn submit(text: &str) -> Command {

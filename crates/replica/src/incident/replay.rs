@@ -10,15 +10,10 @@ use quorate_crypto::hash::Digest;
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;
 
-use super::journal::EmptyDisk;
 use super::outline::{Difference, Outline, Start};
 use super::record::{Generator, Observed, message_of, observe};
 use super::tape::Tape;
-use super::{Kind, Position, Recordable, RecordingError, Until, read_entry};
-use crate::blocks::BlockDriver;
-use crate::cft::CftDriver;
-use crate::cft::keys::Keys;
-use crate::parallel::ChainDriver;
+use super::{Kind, Position, RecordingError, Until, read_entry};
 
 /// Why a turn with empty causes is not run, and neither is the rest of its segment.
 const LOST_CAUSES: &str = "the node had not written the inputs of a turn yet, or its ledger no longer had their transactions";
@@ -68,7 +63,7 @@ pub struct Replayed {
     pub buffers: Vec<(String, u64, u64)>,
 }
 
-/// A driver on an [`EmptyDisk`].
+/// A driver on an [`EmptyDisk`](super::journal::EmptyDisk).
 pub(crate) trait Replayable: Observed + Sized {
     /// Loads what [`Observed::memory`] has saved.
     fn load(memory: &[u8]) -> Result<Self, ImageError>;
@@ -81,7 +76,7 @@ pub(crate) trait Replayable: Observed + Sized {
 }
 
 /// A [`Replayable`] of any kind.
-trait Member {
+pub(crate) trait Member {
     /// Runs the turn that has these causes at the time of its outline.
     fn repeat(&mut self, causes: &[u8], recorded: &Outline) -> Result<Outline, ImageError>;
 
@@ -124,30 +119,17 @@ fn guarded<T>(work: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
     result.unwrap_or_else(|panic| Err(format!("the memory is wrong: {}", message_of(&*panic))))
 }
 
-fn load<C: Recordable + 'static, K: Keys + 'static>(
-    position: &Position,
-    memory: &[u8],
-) -> Result<Box<dyn Member>, String> {
-    fn boxed<D: Replayable + 'static>(memory: &[u8]) -> Result<Box<dyn Member>, ImageError> {
-        Ok(Box::new(D::load(memory)?))
-    }
-    let load = match position {
-        Position::Blocks { .. } => boxed::<BlockDriver<C, EmptyDisk>>,
-        Position::Log { .. } => boxed::<CftDriver<K, EmptyDisk>>,
-        Position::Chain { .. } => boxed::<ChainDriver<EmptyDisk>>,
-    };
-    guarded(|| {
-        load(memory).map_err(|error| format!("this version cannot load the memory: {error}"))
-    })
+/// Loads the memory of a driver of one kind.
+pub(crate) type Load = fn(&[u8]) -> Result<Box<dyn Member>, ImageError>;
+
+/// The [`Load`] of the driver `D`.
+pub(crate) fn load<D: Replayable + 'static>(memory: &[u8]) -> Result<Box<dyn Member>, ImageError> {
+    Ok(Box::new(D::load(memory)?))
 }
 
-/// Reads a recording up to its end, the first difference, or the turn that meets `until`. It runs the turns whose
-/// memory and causes the recording has, and only reports the others. It uses no disk and no network. `C` is the
-/// core of a `poa` or `bft` member, and `K` are the keys of a `cft` member.
-///
-/// # Errors
-/// [`RecordingError`]. A difference is no error.
-pub fn replay<C: Recordable + 'static, K: Keys + 'static>(
+/// Does the work of [`crate::replay()`]. `loader` knows which kind of driver has a position.
+pub(crate) fn run(
+    loader: fn(&Position) -> Load,
     recording: &mut dyn Read,
     until: Option<&Until>,
     report: &mut dyn FnMut(Event<'_>),
@@ -184,7 +166,11 @@ pub fn replay<C: Recordable + 'static, K: Keys + 'static>(
                         .differences
                         .extend(guarded(|| Ok(earlier.compare(&image))).ok().flatten());
                 }
-                member = load::<C, K>(position.as_ref().ok_or(RecordingError::Damaged)?, &image);
+                let load = loader(position.as_ref().ok_or(RecordingError::Damaged)?);
+                member = guarded(|| {
+                    load(&image)
+                        .map_err(|error| format!("this version cannot load the memory: {error}"))
+                });
             }
             (Kind::Late, _) => return Err(RecordingError::Damaged),
             (Kind::Causes, image) => causes = Some(image),

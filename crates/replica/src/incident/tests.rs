@@ -64,7 +64,7 @@ impl TestSink {
 
 pub(crate) fn replayed(mut file: &[u8], until: Option<&str>) -> Result<Replayed, RecordingError> {
     let until = until.map(|text| text.parse().expect("a condition"));
-    replay::<Core, HashKeys>(&mut file, until.as_ref(), &mut |_| {})
+    crate::replay::<Core, HashKeys>(&mut file, until.as_ref(), &mut |_| {})
 }
 
 pub(crate) fn identical(sink: &TestSink) -> Replayed {
@@ -268,7 +268,7 @@ fn a_sink_without_room_makes_a_gap_and_the_member_goes_on() {
     let mut count = |event: Event<'_>| {
         gaps += u64::from(matches!(event, Event::Start { follows: false, .. }));
     };
-    replay::<Core, HashKeys>(&mut sink.file(Form::Secrets).as_slice(), None, &mut count)
+    crate::replay::<Core, HashKeys>(&mut sink.file(Form::Secrets).as_slice(), None, &mut count)
         .expect("readable");
     assert_eq!(gaps, 2, "the first segment, and the one after the gap");
     let result = identical(&sink);

@@ -8,8 +8,8 @@
 use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
 
-use super::MainHeights;
 use crate::executor::parallel::AHEAD;
+use crate::main_group::MainHeights;
 
 /// When and how much a member commits. The defaults are for a main group with a block every few
 /// seconds.

@@ -29,13 +29,13 @@ use super::block::{Block, root, undoes};
 use super::chain::Chain;
 use super::commits::{CommitQueue, Settings};
 use super::failed::FailedTrxs;
-use super::{MainGroup, MainHeights};
 use crate::backlog::{Backlog, period};
 use crate::driver::Driver;
 use crate::executor::parallel::Commits;
 use crate::incident::journal::Reads;
 use crate::limits::SNAPSHOT_BACKLOG;
 use crate::machine::Machine;
+use crate::main_group::{MainGroup, MainHeights};
 
 /// The member stores a snapshot of a small state after at most so many settled blocks, so that a restart need
 /// not execute them again.

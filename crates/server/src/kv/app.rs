@@ -14,7 +14,7 @@ use quorate_node::groups::cft::unexpected;
 use quorate_node::groups::parallel::Follower;
 use quorate_node::kv::past::Past;
 use quorate_node::kv::{Consistency, Content, Found, Op, Position, Wait, only_gets};
-use quorate_replica::cft::read_state;
+use quorate_replica::kv::read_state;
 use serde::Deserialize;
 
 use super::key::{redirection, written};

@@ -12,7 +12,7 @@ use quorate_client::calls::kv::Consistency as Level;
 use quorate_ledger::state::Value;
 use quorate_node::kv::{Code, Consistency, IdempotencyKey, Op, Terms, Wait};
 use quorate_node::limits::MAX_IDEMPOTENCY_KEY;
-use quorate_replica::cft::limits::MAX_WAIT_MS;
+use quorate_replica::kv::limits::MAX_WAIT_MS;
 use serde::Deserialize;
 use serde::de::value::{Error, StrDeserializer};
 use utoipa::ToSchema;

@@ -17,7 +17,7 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use quorate_node::config::{NodeConfig, Restart};
 use quorate_node::kv::{Content, Error, Op, Terms};
 use quorate_node::node::NodeKind;
-use quorate_replica::cft::version_of;
+use quorate_replica::kv::version_of;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use quorate_ledger::block::Block;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_replica::api::Address;
+use quorate_replica::blocks::TurnOutput;
 use quorate_replica::blocks::api::{Input, Notice, Output};
 use quorate_replica::blocks::wire::{Inbound, Packet};
-use quorate_replica::driver::TurnOutput;
 use quorate_testbed::keyed;
 
 use super::Message;

@@ -30,7 +30,7 @@ use quorate_ledger::parallel::{Final, Title};
 use quorate_ledger::proto::{ParallelAction, ParallelItem, Trx, TrxType};
 use quorate_ledger::state::State;
 use quorate_ledger::trx;
-use quorate_replica::parallel::MainGroup;
+use quorate_replica::main_group::MainGroup;
 use quorate_replica::parallel::commits::Settings;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::{ChaCha8Rng, ChaCha20Rng};

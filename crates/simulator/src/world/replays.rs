@@ -84,7 +84,7 @@ impl<P: SimulatedProtocol> World<P> {
         recording.append(vec![Entry::end()]);
         let bytes = std::mem::take(&mut *recording.bytes.lock().expect("one thread uses it"));
         let place = recording.place;
-        match incident::replay::<C, NodeKeys>(&mut bytes.as_slice(), None, &mut |_| {}) {
+        match quorate_replica::replay::<C, NodeKeys>(&mut bytes.as_slice(), None, &mut |_| {}) {
             Ok(replayed) if replayed.differences.is_empty() && replayed.not_run.is_empty() => {
                 self.counts.add_many(turns, replayed.run);
                 self.counts.add_many(memories, replayed.memories);

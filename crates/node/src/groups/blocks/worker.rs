@@ -8,8 +8,8 @@ use quorate_client::answers::own::LeaderTerm;
 use quorate_ledger::ids::GroupId;
 use quorate_p2p::Network;
 use quorate_replica::api::Ticket;
+use quorate_replica::blocks::TurnOutput;
 use quorate_replica::blocks::api::{Command, Input, Output, REFUSED};
-use quorate_replica::driver::TurnOutput;
 use tokio::sync::{broadcast, watch};
 
 use super::generations::GenerationStore;

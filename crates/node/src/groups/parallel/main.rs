@@ -9,7 +9,8 @@ use quorate_ledger::proto::{ParallelItem, TrxType};
 use quorate_replica::api::QueryError;
 use quorate_replica::executor::parallel::final_height;
 use quorate_replica::limits::MAX_BLOCKS;
-use quorate_replica::parallel::{ChainRecord, MainGroup, MainHeights, MainLedger, falsify};
+use quorate_replica::main_group::{ChainRecord, MainGroup, MainHeights, MainLedger};
+use quorate_replica::parallel::falsify;
 use tokio::runtime::Handle;
 use uuid::Uuid;
 

@@ -11,8 +11,8 @@ use quorate_ledger::number;
 use quorate_ledger::proto::{MapWrite, MapWriteOp};
 use quorate_ledger::state::Value;
 use quorate_ledger::state::entry::Version;
-use quorate_replica::cft::limits::MAX_RESULTS;
 use quorate_replica::kv::Op;
+use quorate_replica::kv::limits::MAX_RESULTS;
 
 use super::outcome::item_at;
 use super::values;

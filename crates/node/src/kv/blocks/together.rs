@@ -10,7 +10,7 @@ use quorate_ledger::proto::{MapWrite, TrxType};
 use quorate_ledger::result::TrxResult;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::query::progress::Progress;
-use quorate_replica::cft::check_ops;
+use quorate_replica::kv::check_ops;
 use tokio::time::Instant;
 
 use super::{Submission, results, values};

@@ -17,8 +17,7 @@ use quorate_ledger::state::entry::Version;
 use quorate_ledger::state::{Maps as _, State, Value};
 use quorate_ledger::trx::{MAX_MAP_WRITES, MAX_TRX_DATA, read_map_writes};
 use quorate_replica::blocks::api::CommandError;
-use quorate_replica::cft::read_state;
-use quorate_replica::kv::{Code, Op};
+use quorate_replica::kv::{Code, Op, read_state};
 
 use super::is_system;
 use crate::groups::AskError;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_ledger::state::Value;
 use quorate_ledger::state::entry::Version;
-use quorate_replica::cft::limits::MAX_RESULTS;
+use quorate_replica::kv::limits::MAX_RESULTS;
 
 use crate::limits::MAX_PAST_CANDIDATES;
 

@@ -8,11 +8,10 @@ use quorate_consensus::image::{ImageError, Saver};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::state::State;
 
-use super::{BlockDriver, Blocks};
+use super::{BlockDriver, Blocks, TurnOutput};
 use crate::blocks::api::{Command, GroupStatus, Input, Notice, Output, Reply};
 use crate::blocks::replica::Replica;
 use crate::blocks::wire::Inbound;
-use crate::driver::TurnOutput;
 use crate::incident::journal::EmptyDisk;
 use crate::incident::outline::{count, count_packet};
 use crate::incident::record::{Observed, Recorder, recorded};

@@ -21,7 +21,7 @@ use crate::blocks::replica::{Chain, Replica};
 use crate::executor::parallel::terms::Past;
 use crate::executor::{self, Payload, RuleContext};
 use crate::limits::MAX_BLOCKS;
-use crate::parallel::{ChainRecord, MainGroup, MainHeights, MainLedger, standing};
+use crate::main_group::{ChainRecord, MainGroup, MainHeights, MainLedger, standing};
 
 impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     /// The group as the main group of parallel chains.

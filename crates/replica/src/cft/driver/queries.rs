@@ -21,8 +21,8 @@ use crate::cft::member::Member;
 use crate::cft::parallel::Main;
 use crate::kv::{Code, Error};
 use crate::limits::STREAMED_BYTES;
+use crate::main_group::MainLedger;
 use crate::packing::read_each;
-use crate::parallel::MainLedger;
 
 impl<K: Keys, L: Log> CftDriver<K, L>
 where

@@ -20,7 +20,7 @@ use crate::cft::keys::Keys;
 use crate::cft::limits::{TELL_ADDRESS_MAX_MS, TELL_ADDRESS_MS};
 use crate::cft::nodes::{digest, peer_text};
 use crate::cft::wire::{JoinRequest, Packet};
-use crate::kv::{Code, Error};
+use crate::kv::Error;
 
 /// Whether and when this node has to report its address to the leader.
 #[derive(Debug, Default, Image)]
@@ -102,7 +102,6 @@ impl<K: Keys> Member<K> {
 fn moved_to(node: &NodeId, row: &NodeInfo, address: &str) -> Result<WriteSet, Error> {
     let row = NodeInfo { rpc_address: address.to_owned(), ..row.clone() };
     let mut writes = WriteSet::new();
-    let put = maps::put_node(&mut writes, &digest(node), &row);
-    put.map_err(|e| Error::new(Code::RequestBodyTooLarge, e.to_string()))?;
+    maps::put_node(&mut writes, &digest(node), &row)?;
     Ok(writes)
 }

@@ -11,12 +11,13 @@ use super::reads::{AfterConfirmation, PendingRead};
 use super::writes::{Draft, may_share};
 use super::{Member, refused};
 use crate::cft::api::{Command, Reply, Ticket, TxStatus};
-use crate::cft::execute::{ReadState, check, execute};
+use crate::cft::execute::{ReadState, check};
 use crate::cft::keys::Keys;
-use crate::cft::limits::{MAX_FORWARDS, MAX_QUEUED, MAX_WAIT_MS, MAX_WAITERS};
+use crate::cft::limits::{MAX_FORWARDS, MAX_QUEUED, MAX_WAITERS};
 use crate::cft::waits::{Origin, PendingAnswer, Waiter};
 use crate::cft::wire::later;
-use crate::kv::{Code, Consistency, Error, Op, OpResult, Wait};
+use crate::kv::limits::MAX_WAIT_MS;
+use crate::kv::{Code, Consistency, Error, Op, OpResult, Wait, execute};
 
 /// Approximate length of a result in a packet, in bytes.
 pub(super) fn weight(result: &OpResult) -> usize {
@@ -319,7 +320,7 @@ impl<K: Keys> Member<K> {
             Consistency::Local => (ReadState::Head(self.log.store()), self.last_tx()),
             _ => (ReadState::Committed(self.log.store().committed()), self.committed_tx()),
         };
-        let results = execute(view, ops)?.results;
+        let results = execute(&view, ops)?.results;
         Ok(Reply::Read { tx, results })
     }
 

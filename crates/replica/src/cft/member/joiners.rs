@@ -5,7 +5,7 @@ use quorate_consensus::raft::NodeId;
 use quorate_crypto::hash::sha256;
 use quorate_crypto::recipient::{EncryptPublicKey, seal_to};
 use quorate_ledger::ccf::maps::{self, ENDORSED_CERTIFICATES, NodeInfo, NodeStatus};
-use quorate_ledger::state::{WriteError, WriteSet};
+use quorate_ledger::state::WriteSet;
 
 use super::open::base64_of;
 use super::{Member, row_key};
@@ -76,7 +76,6 @@ impl<K: Keys> Member<K> {
         self.hear_applicant(node);
         let learns = self.log.committed_change().is_some_and(|c| c.learners().contains(&node));
         let mut writes = WriteSet::new();
-        let too_large = |e: WriteError| Error::new(Code::RequestBodyTooLarge, e.to_string());
         match self.log.nodes().head.get(&node) {
             Some(known) if known.status == NodeStatus::Retired => return Err(removed),
             Some(known) if known.status == NodeStatus::Trusted || learns => {
@@ -92,11 +91,11 @@ impl<K: Keys> Member<K> {
                     let silent = self.most_silent();
                     let silent =
                         silent.ok_or_else(|| invalid("too many nodes wait for the operator"))?;
-                    self.forget_pending(&silent, &mut writes).map_err(too_large)?;
+                    self.forget_pending(&silent, &mut writes)?;
                 }
             }
         }
-        maps::put_node(&mut writes, &digest(&node), &row).map_err(too_large)?;
+        maps::put_node(&mut writes, &digest(&node), &row)?;
         self.append(env, writes)?;
         Ok(JoinAnswer::Pending)
     }

@@ -21,10 +21,6 @@ use crate::cft::limits::ANSWER_MS;
 use crate::cft::nodes::{Change, MEMBER_CHANGE, REMOVED, digest};
 use crate::kv::{Code, Error};
 
-fn too_large(error: WriteError) -> Error {
-    Error::new(Code::RequestBodyTooLarge, error.to_string())
-}
-
 /// Makes learners that do not become members pending again, as before the change.
 fn leave_out(learners: &BTreeSet<NodeId>, writes: &mut WriteSet) -> Result<(), WriteError> {
     learners.iter().try_for_each(|node| writes.delete(ENDORSED_CERTIFICATES, row_key(node)))
@@ -86,14 +82,14 @@ impl<K: Keys> Member<K> {
             return Err(error);
         }
         if joins.is_empty() {
-            return self.reconfiguration(&joins, &leaves, false).map_err(too_large);
+            return Ok(self.reconfiguration(&joins, &leaves, false)?);
         }
         let change = Change {
             joins: joins.iter().map(digest).collect(),
             leaves: leaves.iter().map(digest).collect(),
         };
         let mut writes = WriteSet::new();
-        writes.put(MEMBER_CHANGE, SINGLE, maps::row(&change)).map_err(too_large)?;
+        writes.put(MEMBER_CHANGE, SINGLE, maps::row(&change))?;
         for node in &joins {
             let row =
                 self.log.nodes().head.get(node).ok_or_else(|| invalid("no such node".into()))?;
@@ -102,7 +98,7 @@ impl<K: Keys> Member<K> {
             let certificate = self.keys.endorse(&key, &row.rpc_address, now.0);
             let certificate = certificate.map_err(|e| invalid(format!("node {node}: {e}")))?;
             let key = row_key(node);
-            writes.put(ENDORSED_CERTIFICATES, key, certificate.as_bytes()).map_err(too_large)?;
+            writes.put(ENDORSED_CERTIFICATES, key, certificate.as_bytes())?;
         }
         Ok(writes)
     }
@@ -132,8 +128,8 @@ impl<K: Keys> Member<K> {
             return Err(Error::new(Code::ResourceNotFound, "no member change is going on"));
         };
         let mut writes = WriteSet::new();
-        writes.delete(MEMBER_CHANGE, SINGLE).map_err(too_large)?;
-        leave_out(&change.learners(), &mut writes).map_err(too_large)?;
+        writes.delete(MEMBER_CHANGE, SINGLE)?;
+        leave_out(&change.learners(), &mut writes)?;
         Ok(writes)
     }
 
@@ -145,9 +141,9 @@ impl<K: Keys> Member<K> {
             return Err(error);
         }
         let mut writes = WriteSet::new();
-        self.forget_pending(&node, &mut writes).map_err(too_large)?;
+        self.forget_pending(&node, &mut writes)?;
         if self.silence(&node).is_some_and(|ms| ms < ANSWER_MS) {
-            writes.put(REMOVED, row_key(&node), [1]).map_err(too_large)?;
+            writes.put(REMOVED, row_key(&node), [1])?;
         }
         Ok(writes)
     }
@@ -167,15 +163,15 @@ impl<K: Keys> Member<K> {
         match head.status {
             NodeStatus::Pending if !learns => {}
             NodeStatus::Retired if self.log.is_removable(&node) => {
-                writes.put(REMOVED, row_key(&node), [1]).map_err(too_large)?;
+                writes.put(REMOVED, row_key(&node), [1])?;
             }
             _ => {
                 let message = format!("node {node} is {}", head.status);
                 return Err(Error::new(Code::NodeNotRetiredCommitted, message));
             }
         }
-        writes.delete(NODES_INFO, row_key(&node)).map_err(too_large)?;
-        writes.delete(ENDORSED_CERTIFICATES, row_key(&node)).map_err(too_large)?;
+        writes.delete(NODES_INFO, row_key(&node))?;
+        writes.delete(ENDORSED_CERTIFICATES, row_key(&node))?;
         Ok(writes)
     }
 

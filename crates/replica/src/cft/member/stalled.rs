@@ -12,10 +12,10 @@ use quorate_ledger::ccf::maps::{ENDORSED_CERTIFICATES, NODES_INFO, SERVICE_INFO}
 
 use super::Member;
 use crate::cft::api::{Command, Input, Output, Reply, Ticket, TxStatus};
-use crate::cft::execute::{ReadState, check, execute};
+use crate::cft::execute::{ReadState, check};
 use crate::cft::keys::Keys;
 use crate::cft::nodes::MEMBER_CHANGE;
-use crate::kv::{Code, Consistency, Error, Op};
+use crate::kv::{Code, Consistency, Error, Op, execute};
 
 /// The maps from which queries about the group's nodes and certificates are answered.
 const OF_THE_GROUP: [&str; 4] = [NODES_INFO, SERVICE_INFO, ENDORSED_CERTIFICATES, MEMBER_CHANGE];
@@ -107,7 +107,7 @@ impl<K: Keys> Member<K> {
                 return Err(Error::new(Code::NodeCannotHandleRequest, message));
             }
         }
-        let results = execute(ReadState::Settled(self.log.store()), ops)?.results;
+        let results = execute(&ReadState::Settled(self.log.store()), ops)?.results;
         Ok(Reply::Read { tx: self.settled_tx(), results })
     }
 

@@ -22,18 +22,19 @@ use super::commands::command_weight;
 use super::keyed::KeyedRow;
 use super::{Member, refused};
 use crate::cft::api::{Command, MemberChange, NodeId};
-use crate::cft::execute::{ExecutionResult, ReadState, check, execute, set};
+use crate::cft::execute::{ReadState, check, set};
 use crate::cft::govern::{self, Governed};
 use crate::cft::keys::Keys;
 use crate::cft::limits::{
-    IDEMPOTENCY_FORGET, IDEMPOTENCY_MS, MAX_IDEMPOTENCY, MAX_WAIT_MS, MAX_WAITERS, SHARED_BYTES,
+    IDEMPOTENCY_FORGET, IDEMPOTENCY_MS, MAX_IDEMPOTENCY, MAX_WAITERS, SHARED_BYTES,
 };
 use crate::cft::parallel;
 use crate::cft::rules::{InForce, Stated};
 use crate::cft::signed::SignedTrx;
 use crate::cft::waits::{Origin, PendingAnswer};
 use crate::cft::wire::codec::write_ops;
-use crate::kv::{Code, Error, Op, OpResult, Wait};
+use crate::kv::limits::MAX_WAIT_MS;
+use crate::kv::{Code, Error, ExecutionResult, Op, OpResult, Wait, execute};
 
 /// The key that an operation of a caller writes.
 fn written_key(op: &Op) -> Option<(&str, &[u8])> {
@@ -214,7 +215,7 @@ impl<K: Keys> Member<K> {
     ) -> Result<ExecutionResult, Error> {
         let state = ReadState::Head(self.log.store());
         self.effort.count_versions(state, ops)?;
-        let mut done = execute(state, ops)?;
+        let mut done = execute(&state, ops)?;
         // The operations name no key of the earlier writes, but a rule may read any.
         let seen =
             if earlier.is_empty() { state } else { ReadState::Ahead(self.log.store(), earlier) };

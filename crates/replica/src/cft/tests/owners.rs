@@ -15,7 +15,7 @@ use super::world::{GROUP, World, committed, owner, quiet, write};
 use crate::cft::api::{Command, MemberChange, NodeStatus};
 use crate::executor::parallel::founded;
 use crate::kv::{Code, Op, Wait};
-use crate::parallel::{MainGroup as _, MainLedger as _};
+use crate::main_group::{MainGroup as _, MainLedger as _};
 use crate::testing::member;
 
 const ID: GroupId = GroupId::from_random(GROUP);

@@ -20,9 +20,10 @@ use uuid::Uuid;
 use super::world::{GROUP, TestDriver, World, committed};
 use crate::cft::api::{Command, Ticket};
 use crate::kv::{Code, Op, Wait};
+use crate::main_group::{ChainRecord, MainGroup, MainHeights};
 use crate::parallel::commits::Settings;
 use crate::parallel::member::Reason;
-use crate::parallel::{ChainDriver, ChainRecord, Config, MainGroup, MainHeights, Output};
+use crate::parallel::{ChainDriver, Config, Output};
 use crate::testing::MemoryJournal;
 use prost::Message as _;
 

@@ -16,8 +16,8 @@ use super::owners::proposing;
 use super::versions::add;
 use super::world::{GROUP, World, committed, put, quiet, write};
 use crate::cft::api::{Command, Input, Ticket};
-use crate::cft::limits::MAX_OPS;
 use crate::cft::rules::time_ns;
+use crate::kv::limits::MAX_OPS;
 use crate::kv::{Code, Error, Op, Wait};
 
 fn act(map: &str, expression: Option<&str>) -> Act {
@@ -106,7 +106,7 @@ fn every_way_to_write_is_judged_and_a_follower_names_rule_key_and_part() {
         Op::SetIfVersion {
             map: map(),
             key: key(),
-            version: crate::cft::version_of(five).into(),
+            version: crate::kv::version_of(five).into(),
             value: None,
         },
     ] {

@@ -4,8 +4,7 @@ use quorate_ledger::state::MAX_VALUE;
 
 use super::world::{World, committed, put, quiet, write};
 use crate::cft::api::Reply;
-use crate::cft::version_of;
-use crate::kv::{Code, Op, OpResult, Wait};
+use crate::kv::{Code, Op, OpResult, Wait, version_of};
 
 pub(super) fn add(key: &str, amount: i64) -> Op {
     Op::Add { map: "records".into(), key: key.into(), amount }

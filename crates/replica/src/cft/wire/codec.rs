@@ -12,9 +12,9 @@ use quorate_ledger::state::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, Value};
 use super::{Forwarded, Introduction, JoinAnswer, JoinRequest, Packet, later};
 use crate::cft::api::{Caller, Command, MemberChange, NodeId, PeerRef, Reply, TxId, TxStatus};
 use crate::cft::limits::{
-    MAX_ERROR_TEXT, MAX_FORWARDS, MAX_IDEMPOTENCY_KEY, MAX_JOIN_FIELD, MAX_OPS,
-    MAX_PACKET_MESSAGES, MAX_PEER, MAX_RANGE, SNAPSHOT_PART,
+    MAX_ERROR_TEXT, MAX_FORWARDS, MAX_JOIN_FIELD, MAX_PACKET_MESSAGES, MAX_PEER, SNAPSHOT_PART,
 };
+use crate::kv::limits::{MAX_IDEMPOTENCY_KEY, MAX_OPS, MAX_RANGE};
 use crate::kv::{BrokenRule, Code, Consistency, Error, Op, OpResult, Wait};
 
 fn tag<T>(what: &'static str) -> Result<T, CodecError> {

@@ -18,7 +18,7 @@ use crate::incident::outline::count;
 use crate::incident::record::{Observed, Recorder, at, recorded};
 use crate::incident::replay::Replayable;
 use crate::incident::{Outline, Position, Question, Tally, answer};
-use crate::parallel::{ChainRecord, MainGroup, MainHeights};
+use crate::main_group::{ChainRecord, MainGroup, MainHeights};
 
 /// The calls that change a member.
 #[derive(Image)]

@@ -6,7 +6,7 @@ use quorate_ledger::parallel::derive::{MainBlock, MainTrx};
 use quorate_ledger::proto::{MapWrite, MapWriteBatch, ParallelPart};
 
 use super::*;
-use crate::parallel::ChainRecord;
+use crate::main_group::ChainRecord;
 use crate::testing::{MemoryJournal, START, env};
 
 /// A main group each of whose blocks up to `last` writes `bytes` times its number to one key of the chain.

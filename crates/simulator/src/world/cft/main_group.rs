@@ -7,7 +7,7 @@ use quorate_ledger::proto::Trx;
 use quorate_ledger::state::State;
 use quorate_replica::cft::api::{Command, Reply, TxStatus};
 use quorate_replica::kv::{Error, Op, Wait};
-use quorate_replica::parallel::MainGroup;
+use quorate_replica::main_group::MainGroup;
 use rand_chacha::ChaCha20Rng;
 
 use super::{Asker, Cft, CftWorld};

@@ -6,8 +6,8 @@ use quorate_ledger::parallel::{FINAL_MAP, Final, MAX_OUTCOMES, Outcome, key};
 use quorate_ledger::sealed;
 use quorate_ledger::state::{State, Value};
 use quorate_replica::executor::parallel::assets::{self, ASSETS, HELD};
+use quorate_replica::main_group::{MainGroup, MainHeights};
 use quorate_replica::parallel::member::Reason;
-use quorate_replica::parallel::{MainGroup, MainHeights};
 
 use super::clients::{GOLD, MAP};
 use super::model::{Model, Rows};

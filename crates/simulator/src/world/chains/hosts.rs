@@ -7,10 +7,9 @@ use quorate_crypto::member::MemberKey;
 use quorate_ledger::parallel::derive::{MainBlock, Rules};
 use quorate_ledger::parallel::{Outcome, Title};
 use quorate_ledger::proto::{ParallelAction, ParallelItem};
+use quorate_replica::main_group::{ChainRecord, MainGroup, MainHeights};
 use quorate_replica::parallel::member::Status;
-use quorate_replica::parallel::{
-    ChainDriver, ChainRecord, Config, MainGroup, MainHeights, Output, falsify,
-};
+use quorate_replica::parallel::{ChainDriver, Config, Output, falsify};
 use quorate_storage::store::GroupStore;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha20Rng;

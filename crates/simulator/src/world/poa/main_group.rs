@@ -7,7 +7,7 @@ use quorate_ledger::proto::Trx;
 use quorate_ledger::state::State;
 use quorate_ledger::trx;
 use quorate_replica::blocks::api::Command;
-use quorate_replica::parallel::MainGroup;
+use quorate_replica::main_group::MainGroup;
 use rand_chacha::ChaCha20Rng;
 
 use super::{MemberId, Poa, PoaWorld};

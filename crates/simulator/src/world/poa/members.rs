@@ -9,12 +9,11 @@ use quorate_ledger::ids::{BlockId, GroupId};
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::View;
 use quorate_replica::api::{Address, Ticket};
-use quorate_replica::blocks::BlockDriver;
 use quorate_replica::blocks::api::{Command, GroupConfig, Input, Output, Reply};
 use quorate_replica::blocks::wire::{
     self, CommitteeFrame, CommitteeMessage, Inbound, PacketError, VerifyContext,
 };
-use quorate_replica::driver::TurnOutput;
+use quorate_replica::blocks::{BlockDriver, TurnOutput};
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 use quorate_testbed::signatures;
 use rand::{Rng, RngExt, SeedableRng};

@@ -10,10 +10,10 @@ use quorate_ledger::keyring::Generations as _;
 use quorate_ledger::trx::TrxType;
 use quorate_ledger::view::View;
 use quorate_replica::api::{QueryError, Ticket};
+use quorate_replica::blocks::TurnOutput;
 use quorate_replica::blocks::api::{Command, Decided, GroupStatus, Notice, Output};
 use quorate_replica::blocks::query::Certified;
 use quorate_replica::blocks::query::search::SearchCriteria;
-use quorate_replica::driver::TurnOutput;
 use rand::{Rng, RngExt};
 
 use super::{MemberId, Poa, PoaEvent, PoaWorld, churn};
