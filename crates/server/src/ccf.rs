@@ -1,9 +1,11 @@
 //! CCF's paths for `cft` groups. They share their form, and the group that they address, with [`crate::kv`].
 
-pub mod files;
-pub mod members;
-pub mod state;
-pub mod tx;
+mod files;
+mod members;
+pub mod routes;
+mod state;
+mod target;
+mod tx;
 
 /// An answer in JSON, or a refusal in CCF's form.
-type Typed<T> = Result<axum::Json<T>, crate::kv::Refusal>;
+type Typed<T> = Result<axum::Json<T>, crate::http::refusal::Refusal>;

@@ -1,17 +1,48 @@
-//! What all paths share: connections, access, bodies, errors and the description of the API.
+//! What all paths share. It serves no path itself, and knows no handler.
+//!
+//! | modules | what they do |
+//! |---|---|
+//! | [`acceptor`], [`transport`], [`certificate`], [`connections`] | accept connections, encrypt them, and close them |
+//! | [`upload`], [`download`], [`websocket`] | bound the time and the memory of a transfer |
+//! | [`route`], [`boxed`], [`openapi`] | describe a path, and make `/openapi.json` of all |
+//! | [`access`], [`policy`], [`acts`] | check a request before its handler runs, and write the audit log |
+//! | [`context`], [`group`], [`input`], [`terms`], [`headers`] | give a handler the node, its group and its request |
+//! | [`error`], [`refusal`] | answer with an error, in quorum's form and in CCF's |
 
+pub mod acceptor;
 pub mod access;
 pub mod acts;
 pub mod boxed;
 pub mod certificate;
 pub mod connections;
-pub mod door;
+pub mod context;
 pub mod download;
 pub mod error;
-pub mod front;
 pub mod group;
+pub mod headers;
 pub mod input;
 pub mod openapi;
-pub mod router;
+pub mod policy;
+pub mod refusal;
+pub mod route;
+pub mod terms;
 pub mod transport;
 pub mod upload;
+pub mod websocket;
+
+use tokio::sync::watch;
+
+use self::error::ApiError;
+
+/// Runs work that waits for the disk on another thread.
+pub async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, ApiError> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| ApiError::internal(error.to_string()))
+}
+
+/// Returns when the node has to stop.
+pub async fn stopped<T>(stop: &mut watch::Receiver<Option<T>>) {
+    // An error means that the node has ended.
+    let _ = stop.wait_for(Option::is_some).await;
+}

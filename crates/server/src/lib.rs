@@ -8,38 +8,35 @@
 //! * The node closes connections whose peers stop reading or sending, and idle ones beyond a limit
 //!   ([`limits`]). Bodies ([`http::upload`]) and answers ([`http::download`]) draw on the node's budget of bytes.
 //!
-//! | module | what it serves |
-//! |---|---|
-//! | `http` | nothing itself: connections, access, errors and the description of the API |
-//! | `quorum` | the paths that clients of quorum call |
-//! | `own` | our further paths under `/api/v1` |
-//! | `kv` | the maps of groups of every kind |
-//! | `ccf` | CCF's paths for `cft` groups |
-//! | `page` | the dashboard |
+//! A module imports only from the rows below its own.
 //!
-//! [`routes`] lists every path with its documentation, from which `/openapi.json` is made.
+//! | module | what it does |
+//! |---|---|
+//! | `server` | starts and stops the node and its API |
+//! | `service` | gives each request to a fast path or to the router |
+//! | `routes`, `router` | collect the tables of all paths, from which the router and `/openapi.json` are made |
+//! | `quorum`, `ccf`, `page` | serve the paths that clients of quorum call, CCF's paths for `cft` groups, and the dashboard |
+//! | `own` | serves our further paths under `/api/v1` |
+//! | `kv` | serves the maps of groups of every kind |
+//! | `shared` | what several of these do alike: posts, streams of events, answers about missing blocks |
+//! | `http` | connections, access, errors, input, and the type of a route |
 
 mod ccf;
-mod context;
 mod http;
 mod kv;
 mod limits;
 mod own;
 mod page;
 mod quorum;
+mod router;
 mod routes;
 mod server;
+mod service;
+mod shared;
 
-use crate::context::Context;
+use crate::http::context::Context;
 use crate::http::error::ApiError;
 pub use crate::server::{Server, StartError};
-
-/// Runs work that waits for the disk on another thread.
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, ApiError> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| ApiError::internal(error.to_string()))
-}
 
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,6 @@ pub mod health;
 pub mod incident;
 pub mod keys;
 pub mod ledger;
-pub mod missing;
 pub mod parallel;
 pub mod peers;
 pub mod posts;

@@ -4,7 +4,6 @@ pub mod announce;
 pub mod config;
 pub mod consensus;
 pub mod content;
-pub mod feed;
 pub mod groups;
 pub mod keystore;
 pub mod ledger;

@@ -1,14 +1,11 @@
 //! All paths of the API, each with its handler, its callers and its description.
 
-mod line;
-
 use quorate_client::answers::bulk::AcceptedPosts;
 use quorate_client::answers::quorum::{AcceptedTrx, ShownTrx};
 use quorate_node::node::NodeKind;
 
-pub(crate) use self::line::endpoint;
-pub use self::line::{Body, Endpoint, Field, Kind, Manner, Method, Tag, may, must};
-use crate::kv::{self, Term};
+use crate::http::policy::Term;
+use crate::http::route::{Endpoint, Tag, endpoint, may, must};
 use crate::own::govern::{DRAFT, EXPIRES_IN, MEMO};
 use crate::own::{
     self, backup, checkpoint, committee, health, incident, parallel, peers, status, stream, tlog,
@@ -18,6 +15,7 @@ use crate::quorum::{
     announce, config, consensus, content, groups, keystore, ledger, light, network, older_light,
     producers, pubqueue, refused, watch,
 };
+use crate::{ccf, kv};
 
 /// The paths of a node of this kind.
 pub fn endpoints(kind: NodeKind) -> Vec<Endpoint> {
@@ -53,6 +51,7 @@ pub fn endpoints(kind: NodeKind) -> Vec<Endpoint> {
             (Tag::Light, older_light::endpoints()),
         ]);
         tables.extend(kv::routes::tables());
+        tables.extend(ccf::routes::tables());
     }
     let tagged = tables.into_iter().flat_map(|(tag, lines)| {
         lines.into_iter().map(move |line| Endpoint { tag: line.tag.or(Some(tag)), ..line })

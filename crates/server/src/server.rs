@@ -12,11 +12,11 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use crate::Context;
-use crate::http::access;
+use crate::http::acceptor::Acceptor;
 use crate::http::certificate::{Certificate, CertificateError};
-use crate::http::door::Acceptor;
-use crate::http::front::Front;
+use crate::http::{self, access};
 use crate::limits::Limits;
+use crate::service::Api;
 
 /// How long open requests may take to end when the node stops. Then they are cut off.
 const STOP: Duration = Duration::from_secs(3);
@@ -105,14 +105,11 @@ pub async fn serve(
     limits: Limits,
 ) {
     let mut stop = node.stop().subscribe();
-    let stopped = async move {
-        // An error means that the node has ended.
-        let _ = stop.wait_for(Option::is_some).await;
-    };
-    let service = Front::new(node.clone(), limits);
+    let stopped = async move { http::stopped(&mut stop).await };
+    let service = Api::new(node.clone(), limits);
     let Context { connections, feed, .. } = service.context().clone();
     let tls = certificate.as_ref().map(Certificate::acceptor);
-    let door = Acceptor::new(listener, tls, Arc::clone(&connections));
+    let acceptor = Acceptor::new(listener, tls, Arc::clone(&connections));
     let renew = async {
         match &certificate {
             Some(certificate) => certificate.follow().await,
@@ -135,7 +132,7 @@ pub async fn serve(
         }
     };
     tokio::select! {
-        result = axum::serve(door, service).with_graceful_shutdown(stopped) => {
+        result = axum::serve(acceptor, service).with_graceful_shutdown(stopped) => {
             if let Err(error) = result {
                 tracing::error!(%error, "the API ended");
             }

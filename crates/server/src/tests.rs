@@ -26,8 +26,8 @@ use tokio::time::timeout;
 use tower::ServiceExt as _;
 
 use crate::Server;
-use crate::http::front::Front;
 use crate::limits::Limits;
+use crate::service::Api;
 
 /// A test that waits longer than this has failed.
 pub const DEADLINE: Duration = Duration::from_secs(60);
@@ -39,7 +39,7 @@ const SEED_OF_QUORUM: &str = "rum://seed?v=1&e=0&n=0&c=jlHZ0yV07L7LjT03TILSL2ILw
 pub struct TestNode {
     pub node: Node,
     pub server: Server,
-    front: Front,
+    api: Api,
     pub dir: TempDir,
 }
 
@@ -75,14 +75,14 @@ impl TestNode {
     pub async fn with(dir: TempDir, config: NodeConfig, kind: NodeKind) -> Self {
         let server = Server::start(config, kind).await.expect("the node starts");
         let node = server.node().clone();
-        let front = Front::new(node.clone(), Limits::default());
-        Self { node, server, front, dir }
+        let api = Api::new(node.clone(), Limits::default());
+        Self { node, server, api, dir }
     }
 
     /// The whole answer: status, headers, body.
     pub async fn call(&self, peer: [u8; 4], request: Request<Body>) -> Response<Bytes> {
-        let lane = self.front.lane(SocketAddr::from((peer, 4000)));
-        let (parts, body) = lane.oneshot(request).await.expect("infallible").into_parts();
+        let service = self.api.service_for(SocketAddr::from((peer, 4000)));
+        let (parts, body) = service.oneshot(request).await.expect("infallible").into_parts();
         let body = to_bytes(body, 64 << 20).await.expect("a body");
         Response::from_parts(parts, body)
     }

@@ -18,8 +18,10 @@ use quorate_storage::cft::SnapshotName;
 use tower::ServiceExt as _;
 use tower_http::services::ServeFile;
 
+use super::target::CftTarget;
 use crate::http::input::Params;
-use crate::kv::{CftTarget, Refusal, Served};
+use crate::http::refusal::Refusal;
+use crate::kv::Served;
 use crate::limits::MAX_DIGESTED;
 
 /// Header with which a client asks for a digest of the answer.

@@ -23,11 +23,12 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Typed;
+use super::target::CftTarget;
 use crate::ApiError;
 use crate::http::access::Authorization;
 use crate::http::input::JsonInput;
+use crate::http::refusal::Refusal;
 use crate::kv::key::body_of;
-use crate::kv::{CftTarget, Refusal};
 use crate::own::govern::{self, DRAFT, EXPIRES_IN, MEMO};
 
 /// The map whose only row is the change of the members in progress.

@@ -14,10 +14,11 @@ use serde_json::{Value, json};
 use super::Typed;
 use super::files::moved;
 use super::members::{find_node, peer_text, texts};
+use super::target::CftTarget;
 use crate::Context;
 use crate::http::input::Params;
-use crate::kv::terms::word;
-use crate::kv::{CftTarget, Refusal};
+use crate::http::refusal::Refusal;
+use crate::http::terms::word;
 
 /// `GET /node/consensus`
 pub async fn consensus(target: CftTarget) -> Typed<Raft> {

@@ -17,9 +17,13 @@ use quorate_node::stream::index::first_after;
 use quorate_replica::cft::api::{TxId, View};
 use quorate_replica::kv::Error;
 
+use super::target::CftTarget;
+use crate::http::group::Store;
+use crate::http::headers::{TRANSACTION, tx_header};
 use crate::http::input::Params;
-use crate::kv::terms::wait_of;
-use crate::kv::{CftTarget, Refusal, Served, Store, TRANSACTION, tx_header};
+use crate::http::refusal::Refusal;
+use crate::http::terms::wait_of;
+use crate::kv::Served;
 
 /// When a client should ask again for a receipt that does not exist yet.
 const RETRY: Duration = Duration::from_secs(1);

@@ -34,10 +34,11 @@ use serde_json::Map;
 
 use super::acts::Act;
 use super::input::{Declared, Params, bytes_of, in_path};
-use crate::kv::Policy;
+use super::policy::Policy;
+use super::refusal::refusal_of;
+use super::route::{Endpoint, Manner};
 use crate::limits::START_WAIT;
-use crate::routes::{Endpoint, Manner};
-use crate::{ApiError, Context, kv};
+use crate::{ApiError, Context};
 pub use rules::Access;
 use source::RequestOrigin;
 
@@ -202,7 +203,7 @@ async fn check(
             response
         }
         Ok(response) => response,
-        Err(error) if is_kv => kv::refusal_of(error).into_response(),
+        Err(error) if is_kv => refusal_of(error).into_response(),
         Err(error) => error.into_response(),
     }
 }

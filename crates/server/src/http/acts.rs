@@ -13,8 +13,8 @@ use serde_json::{Map, Value};
 
 use super::access::Authorization;
 use super::input::JsonInput;
+use super::route::Endpoint;
 use crate::limits::{MAX_AUDIT_DETAIL, MAX_AUDIT_HEADER};
-use crate::routes::Endpoint;
 use crate::{ApiError, Context};
 
 /// The fields of a request that a record repeats, if the endpoint declares them. None of them holds a secret.
@@ -155,7 +155,8 @@ fn caller(peer: IpAddr, parts: &Parts) -> String {
 mod tests {
     use super::*;
     use crate::http::access::Access;
-    use crate::routes::{self, Method::Get};
+    use crate::http::route::Method::Get;
+    use crate::routes;
     use quorate_node::node::NodeKind;
 
     #[test]

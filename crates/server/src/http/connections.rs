@@ -1,8 +1,8 @@
 //! The open connections of the API: what each is doing, and which one the node closes when there is
 //! no room for a new one or when a peer stops reading or sending.
 //!
-//! A [`Connection`](super::door::Connection) reports every read and write to its [`Activity`], and
-//! [`Lane`](super::front::Lane) every request. The node calls [`Connections::close_overdue`] at
+//! A [`Connection`](super::acceptor::Connection) reports every read and write to its [`Activity`], and
+//! the service that answers it every request. The node calls [`Connections::close_overdue`] at
 //! regular intervals, which closes all connections over a limit. Checking all connections together
 //! costs less than a timer for each.
 

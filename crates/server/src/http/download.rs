@@ -16,9 +16,10 @@ use parking_lot::Mutex;
 use quorate_p2p::budget::{ByteBudget, Purpose, Share};
 
 use super::connections::{Activity, count_cut};
+use super::refusal::refusal_of;
+use super::route::Manner;
+use crate::ApiError;
 use crate::limits::{MAX_SMALL_ANSWER, MAX_UNCOUNTED_ANSWER};
-use crate::routes::Manner;
-use crate::{ApiError, kv};
 
 /// The size of a piece in bytes: that of an HTTP/2 frame.
 const PIECE: usize = 16 * 1024;
@@ -98,7 +99,7 @@ impl Downloads {
 /// The answer 503 in place of `answer`. A page of another site may read it if it may read `answer`.
 fn refusal(answer: &Response, manner: Manner) -> Response {
     let mut refusal = if manner == Manner::Kv {
-        kv::refusal_of(ApiError::overloaded()).into_response()
+        refusal_of(ApiError::overloaded()).into_response()
     } else {
         ApiError::overloaded().into_response()
     };

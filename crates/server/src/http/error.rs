@@ -1,5 +1,8 @@
 //! Errors of the API.
 
+pub mod owners;
+pub mod proofs;
+
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -29,6 +32,9 @@ pub const UPGRADE: &str = "the owner can raise the block format with `quorate gr
 /// What to do after an error that leaves open whether a write takes effect.
 pub const OPEN: &str = "the transaction may still take effect: look it up by its id, or repeat the request if it has an \
                         idempotency key";
+
+/// What to do about a trx in one of the blocks that this node lacks.
+pub const PRUNED_TRX: &str = "the transaction is in a final block, so do not send it again; another node or the archive has that block";
 
 /// An error answer, with an [`ErrorBody`].
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -368,12 +374,12 @@ impl From<CommandError> for ApiError {
             CommandError::IdTaken { .. } => Self::invalid(message)
                 .cause(Cause::TrxIdTaken)
                 .hint("if this repeats a request, look the transaction up by its id; otherwise sign it with a new id"),
-            CommandError::User(error) => crate::own::users::refused(&error),
+            CommandError::User(error) => error.into(),
             CommandError::NotOwner => Self::not_owner(),
             CommandError::NeedsAdmin => Self::forbidden(message)
                 .hint("use a token of the role chain that belongs to no member"),
-            CommandError::Refused(reason, _) => crate::own::govern::refused(reason, message),
-            CommandError::Impossible(reason, _) => crate::own::govern::impossible(reason, message),
+            CommandError::Refused(reason, _) => owners::refused(reason, message),
+            CommandError::Impossible(reason, _) => owners::impossible(reason, message),
             CommandError::Forbidden(_) => Self::forbidden(message)
                 .hint("the group's owner sets who may send what: chainconfig"),
             CommandError::NotAWriter(_) => Self::forbidden(message).cause(Cause::NotAWriter).hint(

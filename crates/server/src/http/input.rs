@@ -15,7 +15,8 @@ use axum::body::{Body, Bytes, HttpBody as _, to_bytes};
 use axum::extract::{FromRequest, FromRequestParts, RawPathParams, Request};
 use axum::http::request::Parts;
 use percent_encoding::percent_decode_str;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::anchor::Anchor;
+use quorate_ledger::ids::{BlockId, GroupId, TrxId};
 use quorate_ledger::limits::MAX_POST_DEPTH;
 use quorate_ledger::post;
 use quorate_node::config::text;
@@ -23,9 +24,9 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
 pub use self::exact::ExactInput;
+use super::route::{Endpoint, Field, Kind, Method};
 use crate::ApiError;
 use crate::limits::{MAX_BODY, MAX_BODY_VALUES, MAX_FIELD_TEXT};
-use crate::routes::{Endpoint, Field, Kind, Method};
 
 /// The fields that a request may have according to its endpoint. [`JsonInput`] and [`Params`] refuse a
 /// declared field of a wrong type even if the handler does not need it, because its caller expects
@@ -493,6 +494,24 @@ impl Params {
                 .map_err(|_| ApiError::invalid(format!("{name} must be a number, not {text}"))),
         }
     }
+}
+
+/// Reads the parameter `anchor`.
+pub fn anchor_of(text: &str) -> Result<Anchor, ApiError> {
+    text.parse().map_err(|error| {
+        ApiError::invalid(format!("anchor: {error}"))
+            .hint("GET /api/v1/group/{group_id}/anchor gives an anchor")
+    })
+}
+
+/// Reads the id of a trx, in either case.
+pub fn trx_id_of(text: &str) -> Result<TrxId, ApiError> {
+    TrxId::from_canonical(&text.to_ascii_lowercase()).ok_or_else(ApiError::no_trx)
+}
+
+/// Reads the number of a block.
+pub fn block_id_of(text: &str) -> Result<BlockId, ApiError> {
+    text.parse().map(BlockId).map_err(|_| ApiError::invalid("block_id must be a number from 0"))
 }
 
 #[cfg(test)]

@@ -19,8 +19,8 @@ use utoipa::openapi::{
 use self::answers::Shared;
 use self::bodies::Content;
 use super::access::Access;
-use crate::kv::{Policy, Term};
-use crate::routes::{Endpoint, Field, Kind, Manner, Method, Tag, must};
+use super::policy::{Policy, Term};
+use super::route::{Endpoint, Field, Kind, Manner, Method, Tag, must};
 
 /// The tags with their descriptions, in the order in which viewers show them.
 const TAGS: [(Tag, &str); 11] = [
@@ -257,7 +257,8 @@ mod tests {
     use quorate_node::node::NodeKind;
 
     use super::*;
-    use crate::routes::{self, Body};
+    use crate::http::route::Body;
+    use crate::routes;
 
     #[test]
     fn every_answer_has_a_type_and_every_name_means_one_type() {

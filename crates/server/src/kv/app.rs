@@ -20,10 +20,13 @@ use serde::Deserialize;
 use super::key::{redirection, written};
 use super::names::{bound, bytes_of, continuing, end_of, map_of, next};
 use super::ops::{Encoding, Operation, json_of, operations, results};
-use super::terms::terms_of;
-use super::{Refusal, Served, Store, TRANSACTION, past, refusal_of, tx_header};
+use super::{Served, past};
 use crate::http::download;
+use crate::http::group::Store;
+use crate::http::headers::{TRANSACTION, tx_header};
 use crate::http::input::{self, Params, in_path};
+use crate::http::refusal::{Refusal, refusal_of};
+use crate::http::terms::terms_of;
 use crate::limits::{MAX_BATCH_BODY, MAX_RANGE_ENTRIES};
 use crate::{ApiError, Context};
 
@@ -51,7 +54,7 @@ pub async fn named(
     request: Request,
 ) -> Served {
     if bytes_of(request.uri().query().unwrap_or_default(), "key").is_some() {
-        return Ok(super::serve_key(&ctx, peer, in_path(&path, "gid"), request).await);
+        return Ok(super::key::serve(&ctx, peer, in_path(&path, "gid"), request).await);
     }
     let (parts, _) = request.into_parts();
     let map = map_of(parts.uri.query().unwrap_or_default())?;

@@ -14,13 +14,16 @@ use quorate_node::stream::history::{Page, Query, check_name, page};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
+use super::Served;
 use super::names::{bytes_of, map_of};
-use super::terms::word;
-use super::{Refusal, Served, Store};
+use crate::http::group::Store;
 use crate::http::input::{Params, in_path};
 use crate::http::openapi::answers::schema;
+use crate::http::refusal::Refusal;
+use crate::http::route::{Endpoint, Field, Kind, endpoint, may, must};
+use crate::http::terms::word;
 use crate::limits::MAX_RANGE_ENTRIES;
-use crate::routes::{Endpoint, Field, Kind, endpoint, may, must};
+use crate::shared::events;
 use crate::{ApiError, Context};
 
 /// Changes in a page if the caller names no limit.
@@ -142,7 +145,7 @@ async fn watch(
     }
     let (ledger, params) = (StreamedLedger::Group(group.clone()), Params::parse(query));
     let request = (&parts.headers, params);
-    crate::own::stream::serve_filtered(context, caller, &group, ledger, request, filter)
+    events::serve_filtered(context, caller, &group, ledger, request, filter)
         .await
         .map_err(of_stream)
 }

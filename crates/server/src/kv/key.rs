@@ -24,17 +24,17 @@ use quorate_node::kv::{Answer, Content, Known, Op, Proved, TxStatus};
 use serde_json::json;
 
 use super::names::{bytes_of, map_of};
-use super::target::hosted;
-use super::terms::{condition_of, parameter, terms_of, write_op, wrong_header};
-use super::{
-    Policy, REPLAYED, Refusal, Served, Store, TRANSACTION, app, ops, past, refusal_of, tx_header,
-    version,
-};
+use super::ops::write_op;
+use super::routes::{READING, WRITING};
+use super::{Served, app, past, version};
 use crate::Context;
 use crate::http::access::{Access, allowed, wait_for_start};
-use crate::http::input;
+use crate::http::group::{Store, hosted};
+use crate::http::headers::{REPLAYED, TRANSACTION, tx_header};
+use crate::http::input::{self, anchor_of};
+use crate::http::refusal::{Refusal, base64, refusal_of};
+use crate::http::terms::{condition_of, parameter, terms_of, wrong_header};
 use crate::limits::MAX_BODY;
-use crate::own::proofs::anchor_of;
 
 const AT_ROOT: &str = "/app/kv/";
 const OF_GROUP: &str = "/api/v1/group/";
@@ -86,8 +86,7 @@ async fn answer(
     let (gid, name) = place(path).map_or((gid, None), |(gid, map, key)| (gid, Some((map, key))));
     // The fast path does not go through the router and its guard.
     let reads = matches!(parts.method, Method::GET | Method::HEAD);
-    let (access, policy) =
-        if reads { (Access::KvRead, Policy::READ) } else { (Access::Post, Policy::WRITE) };
+    let (access, policy) = if reads { (Access::KvRead, READING) } else { (Access::Post, WRITING) };
     wait_for_start(context, access).await;
     let caller = allowed(context, access, peer.ip(), gid, parts).map_err(refusal_of)?;
     policy.check(parts)?;
@@ -216,7 +215,7 @@ async fn read(store: &Store, parts: &Parts, map: &str, key: Vec<u8>) -> Served {
             if let Some(fields) = proof.as_object_mut() {
                 fields.retain(|_, field| !field.is_null());
             }
-            let proved = ProvedValue { value: ops::base64(&value), unreadable, version, proof };
+            let proved = ProvedValue { value: base64(&value), unreadable, version, proof };
             return Ok(app::answer(proved, at).into_response());
         }
         Some(_) => return Err(Refusal::parameter("prove must be `true` or `false`")),

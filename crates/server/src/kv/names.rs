@@ -9,8 +9,8 @@ use base64::engine::general_purpose::STANDARD;
 use percent_encoding::percent_decode_str;
 use quorate_ledger::state::MAX_KEY;
 
-use super::Refusal;
-use super::terms::pairs;
+use crate::http::refusal::Refusal;
+use crate::http::terms::pairs;
 
 /// The end of every decoded `next`: control characters with which no key ends by accident.
 const MARK: &[u8] = &[1, 2, 3, 1, 3, 2, 1, 1, 3, 3, 2, 2, 3, 1, 2, 1];

@@ -8,14 +8,15 @@ use base64::engine::general_purpose::STANDARD;
 use quorate_client::answers::kv::{OperationResult, given};
 use quorate_ledger::ccf::maps::is_reserved;
 use quorate_ledger::number;
+use quorate_ledger::state::Value;
 use quorate_node::groups::cft::unexpected;
 use quorate_node::kv::{Answer, Content, Found, Op};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::Refusal;
-use super::terms::{Condition, condition, write_op};
 use super::version::good_version;
+use crate::http::refusal::Refusal;
+use crate::http::terms::{Condition, condition};
 
 /// How JSON holds keys and values.
 #[derive(Clone, Copy, Default, Deserialize, ToSchema)]
@@ -203,11 +204,6 @@ pub fn operations(ops: Vec<Operation<'_>>, encoding: Encoding) -> Result<Vec<Op>
     ops.into_iter().map(|op| op.read(encoding, &mut room)).collect()
 }
 
-/// A value in base64; `None` if it is absent or unreadable.
-pub fn base64(content: &Content) -> Option<String> {
-    if let Content::Plain(value) = content { Some(STANDARD.encode(value)) } else { None }
-}
-
 /// The results of a call. `writes` tells whether its operations write.
 ///
 /// # Errors
@@ -241,12 +237,21 @@ pub fn results(
     shown.collect::<Result<_, _>>().map_err(|refusal| refusal.seen(answer.at))
 }
 
+/// The operation that writes a value, or deletes the key if there is none, under a condition.
+pub fn write_op(map: Arc<str>, key: Vec<u8>, condition: Condition, value: Option<Value>) -> Op {
+    match (condition, value) {
+        (Some(expected), value) => Op::CompareAndSet { map, key, expected, value },
+        (None, Some(value)) => Op::Put { map, key, value },
+        (None, None) => Op::Delete { map, key },
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use quorate_replica::kv::Op;
 
     use super::{Encoding, Operation, json_of, operations};
-    use crate::kv::Refusal;
+    use crate::http::refusal::Refusal;
 
     fn read(json: &str, encoding: Encoding) -> Result<Vec<Op>, Refusal> {
         let ops: Vec<Operation<'_>> = json_of(json.as_bytes())?;

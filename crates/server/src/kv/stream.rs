@@ -30,16 +30,17 @@ use serde_json::value::RawValue;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
+use super::Served;
 use super::key::redirection;
 use super::ops::{Encoding, Operation, Text, json_of, operations, results};
-use super::refusal::line_of;
-use super::terms::{WaitMode, consistency, good_idempotency_key, good_timeout};
-use super::{Refusal, Served, Store};
 use crate::http::access::Authorization;
-use crate::http::download;
+use crate::http::group::Store;
+use crate::http::refusal::{Refusal, line_of, refusal_of};
+use crate::http::terms::{WaitMode, consistency, good_idempotency_key, good_timeout};
+use crate::http::websocket::{KeepAlive, close, dismiss};
+use crate::http::{download, stopped};
 use crate::limits::{MAX_BODY, MAX_UNDER_WAY, MAX_UNSENT_BYTES};
-use crate::own::posts::Posts;
-use crate::quorum::watch::{KeepAlive, close, dismiss, stopped};
+use crate::shared::posts::Posts;
 use crate::{ApiError, Context};
 
 /// How many bytes are read at once. The buffer for them is cleared each time.
@@ -323,7 +324,7 @@ impl Dispatcher {
                 let size = self.unsaid.len() - before;
                 if answer.status.is_none() && download::lacks_room(&self.budget, size) {
                     self.unsaid.truncate(before);
-                    self.say(&super::refusal_of(ApiError::overloaded()).into_line(Some(id)));
+                    self.say(&refusal_of(ApiError::overloaded()).into_line(Some(id)));
                 }
             }
             Err(refusal) => self.say(&refusal.into_line(Some(id))),

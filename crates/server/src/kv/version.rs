@@ -6,8 +6,8 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, header};
 use quorate_replica::limits::MAX_VERSION;
 
-use super::Refusal;
-use super::terms::{header, pairs, wrong_header};
+use crate::http::refusal::Refusal;
+use crate::http::terms::{header, pairs, wrong_header};
 
 /// Checks the form that the versions of all kinds of group have.
 pub fn good_version(text: &str) -> Result<Arc<str>, String> {

@@ -9,15 +9,17 @@ use quorate_node::groups::Hosted;
 use quorate_node::kv::{Op, Packing};
 use serde_json::json;
 
+use super::Served;
 use super::app::Batch;
 use super::key::redirection;
 use super::ops::{Encoding, operations};
 use super::stream::answer_to;
-use super::terms::{parameter, terms_of};
-use super::{Refusal, Served, Store, refusal_of};
+use crate::http::group::Store;
 use crate::http::input::{self, lines};
+use crate::http::refusal::{Refusal, refusal_of};
+use crate::http::terms::{parameter, terms_of};
 use crate::limits::MAX_WRITTEN_LINES;
-use crate::own::posts::require_sender;
+use crate::shared::posts::require_sender;
 use crate::{ApiError, Context};
 
 /// `POST /app/writes`

@@ -13,10 +13,11 @@ use quorate_node::archive::Archive;
 use quorate_node::backup::{LEFT_OUT, Ledgers, save};
 use tokio::sync::mpsc;
 
+use crate::http::blocking;
 use crate::http::input::{Params, one_of};
+use crate::http::route::{Endpoint, endpoint, may};
 use crate::limits::MAX_BACKUP_PARTS;
-use crate::routes::{Endpoint, endpoint, may};
-use crate::{ApiError, Context, blocking};
+use crate::{ApiError, Context};
 
 /// Which ledgers a backup can have. The first is the default.
 const LEDGERS: &[&str] = &["needed", "all", "none"];

@@ -9,8 +9,7 @@ use quorate_ledger::checkpoint::MAX_SEGMENTS;
 use quorate_ledger::proofs::Encoded;
 
 use crate::http::group::PathGroup;
-use crate::http::input::Params;
-use crate::quorum::ledger::block_id_of;
+use crate::http::input::{Params, block_id_of};
 use crate::{ApiError, Context};
 
 /// `GET /api/v1/group/:gid/checkpoint`

@@ -6,12 +6,10 @@ mod rules;
 mod takeover;
 
 use axum::Json;
-use axum::http::StatusCode;
 use quorate_client::answers::consortium::{OwnersAct, Proposed};
 use quorate_client::answers::error::Cause;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::govern::{DEFAULT_LIFETIME_NS, MAX_LIFETIME_NS};
-use quorate_ledger::result::Reason;
 use quorate_ledger::trx::{Sender, TrxType};
 use quorate_node::govern::{self, Governance};
 use quorate_node::groups::{AskError, Hosted};
@@ -22,9 +20,8 @@ use quorate_replica::blocks::govern::{Intent, Manner, Request, Terms};
 pub use self::members::name_of;
 use crate::ApiError;
 use crate::http::access::Authorization;
-use crate::http::error::UPGRADE;
 use crate::http::input::JsonInput;
-use crate::routes::{Endpoint, Field, Kind, may};
+use crate::http::route::{Endpoint, Field, Kind, may};
 
 /// The field that asks for a file in place of a proposal. Each path that declares it is an act of the owners.
 pub const DRAFT: Field = may("draft", Kind::Boolean);
@@ -153,57 +150,4 @@ impl Directory {
         }
         self.key(&text).map(|key| key.to_string())
     }
-}
-
-/// The error for what the next block would refuse for this reason.
-pub fn refused(reason: Reason, message: String) -> ApiError {
-    const PROPOSAL: &str = "`quorate proposal show GROUP ID` shows the proposal and its votes";
-    let invalid = |cause, hint| ApiError::invalid(&message).cause(cause).hint(hint);
-    match reason {
-        Reason::OldFormat => invalid(Cause::OldBlockFormat, UPGRADE),
-        Reason::Quota => ApiError::forbidden(&message).cause(Cause::OverQuota).hint(
-            "delete values of this member, or have the owners raise its quota; `quorate group members GROUP` \
-             shows usage and quota",
-        ),
-        Reason::NotAMember | Reason::WrongRole => ApiError::forbidden(&message)
-            .cause(Cause::NotAMember)
-            .hint("`quorate group members GROUP` shows the roles; the owners invite members and change roles"),
-        Reason::NotAnOwner | Reason::NotTheProposer => ApiError::new(StatusCode::BAD_REQUEST, "not_owner", &message).hint(
-            "ask an owner's node; if the owner's key is offline, ask for a draft (`--out FILE`) and sign that",
-        ),
-        Reason::NoSuchProposal => ApiError::missing(&message)
-            .cause(Cause::UnknownProposal)
-            .hint("`quorate proposal list GROUP` lists the proposals; a new one may need a moment to reach this node"),
-        Reason::ProposalEnded | Reason::Expired | Reason::GroupChanged => {
-            invalid(Cause::ProposalEnded, PROPOSAL)
-        }
-        Reason::AlreadyVoted => invalid(Cause::AlreadyVoted, PROPOSAL),
-        Reason::TooManyProposals => invalid(
-            Cause::InvalidAct,
-            "withdraw open proposals of this owner, or wait until earlier ones expire",
-        ),
-        _ => impossible(reason, message),
-    }
-}
-
-/// The error for an act that the ledger would not carry out for this reason.
-pub fn impossible(reason: Reason, message: String) -> ApiError {
-    let (cause, hint) = match reason {
-        Reason::InUse => (
-            Cause::NameTaken,
-            "choose another name: case, punctuation and look-alikes do not count, and removed members keep theirs",
-        ),
-        Reason::NoSuchMember => {
-            (Cause::UnknownMember, "`quorate group members GROUP` lists the members")
-        }
-        Reason::NotAnnounced => (
-            Cause::InvalidAct,
-            "the key announces itself first on its own node: `quorate announce GROUP --as user`",
-        ),
-        _ => (
-            Cause::InvalidAct,
-            "nothing was proposed; `quorate group members GROUP` shows owners and roles",
-        ),
-    };
-    ApiError::invalid(message).cause(cause).hint(hint)
 }

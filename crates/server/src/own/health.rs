@@ -17,7 +17,7 @@ use quorate_ledger::ids::GroupId;
 use crate::Context;
 use crate::http::access::{Access, allowed};
 use crate::http::input::Params;
-use crate::routes::{Endpoint, endpoint, may};
+use crate::http::route::{Endpoint, endpoint, may};
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {

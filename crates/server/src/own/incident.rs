@@ -10,9 +10,10 @@ use quorate_node::incident::{Recording, Subject};
 
 use super::backup::{BodyWriter, download};
 use super::parallel::title_of;
+use crate::http::blocking;
 use crate::http::input::Params;
-use crate::routes::{Endpoint, endpoint, may};
-use crate::{ApiError, Context, blocking};
+use crate::http::route::{Endpoint, endpoint, may};
+use crate::{ApiError, Context};
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {

@@ -12,14 +12,15 @@ use quorate_ledger::ids::BlockId;
 use quorate_ledger::proofs::{Encoded, ProvedItem};
 use quorate_ledger::state::entry::Discloser;
 use quorate_node::groups::AskError;
+use quorate_node::groups::blocks::Group;
 use quorate_node::kv::rules::refusal_of;
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::query::Certified;
 
-use super::missing;
 use crate::ApiError;
 use crate::http::group::PathGroup;
-use crate::quorum::ledger::{block_id_of, find_block, trx_id_of};
+use crate::http::input::{block_id_of, trx_id_of};
+use crate::shared::missing;
 
 /// `GET /api/v1/group/:gid/certified/:block_id`
 pub async fn certified(
@@ -124,4 +125,12 @@ pub async fn genesis(PathGroup(group): PathGroup) -> Result<Json<Genesis>, ApiEr
         announce: documents.announce.clone(),
         proof: documents.bundle.clone(),
     }))
+}
+
+/// A certified block, or the error that says why this node lacks it.
+pub async fn find_block(group: &Group, id: BlockId) -> Result<Certified, ApiError> {
+    match group.read(move |ledger| ledger.block_later(id)).await {
+        Err(AskError::Query(QueryError::NotFound(_))) => Err(missing::block(group, id)),
+        decode => Ok(decode?().map_err(AskError::from)?),
+    }
 }

@@ -12,7 +12,7 @@ use quorate_client::answers::error::Cause;
 use quorate_client::answers::kv::Entries;
 use quorate_client::answers::own::{
     AssetMovement, Balance, ChainBlock, ChainChange, ChainCommit, ChainDetails, ChainOutcome,
-    ChainProgress, ChainProposal, ChainTrx, ChainTrxResult, ChainValue, FinalHeight, NextHeight,
+    ChainProgress, ChainProposal, ChainTrxResult, ChainValue, FinalHeight, NextHeight,
     ParallelChain, ParallelChains,
 };
 use quorate_client::answers::quorum::{AcceptedTrx, CreatedGroup};
@@ -36,7 +36,6 @@ use quorate_replica::blocks::api::CommandError;
 use quorate_replica::executor::parallel::assets::{self, ASSETS};
 use quorate_replica::executor::parallel::{self as records, Founded, commits, proposals};
 use quorate_replica::kv::Code;
-use quorate_replica::parallel::block::Block;
 use quorate_replica::parallel::member::Status;
 use serde_json::Value;
 
@@ -45,11 +44,15 @@ use super::strings;
 use crate::http::access::{Authorization, members};
 use crate::http::input::{ExactInput, JsonInput, Params, texts};
 use crate::http::openapi::answers::schema;
-use crate::kv::condition;
+use crate::http::policy::Term;
+use crate::http::refusal::Refusal;
+use crate::http::route::{Endpoint, endpoint, may, must};
+use crate::http::terms::condition;
+use crate::kv::app::{list_past, list_state};
 use crate::kv::ops::amount_of;
+use crate::kv::past;
 use crate::kv::routes::{AT, ENCODING};
-use crate::kv::{Refusal, Term, past};
-use crate::routes::{Endpoint, endpoint, may, must};
+use crate::shared::{events, missing};
 use crate::{ApiError, Context};
 
 /// After how many main blocks without a trx for a chain the chain makes an empty block, if its
@@ -288,16 +291,6 @@ fn outcome(outcome: &Outcome) -> ChainOutcome {
         trxs: outcome.results.0.len(),
         done: outcome.results.0.iter().filter(|done| **done).count(),
     }
-}
-
-/// The trxs of a block, and whether each has taken effect.
-pub fn trxs_of(block: &Block) -> Vec<ChainTrx> {
-    let trxs = block.trxs.iter().zip(&block.results.0).map(|(trx, &done)| ChainTrx {
-        trx_id: trx.id.to_string(),
-        writes: trx.writes.entries.len(),
-        done,
-    });
-    trxs.collect()
 }
 
 fn chain(ctx: &Context, group: &Hosted, title: &Title, founded: &Founded) -> ParallelChain {
@@ -631,12 +624,12 @@ pub async fn keys(
     let map = map.ok_or_else(|| ApiError::invalid("map is a required field"))?;
     let (follower, query) = (follower(&ctx, &group, &title)?, query.unwrap_or_default());
     if let Some(at) = past::at_of(&query).map_err(Refusal::into_api)? {
-        return Ok(Json(crate::kv::app::list_past((&follower, at), map, &params, &query).await?));
+        return Ok(Json(list_past((&follower, at), map, &params, &query).await?));
     }
     let (state, height) = follower
         .read(|ledger| Ok((ledger.state().cloned().unwrap_or_default(), ledger.height())))
         .await?;
-    let page = crate::kv::list_state(&state, map, &params, &query)?;
+    let page = list_state(&state, map, &params, &query)?;
     Ok(Json(Entries { height: Some(height), ..page }))
 }
 
@@ -652,7 +645,7 @@ pub async fn stream(
     let chain = follower(&ctx, &group, &title)?;
     // Without the final height, `latest` and `follow=false` would mean the beginning of the chain.
     final_height(&chain)?;
-    super::stream::serve(ctx, pass, &group, StreamedLedger::Chain(chain), &headers, params).await
+    events::serve(ctx, pass, &group, StreamedLedger::Chain(chain), &headers, params).await
 }
 
 /// `GET /api/v1/group/:gid/parallel/:title/block/:height`
@@ -675,7 +668,7 @@ pub async fn block(
         previous: block.previous.to_string(),
         main: block.main,
         timestamp: block.timestamp.to_string(),
-        trxs: trxs_of(&block),
+        trxs: events::trxs_of(&block),
         r#final: height <= last_final,
     }))
 }
@@ -716,7 +709,7 @@ pub async fn trx(
     let follower = follower(&ctx, &group, &title)?;
     let Some(found) = follower.read(move |ledger| ledger.find(id)).await? else {
         let dropped = match &group {
-            Hosted::Group(group) => crate::quorum::pubqueue::why_dropped(group, id).await,
+            Hosted::Group(group) => missing::why_dropped(group, id).await,
             Hosted::Cft(_) => None,
         };
         return Err(dropped.unwrap_or_else(|| ApiError::missing("trx not found")));

@@ -18,8 +18,8 @@ use tokio::time::timeout;
 use super::strings;
 use crate::http::access::Authorization;
 use crate::http::input::JsonInput;
+use crate::http::route::{Endpoint, endpoint, must};
 use crate::limits::MAX_ADDED_ADDRESSES;
-use crate::routes::{Endpoint, endpoint, must};
 use crate::{ApiError, Context};
 
 /// Longest wait for a peer that is added.

@@ -1,30 +1,19 @@
 //! Many posts in one request.
 
-use std::sync::Arc;
-
 use axum::extract::Request;
-use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
 use quorate_client::answers::bulk::AcceptedPosts;
-use quorate_client::answers::error::Cause;
-use quorate_ledger::batch::MAX_ITEM_PAYLOAD;
-use quorate_ledger::limits::MAX_POST_DEPTH;
-use quorate_ledger::post;
-use quorate_ledger::proto::TrxType;
-use quorate_node::groups::blocks::{Accepted, Group, PostError};
-use serde_json::value::RawValue;
+use quorate_node::groups::blocks::Accepted;
 
-use super::missing;
 use crate::ApiError;
-use crate::http::access::{Authorization, members};
+use crate::http::access::Authorization;
 use crate::http::group::PathGroup;
-use crate::http::input::{self, Params, lines};
-use crate::kv::{REPLAYED, Refusal, idempotency_key};
-use crate::limits::MAX_POSTED_LINES;
-use crate::quorum::content::fitting;
-
-const ONE_ON_EACH_LINE: &str = "nothing was posted; send one JSON object on each line";
+use crate::http::headers::REPLAYED;
+use crate::http::input::{self, lines};
+use crate::http::refusal::Refusal;
+use crate::http::terms::idempotency_key;
+use crate::shared::posts::{Posts, require_sender};
 
 /// `POST /api/v1/group/:gid/posts`
 pub async fn post(
@@ -38,102 +27,4 @@ pub async fn post(
     let Accepted { ids, replayed } = posts.order(&group, &pass, key.as_deref()).await?;
     let header = replayed.then_some([(REPLAYED, "true")]);
     Ok((header, Json(AcceptedPosts { trx_ids: ids, replayed })).into_response())
-}
-
-/// Checks the parameter `sender`. The ids of batches depend on this node's member, so a repetition that a proxy has
-/// given to another member's node would take effect again.
-///
-/// # Errors
-/// 409 if it names another key. `None` stands for a `cft` group, which has no senders.
-pub fn require_sender(group: Option<&Group>, query: Option<&str>) -> Result<(), ApiError> {
-    let is_own =
-        |sender: &String| group.is_some_and(|it| it.keys().member.public().to_string() == *sender);
-    if Params::parse(query.unwrap_or_default()).all("sender").iter().all(is_own) {
-        return Ok(());
-    }
-    Err(ApiError::new(
-        StatusCode::CONFLICT,
-        "other_sender",
-        "this node's member is not the request's sender",
-    )
-    .cause(Cause::OtherSender)
-    .hint("nothing was accepted; send the request to the node of that member"))
-}
-
-/// The checked posts of a request.
-pub struct Posts {
-    payloads: Vec<Vec<u8>>,
-    /// The number by which an error names each.
-    lines: Vec<usize>,
-}
-
-impl Posts {
-    /// Checks texts, each with its number, by the rules for the `data` of a single post.
-    ///
-    /// # Errors
-    /// If one is no post, or if there are none or too many.
-    pub fn read<'a>(texts: impl Iterator<Item = (usize, &'a [u8])>) -> Result<Self, ApiError> {
-        let (mut payloads, mut lines) = (Vec::new(), Vec::new());
-        for (line, text) in texts {
-            if payloads.len() == MAX_POSTED_LINES {
-                return Err(ApiError::too_many(MAX_POSTED_LINES, "posts"));
-            }
-            payloads.push(payload(text).map_err(|error| error.in_line(line))?);
-            lines.push(line);
-        }
-        if payloads.is_empty() {
-            return Err(ApiError::body("the request has no post").hint(ONE_ON_EACH_LINE));
-        }
-        Ok(Self { payloads, lines })
-    }
-
-    /// Gives them to the group, and returns when they are durable.
-    pub async fn order(
-        self,
-        group: &Arc<Group>,
-        pass: &Authorization,
-        key: Option<&[u8]>,
-    ) -> Result<Accepted, ApiError> {
-        let permitted = members::check_sender(pass, group, TrxType::Post, &[]);
-        group.post_all(self.payloads, key, permitted).await.map_err(|error| match error {
-            PostError::TooLong(index, _) => refusal(group, error).in_line(self.lines[index]),
-            error => refusal(group, error),
-        })
-    }
-}
-
-/// The bytes that go to the ledger for a line.
-fn payload(line: &[u8]) -> Result<Vec<u8>, ApiError> {
-    let Some(text) = post::json(line).map(RawValue::get).filter(|text| text.starts_with('{'))
-    else {
-        let what = match serde_json::from_slice::<&RawValue>(line) {
-            Ok(value) if value.get().starts_with('{') => {
-                format!("the post has more than {MAX_POST_DEPTH} levels")
-            }
-            Ok(_) => "a post is a JSON object".to_owned(),
-            Err(error) => format!("Syntax error: {}", input::within_line(&error)),
-        };
-        return Err(ApiError::body(what).hint(ONE_ON_EACH_LINE));
-    };
-    fitting(text, MAX_ITEM_PAYLOAD)
-        .ok_or_else(|| too_long(format!("the post has more than {MAX_ITEM_PAYLOAD} bytes")))
-}
-
-fn too_long(message: String) -> ApiError {
-    ApiError::body(message).hint("nothing was posted; split it over several posts")
-}
-
-/// The answer to posts that the group has not accepted.
-pub fn refusal(group: &Group, error: PostError) -> ApiError {
-    let message = error.to_string();
-    match error {
-        PostError::Refused(error) => error.into(),
-        PostError::Open(id, error) => ApiError::of_submission(error, id),
-        PostError::TooLong(..) => too_long(message),
-        PostError::TooLarge(_) => ApiError::to_split(message),
-        PostError::Pruned(id) => missing::pruned_trx(group, id).key_reused(id),
-        PostError::KeyReused(id) | PostError::Unreadable(id) => ApiError::invalid(message)
-            .hint("this request has posted nothing; give each request a random key")
-            .key_reused(id),
-    }
 }

@@ -1,12 +1,9 @@
 //! Anchors, and the proofs that need no secret.
 
 use axum::extract::{Path, RawQuery, State};
-use axum::http::StatusCode;
 use axum::{Extension, Json};
-use quorate_client::answers::error::Cause;
 use quorate_client::answers::ledger::{GroupAnchor, ServedProof};
 use quorate_client::calls::ledger::Cosignatures;
-use quorate_ledger::anchor::Anchor;
 use quorate_ledger::proofs::Encoded;
 use quorate_ledger::proofs::proof::{Goal, ProofFile};
 use quorate_ledger::state::entry::Version;
@@ -14,17 +11,17 @@ use quorate_node::groups::blocks::Group;
 use quorate_node::kv::Store;
 use quorate_node::kv::prover::{self, ProveError, Question, Subject, Unproved};
 
-use super::missing;
 use crate::http::access::Authorization;
-use crate::http::error::UPGRADE;
 use crate::http::group::PathGroup;
-use crate::http::input::Params;
+use crate::http::input::{Params, anchor_of, block_id_of, trx_id_of};
+use crate::http::policy::Term;
+use crate::http::refusal::Refusal;
+use crate::http::route::Kind::{Boolean, Integer, Key, Text};
+use crate::http::route::{Endpoint, Field, endpoint, may};
 use crate::kv::names::bytes_of;
 use crate::kv::routes::AT;
-use crate::kv::{Refusal, Term, history, past};
-use crate::quorum::ledger::{block_id_of, trx_id_of};
-use crate::routes::Kind::{Boolean, Integer, Key, Text};
-use crate::routes::{Endpoint, Field, endpoint, may};
+use crate::kv::{history, past};
+use crate::shared::missing;
 use crate::{ApiError, Context};
 
 const PARAMETERS: &[Field] = &[
@@ -111,14 +108,6 @@ async fn proof(
         }
         Err(error) => Err(explain(&group, &subject, error).await),
     }
-}
-
-/// Reads the parameter `anchor`.
-pub fn anchor_of(text: &str) -> Result<Anchor, ApiError> {
-    text.parse().map_err(|error| {
-        ApiError::invalid(format!("anchor: {error}"))
-            .hint("GET /api/v1/group/{group_id}/anchor gives an anchor")
-    })
 }
 
 fn nonce_of(text: &str) -> Result<[u8; 32], ApiError> {
@@ -215,52 +204,5 @@ async fn explain(group: &Group, subject: &Subject, error: Unproved) -> ApiError 
             ApiError::from(error).since(id.0 + 1)
         }
         (error, _) => error.into(),
-    }
-}
-
-impl From<Unproved> for ApiError {
-    fn from(error: Unproved) -> Self {
-        let message = error.to_string();
-        let conflict = |code| Self::new(StatusCode::CONFLICT, code, &message);
-        let error = match error {
-            Unproved::Group(error) => return error.into(),
-            Unproved::Past(error) => return past::of_proof(error),
-            Unproved::Ledger(error) => error,
-        };
-        match error {
-            ProveError::Query(error) => error.into(),
-            ProveError::OldFormat(_) => {
-                conflict("old_format").cause(Cause::OldBlockFormat).hint(UPGRADE)
-            }
-            ProveError::NoHeader => conflict("old_format").hint(
-                "this node could not get a block ordered: ask a node whose member may write, or see `quorate group \
-                 status GROUP`",
-            ),
-            ProveError::OtherHistory => conflict("other_history").hint(
-                "check that the anchor is of this group. If it is, this node or the source of the anchor has a false \
-                 history: ask other members",
-            ),
-            ProveError::Behind { .. } => {
-                Self::unavailable("behind", message).hint("ask again in a moment, or ask another node")
-            }
-            ProveError::NoHashes => Self::unavailable("no_history", message)
-                .hint("the node fetches them from its peers; ask again later, or ask another node"),
-            ProveError::Blanked(_) => Self::missing(message)
-                .cause(Cause::Pruned)
-                .hint("members still prove it by the signatures of its time: /certified and /receipt"),
-            ProveError::NoBlock(_) | ProveError::NoTrx => Self::missing(message),
-            ProveError::NoWrite(_) => Self::missing(message)
-                .hint("the proof of a value names its version, and that of a write the version before it"),
-            ProveError::NoWrites(_) => {
-                Self::missing(message).cause(Cause::Pruned).hint("ask a node that has the whole ledger")
-            }
-            ProveError::OldBlock(_) | ProveError::Converted => conflict("before_upgrade")
-                .hint("a read without a proof takes the node's word for it; values that were written after the upgrade can be proved"),
-            ProveError::Invalid(_) => Self::invalid(message),
-            ProveError::LargeMap { .. } | ProveError::LargePast => conflict("proof_too_large").hint("prove single keys"),
-            ProveError::ManyLinks => {
-                conflict("proof_too_large").hint("give a recent anchor, or ask in steps with `links`")
-            }
-        }
     }
 }

@@ -16,10 +16,11 @@ use quorate_node::groups::blocks::Group;
 use quorate_node::kv::prover::Unproved;
 use quorate_node::witness::NotCosigned;
 
+use crate::http::blocking;
 use crate::http::group::PathGroup;
 use crate::http::input::{JsonInput, Params};
-use crate::routes::{Endpoint, endpoint, may, must};
-use crate::{ApiError, Context, blocking};
+use crate::http::route::{Endpoint, endpoint, may, must};
+use crate::{ApiError, Context};
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {

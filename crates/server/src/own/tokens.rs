@@ -16,10 +16,11 @@ use quorate_node::tokens::{
 };
 
 use crate::http::access::{Authorization, members, token, valid};
+use crate::http::blocking;
 use crate::http::input::{JsonInput, Params, texts};
-use crate::routes::Kind::{OneOf, Text, Texts};
-use crate::routes::{Endpoint, Field, endpoint, may, must};
-use crate::{ApiError, Context, blocking};
+use crate::http::route::Kind::{OneOf, Text, Texts};
+use crate::http::route::{Endpoint, Field, endpoint, may, must};
+use crate::{ApiError, Context};
 
 /// Number of records of the audit log in an answer, if the request names none.
 const RECORDS: usize = 100;

@@ -2,7 +2,6 @@
 
 use axum::extract::State;
 use axum::{Extension, Json};
-use quorate_client::answers::error::Cause;
 use quorate_client::answers::own::{UserChange, Users};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::group::Encryption;
@@ -18,7 +17,7 @@ use super::govern::{self, DRAFT, Directory, EXPIRES_IN, MEMO};
 use crate::http::access::Authorization;
 use crate::http::group::PathGroup;
 use crate::http::input::JsonInput;
-use crate::routes::{Endpoint, endpoint, must};
+use crate::http::route::{Endpoint, endpoint, must};
 use crate::{ApiError, Context};
 
 /// The paths of this module. Quorum has both spellings of the first one.
@@ -44,26 +43,6 @@ fn not_private() -> ApiError {
     ApiError::invalid("Group is not private").hint(
         "everybody who has the seed reads this group; encryption_type private makes a private one",
     )
-}
-
-/// The error for a change of the users that the owner's node does not accept.
-pub fn refused(error: &UserError) -> ApiError {
-    let hint = match error {
-        UserError::Key => "GET /api/v1/group/{group_id}/announced/users has the keys",
-        UserError::Owner => "name the key of another member",
-        UserError::NotAnnounced(_) => {
-            "the user announces itself first: POST /api/v1/group/announce with type user"
-        }
-        UserError::NoEncryptionKey(_) => "the user announces itself again, with an age key",
-        UserError::Full => "remove a user first",
-        UserError::NotApproved(_) => "GET /api/v1/group/{group_id}/users lists the approved users",
-        UserError::Waits(_) => "try again when that transaction is in a block",
-    };
-    ApiError::invalid(error.to_string()).hint(hint).cause(match error {
-        UserError::NotAnnounced(_) => Some(Cause::UserNotAnnounced),
-        UserError::NotApproved(_) => Some(Cause::UserNotApproved),
-        _ => None,
-    })
 }
 
 /// `POST /api/v1/group/upduser` and `POST /api/v1/group/user`
@@ -98,10 +77,10 @@ async fn update(
 /// The member whom a change of the users names. The rules refuse the same, with less helpful words.
 fn user_of(group: &Hosted, text: String) -> Result<MemberPublicKey, ApiError> {
     let Some(Sender::Key(user)) = Sender::parse(&text) else {
-        return Err(refused(&UserError::Key));
+        return Err(UserError::Key.into());
     };
     let founder = owning_founder(&group.descriptor().owner, Governance::of(group).state());
-    if founder == Some(user) { Err(refused(&UserError::Owner)) } else { Ok(user) }
+    if founder == Some(user) { Err(UserError::Owner.into()) } else { Ok(user) }
 }
 
 /// `GET /api/v1/group/:gid/users`

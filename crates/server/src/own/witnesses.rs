@@ -7,9 +7,10 @@ use quorate_ledger::ids::GroupId;
 use quorate_ledger::tlog::VerifierKey;
 use quorate_node::witness::{DEFAULT_INTERVAL_MS, Pair, WitnessError};
 
+use crate::http::blocking;
 use crate::http::input::JsonInput;
-use crate::routes::{Endpoint, endpoint, may, must};
-use crate::{ApiError, Context, blocking};
+use crate::http::route::{Endpoint, endpoint, may, must};
+use crate::{ApiError, Context};
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {

@@ -22,7 +22,7 @@ use crate::http::access::Authorization;
 use crate::http::error::UPGRADE;
 use crate::http::group::PathGroup;
 use crate::http::input::{ExactInput, JsonInput, texts};
-use crate::routes::{Endpoint, endpoint, may, must};
+use crate::http::route::{Endpoint, endpoint, may, must};
 use crate::{ApiError, Context};
 
 /// What a request can do with a rule.

@@ -16,15 +16,16 @@ use quorate_node::groups::blocks::Group;
 use quorate_node::kv::idempotency;
 use quorate_replica::blocks::query::progress::Progress;
 use quorate_replica::blocks::query::search::{FoundPost, SearchCriteria};
-use serde_json::Value;
 
+use super::search::Pages;
 use crate::http::access::{Authorization, members};
 use crate::http::error::OPEN;
+use crate::http::headers::REPLAYED;
 use crate::http::input::{Params, PostRequest};
-use crate::kv::{REPLAYED, Refusal, idempotency_key};
-use crate::limits::MAX_POST;
-use crate::limits::TIMEOUT;
-use crate::own::{missing, posts};
+use crate::http::refusal::Refusal;
+use crate::http::terms::idempotency_key;
+use crate::limits::{MAX_POST, TIMEOUT};
+use crate::shared::{missing, posts};
 use crate::{ApiError, Context};
 
 /// How long a post waits for the disk. It ends before the request does, so that the error has the id.
@@ -98,45 +99,10 @@ async fn check_repetition(
 /// The bytes that go to the ledger for a single post.
 fn payload(posted: &str) -> Result<Vec<u8>, ApiError> {
     // The encrypted form is 28 bytes longer and has the same limit.
-    fitting(posted, MAX_POST - quorate_crypto::cipher::OVERHEAD).ok_or_else(|| {
+    posts::fitting(posted, MAX_POST - quorate_crypto::cipher::OVERHEAD).ok_or_else(|| {
         ApiError::invalid("content size over 200Kb")
             .hint("the JSON text of data may have 300 KiB: split it over several posts")
     })
-}
-
-/// The text of a posted object as it was posted, in `limit` bytes. Only if it is longer, the node removes white
-/// space and escapes, which do not change the JSON value.
-pub fn fitting(posted: &str, limit: usize) -> Option<Vec<u8>> {
-    if posted.len() <= limit {
-        return Some(posted.into());
-    }
-    Some(without_spaces_and_escapes(posted).into_bytes()).filter(|shorter| shorter.len() <= limit)
-}
-
-/// The same JSON without white space between its parts, and with the characters themselves instead
-/// of escapes.
-fn without_spaces_and_escapes(json: &str) -> String {
-    let mut shorter = String::with_capacity(json.len());
-    let mut rest = json;
-    while let Some(start) = rest.find('"') {
-        shorter.extend(rest[..start].split_ascii_whitespace());
-        // A quote ends the text, unless an odd number of backslashes comes before it.
-        let mut escaped = false;
-        let end = rest[start + 1..].find(|c| {
-            let ends = c == '"' && !escaped;
-            escaped = c == '\\' && !escaped;
-            ends
-        });
-        let end = end.map_or(rest.len(), |end| start + 1 + end + 1);
-        match serde_json::from_str::<Value>(&rest[start..end]) {
-            Ok(text) => shorter += &text.to_string(),
-            // Only an escape can stand for half of a surrogate pair.
-            Err(_) => shorter += &rest[start..end],
-        }
-        rest = &rest[end..];
-    }
-    shorter.extend(rest.split_ascii_whitespace());
-    shorter
 }
 
 /// The answer to a trx that will be ordered.
@@ -181,7 +147,7 @@ pub async fn list(
         result: None,
         block_id: with_block.then_some(block.0),
     };
-    ctx.searches.pages(&group, &params)?.with_names().answer(show).await
+    Pages::new(&ctx, &group, &params)?.with_names().answer(show).await
 }
 
 #[cfg(test)]

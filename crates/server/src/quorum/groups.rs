@@ -10,12 +10,11 @@ use quorate_client::answers::quorum::{
 use quorate_ledger::format::Format;
 use quorate_ledger::govern::Name;
 use quorate_ledger::group::{Encryption, GroupDescriptor};
-use quorate_ledger::ids::GroupId;
 use quorate_ledger::view::Protocol;
 use quorate_node::govern::Governance;
 use quorate_node::groups::parallel::PruneError;
 use quorate_node::groups::{Hosted, Unopened};
-use quorate_node::node::{NewGroup, Node, NodeError};
+use quorate_node::node::NewGroup;
 use quorate_node::tokens::Role;
 use serde_json::Value;
 
@@ -222,15 +221,6 @@ fn info(ctx: &Context, pass: &Authorization, group: &Hosted) -> GroupInfo {
         rex_syncer_status: if syncing { "SYNCING" } else { "IDLE" }.into(),
         rex_syncer_result: Value::Null,
         peers: ctx.node.network().group_peers(group.id()).iter().map(ToString::to_string).collect(),
-    }
-}
-
-/// The error for a group that cannot be used, because this node is no member of it or could not
-/// open it.
-pub fn not_there(node: &Node, id: GroupId) -> ApiError {
-    match node.unopened(id) {
-        Some(Unopened { reason, recover, .. }) => NodeError::NotOpen { id, reason, recover }.into(),
-        None => ApiError::no_group(),
     }
 }
 

@@ -7,7 +7,7 @@ use quorate_crypto::ethereum::{Address, Transaction};
 use quorate_ledger::ids::GroupId;
 
 use crate::http::input::JsonInput;
-use crate::routes::{Endpoint, endpoint, may, must};
+use crate::http::route::{Endpoint, endpoint, may, must};
 use crate::{ApiError, Context};
 
 /// The paths of this module.

@@ -5,16 +5,17 @@ use axum::{Extension, Json};
 use quorate_client::answers::consortium::name_in;
 use quorate_client::answers::quorum::{ShownBlock, ShownTrx};
 use quorate_ledger::block::BlockInfo;
-use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::ids::BlockId;
 use quorate_node::groups::AskError;
-use quorate_node::groups::blocks::Group;
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::query::Certified;
 
 use crate::ApiError;
 use crate::http::access::{Authorization, seeds};
 use crate::http::group::PathGroup;
-use crate::own::missing;
+use crate::http::input::{block_id_of, trx_id_of};
+use crate::own::ledger::find_block;
+use crate::shared::missing;
 
 /// `GET /api/v1/trx/:gid/:trx_id`
 pub async fn trx(
@@ -33,21 +34,6 @@ pub async fn trx(
         }
         Err(AskError::Query(QueryError::NotFound(_))) => Err(missing::trx(&group, id).await),
         Err(error) => Err(error.into()),
-    }
-}
-
-pub(crate) fn trx_id_of(text: &str) -> Result<TrxId, ApiError> {
-    TrxId::from_canonical(&text.to_ascii_lowercase()).ok_or_else(ApiError::no_trx)
-}
-
-pub(crate) fn block_id_of(text: &str) -> Result<BlockId, ApiError> {
-    text.parse().map(BlockId).map_err(|_| ApiError::invalid("block_id must be a number from 0"))
-}
-
-pub(crate) async fn find_block(group: &Group, id: BlockId) -> Result<Certified, ApiError> {
-    match group.read(move |ledger| ledger.block_later(id)).await {
-        Err(AskError::Query(QueryError::NotFound(_))) => Err(missing::block(group, id)),
-        decode => Ok(decode?().map_err(AskError::from)?),
     }
 }
 

@@ -23,6 +23,7 @@ use serde_json::{Value, json};
 
 use super::announce::{announced, shown};
 use super::content::accepted;
+use super::search::{Pages, has_posted};
 use crate::http::access::{Authorization, seeds};
 use crate::http::group::PathGroup;
 use crate::http::input::{JsonInput, Params};
@@ -38,7 +39,7 @@ pub async fn forward(
     group: &Arc<Group>,
     trx: Trx,
 ) -> Result<Json<AcceptedTrx>, ApiError> {
-    seeds::check_sender(ctx, pass, group, &trx).await?;
+    seeds::check_sender(pass, group, &trx, has_posted(ctx, group, &trx.sender_pubkey)).await?;
     Ok(accepted(group.order_signed(trx).await?))
 }
 
@@ -138,7 +139,7 @@ pub async fn content(
     if seeds::check_reader(&pass, &group).is_err() {
         return Ok(([(WITHHELD, seeds::WITHHELD)], Json(json!([]))).into_response());
     }
-    ctx.searches.pages(&group, &params)?.answer(|_, (trx, _)| ShownTrx::new(trx, None)).await
+    Pages::new(&ctx, &group, &params)?.answer(|_, (trx, _)| ShownTrx::new(trx, None)).await
 }
 
 /// `GET /api/v1/node/:gid/info`

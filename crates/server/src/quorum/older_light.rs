@@ -20,7 +20,7 @@ use super::{announce, config, light, producers};
 use crate::http::access::Authorization;
 use crate::http::group::PathGroup;
 use crate::http::input::{JsonInput, Params};
-use crate::routes::{Endpoint, endpoint, must};
+use crate::http::route::{Endpoint, endpoint, must};
 use crate::{ApiError, Context};
 
 /// The paths of this module.

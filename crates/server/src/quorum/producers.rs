@@ -18,7 +18,7 @@ use serde_json::json;
 use super::announce::{announced, key_of};
 use crate::http::group::PathGroup;
 use crate::http::input::JsonInput;
-use crate::routes::{Endpoint, endpoint, may, must};
+use crate::http::route::{Endpoint, endpoint, may, must};
 use crate::{ApiError, Context};
 
 /// The paths of this module.

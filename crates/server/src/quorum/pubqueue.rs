@@ -1,7 +1,7 @@
 //! The trxs that this node has sent: those that wait for their block, and the latest ones that have
 //! arrived in one or were dropped, until a client acknowledges them.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::Json;
@@ -9,7 +9,6 @@ use axum::extract::ws::Utf8Bytes;
 use axum::extract::{Path, State};
 use axum::response::Response;
 use futures::stream;
-use parking_lot::Mutex;
 use quorate_client::answers::quorum::QueueState::{self, Fail, Pending, Success};
 use quorate_client::answers::quorum::{Queue, QueuedTrx};
 use quorate_ledger::ids::TrxId;
@@ -25,11 +24,11 @@ use serde::Deserialize as _;
 use serde::de::value::{self, StrDeserializer};
 use tokio::sync::broadcast;
 
-use super::search::json_in_parts;
+use super::search::{Pages, json_in_parts};
 use crate::http::input::{JsonInput, Params};
-use crate::limits::{MAX_ACK_IDS, MAX_ACKNOWLEDGED, MAX_RECENT_POSTS};
-use crate::own::missing;
-use crate::routes::{Endpoint, endpoint, may, must};
+use crate::http::route::{Endpoint, endpoint, may, must};
+use crate::limits::{MAX_ACK_IDS, MAX_RECENT_POSTS};
+use crate::shared::missing;
 use crate::{ApiError, Context};
 
 /// The paths of this module.
@@ -44,34 +43,6 @@ pub fn endpoints() -> Vec<Endpoint> {
             "Takes trxs that have arrived or failed out of the list", [must("trx_ids", Texts)];
             note("ids of those that were taken out")),
     ]
-}
-
-/// A trx and its state. A client that has acknowledged a FAIL must still see a later SUCCESS.
-type TrxState = (TrxId, QueueState);
-
-/// The trxs that clients have acknowledged since the node started.
-#[derive(Default)]
-pub struct Acknowledged(Mutex<(BTreeSet<TrxState>, VecDeque<TrxState>)>);
-
-impl Acknowledged {
-    /// Returns false if the trx was acknowledged before.
-    fn add(&self, outcome: TrxState) -> bool {
-        let (ids, order) = &mut *self.0.lock();
-        if !ids.insert(outcome) {
-            return false;
-        }
-        order.push_back(outcome);
-        if order.len() > MAX_ACKNOWLEDGED
-            && let Some(oldest) = order.pop_front()
-        {
-            ids.remove(&oldest);
-        }
-        true
-    }
-
-    fn has(&self, id: Option<TrxId>, state: QueueState) -> bool {
-        id.is_some_and(|id| self.0.lock().0.contains(&(id, state)))
-    }
 }
 
 fn item(trx: Trx, state: QueueState) -> QueuedTrx {
@@ -98,14 +69,6 @@ fn refused_item(trx: Trx, reason: Reason) -> QueuedTrx {
     QueuedTrx { code, reason, r#final: Some(true), ..item(trx, Fail) }
 }
 
-/// The dropped trx of an id or the latest ones, each with whether no block can take it any more.
-async fn failed(group: &Group, id: Option<TrxId>) -> Result<Vec<(Arc<Dropped>, bool)>, ApiError> {
-    // Read first: a trx that is still dropped afterwards is in no block up to this time.
-    let block_time = group.live().status.last_update;
-    let all = group.read(move |ledger| ledger.dropped(id)).await?;
-    Ok(all.iter().map(|one| (Arc::clone(one), one.trx.is_expired(block_time))).collect())
-}
-
 /// The trxs that this node drops from now on, for a websocket.
 pub struct Failures(Option<(Context, broadcast::Receiver<Arc<Dropped>>)>);
 
@@ -124,15 +87,6 @@ impl Failures {
         let trxs = dropped.trx.items().map(|item| item.trx(&keys).into_owned());
         let texts = trxs.map(|trx| serde_json::to_string(&failed_item(trx, &dropped, None)));
         texts.map(|text| text.ok().map(Utf8Bytes::from)).collect()
-    }
-}
-
-/// The error for a trx that this node has dropped; `None` if it has not.
-pub async fn why_dropped(group: &Group, id: TrxId) -> Option<ApiError> {
-    match failed(group, Some(id)).await.as_deref() {
-        Ok([(dropped, is_final), ..]) => Some(ApiError::dropped(id, dropped, *is_final)),
-        Ok([]) => None,
-        Err(error) => Some(error.clone()),
     }
 }
 
@@ -214,7 +168,9 @@ async fn list(
             parts.push(Box::new(|| vec![item]));
         }
         let mut choice = Choice { only, room: MAX_CONTENT };
-        for (dropped, is_final) in failed(&group, only.and_then(TrxId::from_canonical)).await? {
+        for (dropped, is_final) in
+            missing::dropped(&group, only.and_then(TrxId::from_canonical)).await?
+        {
             let chosen = choice.among(&dropped.trx, |id| !ctx.acknowledged.has(Some(id), Fail));
             let keys = group.key_ring();
             parts.push(Box::new(move || {
@@ -234,7 +190,7 @@ async fn list(
         } else if only.is_none() {
             let sender = group.keys().member.public();
             let latest = format!("senders={sender}&reverse=true&num={MAX_RECENT_POSTS}");
-            let mut pages = ctx.searches.pages(&group, &Params::parse(&latest))?;
+            let mut pages = Pages::new(&ctx, &group, &Params::parse(&latest))?;
             while !pages.has_ended() {
                 pages.next().await?.into_iter().for_each(|(_, (trx, _))| add(trx));
             }
@@ -255,7 +211,7 @@ async fn ended(group: &Group, id: TrxId) -> Result<Option<QueueState>, ApiError>
     if let Some((_, refusal)) = arrived(group, id).await? {
         return Ok(Some(refusal.map_or(Success, |_| Fail)));
     }
-    Ok(failed(group, Some(id)).await?.first().map(|_| Fail))
+    Ok(missing::dropped(group, Some(id)).await?.first().map(|_| Fail))
 }
 
 /// `POST /api/v1/trx/ack`

@@ -8,7 +8,7 @@ use libp2p::PeerId;
 use quorate_client::answers::quorum::{Done, PeerPermissions, RefusedPeers};
 
 use crate::http::input::{JsonInput, Params};
-use crate::routes::{Endpoint, endpoint, may, must};
+use crate::http::route::{Endpoint, endpoint, may, must};
 use crate::{ApiError, Context};
 
 /// The paths of this module.

@@ -19,31 +19,16 @@ use quorate_replica::blocks::query::search::{FoundPost, Search, SearchCriteria};
 use quorate_replica::limits::MAX_CONTENT;
 use quorate_storage::disk::RealDisk;
 use quorate_storage::posts::{PostFinder, Tail};
+use serde_json::Map;
 use tokio::sync::Semaphore;
 
 use super::content::query;
-use crate::ApiError;
 use crate::http::input::Params;
-use crate::limits::{MAX_SEARCH_BYTES, MAX_SEARCHES};
-use crate::own::missing;
+use crate::limits::MAX_SEARCH_BYTES;
+use crate::shared::missing;
+use crate::{ApiError, Context};
 
 const JSON: [(header::HeaderName, &str); 1] = [(header::CONTENT_TYPE, "application/json")];
-
-/// The searches of a node.
-pub struct Searches(Arc<Semaphore>);
-
-impl Searches {
-    /// The searches of a node that has just started.
-    pub fn new() -> Self {
-        Self(Arc::new(Semaphore::new(MAX_SEARCHES)))
-    }
-
-    /// Begins the search that a content query asks for.
-    pub fn pages(&self, group: &Arc<Group>, params: &Params) -> Result<Pages, ApiError> {
-        let (turns, group) = (Arc::clone(&self.0), Arc::clone(group));
-        Ok(Pages { turns, group, rest: Some(query(params)?) })
-    }
-}
 
 /// A search that finds its posts a few megabytes at a time.
 pub struct Pages {
@@ -56,7 +41,20 @@ pub struct Pages {
 /// Posts with their blocks, and with their plain content if this node can read it.
 type Page = Vec<(BlockId, FoundPost)>;
 
+/// Whether a group has a post of this sender.
+pub async fn has_posted(ctx: &Context, group: &Arc<Group>, sender: &str) -> Result<bool, ApiError> {
+    let query = [("num", "1"), ("reverse", "true"), ("senders", sender)];
+    let query = Map::from_iter(query.map(|(name, value)| (name.to_owned(), value.into())));
+    Ok(!Pages::new(ctx, group, &Params::of(&query))?.next().await?.is_empty())
+}
+
 impl Pages {
+    /// Begins the search that a content query asks for.
+    pub fn new(ctx: &Context, group: &Arc<Group>, params: &Params) -> Result<Self, ApiError> {
+        let (turns, group) = (Arc::clone(&ctx.searches), Arc::clone(group));
+        Ok(Self { turns, group, rest: Some(query(params)?) })
+    }
+
     /// The same search, in which the name of a member stands for its key. Light clients do not get to try names.
     pub fn with_names(mut self) -> Self {
         let names = Governance::of(&Hosted::Group(Arc::clone(&self.group)));

@@ -16,7 +16,8 @@ use quorate_node::tokens::{Claims, Role};
 use serde_json::{Map, Value, json};
 
 use super::TestNode;
-use crate::routes::{Endpoint, Field, Kind, Manner, Method, Tag, endpoints};
+use crate::http::route::{Endpoint, Field, Kind, Manner, Method, Tag};
+use crate::routes::endpoints;
 
 const HERE: [u8; 4] = [127, 0, 0, 1];
 const ELSEWHERE: [u8; 4] = [192, 0, 2, 7];

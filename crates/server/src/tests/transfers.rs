@@ -17,8 +17,9 @@ use tokio_tungstenite::tungstenite::protocol::frame::Frame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::{CloseCode, Data, OpCode};
 
 use super::{DEADLINE, TestNode};
+use crate::http::route::Method;
 use crate::limits::{Limits, MAX_BODY, MAX_SMALL_REQUEST};
-use crate::routes::{self, Method};
+use crate::routes;
 use crate::server::serve;
 
 const SHORT: Duration = Duration::from_millis(300);

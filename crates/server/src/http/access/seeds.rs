@@ -3,16 +3,12 @@
 //! Such a token does not tell the node which member holds it. So when the owner denies one member something, every
 //! seed from before that time may be in this member's hands, and loses the same right. Newer seeds have it.
 
-use std::sync::Arc;
-
 use quorate_ledger::proto::Trx;
 use quorate_ledger::trx::{Sender, TrxType};
 use quorate_node::groups::blocks::Group;
 use quorate_node::tokens::{Grant, TokenError};
-use serde_json::Map;
 
 use super::Authorization;
-use crate::http::input::Params;
 use crate::{ApiError, Context};
 
 /// Why a seed reads no posts.
@@ -57,14 +53,15 @@ pub fn check_reader(pass: &Authorization, group: &Group) -> Result<(), ApiError>
 
 /// Checks that a caller may pass on this trx. A member's token passes on the trxs of that member. A seed from before a
 /// denial passes on those of senders that the group knows, so that the denied member gains nothing by a new key.
+/// `has_posted` searches for a post of the sender, and runs only in that case.
 ///
 /// # Errors
 /// 403.
 pub async fn check_sender(
-    ctx: &Context,
     pass: &Authorization,
-    group: &Arc<Group>,
+    group: &Group,
     trx: &Trx,
+    has_posted: impl Future<Output = Result<bool, ApiError>>,
 ) -> Result<(), ApiError> {
     // The group refuses a trx without these, and says why.
     let (Some(sender), Some(kind), Some(permissions)) =
@@ -88,9 +85,7 @@ pub async fn check_sender(
     {
         return Ok(());
     }
-    let query = [("num", "1"), ("reverse", "true"), ("senders", &trx.sender_pubkey)];
-    let query = Map::from_iter(query.map(|(name, value)| (name.to_owned(), value.into())));
-    if ctx.searches.pages(group, &Params::of(&query))?.next().await?.is_empty() {
+    if !has_posted.await? {
         return Err(ApiError::forbidden(
             "this seed admits no new senders, because the owner has denied a member since it was given out",
         )

@@ -8,7 +8,7 @@ use utoipa::openapi::schema::{
 };
 
 use super::answers::{Shared, schema};
-use crate::routes::{Body, Endpoint, Field, Kind, Manner, Method};
+use crate::http::route::{Body, Endpoint, Field, Kind, Manner, Method};
 
 const JSON: &str = "application/json";
 const BYTES: &str = "application/octet-stream";

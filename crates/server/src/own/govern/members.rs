@@ -18,13 +18,12 @@ use quorate_replica::blocks::govern::{Admission, Intent, Request};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::{
-    DRAFT, Directory, EXPIRES_IN, MEMO, answer, check_admin, propose, refused, shown, terms,
-};
+use super::{DRAFT, Directory, EXPIRES_IN, MEMO, answer, check_admin, propose, shown, terms};
 use crate::http::access::Authorization;
+use crate::http::error::owners::refused;
 use crate::http::input::{ExactInput, JsonInput};
 use crate::http::openapi::answers::schema;
-use crate::routes::{Endpoint, endpoint, may, must};
+use crate::http::route::{Endpoint, endpoint, may, must};
 use crate::{ApiError, Context};
 
 const ROLES: &[&str] = &["partner", "writer", "reader"];

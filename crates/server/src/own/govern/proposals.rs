@@ -14,12 +14,13 @@ use quorate_replica::blocks::govern::Request;
 use serde::Deserialize as _;
 use tokio::time::Instant;
 
-use super::{check_admin, refused, shown};
+use super::{check_admin, shown};
 use crate::http::access::Authorization;
+use crate::http::error::owners::refused;
 use crate::http::input::{ExactInput, Params, one_of};
-use crate::kv::policy::Term;
+use crate::http::policy::Term;
+use crate::http::route::{Endpoint, endpoint, may, must};
 use crate::limits::MAX_PROPOSAL_WAIT_MS;
-use crate::routes::{Endpoint, endpoint, may, must};
 use crate::{ApiError, Context};
 
 const VERDICTS: &[&str] = &["approve", "reject", "withdraw", "accept"];

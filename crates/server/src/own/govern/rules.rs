@@ -20,9 +20,9 @@ use super::members::unused;
 use super::{DRAFT, Directory, EXPIRES_IN, MEMO, propose, terms};
 use crate::http::access::Authorization;
 use crate::http::input::{ExactInput, JsonInput};
+use crate::http::route::{Endpoint, endpoint, may, must};
 use crate::kv::ops::amount_of;
 use crate::own::parallel::followed;
-use crate::routes::{Endpoint, endpoint, may, must};
 use crate::{ApiError, Context};
 
 const ACTIONS: &[&str] = &["set", "remove"];

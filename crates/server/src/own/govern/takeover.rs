@@ -14,7 +14,7 @@ use crate::ApiError;
 use crate::http::access::Authorization;
 use crate::http::group::PathGroup;
 use crate::http::input::ExactInput;
-use crate::routes::{Endpoint, endpoint, may, must};
+use crate::http::route::{Endpoint, endpoint, may, must};
 
 const ACTIONS: &[&str] = &["sign", "give_up_vote"];
 

@@ -12,8 +12,9 @@ use quorate_replica::executor::parallel::founded;
 use serde_json::{Value, json};
 
 use super::{Founded, HERE, TestNode, key, text};
+use crate::http::route::Manner;
 use crate::own::govern::DRAFT;
-use crate::routes::{Manner, endpoints};
+use crate::routes::endpoints;
 
 /// The paths that name a group and change something, but are no acts of its owners.
 const OF_ANY_MEMBER: &[&str] = &[

@@ -2,6 +2,8 @@
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use quorate_client::answers::error::{Cause, ErrorBody, NestedError};
 use quorate_client::answers::kv::{StreamError, StreamRefusal};
 use quorate_ledger::ids::BlockId;
@@ -14,11 +16,9 @@ use quorate_replica::blocks::api::CommandError;
 use quorate_replica::kv;
 use serde_json::{Value, json};
 
-use super::ops::base64;
-use super::{TRANSACTION, tx_header};
+use super::error::{OPEN, PRUNED_TRX, UPGRADE, challenge};
+use super::headers::{TRANSACTION, tx_header};
 use crate::ApiError;
-use crate::http::error::{OPEN, UPGRADE, challenge};
-use crate::own::missing::PRUNED_TRX;
 
 /// An error answer, with a [`NestedError`].
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -77,12 +77,12 @@ impl Refusal {
     }
 
     /// The same error with details.
-    pub(super) fn details(self, details: Value) -> Self {
+    pub fn details(self, details: Value) -> Self {
         Self { details: Some(details), ..self }
     }
 
     /// The same error, with the part of the request that it concerns before its message.
-    pub(super) fn within(self, part: &str) -> Self {
+    pub fn within(self, part: &str) -> Self {
         Self { message: format!("{part}: {}", self.message), ..self }
     }
 
@@ -371,4 +371,9 @@ impl IntoResponse for Refusal {
         }
         challenge(response)
     }
+}
+
+/// A value in base64; `None` if it is absent or unreadable.
+pub fn base64(content: &Content) -> Option<String> {
+    if let Content::Plain(value) = content { Some(STANDARD.encode(value)) } else { None }
 }

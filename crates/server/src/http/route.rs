@@ -6,10 +6,10 @@ use std::borrow::Cow;
 use axum::routing::MethodRouter;
 use utoipa::ToSchema;
 
+use super::access::Access;
+use super::openapi::answers::{self, Describe};
+use super::policy::Term;
 use crate::Context;
-use crate::http::access::Access;
-use crate::http::openapi::answers::{self, Describe};
-use crate::kv::Term;
 
 /// A method of HTTP.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -286,22 +286,22 @@ impl Endpoint {
 /// One line: method and path, access, handler, summary, and the fields if there are any. After a `;` follow
 /// methods of [`Endpoint`]. [`Tag`], and the variants of [`Kind`] and [`Body`], need no import here.
 macro_rules! endpoint {
-    (GET $($rest:tt)*) => { $crate::routes::endpoint!(@ Get get $($rest)*) };
-    (POST $($rest:tt)*) => { $crate::routes::endpoint!(@ Post post $($rest)*) };
-    (PUT $($rest:tt)*) => { $crate::routes::endpoint!(@ Put put $($rest)*) };
-    (HEAD $($rest:tt)*) => { $crate::routes::endpoint!(@ Head head $($rest)*) };
-    (DELETE $($rest:tt)*) => { $crate::routes::endpoint!(@ Delete delete $($rest)*) };
+    (GET $($rest:tt)*) => { $crate::http::route::endpoint!(@ Get get $($rest)*) };
+    (POST $($rest:tt)*) => { $crate::http::route::endpoint!(@ Post post $($rest)*) };
+    (PUT $($rest:tt)*) => { $crate::http::route::endpoint!(@ Put put $($rest)*) };
+    (HEAD $($rest:tt)*) => { $crate::http::route::endpoint!(@ Head head $($rest)*) };
+    (DELETE $($rest:tt)*) => { $crate::http::route::endpoint!(@ Delete delete $($rest)*) };
     (@ $method:ident $route:ident $path:literal, $access:ident, $handler:path, $summary:literal
      $(, [$($field:expr),*])? $(; $($options:tt)+)?) => {
-        $crate::routes::endpoint!(@ $method $route $path, $access, $handler, $summary,
+        $crate::http::route::endpoint!(@ $method $route $path, $access, $handler, $summary,
             const { &[$($($field),*)?] } $(; $($options)+)?)
     };
     (@ $method:ident $route:ident $path:literal, $access:ident, $handler:path, $summary:literal,
      $fields:expr $(; $($options:tt)+)?) => {{
         #[allow(unused_imports, reason = "no line needs all of them")]
-        use $crate::{http::openapi::answers::Plain as _, routes::{Body::*, Kind::*, Tag}};
-        $crate::routes::Endpoint::new(
-            ($crate::routes::Method::$method, $path),
+        use $crate::http::{openapi::answers::Plain as _, route::{Body::*, Kind::*, Tag}};
+        $crate::http::route::Endpoint::new(
+            ($crate::http::route::Method::$method, $path),
             $crate::http::access::Access::$access,
             (
                 ::axum::routing::$route($crate::http::boxed::BoxedHandler::new($handler)),

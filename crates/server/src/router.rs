@@ -10,12 +10,14 @@ use axum::response::{IntoResponse as _, Response};
 use tower_http::compression::CompressionLayer;
 use tower_http::cors::{AllowHeaders, Any, CorsLayer};
 
-use super::{access, download};
+use crate::http::headers::REPLAYED;
+use crate::http::refusal::Refusal;
+use crate::http::route::{Endpoint, Manner};
+use crate::http::{access, download};
 use crate::limits::{MAX_BODY, TIMEOUT};
-use crate::own::missing;
 use crate::quorum::light;
-use crate::routes::{Endpoint, Manner};
-use crate::{ApiError, Context, kv, page};
+use crate::shared::missing;
+use crate::{ApiError, Context, page};
 
 /// How long a browser may cache which requests pages of other sites may send.
 const PREFLIGHT_AGE: Duration = Duration::from_secs(3600);
@@ -25,7 +27,7 @@ pub fn all(context: &Context, endpoints: &[Endpoint]) -> Router {
     let is_kv = |endpoint: &&Endpoint| endpoint.manner == Manner::Kv;
     // These have limits of their own, and no answers for browsers.
     let kv = routes(Router::new(), context, endpoints.iter().filter(is_kv))
-        .method_not_allowed_fallback(kv::no_method);
+        .method_not_allowed_fallback(no_kv_method);
     routes(page::routes(), context, endpoints.iter().filter(|endpoint| !is_kv(endpoint)))
         .method_not_allowed_fallback(|| async { ApiError::method() })
         // Outermost first. Each further call of `layer` would box and clone the route for every request.
@@ -75,15 +77,15 @@ fn cors() -> CorsLayer {
             header::WWW_AUTHENTICATE,
             light::WITHHELD,
             missing::MISSING,
-            kv::REPLAYED,
+            REPLAYED,
         ])
         .max_age(PREFLIGHT_AGE)
 }
 
 /// The answer to an unknown path. No line tells the form of error that its caller reads, so the path must.
 async fn no_path(uri: Uri) -> Response {
-    if kv::is_path(uri.path()) {
-        kv::no_path(uri.path())
+    if is_kv_path(uri.path()) {
+        no_kv_path(uri.path())
     } else {
         ApiError::not_found("Not Found").into_response()
     }
@@ -94,4 +96,23 @@ async fn limit_time(request: Request, next: Next) -> Response {
         Ok(response) => download::note_size(response),
         Err(_) => ApiError::timeout().into_response(),
     }
+}
+
+/// Whether a path looks like one of services, at the root or under a group.
+fn is_kv_path(path: &str) -> bool {
+    let under_group = path.strip_prefix("/api/v1/group/").and_then(|rest| rest.split_once('/'));
+    let rest = under_group.map_or_else(|| path.strip_prefix('/'), |(_, rest)| Some(rest));
+    let (first, rest) = rest.and_then(|rest| rest.split_once('/')).unwrap_or_default();
+    first == "node" || (first == "app" && !rest.starts_with("api/v"))
+}
+
+fn no_kv_path(path: &str) -> Response {
+    let hint = "GET /openapi.json lists all paths; map and key are percent-encoded, a `/` in them is \
+                written %2F";
+    Refusal::not_found(format!("there is no path {path}")).hint(hint).into_response()
+}
+
+/// The answer to a method that a path under `/app` or `/node` does not support.
+async fn no_kv_method() -> Response {
+    Refusal::method("the path has other methods", "GET /openapi.json lists them").into_response()
 }

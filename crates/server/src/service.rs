@@ -18,27 +18,27 @@ use axum::serve::IncomingStream;
 use quorate_node::node::{Node, NodeKind};
 use tower::Service;
 
-use super::connections::Activity;
-use super::door::Acceptor;
-use super::{router, upload};
+use crate::http::acceptor::Acceptor;
+use crate::http::connections::Activity;
+use crate::http::route::Manner;
+use crate::http::upload;
 use crate::limits::{Limits, TIMEOUT};
-use crate::routes::{self, Manner};
-use crate::{ApiError, Context, kv};
+use crate::{ApiError, Context, kv, router, routes};
 
-/// Makes a [`Lane`] for each connection.
+/// Makes a [`ConnectionService`] for each connection.
 #[derive(Clone)]
-pub struct Front {
+pub struct Api {
     context: Context,
     router: Router,
     posts: Router,
     has_maps: bool,
 }
 
-impl Front {
+impl Api {
     /// The API of a node.
     pub fn new(node: Node, limits: Limits) -> Self {
         let (endpoints, has_maps) = (routes::endpoints(node.kind()), node.kind() == NodeKind::Full);
-        let context = Context::new(node, limits);
+        let context = Context::new(node, limits, routes::endpoints);
         let (router, posts) =
             (router::all(&context, &endpoints), router::posts(&context, &endpoints));
         Self { context, router, posts, has_maps }
@@ -50,19 +50,19 @@ impl Front {
     }
 
     /// The API for a caller at this address, on a connection outside
-    /// [`Connections`](super::connections::Connections).
+    /// [`Connections`](crate::http::connections::Connections).
     #[cfg(test)]
-    pub fn lane(&self, peer: SocketAddr) -> Lane {
+    pub fn service_for(&self, peer: SocketAddr) -> ConnectionService {
         let budget = self.context.connections.budget();
         let activity = Arc::new(Activity::new(std::time::Instant::now(), budget));
-        Lane { front: self.clone(), peer, activity }
+        ConnectionService { api: self.clone(), peer, activity }
     }
 }
 
-impl Service<IncomingStream<'_, Acceptor>> for Front {
-    type Response = Lane;
+impl Service<IncomingStream<'_, Acceptor>> for Api {
+    type Response = ConnectionService;
     type Error = Infallible;
-    type Future = Ready<Result<Lane, Infallible>>;
+    type Future = Ready<Result<ConnectionService, Infallible>>;
 
     fn poll_ready(&mut self, _: &mut TaskContext<'_>) -> Poll<Result<(), Infallible>> {
         Poll::Ready(Ok(()))
@@ -70,21 +70,21 @@ impl Service<IncomingStream<'_, Acceptor>> for Front {
 
     fn call(&mut self, stream: IncomingStream<'_, Acceptor>) -> Self::Future {
         let activity = Arc::clone(stream.io().activity());
-        ready(Ok(Lane { front: self.clone(), peer: *stream.remote_addr(), activity }))
+        ready(Ok(ConnectionService { api: self.clone(), peer: *stream.remote_addr(), activity }))
     }
 }
 
 /// The API as one connection sees it.
 #[derive(Clone)]
-pub struct Lane {
-    front: Front,
+pub struct ConnectionService {
+    api: Api,
     peer: SocketAddr,
     activity: Arc<Activity>,
 }
 
 type Answer = Pin<Box<dyn Future<Output = Result<Response, Infallible>> + Send>>;
 
-impl Service<Request<Body>> for Lane {
+impl Service<Request<Body>> for ConnectionService {
     type Response = Response;
     type Error = Infallible;
     type Future = Answer;
@@ -94,10 +94,10 @@ impl Service<Request<Body>> for Lane {
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Answer {
-        let connections = Arc::clone(&self.front.context.connections);
+        let connections = Arc::clone(&self.api.context.connections);
         let activity = Arc::clone(&self.activity);
         let reads = request.method().is_safe();
-        let is_key = self.front.has_maps && kv::is_key(request.uri().path());
+        let is_key = self.api.has_maps && kv::key::is_key(request.uri().path());
         let received = upload::guard(&mut request, &connections);
         let answer = self.route(request, is_key);
         Box::pin(async move {
@@ -110,11 +110,11 @@ impl Service<Request<Body>> for Lane {
     }
 }
 
-impl Lane {
+impl ConnectionService {
     /// Whether a caller on another machine speaks plain HTTP to a node with a certificate. A caller on this machine has the
     /// address on which the node listens, or that of loopback.
     fn lacks_tls(&self) -> bool {
-        let (api, peer) = (&self.front.context.node.config().api, self.peer.ip().to_canonical());
+        let (api, peer) = (&self.api.context.node.config().api, self.peer.ip().to_canonical());
         let is_here = peer.is_loopback() || peer == api.listen.ip();
         api.tls_cert.is_some() && !is_here && !self.activity.is_encrypted()
     }
@@ -126,21 +126,21 @@ impl Lane {
             return Box::pin(ready(Ok(ApiError::tls_required().into_response())));
         }
         if is_key {
-            let context = self.front.context.clone();
+            let context = self.api.context.clone();
             return Box::pin(async move {
-                let response = kv::serve_key(&context, peer, None, request).await;
+                let response = kv::key::serve(&context, peer, None, request).await;
                 drop(under_way);
                 Ok(response)
             });
         }
         let websocket = asks_for_websocket(&request);
-        if websocket && !self.front.context.connections.has_room_for_websocket() {
+        if websocket && !self.api.context.connections.has_room_for_websocket() {
             return Box::pin(ready(Ok(ApiError::too_many_websockets().into_response())));
         }
         request.extensions_mut().insert(ConnectInfo(peer));
         let from_page = request.headers().contains_key(header::ORIGIN);
         if request.method() == Method::POST && !from_page && is_post_path(request.uri().path()) {
-            let answer = tokio::time::timeout(TIMEOUT, self.front.posts.call(request));
+            let answer = tokio::time::timeout(TIMEOUT, self.api.posts.call(request));
             return Box::pin(async move {
                 let answer = answer.await;
                 drop(under_way);
@@ -148,8 +148,8 @@ impl Lane {
             });
         }
         request.extensions_mut().insert(Arc::clone(&activity));
-        let connections = Arc::clone(&self.front.context.connections);
-        let answer = self.front.router.call(request);
+        let connections = Arc::clone(&self.api.context.connections);
+        let answer = self.api.router.call(request);
         Box::pin(async move {
             let answer = answer.await;
             let opened = |response: &Response| response.status() == StatusCode::SWITCHING_PROTOCOLS;

@@ -6,13 +6,14 @@ use axum::http::request::Parts;
 use percent_encoding::percent_decode_str;
 use quorate_replica::kv::{Code, Error};
 
-use super::target::hosted;
+use super::access::Authorization;
+use super::group::{Store, hosted};
+use super::headers::{IDEMPOTENCY, SESSION};
+use super::refusal::Refusal;
+use super::route::{Endpoint, Field, Manner};
 use super::terms::{pairs, parameter, terms_of};
-use super::{IDEMPOTENCY, Refusal, SESSION, Store, routes};
 use crate::Context;
-use crate::http::access::Authorization;
 use crate::limits::{MAX_BATCH_BODY, MAX_BODY};
-use crate::routes::{Endpoint, Field, Manner};
 
 /// A kind of term.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -93,22 +94,14 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Of `GET /app/kv`, for a key or a list.
-    pub const READ: Self = Self {
-        obeyed: &[Session, Consistency, Wait, Proof, Past],
-        reads: true,
-        by_handler: true,
-        is_batch: false,
-        fields: Some(routes::READ),
-    };
-    /// Of `PUT` and `DELETE /app/kv`.
-    pub const WRITE: Self = Self {
-        obeyed: &[Condition, Version, Session, Consistency, Idempotency, Wait],
-        reads: false,
-        by_handler: true,
-        is_batch: false,
-        fields: Some(routes::WRITE),
-    };
+    /// The policy of a path that bypasses the router, so that its handler obeys all terms.
+    pub const fn of_fast_path(
+        reads: bool,
+        obeyed: &'static [Term],
+        fields: &'static [Field],
+    ) -> Self {
+        Self { obeyed, reads, by_handler: true, is_batch: false, fields: Some(fields) }
+    }
 
     /// The policy of an endpoint. A new endpoint refuses all terms but those that [`Self::apply`] obeys.
     pub fn of(endpoint: &Endpoint) -> Self {

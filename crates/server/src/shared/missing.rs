@@ -1,19 +1,20 @@
-//! Answers about blocks that this node lacks, because it has removed them or has joined with a state.
+//! Answers about trxs that this node has dropped, and about blocks that it lacks because it has removed them or has
+//! joined with a state.
+
+use std::sync::Arc;
 
 use axum::http::{HeaderName, HeaderValue};
 use axum::response::Response;
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_node::groups::blocks::Group;
+use quorate_replica::blocks::dropped::Dropped;
 use quorate_replica::blocks::query::progress::Progress;
 
 use crate::ApiError;
-use crate::quorum::pubqueue::why_dropped;
+use crate::http::error::PRUNED_TRX;
 
 /// Header of a list from a ledger that lacks its first blocks. Its value is their range, such as `1-255`.
 pub const MISSING: HeaderName = HeaderName::from_static("quorate-missing");
-
-/// What to do about a trx in one of the blocks that this node lacks.
-pub const PRUNED_TRX: &str = "the transaction is in a final block, so do not send it again; another node or the archive has that block";
 
 /// Adds [`MISSING`] to a list, if this node lacks blocks.
 pub fn note(group: &Group, mut list: Response) -> Response {
@@ -57,4 +58,24 @@ pub fn block(group: &Group, id: BlockId) -> ApiError {
         first if (1..first).contains(&id.0) => ApiError::pruned(&format!("block {}", id.0), first),
         _ => ApiError::missing("Block not found"),
     }
+}
+
+/// The error for a trx that this node has dropped; `None` if it has not.
+pub async fn why_dropped(group: &Group, id: TrxId) -> Option<ApiError> {
+    match dropped(group, Some(id)).await.as_deref() {
+        Ok([(dropped, is_final), ..]) => Some(ApiError::dropped(id, dropped, *is_final)),
+        Ok([]) => None,
+        Err(error) => Some(error.clone()),
+    }
+}
+
+/// The dropped trx of an id or the latest ones, each with whether no block can take it any more.
+pub async fn dropped(
+    group: &Group,
+    id: Option<TrxId>,
+) -> Result<Vec<(Arc<Dropped>, bool)>, ApiError> {
+    // Read first: a trx that is still dropped afterwards is in no block up to this time.
+    let block_time = group.live().status.last_update;
+    let all = group.read(move |ledger| ledger.dropped(id)).await?;
+    Ok(all.iter().map(|one| (Arc::clone(one), one.trx.is_expired(block_time))).collect())
 }

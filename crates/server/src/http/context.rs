@@ -1,22 +1,25 @@
 //! What every handler has access to.
 
+mod acknowledged;
+pub mod feed;
+
 use std::sync::{Arc, OnceLock};
 
 use quorate_ledger::ids::GroupId;
-use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;
-use quorate_node::node::Node;
+use quorate_node::groups::{Hosted, Unopened};
+use quorate_node::node::{Node, NodeError, NodeKind};
 use quorate_node::stream::tail::Tails;
 use serde_json::Value;
+use tokio::sync::Semaphore;
 
-use crate::http::connections::Connections;
-use crate::http::openapi;
-use crate::limits::Limits;
-use crate::quorum::feed::Feed;
-use crate::quorum::groups;
-use crate::quorum::pubqueue::Acknowledged;
-use crate::quorum::search::Searches;
-use crate::{ApiError, routes};
+use self::acknowledged::Acknowledged;
+use self::feed::Feed;
+use super::connections::Connections;
+use super::openapi;
+use super::route::Endpoint;
+use crate::ApiError;
+use crate::limits::{Limits, MAX_SEARCHES};
 
 /// The node, and what its API keeps between requests.
 #[derive(Clone)]
@@ -25,20 +28,24 @@ pub struct Context {
     pub connections: Arc<Connections>,
     pub feed: Arc<Feed>,
     pub tails: Arc<Tails>,
-    pub searches: Arc<Searches>,
+    /// A permit for each search for posts that may run at once.
+    pub searches: Arc<Semaphore>,
     pub acknowledged: Arc<Acknowledged>,
+    /// Makes the table of routes, which lies above the handlers.
+    endpoints: fn(NodeKind) -> Vec<Endpoint>,
     openapi: Arc<OnceLock<Value>>,
 }
 
 impl Context {
-    pub fn new(node: Node, limits: Limits) -> Self {
+    pub fn new(node: Node, limits: Limits, endpoints: fn(NodeKind) -> Vec<Endpoint>) -> Self {
         let budget = node.network().budget();
         Self {
             connections: Arc::new(Connections::new(limits, budget.clone())),
             tails: Arc::new(Tails::new(budget.clone(), node.events().clone())),
             feed: Arc::new(Feed::new(budget, node.config().cores())),
-            searches: Arc::new(Searches::new()),
+            searches: Arc::new(Semaphore::new(MAX_SEARCHES)),
             acknowledged: Arc::default(),
+            endpoints,
             openapi: Arc::default(),
             node,
         }
@@ -46,13 +53,13 @@ impl Context {
 
     /// The description of the API. Most nodes are never asked for it, so the first request makes it.
     pub fn openapi(&self) -> &Value {
-        self.openapi.get_or_init(|| openapi::document(&routes::endpoints(self.node.kind())))
+        self.openapi.get_or_init(|| openapi::document(&(self.endpoints)(self.node.kind())))
     }
 
     /// A group of any kind by the text of its id.
     pub fn hosted(&self, id: &str) -> Result<Hosted, ApiError> {
         let id: GroupId = id.parse().map_err(|_| ApiError::no_group())?;
-        self.node.group(id).ok_or_else(|| groups::not_there(&self.node, id))
+        self.node.group(id).ok_or_else(|| not_there(&self.node, id))
     }
 
     /// A group with blocks, by the text of its id.
@@ -62,9 +69,18 @@ impl Context {
 
     /// A group with blocks, by its id.
     pub fn group_of(&self, id: GroupId) -> Result<Arc<Group>, ApiError> {
-        match self.node.group(id).ok_or_else(|| groups::not_there(&self.node, id))? {
+        match self.node.group(id).ok_or_else(|| not_there(&self.node, id))? {
             Hosted::Group(group) => Ok(group),
             Hosted::Cft(_) => Err(ApiError::wrong_protocol()),
         }
+    }
+}
+
+/// The error for a group that cannot be used, because this node is no member of it or could not
+/// open it.
+fn not_there(node: &Node, id: GroupId) -> ApiError {
+    match node.unopened(id) {
+        Some(Unopened { reason, recover, .. }) => NodeError::NotOpen { id, reason, recover }.into(),
+        None => ApiError::no_group(),
     }
 }

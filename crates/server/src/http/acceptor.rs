@@ -45,7 +45,7 @@ pub struct Acceptor {
     listener: TcpListener,
     tls: Option<TlsAcceptor>,
     connections: Arc<Connections>,
-    leaving: Arc<Semaphore>,
+    draining: Arc<Semaphore>,
 }
 
 impl Acceptor {
@@ -55,7 +55,7 @@ impl Acceptor {
         tls: Option<TlsAcceptor>,
         connections: Arc<Connections>,
     ) -> Self {
-        Self { listener, tls, connections, leaving: Arc::new(Semaphore::new(MAX_DRAINING)) }
+        Self { listener, tls, connections, draining: Arc::new(Semaphore::new(MAX_DRAINING)) }
     }
 
     async fn next(&self) -> (TcpStream, SocketAddr) {
@@ -98,10 +98,10 @@ impl Listener for Acceptor {
             let Some(entry) = self.connections.enter() else { continue };
             // Sends small answers at once. An error means that the connection has ended already.
             let _ = stream.set_nodelay(true);
-            let leaving = self.leaving.clone();
+            let draining = self.draining.clone();
             let transport = Transport::new(stream, self.tls.clone());
             let (ended, limited, is_flushing) = (false, false, false);
-            return (Connection { transport, ended, limited, is_flushing, entry, leaving }, peer);
+            return (Connection { transport, ended, limited, is_flushing, entry, draining }, peer);
         }
     }
 
@@ -120,7 +120,7 @@ pub struct Connection {
     /// Whether TLS has bytes that the peer did not accept at the last attempt.
     is_flushing: bool,
     entry: ConnectionGuard,
-    leaving: Arc<Semaphore>,
+    draining: Arc<Semaphore>,
 }
 
 impl Connection {
@@ -237,15 +237,15 @@ impl Drop for Connection {
         }
         // Without a runtime the node is already stopping.
         let Ok(runtime) = Handle::try_current() else { return };
-        if let Ok(permit) = self.leaving.clone().try_acquire_owned() {
-            runtime.spawn(leave(std::mem::take(&mut self.transport), permit));
+        if let Ok(permit) = self.draining.clone().try_acquire_owned() {
+            runtime.spawn(drain(std::mem::take(&mut self.transport), permit));
         }
     }
 }
 
 /// Closes a connection for writing, and drops what its peer still sends.
-async fn leave(transport: Transport, _permit: OwnedSemaphorePermit) {
-    let hear_out = async {
+async fn drain(transport: Transport, _permit: OwnedSemaphorePermit) {
+    let discard = async {
         let stream = transport.shutdown().await?;
         let mut piece = [0; PIECE];
         let mut dropped = 0;
@@ -261,7 +261,7 @@ async fn leave(transport: Transport, _permit: OwnedSemaphorePermit) {
         io::Result::Ok(())
     };
     // Nobody needs to know whether this has worked.
-    let _ = timeout(PATIENCE, hear_out).await;
+    let _ = timeout(PATIENCE, discard).await;
 }
 
 #[cfg(test)]
@@ -274,18 +274,18 @@ mod tests {
     use crate::limits::Limits;
 
     /// An acceptor for so many connections, and its address.
-    async fn door(limit: usize) -> (Acceptor, std::net::SocketAddr) {
+    async fn acceptor(limit: usize) -> (Acceptor, std::net::SocketAddr) {
         let limits = Limits { connections: limit, ..Limits::default() };
         let all = Connections::new(limits, quorate_p2p::budget::ByteBudget::default());
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let door = Acceptor::new(listener, None, Arc::new(all));
-        let address = door.local_addr().expect("an address");
-        (door, address)
+        let acceptor = Acceptor::new(listener, None, Arc::new(all));
+        let address = acceptor.local_addr().expect("an address");
+        (acceptor, address)
     }
 
     /// A peer that sends so much before it reads, and what it reads then.
     async fn told(sent: usize) -> io::Result<Vec<u8>> {
-        let (mut door, address) = door(4).await;
+        let (mut acceptor, address) = acceptor(4).await;
         let peer = tokio::task::spawn_blocking(move || {
             let mut stream = std::net::TcpStream::connect(address)?;
             stream.write_all(&vec![7; sent])?;
@@ -293,7 +293,7 @@ mod tests {
             stream.read_to_end(&mut answer)?;
             Ok(answer)
         });
-        let (mut connection, _) = door.accept().await;
+        let (mut connection, _) = acceptor.accept().await;
         connection.read_exact(&mut [0; 100]).await.expect("the first bytes");
         connection.write_all(b"enough").await.expect("written");
         drop(connection);
@@ -312,29 +312,29 @@ mod tests {
 
     #[tokio::test]
     async fn connections_that_are_left_are_bounded() {
-        let (mut door, address) = door(4).await;
-        door.leaving = Arc::new(Semaphore::new(2));
+        let (mut acceptor, address) = acceptor(4).await;
+        acceptor.draining = Arc::new(Semaphore::new(2));
         let mut peers = Vec::new();
         for _ in 0..3 {
             peers.push(TcpStream::connect(address).await.expect("a connection"));
-            drop(door.accept().await);
+            drop(acceptor.accept().await);
         }
-        assert_eq!(door.leaving.available_permits(), 0);
+        assert_eq!(acceptor.draining.available_permits(), 0);
         assert_eq!(peers[2].read(&mut [0; 1]).await.expect("it is closed"), 0);
         drop(peers);
-        let _both = door.leaving.acquire_many(2).await.expect("they end with their peers");
+        let _both = acceptor.draining.acquire_many(2).await.expect("they end with their peers");
     }
 
     #[tokio::test]
     async fn a_closed_connection_wakes_its_reader_and_is_cut_off() {
-        let (mut door, address) = door(1).await;
+        let (mut acceptor, address) = acceptor(1).await;
         let mut first = TcpStream::connect(address).await.expect("a connection");
-        let (mut connection, _) = door.accept().await;
+        let (mut connection, _) = acceptor.accept().await;
         let reader = tokio::spawn(async move { connection.read(&mut [0; 1]).await });
         let _second = TcpStream::connect(address).await.expect("a connection");
-        let (_connection, _) = door.accept().await;
+        let (_connection, _) = acceptor.accept().await;
         assert_eq!(reader.await.expect("it runs").expect("an end"), 0);
         assert_eq!(first.read(&mut [0; 1]).await.expect("it is closed"), 0);
-        assert_eq!(door.leaving.available_permits(), MAX_DRAINING, "nobody is heard out");
+        assert_eq!(acceptor.draining.available_permits(), MAX_DRAINING, "no connection is drained");
     }
 }

@@ -1,8 +1,6 @@
 //! Reads the terms of a request. Single keys, lists, batches and streams all do that here, so a term
 //! is written in the same way for each.
 
-use std::sync::Arc;
-
 use axum::http::HeaderMap;
 use axum::http::request::Parts;
 use base64::Engine as _;
@@ -10,14 +8,16 @@ use base64::engine::general_purpose::{URL_SAFE, URL_SAFE_NO_PAD};
 use percent_encoding::percent_decode_str;
 use quorate_client::calls::kv::Consistency as Level;
 use quorate_ledger::state::Value;
-use quorate_node::kv::{Code, Consistency, IdempotencyKey, Op, Terms, Wait};
+use quorate_node::kv::{Code, Consistency, IdempotencyKey, Terms, Wait};
 use quorate_node::limits::MAX_IDEMPOTENCY_KEY;
 use quorate_replica::kv::limits::MAX_WAIT_MS;
 use serde::Deserialize;
 use serde::de::value::{Error, StrDeserializer};
 use utoipa::ToSchema;
 
-use super::{IDEMPOTENCY, Refusal, SESSION, Store};
+use super::group::Store;
+use super::headers::{IDEMPOTENCY, SESSION};
+use super::refusal::Refusal;
 
 /// When the node answers.
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize, ToSchema)]
@@ -181,15 +181,6 @@ pub fn condition_of(parts: &Parts) -> Result<Condition, Refusal> {
     let expected = expected.transpose();
     let expected = expected.map_err(|_| Refusal::parameter("expected is not base64url"))?;
     condition(expected, absent).map_err(Refusal::parameter)
-}
-
-/// The operation that writes a value, or deletes the key if there is none, under a condition.
-pub fn write_op(map: Arc<str>, key: Vec<u8>, condition: Condition, value: Option<Value>) -> Op {
-    match (condition, value) {
-        (Some(expected), value) => Op::CompareAndSet { map, key, expected, value },
-        (None, Some(value)) => Op::Put { map, key, value },
-        (None, None) => Op::Delete { map, key },
-    }
 }
 
 #[cfg(test)]

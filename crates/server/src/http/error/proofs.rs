@@ -1,0 +1,133 @@
+//! The errors of proofs, and of reads of the past.
+
+use axum::http::StatusCode;
+use quorate_client::answers::error::Cause;
+use quorate_node::kv::Error;
+use quorate_node::kv::past::Unread;
+use quorate_node::kv::prover::{ProveError, Unproved};
+use serde_json::json;
+
+use super::UPGRADE;
+use crate::ApiError;
+use crate::http::refusal::Refusal;
+
+impl From<Unproved> for ApiError {
+    fn from(error: Unproved) -> Self {
+        let message = error.to_string();
+        let conflict = |code| Self::new(StatusCode::CONFLICT, code, &message);
+        let error = match error {
+            Unproved::Group(error) => return error.into(),
+            Unproved::Past(error) => return of_proof(error),
+            Unproved::Ledger(error) => error,
+        };
+        match error {
+            ProveError::Query(error) => error.into(),
+            ProveError::OldFormat(_) => {
+                conflict("old_format").cause(Cause::OldBlockFormat).hint(UPGRADE)
+            }
+            ProveError::NoHeader => conflict("old_format").hint(
+                "this node could not get a block ordered: ask a node whose member may write, or see `quorate group \
+                 status GROUP`",
+            ),
+            ProveError::OtherHistory => conflict("other_history").hint(
+                "check that the anchor is of this group. If it is, this node or the source of the anchor has a false \
+                 history: ask other members",
+            ),
+            ProveError::Behind { .. } => {
+                Self::unavailable("behind", message).hint("ask again in a moment, or ask another node")
+            }
+            ProveError::NoHashes => Self::unavailable("no_history", message)
+                .hint("the node fetches them from its peers; ask again later, or ask another node"),
+            ProveError::Blanked(_) => Self::missing(message)
+                .cause(Cause::Pruned)
+                .hint("members still prove it by the signatures of its time: /certified and /receipt"),
+            ProveError::NoBlock(_) | ProveError::NoTrx => Self::missing(message),
+            ProveError::NoWrite(_) => Self::missing(message)
+                .hint("the proof of a value names its version, and that of a write the version before it"),
+            ProveError::NoWrites(_) => {
+                Self::missing(message).cause(Cause::Pruned).hint("ask a node that has the whole ledger")
+            }
+            ProveError::OldBlock(_) | ProveError::Converted => conflict("before_upgrade")
+                .hint("a read without a proof takes the node's word for it; values that were written after the upgrade can be proved"),
+            ProveError::Invalid(_) => Self::invalid(message),
+            ProveError::LargeMap { .. } | ProveError::LargePast => conflict("proof_too_large").hint("prove single keys"),
+            ProveError::ManyLinks => {
+                conflict("proof_too_large").hint("give a recent anchor, or ask in steps with `links`")
+            }
+        }
+    }
+}
+
+/// The status and hint of an error, with its code in the key-value API and that in the API of proofs.
+fn terms(error: &Unread) -> (StatusCode, [&'static str; 2], &'static str) {
+    let no_block = |hint| (StatusCode::CONFLICT, ["NoSuchBlock", "no_such_block"], hint);
+    match error {
+        Unread::AfterHead(_) => no_block(
+            "name an earlier block, or ask again when the node has caught up; a time is written like 2026-03-31T23:59:59Z",
+        ),
+        Unread::Future(_) => {
+            no_block("check the time's zone, or leave out `at` to read the present")
+        }
+        Unread::BeforeFirst(_) => no_block("check the time and its zone"),
+        Unread::Missing(_) => (
+            StatusCode::CONFLICT,
+            ["HistoryMissing", "not_found"],
+            "ask a node that has the whole ledger",
+        ),
+        Unread::TooFarBack => (
+            StatusCode::CONFLICT,
+            ["TooFarBack", "proof_too_large"],
+            "name a later block, or read single keys of a group",
+        ),
+        Unread::Behind(_) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            ["NodeCannotHandleRequest", "behind"],
+            "ask again in a moment, or ask another node",
+        ),
+        Unread::Indexing | Unread::Ledger(_) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            ["Indexing", "indexing"],
+            "ask again: each request goes on where the last one has stopped",
+        ),
+    }
+}
+
+impl From<Unread> for Refusal {
+    fn from(error: Unread) -> Self {
+        let (status, [code, _], hint) = terms(&error);
+        let refusal = Self::new(status, code, error.to_string(), hint);
+        match error {
+            Unread::Ledger(error) => Error::History(error).into(),
+            Unread::AfterHead(head) => refusal.details(json!({ "head": head })),
+            Unread::Missing(first) => refusal.pruned(first),
+            _ => refusal,
+        }
+    }
+}
+
+/// An error of a proof of the past.
+fn of_proof(error: Unread) -> ApiError {
+    match error {
+        Unread::Missing(first) => ApiError::pruned("a block that the proof needs", first),
+        error => typed(error, 1),
+    }
+}
+
+/// An error of a read of the past of a parallel chain.
+pub fn of_chain(error: Unread) -> ApiError {
+    typed(error, 0)
+}
+
+fn typed(error: Unread, api: usize) -> ApiError {
+    let ((status, codes, hint), message) = (terms(&error), error.to_string());
+    match error {
+        Unread::Ledger(error) => error.into(),
+        Unread::Indexing | Unread::Behind(_) => {
+            ApiError::unavailable(codes[api], message).hint(hint)
+        }
+        Unread::Missing(first) => {
+            ApiError::new(status, codes[api], message).hint(hint).cause(Cause::Pruned).since(first)
+        }
+        _ => ApiError::new(status, codes[api], message).hint(hint),
+    }
+}

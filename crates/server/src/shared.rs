@@ -1,0 +1,5 @@
+//! What the handlers of several folders do alike.
+
+pub mod events;
+pub mod missing;
+pub mod posts;
