@@ -1,6 +1,8 @@
 //! The dependency arrows of the design, read off `cargo metadata`: a crate exists only where the
 //! compiler must keep something out, so what it keeps out is checked.
 
+mod imports;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
@@ -267,29 +269,6 @@ fn make_selects_both_programs_in_every_release_build() {
 }
 
 #[test]
-fn the_three_cores_never_import_each_other() {
-    let consensus = root().join("crates/consensus/src");
-    let cores = ["honeybadger", "modsmart", "raft"];
-    let mut files = 0;
-    for core in cores {
-        let dir = consensus.join(core);
-        if !dir.is_dir() {
-            continue;
-        }
-        for file in rust_files(&dir) {
-            files += 1;
-            let text = std::fs::read_to_string(&file).expect("a source file can be read");
-            for other in cores.iter().filter(|other| **other != core) {
-                let named = text.contains(&format!("crate::{other}"))
-                    || text.contains(&format!("super::super::{other}"));
-                assert!(!named, "{} names {other}", file.display());
-            }
-        }
-    }
-    assert!(files > 0, "there is at least one core");
-}
-
-#[test]
 fn unsafe_code_is_forbidden_everywhere() {
     let text = std::fs::read_to_string(root().join("Cargo.toml")).expect("there is a workspace");
     let table: toml::Table = text.parse().expect("Cargo.toml is TOML");
@@ -469,7 +448,7 @@ fn commands_read_files_anchors_and_times_only_through_the_common_readers() {
     assert_eq!(found, allowed, "use `quorate_cli::input`");
 }
 
-pub fn rust_files(dir: &std::path::Path) -> Vec<std::path::PathBuf> {
+fn rust_files(dir: &std::path::Path) -> Vec<std::path::PathBuf> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(dir).expect("a source directory can be read") {
         let path = entry.expect("a directory entry").path();

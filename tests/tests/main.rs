@@ -29,7 +29,6 @@ mod examples;
 mod first_minutes;
 mod health;
 mod import;
-mod imports;
 mod incidents;
 mod items;
 mod late;
