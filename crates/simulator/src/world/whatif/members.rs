@@ -15,7 +15,7 @@ use quorate_replica::api::{Address, PeerRef};
 use quorate_replica::blocks::api::{Input, Notice, Output};
 use quorate_replica::blocks::rest::{Heartbeat, Mark};
 use quorate_replica::blocks::wire::{self, Inbound, VerifyContext};
-use quorate_replica::driver::TurnOutput;
+use quorate_replica::blocks::TurnOutput;
 use quorate_replica::limits::HEARTBEAT_MS;
 use quorate_replica::link::LinkLoad;
 use quorate_testbed::keyed::Work;

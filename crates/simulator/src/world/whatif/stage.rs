@@ -24,7 +24,7 @@ use quorate_ledger::view::{Producer, Protocol, View};
 use quorate_replica::blocks::api::{Command, GroupConfig};
 use quorate_replica::blocks::govern::Request;
 use quorate_replica::blocks::{Assumed, BlockDriver, OpenError};
-use quorate_replica::driver::TurnOutput;
+use quorate_replica::blocks::TurnOutput;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 use quorate_storage::store::{GroupStore, Options};
 use quorate_testbed::keyed::{KeyedGeneration, KeyedKeys};
