@@ -318,28 +318,6 @@ mod tests {
     }
 
     #[test]
-    fn an_added_field_changes_only_the_images_that_use_it() {
-        let earlier = {
-            #[derive(Image)]
-            struct Timer {
-                due: u64,
-            }
-            Saver::of(&Timer { due: 1 }).to_bytes()
-        };
-        #[derive(Image, PartialEq, Debug)]
-        struct Timer {
-            due: u64,
-            #[added]
-            repeats: bool,
-        }
-        assert_eq!(Saver::of(&Timer { due: 1, repeats: false }).to_bytes(), earlier);
-        for repeats in [false, true] {
-            let timer = Timer { due: 1, repeats };
-            assert_eq!(Loader::whole(&Saver::of(&timer).to_bytes()), Ok(timer));
-        }
-    }
-
-    #[test]
     fn a_type_with_other_fields_refuses_the_image() {
         let earlier = {
             #[derive(Image)]

@@ -10,21 +10,15 @@ use syn::{Data, DeriveInput, Field, Fields, Ident, parse_macro_input, parse_quot
 /// default value when it is loaded.
 ///
 /// A struct with named fields and each variant of an enum begin with a hash of their names. So a
-/// program whose types have other fields refuses the image and names the type. While its fields with
-/// `#[added]` have their default values, it has the image of the type without them, as in an earlier release.
-#[proc_macro_derive(Image, attributes(unsaved, added))]
+/// program whose types have other fields refuses the image and names the type.
+#[proc_macro_derive(Image, attributes(unsaved))]
 pub fn image(input: proc_macro::TokenStream) -> proc_macro::TokenStream {
     let input = parse_macro_input!(input as DeriveInput);
     expand(&input).unwrap_or_else(syn::Error::into_compile_error).into()
 }
 
-fn has(field: &Field, name: &str) -> bool {
-    field.attrs.iter().any(|attribute| attribute.path().is_ident(name))
-}
-
-/// Whether an image has this field. `earlier` selects the image without the added fields.
-fn is_saved(field: &Field, earlier: bool) -> bool {
-    !(has(field, "unsaved") || (earlier && has(field, "added")))
+fn is_saved(field: &Field) -> bool {
+    !field.attrs.iter().any(|attribute| attribute.path().is_ident("unsaved"))
 }
 
 fn mentions(tokens: TokenStream, names: &[&Ident]) -> bool {
@@ -36,9 +30,9 @@ fn mentions(tokens: TokenStream, names: &[&Ident]) -> bool {
 }
 
 /// FNV-1a of a name and the names of its saved fields, folded to 16 bits.
-fn layout(name: &Ident, fields: &Fields, earlier: bool) -> u16 {
+fn layout(name: &Ident, fields: &Fields) -> u16 {
     let mut text = name.to_string();
-    for field in fields.iter().filter(|field| is_saved(field, earlier)) {
+    for field in fields.iter().filter(|field| is_saved(field)) {
         text.push(' ');
         text.extend(field.ident.iter().map(Ident::to_string));
     }
@@ -48,32 +42,21 @@ fn layout(name: &Ident, fields: &Fields, earlier: bool) -> u16 {
 }
 
 /// For a struct or a variant: the arm of a `match` that saves it, and the expression that loads it.
-fn shape(
-    path: &TokenStream,
-    fields: &Fields,
-    tag: Option<u16>,
-    earlier: bool,
-) -> (TokenStream, TokenStream) {
+fn shape(path: &TokenStream, fields: &Fields, tag: Option<u16>) -> (TokenStream, TokenStream) {
     let image = quote!(::quorate_consensus::image::Image);
     let (mut patterns, mut saves, mut loads) = (Vec::new(), Vec::new(), Vec::new());
-    let mut guards = Vec::new();
     saves.extend(tag.map(|tag| quote!(to.tag(#tag);)));
     for (index, (field, member)) in fields.iter().zip(fields.members()).enumerate() {
-        let (binding, ty) = (format_ident!("field_{index}"), &field.ty);
-        if is_saved(field, earlier) {
+        let binding = format_ident!("field_{index}");
+        if is_saved(field) {
             patterns.push(quote!(#member: ref #binding,));
             saves.push(quote!(#image::save(#binding, to);));
             loads.push(quote!(#member: #image::load(from)?,));
         } else {
             loads.push(quote!(#member: ::core::default::Default::default(),));
-            if has(field, "added") {
-                patterns.push(quote!(#member: ref #binding,));
-                guards.push(quote!(*#binding == <#ty as ::core::default::Default>::default()));
-            }
         }
     }
-    let guard = (!guards.is_empty()).then(|| quote!(if #(#guards)&&*));
-    (quote!(#path { #(#patterns)* .. } #guard => { #(#saves)* }), quote!(#path { #(#loads)* }))
+    (quote!(#path { #(#patterns)* .. } => { #(#saves)* }), quote!(#path { #(#loads)* }))
 }
 
 fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
@@ -92,24 +75,20 @@ fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
         !matches!(&input.data, Data::Struct(it) if matches!(it.fields, Fields::Unnamed(_)));
     let (mut saves, mut arms, mut only) = (Vec::new(), Vec::new(), None);
     let mut tags = BTreeSet::new();
-    let forms = shapes.iter().flat_map(|shape| {
-        let has_added = tagged && shape.2.iter().any(|field| has(field, "added"));
-        has_added.then_some((shape, true)).into_iter().chain([(shape, false)])
-    });
-    for ((path, ident, fields), earlier) in forms {
-        for Field { ty, .. } in fields.iter().filter(|field| is_saved(field, earlier)) {
+    for (path, ident, fields) in &shapes {
+        for Field { ty, .. } in fields.iter().filter(|field| is_saved(field)) {
             if mentions(ty.to_token_stream(), &parameters) {
                 generics.make_where_clause().predicates.push(parse_quote!(#ty: #module::Image));
             }
         }
-        let tag = layout(ident, fields, earlier);
+        let tag = layout(ident, fields);
         if !tags.insert(tag) {
             return Err(syn::Error::new_spanned(
                 ident,
                 "another variant has this hash; rename one",
             ));
         }
-        let (save, load) = shape(path, fields, tagged.then_some(tag), earlier);
+        let (save, load) = shape(path, fields, tagged.then_some(tag));
         saves.push(save);
         if tagged {
             arms.push(quote!(#tag => Ok(#load),));

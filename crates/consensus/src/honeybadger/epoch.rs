@@ -43,7 +43,6 @@ pub(super) struct ViewContext<K> {
     pub me: NodeIndex,
     pub keys: K,
     /// Whether all members know DEC-6.
-    #[added]
     pub publishes: bool,
 }
 

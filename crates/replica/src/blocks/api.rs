@@ -47,7 +47,6 @@ pub struct GroupConfig {
     /// blocks. The owner's node ignores this.
     pub from_checkpoint: bool,
     /// The head of the seed's anchor, if that names a block of format 5; otherwise 0.
-    #[unsaved]
     pub anchor_head: BlockId,
     /// How many blocks lie at most between two snapshots of a small state. All nodes must have the same:
     /// usually [`SNAPSHOT_BLOCKS`](crate::limits::SNAPSHOT_BLOCKS). The bytes between them scale with it.

@@ -84,7 +84,6 @@ pub struct Pending {
     #[unsaved]
     pub tree: Option<StateTree>,
     /// The record of what the block writes, while the block is in a note and not in the ledger files (TKO-4).
-    #[unsaved]
     pub unfiled: Option<Arc<[u8]>>,
 }
 

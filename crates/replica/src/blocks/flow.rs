@@ -29,7 +29,7 @@ use crate::link::LinkLoad;
 /// The loads of a member's links, and until when they explain what it misses.
 #[derive(Clone, Debug, Default, Image)]
 pub(crate) struct Flow {
-    /// Whether the network has ever reported its links. That of an earlier release's recording has not.
+    /// Whether the network has ever reported its links.
     is_known: bool,
     /// The links with a load in this turn, each with the position of its peer among the producers.
     #[unsaved]

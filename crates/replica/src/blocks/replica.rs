@@ -26,7 +26,6 @@ pub(crate) mod genesis;
 mod govern;
 mod handover;
 mod heads;
-mod image;
 mod joiner;
 mod keys;
 mod knocks;
@@ -105,25 +104,16 @@ pub struct Replica<C: Core> {
     pub(crate) pool: Mempool,
     sync: Syncer,
     id_fetch: IdFetch,
-    #[unsaved]
     names: Names,
-    #[unsaved]
     backfill: Backfill,
-    #[unsaved]
     fresh: FreshHeads,
-    #[unsaved]
     keeper: KeyKeeper,
-    #[unsaved]
     approvals: Approvals,
-    #[unsaved]
     taking: Taking,
     /// TKO-1: since when a CONSENSUS trx waits in a view that can be taken over.
-    #[unsaved]
     change_waits_since: Option<Time>,
     /// What the seed says against the group's charter.
-    #[unsaved]
     wrong_field: Option<&'static str>,
-    #[unsaved]
     door: Door,
     changing: Changing<C::Generation>,
     succession: Succession,

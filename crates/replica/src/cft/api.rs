@@ -139,7 +139,6 @@ pub enum Command {
         /// Who has asked this node. The leader records it in the stamp of the transaction.
         caller: Caller,
         /// Whether the write may share its entry with other such writes of this caller at this node.
-        #[added]
         shares: bool,
     },
     /// Reads without a transaction. Only reading operations.

@@ -47,7 +47,6 @@ pub struct Examined {
     /// what was written.
     pub(super) result: Result<BTreeMap<Seqno, EntryKind>, String>,
     /// The transaction of a snapshot that is damaged.
-    #[added]
     pub(super) damaged_snapshot: Option<Seqno>,
 }
 

@@ -36,7 +36,7 @@ impl<C: Recordable, J: Journal<Error: Display>> Observed for BlockDriver<C, J> {
     }
 
     fn memory(&self) -> Option<Saver> {
-        (!self.is_stalled()).then(|| self.machine.replica.image())
+        (!self.is_stalled()).then(|| Saver::of(&self.machine.replica))
     }
 
     fn position(&self) -> Position {

@@ -193,7 +193,7 @@ fn check_all(size: u64) -> Task {
 
 impl<C: Core> Replica<C> {
     /// The `L` of the history that this node needs, if it needs one.
-    pub(super) fn needed_history(&self) -> Option<u64> {
+    fn needed_history(&self) -> Option<u64> {
         let chain = self.ledger.chain()?;
         let decided = chain.origin.map(|origin| origin.blanked);
         decided.or_else(|| self.changing.upgrade()).or_else(|| self.backfill.blanked(chain))

@@ -82,11 +82,6 @@ pub(super) struct Door {
 }
 
 impl Door {
-    /// Whether an image needs this part although the node has no view of format 5.
-    pub(super) fn is_used(&self) -> bool {
-        self.outside.is_used()
-    }
-
     /// Notes that a producer was heard at this time.
     pub(super) fn hear_member(&mut self, at: Time) {
         self.member_heard = self.member_heard.max(Some(at));

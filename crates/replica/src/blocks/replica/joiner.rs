@@ -71,10 +71,6 @@ pub(super) struct Outside {
 }
 
 impl Outside {
-    pub(super) const fn is_used(&self) -> bool {
-        self.joining.is_some() || self.refusal.is_some()
-    }
-
     pub(super) fn wake(&self) -> Option<Time> {
         self.joining.as_ref().map(|joining| joining.knock_at)
     }

@@ -70,13 +70,10 @@ pub(crate) struct Chain {
     /// The blocks since the last one after which all members store their state.
     backlog: Backlog,
     /// `None` until a view has format 5.
-    #[unsaved]
     pub(crate) origin: Option<Origin>,
     /// The edge of the history up to the head, if this node has it. Before format 5 it has one only for an upgrade.
-    #[unsaved]
     pub(crate) edge: Option<Edge>,
     /// The certificate of the head, if that has format 5.
-    #[unsaved]
     pub(crate) certificate: Option<Arc<Certificate>>,
     /// The group's keys that this member holds. The ring has followed the state.
     #[unsaved]

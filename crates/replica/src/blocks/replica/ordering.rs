@@ -106,7 +106,6 @@ pub(super) struct Ordering<C: Core> {
     /// The block that is recorded and not certified yet.
     pending: Option<Pending>,
     votes: Votes,
-    #[unsaved]
     pub(super) flow: Flow,
     /// Decisions that wait until the block before them is certified (BLK-5).
     queue: BTreeMap<Epoch, Decision>,
@@ -119,13 +118,10 @@ pub(super) struct Ordering<C: Core> {
     /// The epochs in the note that was written last: the next epoch, and the core's.
     noted: (Epoch, Epoch),
     /// The epoch in which this member has begun anew in the view in force (AMN-1); 0 if it never has.
-    #[unsaved]
     remembered: Epoch,
     /// The block that was in the note of TKO-4 when this member opened; 0 if none.
-    #[unsaved]
     voted: BlockId,
     /// `None` unless this member is a producer of a `poa` view, and its host has heartbeats.
-    #[unsaved]
     rest: Option<Rest>,
 }
 

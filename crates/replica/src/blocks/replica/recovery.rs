@@ -10,7 +10,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use quorate_consensus::core::{Core, Env, Journal, Recovered, Step, Time, Topic};
-use quorate_consensus::image::Image;
+use quorate_consensus::image::{Image, ImageError, Loader};
 use quorate_consensus::trace::Trace;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::view::ViewKey;
@@ -330,6 +330,23 @@ impl<C: Core> Replica<C> {
         this.resume(env, journal, sorted, &mut out)?;
         this.author.note_block(this.ledger.block_time());
         Ok((this, out))
+    }
+
+    /// Loads the image of a [recording](crate::incident), and computes what that leaves out: the counts of the pool,
+    /// the key ring and the trees of the states.
+    pub(crate) fn from_image(image: &[u8]) -> Result<Self, ImageError>
+    where
+        Self: Image,
+    {
+        let mut this: Self = Loader::whole(image)?;
+        this.pool.recount();
+        let keys = this.ledger.load_keys(this.config.key_ring(this.keeper.stored()));
+        this.author.set_key_ring(keys);
+        this.ledger.rebuild_tree();
+        if let Some(chain) = this.ledger.chain() {
+            this.ordering.rebuild_tree(chain);
+        }
+        Ok(this)
     }
 
     fn new(

@@ -69,7 +69,6 @@ impl Taking {
     pub(super) fn restore(now: Time, notes: &[(Vec<u8>, Arc<[u8]>)]) -> Self {
         let note = notes.iter().find(|(key, _)| key == MOTION_NOTE);
         let motion = note.and_then(|(_, bytes)| Motion::from_bytes(bytes).ok());
-        // Without a motion it equals the default, which the image of an older format stands for.
         let restored =
             |motion| Self { motion: Some(motion), leads: true, since: now, ..Self::default() };
         motion.map_or_else(Self::default, restored)

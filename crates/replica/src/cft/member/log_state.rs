@@ -68,7 +68,6 @@ pub(super) struct LogState {
     verified_view: View,
     /// What the committed entries have written since the last one with the digest of a snapshot. Every log has that
     /// entry, whether its node has taken the snapshot or not.
-    #[added]
     backlog: Backlog,
 }
 

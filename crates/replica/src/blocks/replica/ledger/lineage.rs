@@ -1,7 +1,5 @@
 //! What a chain of block format 5 knows of its past: the edge of the history, and the last takeover.
 
-use std::sync::Arc;
-
 use quorate_consensus::core::{Record, Topic};
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
@@ -152,18 +150,6 @@ fn is_marked(block: &Block) -> bool {
 }
 
 impl Ledger {
-    /// Completes a ledger that was loaded from an image.
-    pub(in crate::blocks::replica) fn load_lineage(
-        &mut self,
-        origin: Option<Origin>,
-        edge: Option<Edge>,
-        certificate: Option<Arc<Certificate>>,
-    ) {
-        if let Some(chain) = &mut self.chain {
-            (chain.origin, chain.edge, chain.certificate) = (origin, edge, certificate);
-        }
-    }
-
     /// Takes the edge of all blocks up to the head, and records it.
     pub(in crate::blocks::replica) fn set_edge(&mut self, edge: Edge, out: &mut Out) {
         assert_eq!(edge.size(), self.head_id().0 + 1, "the edge ends with the head");

@@ -131,16 +131,6 @@ impl<C: Core> Ordering<C> {
         self.rest = Rest::read(now, producing, note).ok().flatten();
     }
 
-    /// What an image needs beside this ordering.
-    pub(in crate::blocks::replica) fn saved_rest(&self) -> Option<(Rest, Epoch)> {
-        self.rest.clone().map(|rest| (rest, self.remembered))
-    }
-
-    /// Completes an ordering that was loaded from an image.
-    pub(in crate::blocks::replica) fn load_rest(&mut self, (rest, remembered): (Rest, Epoch)) {
-        (self.rest, self.remembered) = (Some(rest), remembered);
-    }
-
     /// Takes what the marks have shown. Returns whether it is about the view in force.
     pub(in crate::blocks::replica) fn take_report(&mut self, now: Time, report: &Report) -> bool {
         let (instance, number) = (self.next_epoch, self.number());

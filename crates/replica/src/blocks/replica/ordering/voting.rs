@@ -1,7 +1,5 @@
 //! What block format 5 adds to a producer's votes: they may all be needed, and callers ask for the last one.
 
-use std::sync::Arc;
-
 use quorate_consensus::core::Core;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::block::BlockHeader;
@@ -80,11 +78,6 @@ impl<C: Core> Ordering<C> {
         self.remembered = epoch;
     }
 
-    /// What [`Self::remembers_from`] has noted.
-    pub(in crate::blocks::replica) const fn remembered(&self) -> Epoch {
-        self.remembered
-    }
-
     /// Notes the last block for which the journal has a vote of this producer.
     pub(in crate::blocks::replica) const fn has_voted_for(&mut self, block: BlockId) {
         self.voted = block;
@@ -98,18 +91,6 @@ impl<C: Core> Ordering<C> {
     /// TKO-5: whether this producer has voted for a later block than it has.
     pub(in crate::blocks::replica) fn lacks_voted_block(&self, head: BlockId) -> bool {
         self.voted > self.pending.as_ref().map_or(head, Pending::id)
-    }
-
-    /// Completes an ordering that was loaded from an image.
-    pub(in crate::blocks::replica) fn load_voting(
-        &mut self,
-        remembered: Epoch,
-        unfiled: Option<Arc<[u8]>>,
-    ) {
-        self.remembered = remembered;
-        if let Some(pending) = &mut self.pending {
-            pending.unfiled = unfiled;
-        }
     }
 
     /// FRS-2: the last block for which this producer has voted, or a later one. `None` if it cannot know.
