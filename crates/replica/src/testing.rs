@@ -32,10 +32,10 @@ use rand_core::{Rng as _, SeedableRng as _};
 
 use crate::api::{Address, PeerRef, Ticket};
 use crate::blocks::BlockDriver;
+use crate::blocks::OpenError;
 use crate::blocks::api::{Command, CommandError, GroupConfig, Input, Notice, Output, Reply};
 use crate::blocks::query::BlockLedger;
 use crate::blocks::query::search::SearchCriteria;
-use crate::blocks::replica::OpenError;
 use crate::blocks::wire::{CommitteeMessage, Inbound, VerifyContext, verify};
 use crate::driver::TurnOutput;
 use crate::limits::SNAPSHOT_BLOCKS;

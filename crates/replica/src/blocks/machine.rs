@@ -14,8 +14,9 @@ use quorate_ledger::ids::TrxId;
 
 use crate::api::Ticket;
 use crate::blocks::api::{Command, CommandError, GroupConfig, GroupStatus, Input, Notice, Output};
+use crate::blocks::parts::opening::OpenError;
 use crate::blocks::query::BlockLedger;
-use crate::blocks::replica::{Assumed, OpenError, Replica};
+use crate::blocks::replica::{Assumed, Replica};
 use crate::driver::{Driver, TurnOutput};
 use crate::incident::journal::Reads;
 use crate::machine::Machine;
@@ -38,7 +39,7 @@ impl<C: Core> Blocks<C> {
     pub(crate) fn new(replica: Replica<C>) -> Self {
         let mut durable = replica.status();
         // The step that has opened the replica is not durable yet.
-        match replica.ledger.chain_before_turn() {
+        match replica.local().ledger.chain_before_turn() {
             Some(chain) => {
                 (durable.head, durable.head_hash) = (chain.head.id, chain.head.hash);
                 (durable.view, durable.last_update) = (chain.view().number, chain.head.timestamp);
@@ -57,7 +58,7 @@ impl<C: Core> Blocks<C> {
             _ => None,
         };
         let reason = reason.to_owned();
-        match trx_id.and_then(|id| self.replica.pool.before_turn().get(&id)) {
+        match trx_id.and_then(|id| self.replica.pool().before_turn().get(&id)) {
             Some(None) => CommandError::Unstored { reason, trx_id },
             _ => CommandError::Stalled(reason),
         }
@@ -84,7 +85,7 @@ impl<C: Core, J: Journal<Error: Display>> Machine<J> for Blocks<C> {
 
     fn stored(&mut self, evidence: Vec<Evidence>) -> Vec<Output> {
         self.durable = self.replica.status();
-        self.durable_drops = self.replica.pool.dropped().next_number();
+        self.durable_drops = self.replica.pool().dropped().next_number();
         self.unstored = None;
         evidence.into_iter().map(|fault| Output::Notice(Notice::Evidence(fault))).collect()
     }

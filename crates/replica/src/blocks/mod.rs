@@ -5,6 +5,7 @@
 //!
 //! | module | what it does |
 //! |---|---|
+//! | `replica`, `parts` | the replica, and the parts that it connects |
 //! | [`api`] | inputs, outputs, commands, status |
 //! | [`wire`] | packets between members, their signatures and the pure function that checks them |
 //! | [`pool`] | trxs waiting to be ordered; the outbox of own trxs |
@@ -34,14 +35,19 @@ pub mod govern;
 pub mod history;
 mod machine;
 pub mod names;
+pub(crate) mod parts;
 pub mod pool;
 pub mod query;
-pub(crate) mod replica;
+mod replica;
 pub mod rest;
 pub mod wire;
 
 pub use machine::{BlockDriver, Blocks};
-pub use replica::{
-    Assumed, AuditError, HistoryCheck, HistoryError, KEYS_SECRET, LastWord, OpenError, Replay,
-    Replica, audit_state, genesis_note, genesis_of, returned,
-};
+pub use parts::genesis::{genesis_note, genesis_of};
+pub use parts::keys::KEYS_SECRET;
+pub use parts::ledger::audit::{AuditError, audit_state};
+pub use parts::ledger::history::{HistoryCheck, HistoryError};
+pub use parts::ledger::replay::Replay;
+pub use parts::opening::OpenError;
+pub use parts::ordering::recall::{LastWord, returned};
+pub use replica::{Assumed, Replica};

@@ -14,7 +14,7 @@
 //! | NAM-7 | If a decision with names makes no block, gossip may have been slower than the proposals. So the next instance does not wait for the interval; the one after it does. |
 //! | NAM-8 | A proposal that has only names is not encrypted, since NAM-3 protects its trxs. The epoch's coin is its entropy. |
 
-mod shelf;
+mod stored;
 mod wanted;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +27,7 @@ use quorate_ledger::ids::{Epoch, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::view::{Protocol, View};
 
-pub(crate) use self::shelf::Shelf;
+pub(crate) use self::stored::StoredTrxs;
 pub(crate) use self::wanted::Wanted;
 use crate::executor::proposal::{self, Name};
 #[cfg(doc)]
@@ -48,7 +48,7 @@ pub fn names_trxs(view: &View) -> bool {
 /// A producer's part in these rules.
 #[derive(Clone, Default, Image)]
 pub(crate) struct Names {
-    pub(crate) shelf: Shelf,
+    pub(crate) stored: StoredTrxs,
     /// The trxs that count in the decision of the instance in progress.
     pub(crate) wanted: Option<Wanted>,
     /// NAM-4: the producers that were asked first and have not sent the trxs.

@@ -28,6 +28,7 @@ use quorate_ledger::checkpoint::{Checkpoint, StateProof};
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::format::Format;
 use quorate_ledger::group::GenesisDocuments;
+use quorate_ledger::group::GroupDescriptor;
 use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
 use quorate_ledger::keyring::KeyRing;
 use quorate_ledger::proto::{
@@ -45,7 +46,9 @@ use quorate_ledger::written::Written;
 use crate::api::QueryError;
 use crate::blocks::api::{ConsensusInfo, GroupStatus};
 use crate::blocks::dropped::Dropped;
-use crate::blocks::replica::{Chain, Replica};
+use crate::blocks::parts::ledger::{Chain, Ledger};
+use crate::blocks::parts::serving;
+use crate::blocks::replica::Replica;
 use crate::executor::committee::Roster;
 use crate::executor::{self, ChainConfig, CheckedTrx, ViewEntry};
 use crate::limits::MAX_CONTENT;
@@ -133,7 +136,7 @@ pub struct BlockLedger<'a, C: Core, J> {
 impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     /// Head, views and state, as far as they are durable.
     fn chain(&self) -> Result<&'a Chain, QueryError> {
-        let ledger = &self.replica.ledger;
+        let ledger = &self.replica.local().ledger;
         let chain = if self.stalled { ledger.chain_before_turn() } else { ledger.chain() };
         chain.ok_or(QueryError::NotReady)
     }
@@ -154,7 +157,7 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     /// The own trxs about which pool and journal differ, each with what the journal has.
     fn unstored_trxs(&self) -> &'a BTreeMap<TrxId, Option<CheckedTrx>> {
         static NONE: BTreeMap<TrxId, Option<CheckedTrx>> = BTreeMap::new();
-        if self.stalled { self.replica.pool.before_turn() } else { &NONE }
+        if self.stalled { self.replica.pool().before_turn() } else { &NONE }
     }
 
     /// The view in force after [`Self::head`].
@@ -180,7 +183,11 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
 
     /// The configuration in force. It does not need the genesis documents.
     pub fn consensus(&self) -> Result<ConsensusInfo, QueryError> {
-        Ok(self.replica.consensus(self.chain().ok(), self.status.clone()))
+        Ok(consensus(
+            &self.replica.local().config.descriptor,
+            self.chain().ok(),
+            self.status.clone(),
+        ))
     }
 
     /// The members that can be chosen to order a `bft` group, and the view in force.
@@ -199,7 +206,8 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     pub fn waiting(&self) -> Result<Vec<(CheckedTrx, u32)>, QueryError> {
         self.chain()?;
         let unstored = self.unstored_trxs();
-        let pooled = self.replica.pool.waiting().filter(|(own, _)| !unstored.contains_key(&own.id));
+        let pooled =
+            self.replica.pool().waiting().filter(|(own, _)| !unstored.contains_key(&own.id));
         let waiting = unstored.values().flatten().map(|own| (own, 0)).chain(pooled);
         Ok(waiting.take(MAX_CONTENT).map(|(own, sent)| (own.clone(), sent)).collect())
     }
@@ -207,7 +215,7 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     /// The dropped trx or batch with the item of this id, or without an id the latest ones, newest first.
     pub fn dropped(&self, id: Option<TrxId>) -> Result<Vec<Arc<Dropped>>, QueryError> {
         self.chain()?;
-        let log = self.replica.pool.dropped();
+        let log = self.replica.pool().dropped();
         let mut found: Vec<_> = match id {
             Some(id) => {
                 let known = id.index_keys().filter_map(|key| log.get(&key));
@@ -361,9 +369,9 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     /// The proof of all views.
     pub fn view_chain(&self) -> Result<ViewChain, QueryError> {
         let chain = self.chain()?;
-        let links = self.replica.view_links(self.journal, chain, ViewNumber(0));
+        let links = view_links(&self.replica.local().ledger, self.journal, chain, ViewNumber(0));
         let links = links.collect::<Result<_, _>>()?;
-        let cipher_key = self.replica.config.descriptor.cipher_key.clone();
+        let cipher_key = self.replica.local().config.descriptor.cipher_key.clone();
         Ok(ViewChain { genesis: chain.documents.link(), cipher_key, links })
     }
 
@@ -375,12 +383,12 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     /// The stored states that other nodes can take over, oldest first.
     pub fn checkpoints(&self) -> Result<Vec<Checkpoint>, QueryError> {
         self.chain()?;
-        Replica::<C>::stored_states(self.journal).map_err(storage)
+        serving::stored_states(self.journal).map_err(storage)
     }
 
     /// The proof of the latest stored state up to block `last`; `None` if no such state has a root in its block.
     pub fn state_proof(&self, last: BlockId) -> Result<Option<StateProof>, QueryError> {
-        let states = Replica::<C>::certified_states(self.journal).map_err(storage)?;
+        let states = serving::certified_states(self.journal).map_err(storage)?;
         let Some(checkpoint) = states.into_iter().rfind(|state| state.header.id <= last) else {
             return Ok(None);
         };
@@ -395,73 +403,74 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     }
 }
 
-impl<C: Core> Replica<C> {
-    fn consensus(&self, chain: Option<&Chain>, status: GroupStatus) -> ConsensusInfo {
-        let descriptor = &self.config.descriptor;
-        let view = match chain {
-            Some(chain) => Arc::clone(chain.view()),
-            // Until the genesis documents have arrived: the view with which every group begins.
-            None => Arc::new(View {
-                group: descriptor.id,
-                number: ViewNumber(0),
-                protocol: descriptor.consensus,
-                format: Format::FIRST,
-                producers: vec![Producer {
-                    member: descriptor.owner,
-                    view_key: ViewPublicKey([0; 32]),
-                }],
-                key_material: Vec::new(),
-                interval_ms: GENESIS_TICK_MS,
-                start_epoch: Epoch(0),
-                parent: (BlockId(0), descriptor.genesis.hash()),
-                req_id: String::new(),
-                nonce: 0,
-                proof_trx_id: String::new(),
-            }),
-        };
-        // A view that a committee has chosen has no proof of its own.
-        let mut views = chain.into_iter().flat_map(|chain| &chain.views);
-        let proven = views.rfind(|view| !view.req_id.is_empty()).unwrap_or(&view);
-        let memo = if view.number == ViewNumber(0) { OWNER_PRODUCER_MEMO } else { "" };
-        let items = view.producers.iter().map(|producer| ProducerItem {
-            group_id: descriptor.id.to_string(),
-            producer_pubkey: producer.member.to_string(),
-            proof_trx_id: proven.proof_trx_id.clone(),
-            blk_cnt: 0,
-            memo: memo.to_owned(),
-        });
-        ConsensusInfo {
-            proof_req_id: proven.req_id.clone(),
-            producers: items.collect(),
-            view: Arc::clone(&view),
-            status,
-        }
+fn consensus(
+    descriptor: &GroupDescriptor,
+    chain: Option<&Chain>,
+    status: GroupStatus,
+) -> ConsensusInfo {
+    let view = match chain {
+        Some(chain) => Arc::clone(chain.view()),
+        // Until the genesis documents have arrived: the view with which every group begins.
+        None => Arc::new(View {
+            group: descriptor.id,
+            number: ViewNumber(0),
+            protocol: descriptor.consensus,
+            format: Format::FIRST,
+            producers: vec![Producer {
+                member: descriptor.owner,
+                view_key: ViewPublicKey([0; 32]),
+            }],
+            key_material: Vec::new(),
+            interval_ms: GENESIS_TICK_MS,
+            start_epoch: Epoch(0),
+            parent: (BlockId(0), descriptor.genesis.hash()),
+            req_id: String::new(),
+            nonce: 0,
+            proof_trx_id: String::new(),
+        }),
+    };
+    // A view that a committee has chosen has no proof of its own.
+    let mut views = chain.into_iter().flat_map(|chain| &chain.views);
+    let proven = views.rfind(|view| !view.req_id.is_empty()).unwrap_or(&view);
+    let memo = if view.number == ViewNumber(0) { OWNER_PRODUCER_MEMO } else { "" };
+    let items = view.producers.iter().map(|producer| ProducerItem {
+        group_id: descriptor.id.to_string(),
+        producer_pubkey: producer.member.to_string(),
+        proof_trx_id: proven.proof_trx_id.clone(),
+        blk_cnt: 0,
+        memo: memo.to_owned(),
+    });
+    ConsensusInfo {
+        proof_req_id: proven.req_id.clone(),
+        producers: items.collect(),
+        view: Arc::clone(&view),
+        status,
     }
+}
 
-    /// The links from a view on to later ones.
-    pub(crate) fn view_links<'a, J: Journal<Error: Display>>(
-        &'a self,
-        journal: &'a J,
-        chain: &'a Chain,
-        after: ViewNumber,
-    ) -> impl Iterator<Item = Result<Link, QueryError>> + 'a {
-        let later = executor::views(&chain.state).filter(move |entry| entry.number > after);
-        later.map(move |entry| self.view_link(journal, chain, &entry))
-    }
+/// The links from a view on to later ones.
+pub(super) fn view_links<'a, J: Journal<Error: Display>>(
+    ledger: &'a Ledger,
+    journal: &'a J,
+    chain: &'a Chain,
+    after: ViewNumber,
+) -> impl Iterator<Item = Result<Link, QueryError>> + 'a {
+    let later = executor::views(&chain.state).filter(move |entry| entry.number > after);
+    later.map(move |entry| view_link(ledger, journal, chain, &entry))
+}
 
-    /// The link that makes a view.
-    fn view_link<J: Journal<Error: Display>>(
-        &self,
-        journal: &J,
-        chain: &Chain,
-        entry: &ViewEntry,
-    ) -> Result<Link, QueryError> {
-        if let Some(link) = self.ledger.kept_link(entry.number) {
-            return Ok(link);
-        }
-        let (block, certificate) = certified(journal, chain.head.id, entry.block)?;
-        link_in(&chain.state, entry, block, certificate)
+/// The link that makes a view.
+fn view_link<J: Journal<Error: Display>>(
+    ledger: &Ledger,
+    journal: &J,
+    chain: &Chain,
+    entry: &ViewEntry,
+) -> Result<Link, QueryError> {
+    if let Some(link) = ledger.kept_link(entry.number) {
+        return Ok(link);
     }
+    let (block, certificate) = certified(journal, chain.head.id, entry.block)?;
+    link_in(&chain.state, entry, block, certificate)
 }
 
 /// The link that makes the view of an entry of `state`, from the entry's block.

@@ -1,186 +1,119 @@
-//! The replica: connects pool, ordering, blocks, catch-up and consensus change in one deterministic
-//! transition function.
+//! The replica: one deterministic transition function that connects its [parts](super::parts).
 //!
-//! Four parts hold most of the state. Their fields are private, they do not know [`Replica`], and
-//! none changes another:
+//! Only this module and its children see the fields of [`Replica`]. They call the parts in the right order, and hand
+//! the result of one to the next:
 //!
-//! | part | holds |
+//! | module | connects the parts when |
 //! |---|---|
-//! | [`Ledger`] | the certified head, the views and the state |
-//! | [`Ordering`] | the core, its decisions, the uncertified block and the votes for it |
-//! | [`Mempool`] | the trxs that wait, and those that this node has dropped |
-//! | [`Syncer`] | what this node asks its peers for |
-//!
-//! The other modules have the rules that involve several parts. [`Replica::drive`] runs them.
+//! | [`recovery`] | a group is opened |
+//! | [`turn`] | a turn takes its inputs, and then does what has become due ([`Replica::drive`]) |
+//! | [`commands`] | a caller gives a command, or a trx enters the pool |
+//! | [`producing`] | a producer proposes, or gets a frame |
+//! | [`blocks`] | a decision becomes a block, and a block becomes final |
+//! | [`fetched`] | this node asks its peers, or gets an answer |
+//! | [`changing`] | the view is to be replaced |
 
-mod approvals;
-mod backfill;
 mod blocks;
 mod changing;
 mod commands;
-mod door;
-mod dropping;
-mod earlier_ids;
 mod fetched;
-pub(crate) mod genesis;
-mod govern;
-mod handover;
-mod heads;
-mod joiner;
-mod keys;
-mod knocks;
-mod ledger;
-mod mempool;
-mod naming;
-mod ordering;
-mod outbox;
 mod producing;
-mod pruning;
 mod recovery;
-mod replay;
-mod resealing;
-mod rest;
-mod seed;
-mod serving;
-pub(crate) mod succession;
-mod sync;
-mod takeover;
-mod waiting;
+mod turn;
 
-use std::convert::Infallible;
-use std::fmt::Display;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_consensus::committee::Committee;
-use quorate_consensus::core::{Core, Env, Journal, Step, Time};
+use quorate_consensus::core::Core;
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
+use quorate_crypto::hash::Digest;
+use quorate_ledger::audience::Audience;
+use quorate_ledger::govern;
 use quorate_ledger::ids::{BlockId, GroupId, TrxId, ViewNumber};
 use quorate_ledger::state::State;
 use quorate_ledger::trx::Sender;
 use quorate_ledger::view::View;
 
-use crate::api::{Address, PeerRef};
-use crate::blocks::api::{Command, GroupConfig, GroupStatus, Input, Output};
+use crate::api::WaitingFor;
+use crate::blocks::admission::Admission;
+use crate::blocks::api::GroupStatus;
 use crate::blocks::author::Author;
-use crate::blocks::names::Names;
-use crate::blocks::wire::{self, Inbound, Packet};
-use crate::executor::RuleContext;
-use crate::incident::{Question, answer};
-use approvals::Approvals;
-use backfill::Backfill;
-use changing::Changing;
-use door::Door;
-use earlier_ids::IdFetch;
-use heads::FreshHeads;
-use keys::KeyKeeper;
-use ledger::Ledger;
-use mempool::Mempool;
-use ordering::Ordering;
+use crate::blocks::parts::changing::Changing;
+use crate::blocks::parts::fetching::Fetching;
+use crate::blocks::parts::joining::Joining;
+use crate::blocks::parts::keys::KeyKeeper;
+use crate::blocks::parts::ledger::Chain;
+use crate::blocks::parts::local::Local;
+use crate::blocks::parts::mempool::Mempool;
+use crate::blocks::parts::ordering::Ordering;
+use crate::blocks::parts::ordering::recall::LastWord;
+use crate::blocks::parts::serving::HeadSigner;
+use crate::blocks::parts::succession::Succession;
+use crate::blocks::parts::waiting::Watch;
+use crate::blocks::query::change::TakeoverStanding;
+use crate::blocks::rest::Stance;
 use recovery::Unreached;
-use succession::Succession;
-use sync::Syncer;
-use takeover::Taking;
-use waiting::Watch;
 
-pub use genesis::{genesis_note, genesis_of};
-pub use keys::KEYS_SECRET;
-pub(crate) use ledger::Chain;
-pub use ledger::audit::{AuditError, audit_state};
-pub use ledger::history::{HistoryCheck, HistoryError};
-pub use ordering::recall::{LastWord, returned};
-pub use recovery::{Assumed, OpenError};
-pub use replay::Replay;
-
-/// The step that a turn builds up.
-pub(crate) type Out = Step<Infallible, Output>;
+pub use recovery::Assumed;
 
 /// One member of one group: a deterministic transition function from inputs to records and outputs.
 #[derive(Image)]
 pub struct Replica<C: Core> {
-    pub(crate) config: GroupConfig,
-    pub(crate) ledger: Ledger,
+    pool: Mempool,
     ordering: Ordering<C>,
-    pub(crate) pool: Mempool,
-    sync: Syncer,
-    id_fetch: IdFetch,
-    names: Names,
-    backfill: Backfill,
-    fresh: FreshHeads,
-    keeper: KeyKeeper,
-    approvals: Approvals,
-    taking: Taking,
-    /// TKO-1: since when a CONSENSUS trx waits in a view that can be taken over.
-    change_waits_since: Option<Time>,
-    /// What the seed says against the group's charter.
-    wrong_field: Option<&'static str>,
-    door: Door,
-    changing: Changing<C::Generation>,
+    changing: Changing<C>,
     succession: Succession,
-    unreached: Option<Unreached>,
+    joining: Joining,
+    fetching: Fetching,
+    head_signer: HeadSigner,
+    keeper: KeyKeeper,
     watch: Watch,
-    author: Arc<Author>,
-    /// The time of the latest turn.
-    now: Time,
-}
-
-/// Adds the step of a part of the replica to `out` and returns its outputs, which the caller
-/// handles.
-fn adopt<O>(step: Step<Infallible, O>, out: &mut Out) -> Vec<O> {
-    let (step, outputs) = step.adopt(|never| match never {});
-    out.extend(step);
-    outputs
-}
-
-fn send(to: Address, packet: Packet, out: &mut Out) {
-    out.output(Output::Send { to, packet });
-}
-
-fn earliest(times: impl IntoIterator<Item = Option<Time>>) -> Option<Time> {
-    times.into_iter().flatten().min()
-}
-
-/// Nanoseconds since the Unix epoch.
-fn nanoseconds(now: Time) -> i64 {
-    i64::try_from(now.0).unwrap_or(i64::MAX).saturating_mul(1_000_000)
+    unreached: Option<Unreached>,
+    local: Local,
 }
 
 impl<C: Core> Replica<C> {
     /// The group.
     #[must_use]
     pub const fn group(&self) -> GroupId {
-        self.config.descriptor.id
+        self.local.group()
     }
 
     /// The group's status on this node.
     #[must_use]
     pub fn status(&self) -> GroupStatus {
-        let genesis = &self.config.descriptor.genesis;
+        let genesis = &self.local.config.descriptor.genesis;
         // This runs in every turn, so it hashes the genesis block only while no block follows.
-        let head_hash = self.ledger.chain().map_or_else(|| genesis.hash(), |c| c.head.hash);
+        let head_hash = self.local.chain().map_or_else(|| genesis.hash(), |c| c.head.hash);
         let mut status = GroupStatus {
-            first: self.ledger.first(),
-            lacks_ids: self.ledger.missing_ids().map_or(0, |(first, last)| last.0 + 1 - first.0),
-            lacks_hashes: self.backfill.lacking(self.ledger.head_id()),
-            lacks_key: self.lacks_key(),
-            wrong_seed: self.wrong_seed(),
+            first: self.local.ledger.first(),
+            lacks_ids: self
+                .local
+                .ledger
+                .missing_ids()
+                .map_or(0, |(first, last)| last.0 + 1 - first.0),
+            lacks_hashes: self.fetching.history.lacking(self.local.head_id()),
+            lacks_key: self.local.lacks_key(),
+            wrong_seed: self.joining.wrong_seed(),
             head: BlockId(0),
             head_hash,
             epoch: self.ordering.number(),
-            view: quorate_ledger::ids::ViewNumber(0),
+            view: ViewNumber(0),
             producing: self.ordering.is_producer(),
-            syncing: self.sync.is_busy(),
-            ready: self.ledger.chain().is_some(),
+            syncing: self.fetching.sync.is_busy(),
+            ready: self.local.chain().is_some(),
             last_update: genesis.timestamp,
             pool: self.pool.items(),
             leadership: self.core().and_then(C::leadership),
-            silence: self.ordering.silence(self.ledger.head_id()),
+            silence: self.ordering.silence(self.local.head_id()),
             waiting_for: self.waiting_for(),
-            unheard: self.ordering.unheard(self.now, &self.watch).map(|m| m.member).collect(),
+            unheard: self.ordering.unheard(self.local.now, &self.watch).map(|m| m.member).collect(),
             refused: self.watch.is_refused(),
-            admission: self.admission(),
+            admission: self.joining.admission(&self.local),
         };
-        if let Some(chain) = self.ledger.chain() {
+        if let Some(chain) = self.local.chain() {
             status.head = chain.head.id;
             status.view = chain.view().number;
             status.last_update = chain.head.timestamp;
@@ -191,25 +124,25 @@ impl<C: Core> Replica<C> {
     /// Certified state, once the genesis documents are known. For tests and the simulator's checks.
     #[must_use]
     pub fn state(&self) -> Option<&State> {
-        self.ledger.chain().map(|chain| &chain.state)
+        self.local.state()
     }
 
     /// An estimate of the bytes of memory that the state takes, with one that the member is downloading.
     #[must_use]
     pub fn memory(&self) -> u64 {
-        self.ledger.chain().map_or(0, Chain::memory) + self.sync.memory()
+        self.local.chain().map_or(0, Chain::memory) + self.fetching.sync.memory()
     }
 
     /// The view in force, once the genesis documents are known.
     #[must_use]
     pub fn view(&self) -> Option<&Arc<View>> {
-        self.ledger.chain().map(Chain::view)
+        self.local.view()
     }
 
     /// All views in order; the last one is in force. Empty until the genesis documents have arrived.
     #[must_use]
     pub fn views(&self) -> &[Arc<View>] {
-        self.ledger.chain().map_or(&[], |chain| &chain.views)
+        self.local.chain().map_or(&[], |chain| &chain.views)
     }
 
     /// Trxs that this node has accepted from its clients and that are not certified yet. For tests
@@ -228,7 +161,7 @@ impl<C: Core> Replica<C> {
     /// stores it with the copy of the member's keys.
     #[must_use]
     pub fn last_word(&self) -> Option<LastWord> {
-        self.ordering.last_word(&self.ledger.chain()?.head)
+        self.ordering.last_word(&self.local.chain()?.head)
     }
 
     /// The view in force and its number of producers, if the group can order nothing without this member (a
@@ -244,13 +177,13 @@ impl<C: Core> Replica<C> {
     /// orders.
     #[must_use]
     pub fn retry_ms(&self) -> Option<u64> {
-        self.backlog_of(&Sender::Key(self.config.member.public()))
+        self.backlog_of(&Sender::Key(self.local.me()))
     }
 
-    /// Whether this member has had an [`Input::Links`]. The first one switches flow control on, also without a load.
+    /// Whether this member has had an [`Input::Links`](super::api::Input::Links). The first one switches flow control on, also without a load.
     #[must_use]
     pub const fn knows_links(&self) -> bool {
-        self.ordering.flow.is_known()
+        self.ordering.flow().is_known()
     }
 
     /// Whether this member keeps gossiped trxs: it is a producer, and its pool has room for more or can make some (SHR-2).
@@ -263,304 +196,71 @@ impl<C: Core> Replica<C> {
     /// Reports how full the buffers of this member are, each against its limit. Cheap enough for
     /// every turn.
     pub fn footprint(&self, into: &mut Footprint) {
-        let committee = self.view().map_or(0, |view| view.producers.len());
+        let committee = self.local.view().map_or(0, |view| view.producers.len());
         self.pool.footprint(into);
-        self.sync.footprint(into);
+        self.fetching.sync.footprint(into);
         self.ordering.footprint(committee, into);
         self.changing.footprint(into);
-        if self.view().is_some_and(|view| view.format.has_history()) {
-            self.fresh.footprint(into);
-            self.names.shelf.footprint(into);
+        if self.local.view().is_some_and(|view| view.format.has_history()) {
+            self.fetching.heads.footprint(into);
+            self.head_signer.footprint(into);
+            self.ordering.names_footprint(into);
         }
-    }
-
-    pub(crate) fn ground<'a>(config: &'a GroupConfig, chain: &'a Chain) -> RuleContext<'a> {
-        RuleContext { descriptor: &config.descriptor, state: &chain.state, keys: &chain.keys }
-    }
-
-    /// The time for a trx that this member signs, in nanoseconds. It is never before the last
-    /// block, which the client may have read. That matters when this machine's clock is slow, or
-    /// when the producers' clocks were fast for a while, because block times never go back.
-    fn time(&self, now: Time) -> i64 {
-        nanoseconds(now).max(self.ledger.block_time())
-    }
-
-    /// The TimeStamp of the next own trx, in nanoseconds.
-    fn stamp(&self, now: Time) -> i64 {
-        // Other threads draw from the same author at any moment, so a replay cannot compute it.
-        answer(&Question::Stamp, || self.author.stamp(self.time(now)))
     }
 
     /// The [`Author`] that makes trxs of this node's member on any thread, for
     /// [`Command::SubmitChecked`](crate::blocks::api::Command::SubmitChecked).
     #[must_use]
     pub const fn author(&self) -> &Arc<Author> {
-        &self.author
+        &self.local.author
     }
 
-    fn send_head(&self, peer: &PeerRef, out: &mut Out) {
-        if let Some(chain) = self.ledger.chain() {
-            let (id, hash) = (chain.head.id, &chain.head.hash);
-            let packet = wire::encode_head(&self.group(), id, hash, self.ordering.epoch());
-            send(Address::Peer(peer.clone()), packet, out);
-        }
-    }
-}
-
-impl<C: Core> Replica<C> {
-    /// Takes all inputs as one turn. All committee messages of the turn for one member travel in
-    /// one frame.
-    pub fn turn<J: Journal<Error: Display>>(
-        &mut self,
-        env: &mut Env,
-        journal: &J,
-        inputs: Vec<Input<C::Message>>,
-    ) -> Out {
-        let mut out = Step::new();
-        self.ledger.begin_turn();
-        self.pool.begin_turn();
-        self.ordering.flow.begin_turn();
-        self.ledger.update_missing_ids(journal);
-        self.now = env.now;
-        self.fill_history(env, journal, &mut out);
-        for input in inputs {
-            match input {
-                Input::Inbound(peer, inbound) => {
-                    self.inbound(env, journal, &peer, inbound, &mut out);
-                }
-                Input::Shown(peer, credential, inbound) => {
-                    self.screen(env, journal, (&peer, credential), inbound, &mut out);
-                }
-                Input::Command(ticket, Command::FreshHeads(nonce)) => {
-                    if let Err(error) = self.request_heads(ticket, nonce) {
-                        out.output(Output::Reply(ticket, Err(error)));
-                    }
-                }
-                Input::Command(ticket, command) => {
-                    let reply = self.command(env, journal, command, &mut out);
-                    out.output(Output::Reply(ticket, reply));
-                }
-                Input::Connected(peer) => self.connected(&peer, &mut out),
-                Input::Links(links) => {
-                    let view = self.ledger.chain().map(|chain| &**chain.view());
-                    self.ordering.note_links(env.now, view, links);
-                }
-                Input::Wake => {}
-                Input::Lag(ms) => self.ordering.note_lag(ms),
-                Input::Marks(report) => self.take_marks(&report),
-            }
-        }
-        self.drive(env, journal, &mut out);
-        self.author.note_block(self.ledger.block_time());
-        if self.view().is_some_and(|view| view.format.expires_ids()) {
-            self.author.date_ids(self.ledger.block_time());
-        }
-        self.look_at_progress();
-        self.keep_audience();
-        out
-    }
-
-    fn inbound<J: Journal<Error: Display>>(
-        &mut self,
-        env: &mut Env,
-        journal: &J,
-        peer: &PeerRef,
-        inbound: Inbound<C::Message>,
-        out: &mut Out,
-    ) {
-        match inbound {
-            Inbound::Committee(frame) => {
-                self.committee(env, journal, peer, frame.into_inner(), out);
-            }
-            Inbound::Member(frame) => self.member_frame(env, journal, *frame.into_inner(), out),
-            Inbound::Trxs { trxs, .. } => {
-                for trx in trxs {
-                    self.gossiped(journal, trx.into_inner());
-                }
-            }
-            Inbound::Blocks(blocks) if blocks.is_empty() => self.refused(peer),
-            Inbound::Blocks(blocks) => {
-                if self.collect(journal, peer, &blocks, out) {
-                    return;
-                }
-                if let Some((bootstrap, chain)) = self.sync.bootstrap().zip(self.ledger.chain()) {
-                    bootstrap.checkpoint_block((&self.config, chain), &blocks);
-                }
-                if self.sync.follows_blocks() {
-                    self.blocks(env, journal, peer, &blocks, out);
-                }
-            }
-            Inbound::Head { id, .. } => self.sync.claim(peer, id, self.ledger.head_id()),
-            Inbound::FetchBlocks { from, max, by } => {
-                self.serve_blocks(journal, peer, by, (from, max), out);
-            }
-            Inbound::FetchGenesis => self.serve_genesis(peer, out),
-            Inbound::Genesis(documents) => self.genesis(env, *documents, out),
-            Inbound::FetchLinks(view) => self.serve_links(journal, peer, view, out),
-            Inbound::Links(first, links) => {
-                if let Some((bootstrap, chain)) = self.sync.bootstrap().zip(self.ledger.chain()) {
-                    let own = (&self.config, chain);
-                    bootstrap.links::<C::Generation>(env.now, own, first, &links, out);
-                }
-            }
-            Inbound::FetchOffer(by)
-            | Inbound::FetchIds { by, .. }
-            | Inbound::FetchTiles { by, .. }
-            | Inbound::FetchKeys { by, .. }
-            | Inbound::FetchSegment { by, .. }
-                if !self.may_fetch(by) =>
-            {
-                self.refuse(peer, out);
-            }
-            Inbound::FetchOffer(_) => self.serve_offer(journal, peer, out),
-            Inbound::Offer(offer) => {
-                if let Some(bootstrap) = self.sync.bootstrap() {
-                    bootstrap.offered(peer, *offer.into_inner());
-                }
-            }
-            Inbound::States(states) => {
-                if let Some(chain) = self.ledger.chain() {
-                    self.sync.states(env.now, chain, peer, &states, out);
-                }
-            }
-            Inbound::FetchIds { range, whole, .. } => {
-                self.serve_ids(journal, peer, range, whole, out)
-            }
-            Inbound::Ids(page) => self.id_page(*page.into_inner(), out),
-            Inbound::FetchTiles { ids, .. } => self.serve_tiles(journal, peer, &ids, out),
-            Inbound::Tiles(tiles) => self.take_tiles(journal, peer, &tiles, out),
-            Inbound::FetchKeys { question, .. } => self.serve_keys(env, peer, &question, out),
-            Inbound::Keys(wraps) => self.take_wraps(env, &wraps, out),
-            // These count only with a credential.
-            Inbound::Knock(_) | Inbound::Admission(..) => {}
-            Inbound::FetchSignedHead(question) => self.serve_signed_head(peer, &question, out),
-            Inbound::SignedHead(question, head) => self.fresh.receive(&question, head.into_inner()),
-            Inbound::FetchSegment { block, index, .. } => {
-                self.serve_segment(journal, peer, (block, index), out);
-            }
-            Inbound::Segment { block, index, bytes } => {
-                if let Some(bootstrap) = self.sync.bootstrap() {
-                    bootstrap.segment(env.now, peer, (block, index), &bytes, out);
-                }
-            }
-        }
-    }
-
-    /// A peer has connected. This node tells the peer its head and asks for what it lacks.
-    fn connected(&mut self, peer: &PeerRef, out: &mut Out) {
-        self.pool.hurry(self.now);
-        if self.keeper.is_asking() {
-            self.keeper.suggest(self.now, peer);
-        }
-        self.sync.met(peer, self.ledger.head_id(), out);
-        self.send_head(peer, out);
-        self.knock_at(peer, out);
-        if let Some(chain) = self.ledger.chain() {
-            self.ordering.ask_again(&chain.head, out);
-        }
-    }
-
-    /// Does everything that has become due, because of the time or the inputs of this turn.
-    fn drive<J: Journal<Error: Display>>(&mut self, env: &mut Env, journal: &J, out: &mut Out) {
-        // Without the genesis documents no other line has anything to do.
-        self.sync.fetch_genesis(env.now, out);
-        // A change that ends puts its result into the pool, in time for handover and proposal.
-        if self.changing.wake().is_some_and(|at| at <= env.now) {
-            self.wake_change(env, out);
-        }
-        // The next line then tries the decision again for which the journal could not be read.
-        self.ordering.release_postponed(env.now);
-        // The pool has all gossip of this turn now, and a whole proposal may bring a decision.
-        self.complete_proposals(env, out);
-        // All lines below must see the head and the epoch that the inputs have led to.
-        self.advance_chain(env, journal, out);
-        // The end of a silence depends on the head, and the lines below need the core.
-        self.recall(env, out);
-        // A core that starts may repeat decisions, or begin in an epoch that is over.
-        self.advance_chain(env, journal, out);
-        // Timers come after all messages, so that none fires for an epoch that these have ended.
-        self.ordering.wake_core(env, out);
-        // A timer may have led to a decision, and HND-3 allows no handover while one waits.
-        self.advance_chain(env, journal, out);
-        // The approvals in state and pool decide which results wait, and which change runs.
-        self.follow_approvals(env, journal, out);
-        // The owner gives up a view only if nothing above has made progress in it.
-        self.hand_over(env, journal, out);
-        // HND-3: the handover's block, its certificate and the end of the core are one step.
-        self.advance_chain(env, journal, out);
-        // Trxs that the new state refuses must be neither proposed nor reported as waiting.
-        self.drop_refused(out);
-        // This may add a COMMITTEE trx, which the backlog and the proposal must find in the pool.
-        self.succeed(env, journal, out);
-        // So may this, a GOVERN trx. A key of this turn's packets or blocks counts.
-        self.confirm_key(env, journal, out);
-        // The pool is complete now. The core suspects its leader only while trxs wait.
-        self.ordering.tell_backlog(env, self.backlog(), out);
-        // The batch comes after the backlog, which can change whether the core wants one.
-        self.propose(env, out);
-        // A sole producer decides its own proposal at once.
-        self.advance_chain(env, journal, out);
-        // That block may approve a change, and no timer would bring a turn for it.
-        self.follow_approvals(env, journal, out);
-        // That block may refuse further trxs, and no timer would bring a turn for them.
-        self.drop_refused(out);
-        // No further decision is planned in this turn, and waiting for gossip puts the status off.
-        self.tend_names(out);
-        // Progress or a proposal above puts the status off, and it must name the final head.
-        if let Some(chain) = self.ledger.chain().filter(|_| !self.ordering.rests(&self.pool)) {
-            self.ordering.say_status(env.now, &chain.head, out);
-        }
-        // Only trxs that this turn has neither ordered nor dropped are sent again.
-        self.resend(env, out);
-        // A download that ends or fails lets the next line ask for blocks in the same turn.
-        self.fetch_state(env, out);
-        // The head moves no more, so this node asks for no block that it has.
-        if self.asks_for_blocks()
-            && self.fetch_waits_until() <= env.now
-            && let Some(asked) = self.sync.fetch_blocks(env.now, self.ledger.head_id(), out)
-        {
-            self.ordering.flow.note_fetch(env.now, asked);
-        }
-        // That head, or the state above, may have named a key that this node lacks.
-        self.fetch_keys(env, out);
-        // The question names the view and the day of that head.
-        self.fetch_ids(out);
-        // A state or block of this turn may have ended the join.
-        self.knock(out);
-        // Both depend on the head and the view with which the turn ends.
-        self.plan_history();
-        self.gather_heads(out);
-        // The epochs move no more, so one note for the turn is enough.
-        self.ordering.note_epoch(self.ledger.head_id(), out);
-        // Whether this producer rests depends on all of the above, and its note shares their sync.
-        self.ordering.note_rest(env.now, &self.pool, out);
-        // All committee messages are known, so each receiver costs one signature.
-        self.ordering.flush_frames(out);
-        // The trxs of commands, succession and resending share their bundles.
-        self.flush_trxs(env, out);
-    }
-
-    /// When the replica needs the next turn, even if no input arrives.
+    /// The peers that take part in the group (DOR-1). A host must apply it before it sends the outputs of a turn.
     #[must_use]
-    pub fn wake(&self) -> Option<Time> {
-        earliest([
-            self.changing.wake(),
-            self.approvals.wake(),
-            self.taking.wake(),
-            self.succession.wake(),
-            self.pool.wake(),
-            self.id_fetch.wake(),
-            self.backfill.wake(),
-            self.fresh.wake(),
-            self.door.outside.wake(),
-            self.pool.gossip_due(),
-            self.keeper.wake(),
-            self.sync.wake(self.now, self.fetch_waits_until()).filter(|_| self.asks_for_blocks()),
-            self.ordering.wake(self.now, &self.pool, self.backlog()),
-            self.names_wake(),
-            // A handover that is overdue waits for another event, not for a time.
-            self.handover_due().filter(|at| *at > self.now),
-        ])
+    pub fn audience(&self) -> Audience {
+        self.joining.audience(&self.local)
+    }
+
+    /// What the member's [`Heartbeat`](crate::blocks::rest::Heartbeat) gets once the last turn is durable.
+    #[must_use]
+    pub fn stance(&self) -> Option<Stance> {
+        self.ordering.stance(self.local.now)
+    }
+
+    /// Settings, ledger and clock, for queries.
+    pub(super) const fn local(&self) -> &Local {
+        &self.local
+    }
+
+    /// The trxs that wait or were dropped, for queries.
+    pub(crate) const fn pool(&self) -> &Mempool {
+        &self.pool
+    }
+
+    /// The proposals that wait in the pool or have votes there, with these and the stored ones.
+    pub(super) fn waiting_proposals(&self, chain: &Chain) -> BTreeMap<Digest, govern::Record> {
+        self.context().waiting_proposals(chain)
+    }
+
+    /// See [`BlockLedger::takeover`](crate::blocks::query::BlockLedger::takeover).
+    pub(super) fn takeover_standing(&self) -> Option<TakeoverStanding> {
+        self.changing.takeover_standing(&self.context())
+    }
+
+    /// What the group waits for; `None` while it makes progress. Called in every turn.
+    fn waiting_for(&self) -> Option<WaitingFor> {
+        let (local, now) = (&self.local, self.local.now);
+        let Some(chain) = local.chain() else {
+            let is_answered = self.joining.wrong_seed().is_some()
+                || self.joining.admission(local).is_some_and(|it| it != Admission::Connecting);
+            return self.watch.awaited_documents(local).filter(|_| !is_answered);
+        };
+        let order = if self.ordering.is_producer() {
+            self.ordering.waiting_for(now, chain, &self.pool, &self.watch)
+        } else {
+            self.watch.awaited_by_follower(now, chain)
+        };
+        order.or_else(|| self.changing.awaited_answers(now))
     }
 }
 

@@ -121,7 +121,8 @@ fn a_stalled_node_tells_which_commands_may_still_take_effect() {
     };
     assert!(matches!(driver.ledger().progress(id), Ok(Progress::Unknown)), "a crash loses it");
     assert_eq!(driver.ledger().waiting().map(|all| all.len()), Ok(0));
-    let again = Command::SubmitChecked(driver.replica().pool.get(&id).expect("in memory").clone());
+    let again =
+        Command::SubmitChecked(driver.replica().pool().get(&id).expect("in memory").clone());
     let turn = driver.turn(&mut env, vec![Input::Command(Ticket(3), again)]);
     assert!(matches!(turn.outputs[..], [Output::Reply(_, Err(CommandError::Unstored { .. }))]));
     net.nodes[0].journal.set_full(false);

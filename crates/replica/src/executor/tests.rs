@@ -25,7 +25,7 @@ use uuid::Uuid;
 use super::*;
 use crate::blocks::api::GroupConfig;
 use crate::blocks::block_maker::{Head, Pending, build};
-use crate::blocks::replica::genesis;
+use crate::blocks::parts::genesis;
 use crate::testing::{START, config, env, member};
 
 mod entries;

@@ -13,7 +13,7 @@ use quorate_ledger::view::View;
 
 use super::{BlockLedger, block_bytes, certificate, storage};
 use crate::api::QueryError;
-use crate::blocks::replica::Chain;
+use crate::blocks::parts::ledger::Chain;
 
 /// Where an anchor lies for a ledger.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -7,6 +7,7 @@ use quorate_ledger::ids::ViewNumber;
 use quorate_ledger::summary::{Charter, Link};
 
 use super::BlockLedger;
+use super::view_link;
 use crate::api::QueryError;
 use crate::blocks::history::Tree;
 use crate::executor;
@@ -25,9 +26,12 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
         let (chain, unknown) = (self.chain()?, || QueryError::NotFound("view"));
         let view = chain.views.get(number.0 as usize).filter(|_| number > ViewNumber(0));
         let view = view.ok_or_else(unknown)?;
-        self.replica.ledger.summary_link(number, || {
+        self.replica.local().ledger.summary_link(number, || {
             let entry = executor::view_entry(&chain.state, number).ok_or_else(unknown)?;
-            Ok(Link::of(&self.replica.view_link(self.journal, chain, &entry)?, view))
+            Ok(Link::of(
+                &view_link(&self.replica.local().ledger, self.journal, chain, &entry)?,
+                view,
+            ))
         })
     }
 

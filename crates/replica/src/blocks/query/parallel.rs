@@ -17,7 +17,9 @@ use quorate_ledger::trx::Sender;
 
 use super::{BlockLedger, block};
 use crate::api::QueryError;
-use crate::blocks::replica::{Chain, Replica};
+use crate::blocks::parts::ledger::Chain;
+use crate::blocks::parts::local::Local;
+use crate::blocks::replica::Replica;
 use crate::executor::parallel::terms::Past;
 use crate::executor::{self, Payload, RuleContext};
 use crate::limits::MAX_BLOCKS;
@@ -78,7 +80,8 @@ impl<C: Core, J: Journal<Error: Display>> MainGroup for Main<'_, C, J> {
         let ids = (first..=self.head.0).take(most.min(MAX_BLOCKS));
         let blocks = ids.map_while(|id| self.block(id).transpose());
         let mut past = Past::since(self.state(), title, BlockId(first));
-        let mut read = |block| self.replica.main_block(self.chain, (title, &mut past), block);
+        let mut read =
+            |block| main_block(self.replica.local(), self.chain, (title, &mut past), block);
         blocks.map(|block| block.map(&mut read)).collect()
     }
 
@@ -92,50 +95,48 @@ impl<C: Core, J: Journal<Error: Display>> MainGroup for Main<'_, C, J> {
     }
 }
 
-impl<C: Core> Replica<C> {
-    /// The part of a block that a parallel chain needs.
-    fn main_block(
-        &self,
-        chain: &Chain,
-        (title, past): (&Title, &mut Past<'_>),
-        block: Block,
-    ) -> MainBlock {
-        let keys = &chain.keys.at(block.header.id);
-        let ground = RuleContext { keys, ..Self::ground(&self.config, chain) };
-        let item = |trx: &Trx| match trx.trx_type() {
-            Some(kind @ TrxType::Parallel) => match executor::read_payload(&ground, trx, kind) {
-                Ok(Payload::Parallel(item)) => Some(*item),
-                _ => None,
-            },
+/// The part of a block that a parallel chain needs.
+fn main_block(
+    local: &Local,
+    chain: &Chain,
+    (title, past): (&Title, &mut Past<'_>),
+    block: Block,
+) -> MainBlock {
+    let keys = &chain.keys.at(block.header.id);
+    let rules = RuleContext { keys, ..local.rules(chain) };
+    let item = |trx: &Trx| match trx.trx_type() {
+        Some(kind @ TrxType::Parallel) => match executor::read_payload(&rules, trx, kind) {
+            Ok(Payload::Parallel(item)) => Some(*item),
             _ => None,
-        };
-        let point = Point { block: block.header.id.0, hash: block.hash() };
-        let (mut busy, mut trxs, mut taken) = (false, Vec::new(), Vec::new());
-        for (place, trx) in with_places(&block.trxs) {
-            match item(trx) {
-                Some(Item::Commit(..)) => {}
-                Some(item) => {
-                    let result = block.results.get(place as usize);
-                    busy |= !matches!(
-                        result,
-                        Some(TrxResult::Refused { .. } | TrxResult::RefusedByRule(_))
-                    );
-                    let done = result == Some(&TrxResult::Done);
-                    if let (Some(id), Some(Sender::Key(sender))) = (trx.id(), trx.sender()) {
-                        let trx = MainTrx::new(id, &sender, done, item);
-                        let trx = trx.filter(|trx| trx.concerns(title));
-                        taken.extend((done && trx.is_some()).then_some((place, id, sender)));
-                        trxs.extend(trx);
-                    }
+        },
+        _ => None,
+    };
+    let point = Point { block: block.header.id.0, hash: block.hash() };
+    let (mut busy, mut trxs, mut taken) = (false, Vec::new(), Vec::new());
+    for (place, trx) in with_places(&block.trxs) {
+        match item(trx) {
+            Some(Item::Commit(..)) => {}
+            Some(item) => {
+                let result = block.results.get(place as usize);
+                busy |= !matches!(
+                    result,
+                    Some(TrxResult::Refused { .. } | TrxResult::RefusedByRule(_))
+                );
+                let done = result == Some(&TrxResult::Done);
+                if let (Some(id), Some(Sender::Key(sender))) = (trx.id(), trx.sender()) {
+                    let trx = MainTrx::new(id, &sender, done, item);
+                    let trx = trx.filter(|trx| trx.concerns(title));
+                    taken.extend((done && trx.is_some()).then_some((place, id, sender)));
+                    trxs.extend(trx);
                 }
-                // DER-3: the blocks of commits count towards the next rotation of a committee.
-                None if trx.trx_type() == Some(TrxType::Committee)
-                    && block.header.format() >= Format::WITH_REFUSALS => {}
-                None => busy = true,
             }
+            // DER-3: the blocks of commits count towards the next rotation of a committee.
+            None if trx.trx_type() == Some(TrxType::Committee)
+                && block.header.format() >= Format::WITH_REFUSALS => {}
+            None => busy = true,
         }
-        let (previous, timestamp) = (block.header.previous, block.header.timestamp);
-        let terms = past.terms(block.header.id, &taken);
-        MainBlock { point, previous, timestamp, busy, trxs, terms }
     }
+    let (previous, timestamp) = (block.header.previous, block.header.timestamp);
+    let terms = past.terms(block.header.id, &taken);
+    MainBlock { point, previous, timestamp, busy, trxs, terms }
 }

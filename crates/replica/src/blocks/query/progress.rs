@@ -34,7 +34,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         let get = |key| {
             self.unstored_trxs()
                 .get(&key)
-                .map_or_else(|| self.replica.pool.get(&key), Option::as_ref)
+                .map_or_else(|| self.replica.pool().get(&key), Option::as_ref)
         };
         id.index_keys().filter_map(get).find(|pooled| pooled.trx.index_of(id).is_some())
     }

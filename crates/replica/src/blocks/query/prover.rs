@@ -254,7 +254,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         self.add_links(Draft {
             route,
             material,
-            keys: Keys::of(&self.replica.config, self.key_ring()?.clone()),
+            keys: Keys::of(&self.replica.local().config, self.key_ring()?.clone()),
         })
     }
 }

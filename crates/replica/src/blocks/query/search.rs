@@ -58,7 +58,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     /// See [`BlockLedger`].
     pub fn search(&self, wanted: SearchCriteria) -> Result<Search, QueryError> {
         let keys = self.key_ring()?.clone();
-        let config = &self.replica.config;
+        let config = &self.replica.local().config;
         Ok(Search {
             start: wanted.start.map(|trx| self.locate(trx)).transpose()?,
             wanted: SearchCriteria { num: wanted.num.min(MAX_CONTENT), ..wanted },

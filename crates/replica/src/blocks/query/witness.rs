@@ -9,6 +9,7 @@ use quorate_ledger::ids::{BlockId, ViewNumber};
 use quorate_ledger::view::{Link, View};
 use quorate_ledger::witness::MAX_RECORDED_BLOCKS;
 
+use super::view_links;
 use super::{BlockLedger, block_bytes, certificate, storage};
 use crate::api::QueryError;
 
@@ -31,7 +32,9 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         let view = chain.views.iter().rfind(|view| view.parent.0 <= after);
         let view = view.map_or(ViewNumber(0), |view| view.number);
         let mut headers = Vec::new();
-        for link in self.replica.view_links(self.journal, chain, view).take(MAX_RECORDED_BLOCKS) {
+        for link in view_links(&self.replica.local().ledger, self.journal, chain, view)
+            .take(MAX_RECORDED_BLOCKS)
+        {
             headers.push(match link? {
                 Link::Change(link) => {
                     BlockInfo::new(&link.receipt.header, &link.receipt.certificate)

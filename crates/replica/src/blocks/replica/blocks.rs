@@ -10,24 +10,17 @@ use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
-use quorate_ledger::ids::ViewNumber;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::view::View;
 
-use super::ordering::{JointKey, RecoveredProducer};
-use super::{Out, Replica, nanoseconds};
+use super::Replica;
 use crate::blocks::api::{Decided, Notice, Output};
 use crate::blocks::block_maker::{self, Pending};
+use crate::blocks::parts::ordering::view_keys::{keep_keys, view_secret};
+use crate::blocks::parts::ordering::{JointKey, RecoveredProducer};
+use crate::blocks::parts::{Out, nanoseconds};
 use crate::blocks::rest::leap;
-use crate::executor::{self, CheckedTrx, Planned};
-
-/// First part of the name of a secret with the keys of a view. The number of the view follows.
-pub(super) const VIEW_SECRET: &str = "view-";
-
-/// Name of the secret with the keys of a view.
-pub(super) fn view_secret(number: ViewNumber) -> String {
-    format!("{VIEW_SECRET}{number}")
-}
+use crate::executor::Planned;
 
 impl<C: Core> Replica<C> {
     /// Takes every step of the ledger that has become possible: a recorded block gets its
@@ -40,7 +33,7 @@ impl<C: Core> Replica<C> {
         out: &mut Out,
     ) {
         while self.certify_pending(env, out)
-            || self.ordering.end_forgotten_epochs(env.now, self.ledger.head_id(), out)
+            || self.ordering.end_forgotten_epochs(env.now, self.local.head_id(), out)
             || self.ordering.bring_core_forward(env, out)
             || self.plan_next_decision(env, journal, out)
         {}
@@ -48,7 +41,7 @@ impl<C: Core> Replica<C> {
 
     /// BLK-4: the recorded block becomes final if enough producers have voted for it.
     fn certify_pending(&mut self, env: &mut Env, out: &mut Out) -> bool {
-        let Some(chain) = self.ledger.chain() else { return false };
+        let Some(chain) = self.local.chain() else { return false };
         let Some((pending, certificate)) = self.ordering.take_certified(chain.view(), out) else {
             return false;
         };
@@ -63,21 +56,21 @@ impl<C: Core> Replica<C> {
         journal: &J,
         out: &mut Out,
     ) -> bool {
-        if !self.may_make_block() || self.lacks_named() {
+        if !self.may_make_block() || self.ordering.lacks_named(&self.local) {
             return false;
         }
         let Some(decision) = self.ordering.take_decision() else { return false };
-        let settled = self.view().and_then(|view| leap::settle(view, &decision));
+        let settled = self.local.view().and_then(|view| leap::settle(view, &decision));
         let (numbered, objectors) =
             settled.as_ref().map_or((&decision, &[][..]), |it| (&it.decision, &it.objectors));
-        let Some(named) = self.named_in(env.now, numbered) else {
+        let Some(named) = self.ordering.named_in(&self.local, &self.pool, numbered) else {
             self.ordering.put_back(decision);
             return false;
         };
-        match self.plan(journal, numbered, &named) {
+        match self.local.plan::<C::Generation, J>(journal, &self.pool, numbered, &named) {
             Ok(planned) => {
                 if planned.trxs.is_empty() {
-                    self.note_barren_names();
+                    self.ordering.note_barren_names(&self.local);
                 }
                 let block = (!planned.trxs.is_empty()).then_some(numbered);
                 self.ordering.note_leap(env.now, block.map(|it| it.epoch), objectors);
@@ -96,33 +89,12 @@ impl<C: Core> Replica<C> {
 
     /// IDS-4, HIS-5, TKO-1, TKO-3, KEY-2. A producer that was restored from a backup has its seat before it has ids and hashes.
     pub(super) fn may_make_block(&self) -> bool {
-        let Some(chain) = self.ledger.chain() else { return false };
-        self.ledger.missing_ids().is_none()
+        let Some(chain) = self.local.chain() else { return false };
+        self.local.ledger.missing_ids().is_none()
             && chain.keys.lacks().is_none()
             && (chain.origin.is_none() || chain.edge.is_some())
             && !chain.is_being_taken_over()
-            && self.taking.motion().is_none()
-    }
-
-    pub(super) fn plan<J: Journal>(
-        &self,
-        journal: &J,
-        decision: &Decision,
-        named: &[CheckedTrx],
-    ) -> Result<Planned, J::Error> {
-        let chain = self.ledger.chain().expect("a producer has a chain");
-        let block = chain.head.id.next();
-        executor::plan::<C::Generation, _>(
-            &Self::ground(&self.config, chain),
-            chain.view(),
-            chain.head.parent(),
-            decision.epoch,
-            (&decision.batches, named),
-            &executor::LedgerLookup {
-                pooled: &|id| self.pool.get(id).cloned(),
-                packaged: &|id| self.ledger.packaged(journal, id, block),
-            },
-        )
+            && self.changing.motion().is_none()
     }
 
     /// BLK-1: makes a planned decision a block that waits for votes, or only ends its epoch if it
@@ -138,7 +110,7 @@ impl<C: Core> Replica<C> {
             out.accuse(evidence);
         }
         let barren = planned.trxs.is_empty();
-        if let Some(chain) = self.ledger.chain() {
+        if let Some(chain) = self.local.chain() {
             let producers = &chain.view().producers;
             let member =
                 |(index, trxs): (&NodeIndex, &usize)| (producers[index.get()].member, *trxs);
@@ -148,11 +120,11 @@ impl<C: Core> Replica<C> {
             out.output(Output::Notice(Notice::Decided(decided)));
         }
         if barren {
-            self.sweep_after_epoch(planned.timestamp);
-            self.ordering.made_no_block(env.now, self.ledger.head_id(), out);
+            self.pool.sweep_after_epoch(&self.changing.judge(&self.local), planned.timestamp);
+            self.ordering.made_no_block(env.now, self.local.head_id(), out);
             return;
         }
-        let chain = self.ledger.chain().expect("a producer has a chain");
+        let chain = self.local.chain().expect("a producer has a chain");
         if mutated(Mutant::OwnTimestamp) {
             planned.timestamp = planned.timestamp.max(nanoseconds(env.now));
         }
@@ -160,13 +132,13 @@ impl<C: Core> Replica<C> {
         out.output(Output::Notice(Notice::Checked(foreign.map(|trx| trx.leaf).collect())));
         let tree = chain.tree_after(&planned.writes);
         let log = std::mem::take(&mut planned.log);
-        let lineage = chain.lineage(&self.config.descriptor);
+        let lineage = chain.lineage(&self.local.config.descriptor);
         let head = (&chain.head, lineage.expect("HIS-5: a producer has the edge"));
         let mut pending = block_maker::build(chain.view(), head, decision.epoch, planned, tree);
         let text = format!("block {} of epoch {}", pending.id(), decision.epoch);
         out.trace(Trace::said("BLK-1", text));
-        self.ledger.record_for_vote(&mut pending, log, out);
-        self.ordering.made_block(self.ledger.head_id(), pending, out);
+        self.local.ledger.record_for_vote(&mut pending, log, out);
+        self.ordering.made_block(self.local.head_id(), pending, out);
     }
 
     /// Applies a block that has its certificate and is therefore final.
@@ -177,10 +149,10 @@ impl<C: Core> Replica<C> {
         certificate: Certificate,
         out: &mut Out,
     ) {
-        let head = self.ledger.certify(&self.config, &pending, &certificate, out);
+        let head = self.local.ledger.certify(&self.local.config, &pending, &certificate, out);
         let Pending { block, writes, next_view, .. } = pending;
-        self.carry_audience(&writes, next_view.is_some());
-        self.sync.progress(env.now, head.id);
+        self.joining.carry_audience(&self.local, &writes, next_view.is_some());
+        self.fetching.sync.progress(env.now, head.id);
         self.pool.remove_ordered(env.now, &block, out);
         self.follow_keys(env, out);
         let certificate = Arc::new(certificate);
@@ -191,13 +163,28 @@ impl<C: Core> Replica<C> {
             self.settle_results(env, &block, out);
             self.ordering.follow_head(env.now, &head, out);
         }
-        self.sweep_after_block(&block.trxs, &writes);
+        let judge = self.changing.judge(&self.local);
+        for early in self.pool.sweep_after_block(&judge, &block.trxs, &writes) {
+            self.offer(early);
+        }
+    }
+
+    /// KEY-1, KEY-6: acts on a change of the ledger's ring. It must run before callers learn of a new head.
+    pub(super) fn follow_keys(&mut self, env: &mut Env, out: &mut Out) {
+        let Some(keys) = self.local.chain().map(|chain| &chain.keys) else { return };
+        if keys.is(&self.local.author.key_ring()) {
+            return;
+        }
+        if self.keeper.follow(keys, out) {
+            self.pool.reseal(&self.local, env, out);
+        }
+        self.local.author.set_key_ring(keys.clone());
     }
 
     /// Ends the view after its last block: its producers stop, and those of the next view begin.
     fn end_view(&mut self, env: &mut Env, block: &Block, out: &mut Out) {
-        let view = Arc::clone(self.view().expect("the block has made a view"));
-        self.change_waits_since = None;
+        let view = Arc::clone(self.local.view().expect("the block has made a view"));
+        self.changing.end_view();
         let was_producing = self.ordering.is_producer();
         self.ordering.end_view(&view, out);
         if self.unreached.is_none() {
@@ -206,13 +193,13 @@ impl<C: Core> Replica<C> {
         out.record(Record::Secret { name: view_secret(block.header.view), bytes: None });
         let text = format!("view {} begins with epoch {}", view.number, view.start_epoch);
         out.trace(Trace::said("VIEW", text));
-        self.ledger.announce_views(out);
+        self.local.ledger.announce_views(out);
         out.output(Output::Notice(Notice::ViewInstalled(Arc::clone(&view))));
         self.settle_results(env, block, out);
         let keys = self.take_keys(&view, out);
         match keys {
             Some(keys) => {
-                out.record(Self::keep_keys(&view, &keys));
+                out.record(keep_keys::<C>(&view, &keys));
                 // The next step of the consensus change erases what the keys were made from.
                 self.wake_change(env, out);
                 self.open_core(env, keys, RecoveredProducer::fresh(view.start_epoch), out);
@@ -233,7 +220,7 @@ impl<C: Core> Replica<C> {
         memory: RecoveredProducer,
         out: &mut Out,
     ) {
-        let chain = self.ledger.chain().expect("a view has a chain");
+        let chain = self.local.chain().expect("a view has a chain");
         self.ordering.open_core(env, chain, keys, memory, out);
     }
 
@@ -243,24 +230,16 @@ impl<C: Core> Replica<C> {
         view: &View,
         out: &mut Out,
     ) -> Option<(ViewKey, JointKey<C>)> {
-        if let Some(key) = self.take_next_key(view, out) {
-            return Some((key, None));
-        }
-        let (key, joint) = self.change()?.0.take_keys(view)?;
-        Some((key, Some(joint)))
-    }
-
-    /// The record that stores the keys of a view as a secret.
-    pub(super) fn keep_keys(view: &View, keys: &(ViewKey, JointKey<C>)) -> Record {
-        Record::Secret { name: view_secret(view.number), bytes: Some(Self::encode_secret(keys)) }
+        let elected = self.succession.take_next_key(view, out);
+        elected.map(|key| (key, None)).or_else(|| self.changing.take_keys(view))
     }
 
     /// Logs an error if this member is a producer of the view but has lost its keys. It then only
     /// follows the group.
     pub(super) fn without_keys(&self, view: &View, out: &mut Out) {
-        if view.index_of(&self.config.member.public()).is_some() {
+        if view.index_of(&self.local.me()).is_some() {
             tracing::error!(
-                group = %self.group(), view = %view.number,
+                group = %self.local.group(), view = %view.number,
                 "this node is a producer but has lost its keys: it only follows the group; \
                  `quorate consensus renew` on the owner's node gives it new ones"
             );

@@ -1,122 +1,34 @@
-//! Connects the consensus change ([`crate::blocks::change`]) to ledger, pool and network.
+//! Connects the parts that replace the view with ledger, pool and ordering.
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use quorate_consensus::committee::Committee;
-use quorate_consensus::core::{Core, Env, Journal, Time, Verified};
-use quorate_consensus::footprint::Footprint;
-use quorate_consensus::image::Image;
-use quorate_crypto::keygen::KeyGeneration;
-use quorate_crypto::member::MemberPublicKey;
+use prost::Message as _;
+use quorate_consensus::core::{Core, Env, Journal};
+use quorate_consensus::trace::Trace;
+use quorate_crypto::hash::Digest;
 use quorate_ledger::block::Block;
-use quorate_ledger::format::Format;
-use quorate_ledger::govern;
-use quorate_ledger::proto::{ChangeConsensusReq, ChangeConsensusResultBundle};
+use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::trx::TrxType;
 
-use super::approvals::Approvals;
-use super::commands::fresh_uuid;
-use super::ledger::Chain;
-use super::recovery::Notes;
-use super::{Out, Replica, adopt, earliest, send};
-use crate::api::{Address, Awaited, MissingMember, WaitingFor};
-use crate::blocks::api::{CommandError, GroupConfig, Notice, Output, Reply};
-use crate::blocks::change::{Change, ChangeContext, ChangeMessage, ChangeOutput, ChangeStep, Wish};
-use crate::blocks::history::Edge;
-use crate::blocks::wire::{self, MemberFrame};
-use crate::executor::committee::Roster;
-use crate::executor::{self, Payload};
-
-/// The consensus change of a member, and its timer.
-#[derive(Image)]
-pub(super) struct Changing<G: KeyGeneration> {
-    /// `None` until the genesis documents are known.
-    change: Option<Change<G>>,
-    /// The earliest time that a step has asked for since the last wake-up.
-    wake: Option<Time>,
-}
-
-impl<G: KeyGeneration> Changing<G> {
-    pub(super) const fn new() -> Self {
-        Self { change: None, wake: None }
-    }
-
-    /// When the change needs its next step.
-    pub(super) const fn wake(&self) -> Option<Time> {
-        self.wake
-    }
-
-    /// The `L` of a change to format 5 for which this member has yet to respond.
-    pub(super) fn upgrade(&self) -> Option<u64> {
-        self.change.as_ref()?.upgrade()
-    }
-
-    /// See [`Change::newest_nonce`].
-    pub(super) fn newest_nonce(&self) -> u64 {
-        self.change.as_ref().map_or(0, Change::newest_nonce)
-    }
-
-    /// The participants whose answers a consensus change lacks: it needs one from each.
-    pub(super) fn awaited_answers(&self, now: Time) -> Option<WaitingFor> {
-        let lacking = self.change.as_ref()?.unanswered(now)?;
-        let there = lacking.participants - lacking.members.len();
-        let members = lacking.members.into_iter();
-        Some(WaitingFor {
-            what: Awaited::ConsensusChange,
-            since: lacking.began,
-            members: members.map(|(member, since)| MissingMember { member, since }).collect(),
-            there: Some(there),
-            needed: lacking.participants,
-        })
-    }
-
-    pub(super) fn footprint(&self, into: &mut Footprint) {
-        if let Some(change) = &self.change {
-            change.footprint(into);
-        }
-    }
-}
-
-fn change_context<'a>(
-    config: &'a GroupConfig,
-    chain: &'a Chain,
-    approvals: &'a Approvals,
-) -> ChangeContext<'a> {
-    ChangeContext {
-        group: config.descriptor.id,
-        descriptor: &config.descriptor,
-        member: &config.member,
-        encrypt: &config.encrypt,
-        state: &chain.state,
-        last_nonce: executor::last_nonce(&chain.state),
-        format: chain.view().format,
-        knows: Format::NEWEST,
-        history: chain.edge.as_ref().map(Edge::blanked),
-        time: chain.head.timestamp,
-        pooled: approvals.requests(),
-    }
-}
+use super::Replica;
+use crate::blocks::api::{CommandError, Reply};
+use crate::blocks::change::{ChangeMessage, ChangeStep, Wish};
+use crate::blocks::parts::Out;
+use crate::blocks::parts::changing::{Changing, Context};
+use crate::blocks::parts::mempool::Scope;
+use crate::blocks::wire::MemberFrame;
 
 impl<C: Core> Replica<C> {
-    /// Opens the consensus change with its notes and secrets. The caller applies the step.
-    pub(super) fn restore_change(
-        &mut self,
-        env: &mut Env,
-        notes: Notes,
-        secrets: &BTreeMap<String, Vec<u8>>,
-    ) -> ChangeStep {
-        let chain = self.ledger.chain().expect("called with a chain");
-        let ctx = change_context(&self.config, chain, &self.approvals);
-        let (change, step) = Change::restore(env, &ctx, notes, secrets);
-        self.changing.change = Some(change);
-        step
+    pub(super) fn context(&self) -> Context<'_, C> {
+        Context { local: &self.local, pool: &self.pool, ordering: &self.ordering }
     }
 
-    /// The consensus change, and what its steps read. Each step goes to [`Self::changed`].
-    pub(super) fn change(&mut self) -> Option<(&mut Change<C::Generation>, ChangeContext<'_>)> {
-        let ctx = change_context(&self.config, self.ledger.chain()?, &self.approvals);
-        Some((self.changing.change.as_mut()?, ctx))
+    /// [`Changing`] for a change, with what it reads.
+    pub(super) fn changing(&mut self) -> (&mut Changing<C>, Context<'_, C>) {
+        (
+            &mut self.changing,
+            Context { local: &self.local, pool: &self.pool, ordering: &self.ordering },
+        )
     }
 
     /// Starts the change of an owner that may act alone.
@@ -126,79 +38,23 @@ impl<C: Core> Replica<C> {
         wish: Wish,
         out: &mut Out,
     ) -> Result<Reply, CommandError> {
-        let (change, ctx) = self.change().ok_or(CommandError::NotReady)?;
-        let (trx_id, req_id, step) = change.start(env, &ctx, wish)?;
+        let (reply, step) = self.changing.start_change(&self.local, env, wish)?;
         self.changed(env, step, out);
-        Ok(Reply::ChangeStarted { trx_id, req_id })
-    }
-
-    /// The request of act 1, which this node's member signs, and runs when the owners have approved it.
-    pub(super) fn request_change(
-        &mut self,
-        env: &mut Env,
-        wish: Wish,
-    ) -> Result<ChangeConsensusReq, CommandError> {
-        let (change, ctx) = self.change().ok_or(CommandError::NotReady)?;
-        change.request(&ctx, wish, fresh_uuid(env))
-    }
-
-    /// The request of act 1 for a member that may not order any more. `None` if it is no producer, or if an election
-    /// replaces it: unlike a change, that needs no answer of every member. A view of two or three needs the request,
-    /// because the producer can stop before the election ends.
-    pub(super) fn request_without(
-        &mut self,
-        env: &mut Env,
-        leaving: &MemberPublicKey,
-    ) -> Result<Option<ChangeConsensusReq>, CommandError> {
-        let chain = self.ledger.chain().ok_or(CommandError::NotReady)?;
-        let view = chain.view();
-        let elects = view.protocol.elects_committees();
-        if view.index_of(leaving).is_none()
-            || (elects && Committee::new(view.producers.len()).faulty() > 0)
-        {
-            return Ok(None);
-        }
-        // The change replaces an election that waits, so it lists those who were elected.
-        let elected = elects.then(|| Roster::of(&chain.state, view).elected).flatten();
-        let elected = elected.into_iter().flat_map(|elected| elected.committee);
-        let mut producers: Vec<_> = view.producers.iter().map(|producer| producer.member).collect();
-        producers.extend(elected.filter(|member| view.index_of(member).is_none()));
-        producers.retain(|member| member != leaving && govern::may_order(&chain.state, member));
-        if producers.is_empty() {
-            producers.push(self.config.member.public());
-        }
-        let wish = Wish::keeping(view, self.ordering.number(), producers);
-        self.request_change(env, wish).map(Some)
+        Ok(reply)
     }
 
     /// Lets the consensus change continue when its time has come, or when the replica has taken
     /// keys from it.
     pub(super) fn wake_change(&mut self, env: &mut Env, out: &mut Out) {
-        self.changing.wake = None;
-        let Some((change, ctx)) = self.change() else { return };
-        let step = change.wake(env, &ctx);
-        self.changed(env, step, out);
+        if let Some(step) = self.changing.continue_change(&self.local, env) {
+            self.changed(env, step, out);
+        }
     }
 
     /// Applies the step of a consensus change.
     pub(super) fn changed(&mut self, env: &mut Env, step: ChangeStep, out: &mut Out) {
-        self.changing.wake = earliest([self.changing.wake, step.wake()]);
-        for output in adopt(step, out) {
-            match output {
-                ChangeOutput::Send { to, message } => {
-                    let key = &self.config.member;
-                    let packet =
-                        wire::encode_member(&self.config.descriptor.id, key, &to, &message);
-                    send(Address::Member(to), packet, out);
-                }
-                ChangeOutput::Publish { trx_id, bundle } => {
-                    self.publish(env, trx_id, &bundle, out);
-                }
-                ChangeOutput::Ended { req_id, result } => {
-                    let notice = Notice::ChangeEnded { req_id, result };
-                    out.output(Output::Notice(notice));
-                }
-            }
+        for (id, bundle) in self.changing.absorb(&self.local, step, out) {
+            self.pool.publish(&self.local, env, id, &bundle, out);
         }
     }
 
@@ -211,36 +67,138 @@ impl<C: Core> Replica<C> {
         out: &mut Out,
     ) {
         // IDS-4: a node that lacks ids does not answer a consensus change that would make it a producer.
-        if frame.to != self.config.member.public() || self.ledger.missing_ids().is_some() {
+        if frame.to != self.local.me() || self.local.ledger.missing_ids().is_some() {
             return;
         }
         if let ChangeMessage::Takeover(motion) = &frame.message {
-            return self.receive_motion(journal, &frame.from, motion, out);
-        }
-        let Some((change, ctx)) = self.change() else { return };
-        let step = change.receive(env, &ctx, frame.from, Verified::assume(frame.message));
-        self.changed(env, step, out);
-    }
-
-    /// Tells the consensus change which of its results are final.
-    pub(super) fn settle_results(&mut self, env: &mut Env, block: &Block, out: &mut Out) {
-        for bundle in &self.results_in(block) {
-            let Some((change, ctx)) = self.change() else { return };
-            let step = change.on_result(env, &ctx, bundle);
+            let (changing, cx) = self.changing();
+            changing.receive_motion(&cx, journal, &frame.from, motion, out);
+        } else if let Some(step) = self.changing.receive(&self.local, env, frame) {
             self.changed(env, step, out);
         }
     }
 
-    pub(super) fn results_in(&self, block: &Block) -> Vec<ChangeConsensusResultBundle> {
-        let Some(chain) = self.ledger.chain() else { return Vec::new() };
-        let keys = &chain.keys.at(block.header.id);
-        let ground = executor::RuleContext { keys, ..Self::ground(&self.config, chain) };
-        let results = block.trxs.iter().filter(|t| t.trx_type() == Some(TrxType::Consensus));
-        results
-            .filter_map(|trx| match executor::read_payload(&ground, trx, TrxType::Consensus) {
-                Ok(Payload::Consensus(bundle)) => Some(*bundle),
-                _ => None,
-            })
-            .collect()
+    /// Tells the consensus change which of its results are final.
+    pub(super) fn settle_results(&mut self, env: &mut Env, block: &Block, out: &mut Out) {
+        for bundle in &self.local.results_in(block) {
+            if let Some(step) = self.changing.settle(&self.local, env, bundle) {
+                self.changed(env, step, out);
+            }
+        }
+    }
+
+    /// Counts if that is due, and lets the consensus change follow the approvals in state and pool.
+    pub(super) fn follow_approvals<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        out: &mut Out,
+    ) {
+        let Some(chain) = self.local.chain().filter(|it| it.view().format.has_history()) else {
+            return;
+        };
+        let mut has_changed = self.changing.note_head(env.now, chain.head.id);
+        if self.changing.is_count_due(env.now) {
+            for (id, message) in self.context().votes_to_send() {
+                let text =
+                    match self.send_own(env, journal, TrxType::Govern, &message.to_bytes(), out) {
+                        Ok(trx) => format!("trx {trx} has the votes on proposal {id}"),
+                        Err(error) => format!("cannot send the votes on proposal {id}: {error}"),
+                    };
+                out.trace(Trace::said("APR-3", text));
+            }
+            let (changing, cx) = self.changing();
+            if changing.recount(&cx, journal) {
+                has_changed = true;
+                self.pool.sweep(&self.changing.judge(&self.local), Scope::System);
+            }
+        }
+        if has_changed {
+            self.wake_change(env, out);
+        }
+    }
+
+    /// Ends a view that has lost a producer, if that is due and allowed: by a takeover, or alone (HND-1 to HND-3).
+    pub(super) fn hand_over<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        out: &mut Out,
+    ) {
+        let is_behind = self.fetching.sync.is_behind();
+        let (changing, cx) = self.changing();
+        if changing.note_waiting_change(&cx) {
+            self.take_view_over(env, journal, out);
+        } else if !is_behind
+            && let Some((decision, planned)) = changing.plan_handover(&cx, journal, out)
+        {
+            self.decide(env, &decision, planned, out);
+        }
+    }
+
+    /// Takes every step of a takeover that has become possible.
+    fn take_view_over<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        out: &mut Out,
+    ) {
+        loop {
+            self.changing.drop_idle_motion(&self.local, out);
+            if !(self.fetching.sync.is_behind() && self.changing.awaits_blocks(&self.local)) {
+                let (changing, cx) = self.changing();
+                changing.move_takeover(&cx, journal, out);
+                self.consent(journal, out);
+                self.changing.sign_as_owner(&self.local, out);
+            }
+            let Some(certificate) = self.changing.certify_by_owners(&self.context(), out) else {
+                break;
+            };
+            let pending = self.ordering.take_pending().expect("it has voted");
+            self.certified(env, pending, certificate, out);
+            self.follow_approvals(env, journal, out);
+        }
+        self.changing.send_motion(&self.local, out);
+    }
+
+    /// TKO-6: votes for the block of the motion and consents to it, if this producer may.
+    fn consent<J: Journal<Error: Display>>(&mut self, journal: &J, out: &mut Out) {
+        let Some(consent) = self.changing.due_consent(&self.context(), journal) else { return };
+        if let Some((mut pending, log)) = consent.vote {
+            self.ordering.take_pending();
+            self.local.ledger.record_for_vote(&mut pending, log, out);
+            self.ordering.made_block(self.local.head_id(), pending, out);
+        }
+        self.changing.consent(&self.local, out);
+    }
+
+    /// TKO-10: forgets this producer's vote for the block with this hash, and its motion.
+    pub(super) fn give_up_vote(
+        &mut self,
+        block: &Digest,
+        out: &mut Out,
+    ) -> Result<Reply, CommandError> {
+        let (changing, cx) = self.changing();
+        let reply = changing.give_up_vote(&cx, block, out)?;
+        self.ordering.forget_votes();
+        Ok(reply)
+    }
+
+    /// SUC-1 and SUC-3: does what the roster requires of this member.
+    pub(super) fn succeed<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        out: &mut Out,
+    ) {
+        let Some(item) = self.succession.due_item(&self.local, &self.pool, env, out) else {
+            return;
+        };
+        let text = match self.send_own(env, journal, TrxType::Committee, &item.encode_to_vec(), out)
+        {
+            Ok(id) => format!("trx {id} says {:?}", item.action()),
+            Err(error) => format!("cannot say {:?}: {error}", item.action()),
+        };
+        out.trace(Trace::said("SUC-1", text));
     }
 }

@@ -1,34 +1,31 @@
-//! Handles commands of callers, and trxs that other nodes have gossiped.
+//! Handles the commands of callers, and takes trxs into the pool: those of clients, of peers and of this member.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use prost::Message as _;
-use quorate_consensus::core::{Core, Env, Journal};
+use quorate_consensus::core::{Core, Env, Journal, Time};
 use quorate_ledger::announce::{self, Announcement};
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::govern::{Act, Message, ProposalFile};
 use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::proto::{
-    ActionType, AnnounceType, ChangeConsensusResultBundle, Trx, UpdGroupUserItem,
-};
+use quorate_ledger::proto::{ActionType, AnnounceType};
 use quorate_ledger::result::Reason;
-use quorate_ledger::trx::{self, Sender, TrxType};
-use rand_core::Rng as _;
-use uuid::Builder;
+use quorate_ledger::trx::{Sender, TrxType};
 
-use super::dropping::Scope;
-use super::{Out, Replica};
+use super::Replica;
+use crate::api::{Address, PeerRef};
 use crate::blocks::api::{Command, CommandError, Reply};
 use crate::blocks::change::Wish;
-use crate::executor::access::admit_writes;
-use crate::executor::users::UserError;
-use crate::executor::{self, CheckedTrx, Refusal, RuleContext};
-
-/// A new version 4 UUID, from the random generator of the turn.
-pub(super) fn fresh_uuid(env: &mut Env) -> uuid::Uuid {
-    let mut bytes = [0; 16];
-    env.rng.fill_bytes(&mut bytes);
-    Builder::from_random_bytes(bytes).into_uuid()
-}
+use crate::blocks::govern::{Intent, Manner, Request, Terms};
+use crate::blocks::parts::changing::approvals::may_have_votes;
+use crate::blocks::parts::joining::JoinAnswer;
+use crate::blocks::parts::mempool::{Early, is_ordered, pool_full, under_key_in_force};
+use crate::blocks::parts::owner::Owner;
+use crate::blocks::parts::{Out, send};
+use crate::blocks::wire::{self, Knock};
+use crate::executor::{CheckedTrx, Refusal};
+use crate::limits::DROP_DELAY_MS;
 
 impl From<Refusal> for CommandError {
     fn from(refusal: Refusal) -> Self {
@@ -57,18 +54,18 @@ impl<C: Core> Replica<C> {
             return Ok(Reply::Left);
         }
         if let Command::Join { knock, expiry } = command {
-            self.begin_join(*knock, expiry);
+            self.joining.begin_join(&self.local, *knock, expiry);
             return Ok(Reply::Left);
         }
-        if let Some(error) = self.wrong_seed() {
+        if let Some(error) = self.joining.wrong_seed() {
             return Err(error.into());
         }
-        if let Some(why) = self.certain_refusal()
+        if let Some(why) = self.joining.certain_refusal(&self.local)
             && !matches!(command, Command::Prune { .. })
         {
             return Err(CommandError::Forbidden(why.to_string()));
         }
-        if self.ledger.chain().is_none() {
+        if self.local.chain().is_none() {
             return Err(CommandError::NotReady);
         }
         match command {
@@ -78,16 +75,21 @@ impl<C: Core> Replica<C> {
             }
             Command::Govern(request) => self.govern(env, journal, *request, out),
             Command::Resume => self.ordering.resume_speaking(),
-            Command::SignTakeover(block, signed) => self.sign_takeover(&block, &signed, out),
+            Command::SignTakeover(block, signed) => {
+                self.changing.sign_takeover(&self.local, &block, &signed, out)
+            }
             Command::GiveUpVote(block) => self.give_up_vote(&block, out),
-            Command::Prune { up_to } => self.prune(journal, up_to, out),
+            Command::Prune { .. } if self.fetching.history.reads_blocks() => {
+                let why = "the node still reads its blocks for their hashes; try again later";
+                Err(CommandError::Invalid(why.to_owned()))
+            }
+            Command::Prune { up_to } => self.local.ledger.prune(journal, up_to, out),
             Command::Submit { kind: TrxType::Consensus, .. } => Err(CommandError::Invalid(
                 "CONSENSUS trxs are made by a change of the consensus".to_owned(),
             )),
             Command::Submit { kind, payload } => {
-                self.refuse_in_backlog(kind, &Sender::Key(self.config.member.public()))?;
-                let trx = self.sign(env, kind, &payload)?;
-                let trx_id = self.accept(journal, trx, out)?;
+                self.refuse_in_backlog(kind, &Sender::Key(self.local.me()))?;
+                let trx_id = self.send_own(env, journal, kind, &payload, out)?;
                 Ok(Reply::Accepted { trx_id })
             }
             Command::SubmitChecked(trx) => {
@@ -96,7 +98,7 @@ impl<C: Core> Replica<C> {
                     self.refuse_in_backlog(trx.kind, &trx.sender)?;
                 }
                 // The key may have changed since another thread has sealed it.
-                let trx = self.under_key_in_force(env, trx);
+                let trx = under_key_in_force(&self.local, env, trx);
                 Ok(Reply::Accepted { trx_id: self.accept(journal, trx, out)? })
             }
             Command::SubmitAll(trxs) => self.accept_all(env, journal, trxs, out),
@@ -106,27 +108,28 @@ impl<C: Core> Replica<C> {
                 {
                     self.refuse_in_backlog(trx.trx_type().unwrap_or(TrxType::Post), &sender)?;
                 }
-                let trx = CheckedTrx::new(*trx, self.group()).map_err(Refusal::from)?;
+                let trx = CheckedTrx::new(*trx, self.local.group()).map_err(Refusal::from)?;
                 Ok(Reply::Accepted { trx_id: self.accept(journal, trx, out)? })
             }
             Command::Announce { action, kind, memo } => {
                 if (kind, action) == (AnnounceType::AsProducer, ActionType::Add)
-                    && self.ledger.missing_ids().is_some()
-                    && self.view().is_some_and(|view| !view.format.expires_ids())
+                    && self.local.ledger.missing_ids().is_some()
+                    && self.local.view().is_some_and(|view| !view.format.expires_ids())
                 {
                     return Err(CommandError::Invalid(format!(
                         "the ledger of this node begins with block {}, so it can be a producer only \
                          from block format 4 on; the owner can raise the format with `quorate group \
                          upgrade {}`",
-                        self.ledger.first(),
-                        self.group()
+                        self.local.ledger.first(),
+                        self.local.group()
                     )));
                 }
-                let encrypt_pubkey = self.config.encrypt.public().to_string();
+                let encrypt_pubkey = self.local.config.encrypt.public().to_string();
                 let announcement = Announcement { action, kind, encrypt_pubkey, memo };
-                let item = announce::build(&self.config.member, self.group(), &announcement);
-                let trx = self.sign(env, TrxType::Announce, &item.encode_to_vec())?;
-                let trx_id = self.accept(journal, trx, out)?;
+                let item =
+                    announce::build(&self.local.config.member, self.local.group(), &announcement);
+                let trx_id =
+                    self.send_own(env, journal, TrxType::Announce, &item.encode_to_vec(), out)?;
                 Ok(Reply::Announced { item: Box::new(item), trx_id })
             }
             Command::ChangeConsensus {
@@ -152,12 +155,12 @@ impl<C: Core> Replica<C> {
 
     /// Whether each account has a share of the pool.
     pub(super) fn shares_pool(&self) -> bool {
-        self.view().is_some_and(|view| view.format.has_history())
+        self.local.view().is_some_and(|view| view.format.has_history())
     }
 
     /// In how many milliseconds a sender should try again, if a backlog refuses its trxs (SHR-4).
     pub(super) fn backlog_of(&self, sender: &Sender) -> Option<u64> {
-        let backlog = self.pool.backlog(self.now).max(self.ordering.flow.full_for());
+        let backlog = self.pool.backlog(self.local.now).max(self.ordering.flow().full_for());
         backlog.filter(|_| !(self.shares_pool() && self.pool.has_small_share(sender)))
     }
 
@@ -173,35 +176,17 @@ impl<C: Core> Replica<C> {
         }
     }
 
-    /// Encrypts and signs a trx of this node's member; the result passes TRX-1.
-    pub(super) fn sign(
-        &self,
+    /// Signs and accepts a trx of this node's member.
+    pub(super) fn send_own<J: Journal<Error: Display>>(
+        &mut self,
         env: &mut Env,
+        journal: &J,
         kind: TrxType,
         payload: &[u8],
-    ) -> Result<CheckedTrx, CommandError> {
-        let readers = match self.ledger.chain() {
-            Some(chain) if self.author.is_private(kind) => {
-                executor::users::readers(&chain.documents, &chain.state)
-            }
-            _ => Vec::new(),
-        };
-        let now = env.now;
-        let draft = self.author.draft_at(&mut env.rng, || self.stamp(now), kind, payload, &readers);
-        Ok(self.author.sign(draft?))
-    }
-
-    /// Whether this node has the key of a trx's sender.
-    pub(super) fn can_sign(&self, trx: &Trx) -> bool {
-        trx.sender_pubkey == self.config.member.public().to_string()
-    }
-
-    /// Signs an own trx again, with the same id and data and a later expiry. Of two signed copies,
-    /// pools keep the one with the later TimeStamp. One nanosecond more is enough, and keeps the
-    /// trx in its place among those of its sender.
-    pub(super) fn sign_again(&self, old: &Trx, now_ns: i64) -> CheckedTrx {
-        let (stamp, expires) = (old.time_stamp.saturating_add(1), trx::expiry(now_ns));
-        CheckedTrx::assume(trx::renew(&self.config.member, old, stamp, expires))
+        out: &mut Out,
+    ) -> Result<TrxId, CommandError> {
+        let trx = self.local.sign(env, kind, payload)?;
+        self.accept(journal, trx, out)
     }
 
     /// Accepts a trx of a client of this node: checks it by the rules against the present state,
@@ -218,17 +203,17 @@ impl<C: Core> Replica<C> {
         if trx.kind == TrxType::Committee {
             self.succession.sent(id);
         }
-        if self.is_ordered(journal, &id)? {
+        if is_ordered(&self.local, journal, &id)? {
             return Err(CommandError::IdTaken { is_ordered: true });
         }
-        self.check_id_is_free(&trx)?;
-        let is_guest = self.shares_pool() && !trx.sender.is(&self.config.member.public());
+        self.pool.check_id_is_free(&trx)?;
+        let is_guest = self.shares_pool() && !trx.sender.is(&self.local.me());
         if is_guest && !self.pool.has_room_for_guest(&trx) {
-            return Err(self.pool_full());
+            return Err(pool_full(&self.local));
         }
-        self.count_later(&trx);
-        let accepted = self.pool.accept(self.now, id, trx, out);
-        accepted.map(|()| id).map_err(|_| self.pool_full())
+        self.changing.count_later(&self.local, &trx);
+        let accepted = self.pool.accept(self.local.now, id, trx, out);
+        accepted.map(|()| id).map_err(|_| pool_full(&self.local))
     }
 
     /// [`Command::SubmitAll`]. Nothing changes before all trxs have passed.
@@ -240,7 +225,7 @@ impl<C: Core> Replica<C> {
         out: &mut Out,
     ) -> Result<Reply, CommandError> {
         let (mut fresh, mut repeated, mut ids) = (Vec::new(), Vec::new(), BTreeSet::new());
-        let member = self.config.member.public();
+        let member = self.local.me();
         for trx in trxs {
             let is_content = matches!(trx.kind, TrxType::Post | TrxType::MapWrite);
             if !is_content || !trx.sender.is(&member) || !ids.insert(trx.id) {
@@ -248,133 +233,190 @@ impl<C: Core> Replica<C> {
                     "only different posts and writes of this node's member are taken together";
                 return Err(CommandError::Invalid(text.to_owned()));
             }
-            if self.pool.is_own(&trx.id) || self.is_ordered(journal, &trx.id)? {
+            if self.pool.is_own(&trx.id) || is_ordered(&self.local, journal, &trx.id)? {
                 repeated.push(trx.id);
                 continue;
             }
             self.refuse_in_backlog(trx.kind, &trx.sender)?;
-            let trx = self.under_key_in_force(env, trx);
+            let trx = under_key_in_force(&self.local, env, trx);
             self.admit_own(&trx)?;
-            self.check_id_is_free(&trx)?;
+            self.pool.check_id_is_free(&trx)?;
             fresh.push(trx);
         }
         if !self.pool.has_room_for(&fresh) {
-            return Err(self.pool_full());
+            return Err(pool_full(&self.local));
         }
         for trx in fresh {
-            self.pool.accept(self.now, trx.id, trx, out).expect("the pool has room for all");
+            self.pool.accept(self.local.now, trx.id, trx, out).expect("the pool has room for all");
         }
         Ok(Reply::AcceptedAll { repeated })
-    }
-
-    /// Checks a trx of a client by the rules against the present state.
-    fn admit_own(&self, trx: &CheckedTrx) -> Result<(), CommandError> {
-        let chain = self.ledger.chain().ok_or(CommandError::NotReady)?;
-        let ground = Self::ground(&self.config, chain);
-        self.check_key_is_current(chain, trx)?;
-        let admitted = executor::admit(&ground, trx, self.time(self.now))?;
-        if let executor::Payload::Consensus(_) = admitted.payload {
-            let text = "CONSENSUS trxs are made by a change of the consensus";
-            return Err(CommandError::Invalid(text.to_owned()));
-        }
-        self.admit_payload(chain, trx, &admitted)?;
-        // BAT-4: the node can cut a batch of its own member apart, and so tell each caller at once.
-        let is_members = trx.sender.is(&self.config.member.public());
-        for part in if is_members { admitted.parts() } else { std::slice::from_ref(&*admitted) } {
-            admit_writes(&ground, chain.view(), &chain.state, &part.sender, &part.payload)?;
-        }
-        self.check_wraps(chain, trx)?;
-        if let executor::Payload::User(item) = &admitted.payload {
-            executor::users::admit(&ground, item)?;
-            if let Some(waits) = self.other_change_of_user(&ground, &trx.id, item) {
-                return Err(UserError::Waits(waits).into());
-            }
-        }
-        Ok(())
-    }
-
-    fn is_ordered<J: Journal<Error: Display>>(
-        &self,
-        journal: &J,
-        id: &TrxId,
-    ) -> Result<bool, CommandError> {
-        let packaged = self.ledger.packaged(journal, id, BlockId(u64::MAX));
-        packaged.map_err(|error| CommandError::Stalled(error.to_string()))
-    }
-
-    /// Refuses a trx if another one with its id waits.
-    fn check_id_is_free(&self, trx: &CheckedTrx) -> Result<(), CommandError> {
-        match self.pool.get(&trx.id) {
-            Some(known) if known.trx.digest() != trx.trx.digest() => {
-                Err(CommandError::IdTaken { is_ordered: false })
-            }
-            _ => Ok(()),
-        }
-    }
-
-    fn pool_full(&self) -> CommandError {
-        CommandError::PoolFull { retry_ms: self.view().map_or(0, |view| view.interval_ms) }
-    }
-
-    /// Another own trx in the pool that approves or removes the same user. Two of them could be
-    /// ordered the wrong way round, and a user whom the owner has removed would read later posts.
-    fn other_change_of_user(
-        &self,
-        ground: &RuleContext<'_>,
-        of: &TrxId,
-        item: &UpdGroupUserItem,
-    ) -> Option<TrxId> {
-        let user = Sender::parse(&item.user_pubkey);
-        let same = |id: &&TrxId| {
-            let trx = self.pool.get(id).map(|checked| &checked.trx);
-            let trx = trx.filter(|trx| trx.trx_type() == Some(TrxType::User));
-            let payload = trx.map(|trx| executor::read_payload(ground, trx, TrxType::User));
-            let Some(Ok(executor::Payload::User(other))) = payload else { return false };
-            *id != of && Sender::parse(&other.user_pubkey) == user
-        };
-        self.pool.own().find(same).copied()
-    }
-
-    /// Orders the result of a consensus change as a CONSENSUS trx of its signer. The pool's limits
-    /// do not apply, because the result has been promised.
-    pub(super) fn publish(
-        &mut self,
-        env: &mut Env,
-        id: TrxId,
-        bundle: &ChangeConsensusResultBundle,
-        out: &mut Out,
-    ) {
-        let now = self.stamp(env.now);
-        let Some(chain) = self.ledger.chain() else { return };
-        let known = bundle
-            .req
-            .as_ref()
-            .is_none_or(|req| executor::known_request(&chain.state, &req.req_id));
-        if known || self.pool.is_own(&id) {
-            return;
-        }
-        let descriptor = &self.config.descriptor;
-        let payload = bundle.encode_to_vec();
-        // While this node lacks the key in force, the result waits under the one before (KEY-6).
-        let Some((.., key)) = chain.keys.used().next_back() else { return };
-        let data = trx::encrypt_payload(key, &mut env.rng, &payload);
-        let expires = trx::expiry(now);
-        let kind = TrxType::Consensus;
-        let trx = trx::build(&self.config.member, descriptor.id, kind, data, id, now, expires);
-        let trx = CheckedTrx::assume(trx);
-        self.pool.judge_later(env.now, chain.head.id, Scope::System);
-        self.pool.accept_promised(env.now, id, trx, out);
     }
 
     /// Handles a gossiped trx whose signature was checked. Only producers keep it, unless it is a GOVERN trx.
     pub(super) fn gossiped<J: Journal>(&mut self, journal: &J, trx: CheckedTrx) {
         let id = trx.id;
-        self.names.wanted.iter_mut().for_each(|wanted| wanted.offer(&trx));
+        self.ordering.offer_named(&trx);
         if self.keeps(&trx)
             && !self.pool.has_bytes(&id, &trx.bytes)
-            && !self.ledger.packaged(journal, &id, BlockId(u64::MAX)).unwrap_or(true)
+            && !self.local.ledger.packaged(journal, &id, BlockId(u64::MAX)).unwrap_or(true)
         {
-            self.offer(self.now, id, trx);
+            self.offer((self.local.now, id, trx));
         }
+    }
+
+    fn admit_own(&self, trx: &CheckedTrx) -> Result<(), CommandError> {
+        let orders =
+            self.ordering.is_producer() && self.ordering.silence(self.local.head_id()).is_none();
+        self.changing.judge(&self.local).admit_own(&self.pool, trx, orders)
+    }
+
+    /// APR-1: whether this node keeps a gossiped trx.
+    fn keeps(&self, trx: &CheckedTrx) -> bool {
+        self.ordering.is_producer() || may_have_votes(&self.local, trx)
+    }
+
+    /// DRP-4: gives the pool a gossiped trx that is not in the ledger.
+    pub(super) fn offer(&mut self, (came, id, trx): Early) {
+        self.changing.count_later(&self.local, &trx);
+        if self.keeps(&trx) {
+            self.pool.offer(&self.changing.judge(&self.local), (came, id, trx));
+        }
+    }
+
+    /// DRP-3: drops the own trxs that the rules refuse, unless this node lacks blocks.
+    pub(super) fn drop_refused(&mut self, out: &mut Out) {
+        let is_behind = |since: Time| {
+            if self.ordering.is_producer() {
+                self.ordering.is_behind(self.local.head_id())
+            } else {
+                self.fetching.sync.is_behind() && self.local.now < since.after(DROP_DELAY_MS)
+            }
+        };
+        self.pool.drop_refused(&self.changing.judge(&self.local), is_behind, out);
+    }
+
+    /// Answers a peer that asks to join, and orders its join if its invitation is open.
+    pub(super) fn answer_join<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        peer: &PeerRef,
+        request: &Knock,
+        out: &mut Out,
+    ) {
+        let answer = match self.joining.answer_join(&self.local, &self.pool, peer, request) {
+            None => None,
+            Some(JoinAnswer::Known(admission)) => Some(admission),
+            Some(JoinAnswer::Order(payload)) => {
+                let Ok(trx) = self.local.sign(env, TrxType::Govern, &payload) else { return };
+                let accepted = self.accept(journal, trx, out);
+                self.joining.note_join(env.now, &request.join, accepted, out)
+            }
+        };
+        if let Some(answer) = answer {
+            let packet = wire::encode_admission(
+                &self.local.group(),
+                Some(&request.join.invitation),
+                &answer,
+            );
+            send(Address::Peer(peer.clone()), packet, out);
+        }
+    }
+
+    /// KEY-8: says that this member holds a generation which waits for it.
+    pub(super) fn confirm_key<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        out: &mut Out,
+    ) {
+        if let Some(generation) = self.keeper.due_confirmation(&self.local, &self.pool) {
+            let payload = Message::Holds(generation.0).to_bytes();
+            let sent = self.send_own(env, journal, TrxType::Govern, &payload, out);
+            self.keeper.note_confirmation(generation, sent, out);
+        }
+    }
+
+    fn govern<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        request: Request,
+        out: &mut Out,
+    ) -> Result<Reply, CommandError> {
+        let message = match request {
+            Request::Act(intent, terms) => return self.act(env, journal, intent, &terms, out),
+            Request::Vote(id, verdict) => {
+                let owner = Owner::of(&self.local);
+                let pooled = self.waiting_proposals(owner.governed()?.0).remove(&id);
+                owner.vote(&id, pooled, verdict)?
+            }
+            Request::Send(message) => message,
+        };
+        Owner::of(&self.local).governed()?;
+        let trx_id = self.send_own(env, journal, TrxType::Govern, &message.to_bytes(), out)?;
+        Ok(Reply::Accepted { trx_id })
+    }
+
+    /// Chooses between a direct act and a proposal.
+    ///
+    /// The rules decide whether an item needs a proposal, so that this choice cannot differ from theirs.
+    fn act<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        intent: Intent,
+        terms: &Terms,
+        out: &mut Out,
+    ) -> Result<Reply, CommandError> {
+        if let Intent::Item { kind, payload } = &intent
+            && terms.manner != Manner::Draft
+            && !Owner::of(&self.local).admits_as_owner(*kind, payload, terms)
+        {
+            match self.send_own(env, journal, *kind, payload, out) {
+                Err(CommandError::Refused(Reason::NeedsProposal, _)) => {}
+                sent => return sent.map(|trx_id| Reply::Accepted { trx_id }),
+            }
+        }
+        if let Intent::Change(wish) = intent {
+            if Owner::of(&self.local).acts_directly(terms) {
+                return self.start_change(env, wish, out);
+            }
+            if terms.manner != Manner::Draft && Owner::of(&self.local).governed().is_err() {
+                return Err(CommandError::NotOwner);
+            }
+            Owner::of(&self.local).may_propose(terms)?;
+            let act =
+                Act::Change(Box::new(self.changing.request_change(&self.local, env, wish)?));
+            return self.propose_acts(env, journal, vec![act], terms, out);
+        }
+        let (mut acts, leaving) = Owner::of(&self.local).plan(env, intent, terms)?;
+        if let Some(leaving) = leaving {
+            let (changing, cx) = self.changing();
+            let request = changing.request_without(&cx, env, &leaving)?;
+            acts.extend(request.map(|request| Act::Change(Box::new(request))));
+        }
+        self.propose_acts(env, journal, acts, terms, out)
+    }
+
+    /// Proposes acts with this member's approval, or drafts them for other owners.
+    fn propose_acts<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        acts: Vec<Act>,
+        terms: &Terms,
+        out: &mut Out,
+    ) -> Result<Reply, CommandError> {
+        let owner = Owner::of(&self.local);
+        let proposal = owner.draft(env, acts, terms)?;
+        if terms.manner == Manner::Draft {
+            let (chain, _) = owner.governed()?;
+            return Ok(Reply::Drafted(Box::new(ProposalFile::new(proposal, &[], &chain.state))));
+        }
+        let (id, expiry) = (proposal.digest(), proposal.expiry);
+        let payload = Message::propose(&self.local.config.member, proposal).to_bytes();
+        let trx_id = self.send_own(env, journal, TrxType::Govern, &payload, out)?;
+        Ok(Reply::Proposed { trx_id, proposal: id, expiry })
     }
 }

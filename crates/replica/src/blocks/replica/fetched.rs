@@ -1,5 +1,7 @@
-//! Checks and applies certified blocks of other nodes (CUP-4, CUP-5).
+//! Takes into the ledger what peers have sent: genesis documents, certified blocks (CUP-4, CUP-5), a state, ids, keys
+//! and the history.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 
@@ -8,19 +10,25 @@ use quorate_consensus::limits::FUTURE_EPOCHS;
 use quorate_consensus::trace::Trace;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
-use quorate_ledger::changes::WriteLog;
 use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::group::GroupDescriptor;
+use quorate_ledger::group::{DocumentsError, GenesisDocuments};
 use quorate_ledger::ids::{BlockId, TrxId};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::summary::CharterError;
+use uuid::Uuid;
 
-use super::ordering::accuse_signers;
-use super::{Out, Replica};
+use super::Replica;
 use crate::api::PeerRef;
-use crate::blocks::block_maker::{self, Pending};
-use crate::blocks::wire::InboundBlock;
-use crate::executor::{self, CheckedTrx, RuleContext};
+use crate::blocks::api::{Notice, Output};
+use crate::blocks::block_maker;
+use crate::blocks::parts::Out;
+use crate::blocks::parts::fetching::backfill::Demand;
+use crate::blocks::parts::genesis::is_original;
+use crate::blocks::parts::joining::seed;
+use crate::blocks::parts::ledger::Chain;
+use crate::blocks::parts::mempool::Scope;
+use crate::blocks::parts::ordering::accuse_signers;
+use crate::blocks::wire::{IdPage, InboundBlock, Wraps};
 
 /// What the replica did with a block of a peer.
 enum BlockVerdict {
@@ -39,8 +47,56 @@ enum BlockVerdict {
 }
 
 impl<C: Core> Replica<C> {
+    /// Handles genesis documents of a peer.
+    pub(super) fn take_genesis(
+        &mut self,
+        env: &mut Env,
+        documents: GenesisDocuments,
+        out: &mut Out,
+    ) {
+        if self.local.chain().is_some() {
+            return;
+        }
+        if !is_original(&documents) {
+            out.trace(Trace::said("GENESIS", "genesis documents of a peer are altered".to_owned()));
+            return;
+        }
+        let keys = self.local.config.key_ring(self.keeper.stored());
+        match Chain::new::<C::Generation>(&self.local.config.descriptor, keys, documents) {
+            Err(error) => {
+                let text = format!("genesis documents of a peer are wrong: {error}");
+                out.trace(Trace::said("GENESIS", text));
+                if let DocumentsError::Charter(error) = error {
+                    self.joining.refuse_seed(&self.local, error);
+                }
+            }
+            Ok(chain) => {
+                self.local.ledger.begin(chain, out);
+                self.ready(env, out);
+            }
+        }
+    }
+
+    /// Begins to use the group. At first this member only follows it.
+    fn ready(&mut self, env: &mut Env, out: &mut Out) {
+        self.follow_keys(env, out);
+        let step = self.changing.restore_change(&self.local, env, Vec::new(), &BTreeMap::new());
+        let chain = self.local.chain().expect("called with a chain");
+        self.fetching.follow(&self.local);
+        self.ordering.follow(chain);
+        self.pool.judge_later(env.now, chain.head.id, Scope::All);
+        let view = Arc::clone(chain.view());
+        out.output(Output::Notice(Notice::Ready));
+        self.local.ledger.announce_views(out);
+        out.output(Output::Notice(Notice::ViewInstalled(Arc::clone(&view))));
+        if !self.regain(env, &view, out) {
+            self.without_keys(&view, out);
+        }
+        self.changed(env, step, out);
+    }
+
     /// Handles blocks of a peer, whether they answer a fetch or came by gossip.
-    pub(super) fn blocks<J: Journal<Error: Display>>(
+    pub(super) fn take_blocks<J: Journal<Error: Display>>(
         &mut self,
         env: &mut Env,
         journal: &J,
@@ -48,6 +104,15 @@ impl<C: Core> Replica<C> {
         blocks: &[InboundBlock],
         out: &mut Out,
     ) {
+        if self.fetching.history.collect(&self.local, journal, peer, blocks, out) {
+            return;
+        }
+        if let Some((bootstrap, chain)) = self.fetching.sync.bootstrap().zip(self.local.chain()) {
+            bootstrap.checkpoint_block((&self.local.config, chain), blocks);
+        }
+        if !self.fetching.sync.follows_blocks() {
+            return;
+        }
         let (mut applied, mut wrong, mut ahead) = (0, false, false);
         for block in blocks {
             match self.take_block(env, journal, block, out) {
@@ -57,15 +122,15 @@ impl<C: Core> Replica<C> {
                 }
                 BlockVerdict::Known => {}
                 BlockVerdict::Ahead(id) => {
-                    let head = self.ledger.head_id();
-                    self.sync.claim(peer, id, head);
+                    let head = self.local.head_id();
+                    self.fetching.sync.claim(peer, id, head);
                     ahead = true;
                     break;
                 }
                 BlockVerdict::Sealed(id) => {
                     // The peer has executed the block, so it has the key. It is asked for the block again afterwards.
-                    self.keeper.suggest(env.now, peer);
-                    self.sync.claim(peer, id, self.ledger.head_id());
+                    self.fetching.keys.suggest(env.now, peer);
+                    self.fetching.sync.claim(peer, id, self.local.head_id());
                     ahead = true;
                     break;
                 }
@@ -82,19 +147,19 @@ impl<C: Core> Replica<C> {
         }
         // Blocks that begin further ahead than any fetch asked for are gossip.
         let is_gossip = ahead && applied == 0 && !wrong;
-        if let Some(chain) = self.ledger.chain()
+        if let Some(chain) = self.local.chain()
             && !is_gossip
         {
-            self.sync.answered(peer, applied, wrong, chain.head.id);
+            self.fetching.sync.answered(peer, applied, wrong, chain.head.id);
         }
     }
 
     /// FLW-5, FLW-6: until when this node begins no fetch, and gives up none.
     pub(super) fn fetch_waits_until(&self) -> Time {
-        let catchup = self.sync.catchup();
+        let catchup = self.fetching.sync.catchup();
         if catchup.awaits_answer() {
-            self.ordering.flow.fetch_until()
-        } else if catchup.claims_above(BlockId(self.ledger.head_id().0 + FUTURE_EPOCHS)) {
+            self.ordering.flow().fetch_until()
+        } else if catchup.claims_above(BlockId(self.local.head_id().0 + FUTURE_EPOCHS)) {
             // The core keeps no proposals of epochs that far ahead.
             Time(0)
         } else {
@@ -104,7 +169,7 @@ impl<C: Core> Replica<C> {
 
     /// Handles the answer of a peer that refuses. The status says so until this node's head advances.
     pub(super) fn refused(&mut self, peer: &PeerRef) {
-        if self.sync.refused(peer, self.ledger.head_id()) {
+        if self.fetching.sync.refused(peer, self.local.head_id()) {
             self.watch.note_refusal();
         }
     }
@@ -112,10 +177,12 @@ impl<C: Core> Replica<C> {
     /// BST-1 to BST-5: continues the download of a state, and follows the ledger from there once it is
     /// whole.
     pub(super) fn fetch_state(&mut self, env: &mut Env, out: &mut Out) {
-        let Some(chain) = self.ledger.chain() else { return };
-        if let Some(downloaded) = self.sync.fetch_state(env.now, &self.config, chain, out) {
-            self.ledger.take_over(downloaded, out);
-            self.compare_seed();
+        let Some(chain) = self.local.chain() else { return };
+        if let Some(downloaded) =
+            self.fetching.sync.fetch_state(env.now, &self.local.config, chain, out)
+        {
+            self.local.ledger.take_over(downloaded, out);
+            self.joining.compare_seed(&self.local);
             self.ready(env, out);
         }
     }
@@ -127,7 +194,7 @@ impl<C: Core> Replica<C> {
         inbound: &InboundBlock,
         out: &mut Out,
     ) -> BlockVerdict {
-        let Some(chain) = self.ledger.chain() else { return BlockVerdict::Known };
+        let Some(chain) = self.local.chain() else { return BlockVerdict::Known };
         let (block, certificate) = inbound.bytes();
         if Block::peek(block).is_ok_and(|header| header.id <= chain.head.id) {
             return BlockVerdict::Known;
@@ -151,7 +218,7 @@ impl<C: Core> Replica<C> {
             Err(error) => return BlockVerdict::Wrong(error.to_string()),
         };
         let view = chain.view();
-        let linked = block_maker::check_link(&block, self.group(), &chain.head, view);
+        let linked = block_maker::check_link(&block, self.local.group(), &chain.head, view);
         if let Err(error) = linked.and_then(|()| chain.check_lineage(&block, Some(&certificate))) {
             return BlockVerdict::Wrong(error.to_string());
         }
@@ -170,10 +237,22 @@ impl<C: Core> Replica<C> {
         }
         self.ordering.recognise(env, &chain.head, &block.header, &certificate, out);
         let pooled = |id: &TrxId| inbound.trxs().get(id).or_else(|| self.pool.get(id)).cloned();
-        match self.execute_block(journal, &self.config.descriptor, Arc::clone(&block), &pooled) {
+        match self.local.execute_block::<C::Generation, J>(
+            journal,
+            &self.local.config.descriptor,
+            Arc::clone(&block),
+            &pooled,
+        ) {
             Err(error) => BlockVerdict::Unread(error.to_string()),
-            Ok(Err(why)) if self.suits_other_encryption(journal, block, &certificate) => {
-                self.refuse_seed(CharterError::Seed("encryption type"));
+            Ok(Err(why))
+                if seed::suits_other_encryption::<C::Generation, J>(
+                    &self.local,
+                    journal,
+                    block,
+                    &certificate,
+                ) =>
+            {
+                self.joining.refuse_seed(&self.local, CharterError::Seed("encryption type"));
                 BlockVerdict::Wrong(why)
             }
             Ok(Err(why)) => {
@@ -185,37 +264,57 @@ impl<C: Core> Replica<C> {
             Ok(Ok((pending, log))) => {
                 // TKO-4: the block replaces any that this member has voted for.
                 self.ordering.take_pending();
-                self.ledger.record_block(&pending, log, out);
+                self.local.ledger.record_block(&pending, log, out);
                 self.certified(env, pending, certificate, out);
                 BlockVerdict::Applied
             }
         }
     }
 
-    /// Checks the trxs of a block of others that follows the head, and executes them. The inner error says which rule
-    /// the block breaks.
-    pub(super) fn execute_block<J: Journal>(
-        &self,
-        journal: &J,
-        descriptor: &GroupDescriptor,
-        block: Arc<Block>,
-        pooled: &dyn Fn(&TrxId) -> Option<CheckedTrx>,
-    ) -> Result<Result<(Pending, WriteLog), String>, J::Error> {
-        let (chain, id) = (self.ledger.chain().expect("a block follows a chain"), block.header.id);
-        let replayed = executor::replay::<C::Generation, _>(
-            &RuleContext { descriptor, state: &chain.state, keys: &chain.keys },
-            chain.view(),
-            chain.head.parent(),
-            &block,
-            &executor::LedgerLookup {
-                pooled,
-                packaged: &|trx| self.ledger.packaged(journal, trx, id),
-            },
-        )?;
-        Ok(replayed.map_err(|error| error.to_string()).and_then(|replayed| {
-            let tree = chain.checked_tree_after(&block.header, &replayed.writes);
-            let tree = tree.map_err(|error| error.to_string())?;
-            Ok((Pending::new(block, replayed.writes, replayed.next_view, tree), replayed.log))
-        }))
+    /// RST-1: whether this node fetches blocks. The marks of a quorum show a resting producer that it lacks none.
+    pub(super) fn asks_for_blocks(&self) -> bool {
+        self.local.lacks_key().is_none()
+            && (self.fetching.sync.is_busy() || !self.ordering.rests(&self.pool))
+    }
+
+    /// KEY-3: takes the good ones among the wraps of a peer.
+    pub(super) fn take_wraps(&mut self, env: &mut Env, wraps: &Wraps, out: &mut Out) {
+        for (generation, wrap) in wraps {
+            if self.local.ledger.take_key(*generation, wrap) {
+                out.trace(Trace::said("KEY-3", format!("has got generation {generation}")));
+            }
+        }
+        self.follow_keys(env, out);
+    }
+
+    /// IDS-3: handles a page of earlier trx ids.
+    pub(super) fn take_ids(&mut self, page: IdPage, out: &mut Out) {
+        let Some((first, ids)) = self.fetching.ids.take_page(&self.local, page, out) else {
+            return;
+        };
+        for id in ids.iter().flatten() {
+            self.pool.remove_earlier(&TrxId(Uuid::from_bytes(*id)), out);
+        }
+        self.local.ledger.add_earlier_ids(first, ids, out);
+    }
+
+    pub(super) fn history_demand(&self) -> Demand {
+        Demand { upgrade: self.changing.upgrade(), is_producer: self.ordering.is_producer() }
+    }
+
+    /// Takes the next step towards the history, if that is due. It reads the journal, so it runs before a turn changes
+    /// the ledger.
+    pub(super) fn fill_history<J: Journal>(&mut self, env: &mut Env, journal: &J, out: &mut Out) {
+        let (demand, history) = (self.history_demand(), &mut self.fetching.history);
+        let Some(blanked) = history.due(&self.local, demand) else { return };
+        if history.replaces_edge(&self.local, blanked) {
+            self.local.ledger.drop_edge();
+        }
+        if let Some(edge) = history.fill(&self.local, demand, journal, blanked, out) {
+            self.local.ledger.set_edge(edge, out);
+            if demand.upgrade.is_some() {
+                self.wake_change(env, out);
+            }
+        }
     }
 }

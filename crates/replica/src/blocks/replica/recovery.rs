@@ -17,63 +17,36 @@ use quorate_crypto::view::ViewKey;
 use quorate_ledger::block::Block;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::ids::{BlockId, Epoch, ViewNumber};
-use quorate_ledger::keyring::Generation;
+use quorate_ledger::ids::{Epoch, ViewNumber};
 use quorate_ledger::view::View;
 
-use super::approvals::Approvals;
-use super::backfill::Backfill;
-use super::blocks::{VIEW_SECRET, view_secret};
-use super::changing::Changing;
-use super::dropping::Scope;
-use super::earlier_ids::IdFetch;
-use super::genesis::{self, GENESIS_NOTE};
-use super::heads::FreshHeads;
-use super::keys::{KEYS_SECRET, KeyKeeper};
-use super::ledger::lineage::EDGE_NOTE;
-use super::ledger::{Chain, Ledger, PENDING_NOTE};
-use super::mempool::Mempool;
-use super::ordering::recall::{self, Past};
-use super::ordering::resting::REST_NOTE;
-use super::ordering::{EPOCH_NOTE, JointKey, Noted, Ordering, RecoveredProducer};
-use super::succession::Succession;
-use super::sync::Syncer;
-use super::takeover::Taking;
-use super::waiting::Watch;
-use super::{Out, Replica};
+use super::Replica;
 use crate::blocks::api::{GroupConfig, Notice, Output};
 use crate::blocks::author::Author;
 use crate::blocks::block_maker::Pending;
-use crate::blocks::names::{Names, Shelf};
+use crate::blocks::names::StoredTrxs;
+use crate::blocks::parts::Out;
+use crate::blocks::parts::changing::Changing;
+use crate::blocks::parts::fetching::Fetching;
+use crate::blocks::parts::fetching::backfill::Backfill;
+use crate::blocks::parts::genesis::{self, GENESIS_NOTE};
+use crate::blocks::parts::joining::Joining;
+use crate::blocks::parts::keys::{KEYS_SECRET, KeyKeeper};
+use crate::blocks::parts::ledger::lineage::EDGE_NOTE;
+use crate::blocks::parts::ledger::{Chain, Ledger, PENDING_NOTE};
+use crate::blocks::parts::local::Local;
+use crate::blocks::parts::mempool::{Mempool, Scope};
+use crate::blocks::parts::opening::{Notes, OpenError, damaged};
+use crate::blocks::parts::ordering::recall::{self, Past};
+use crate::blocks::parts::ordering::resting::REST_NOTE;
+use crate::blocks::parts::ordering::view_keys::{
+    VIEW_SECRET, decode_secret, encode_secret, keep_keys, view_secret,
+};
+use crate::blocks::parts::ordering::{EPOCH_NOTE, Noted, Ordering, RecoveredProducer};
+use crate::blocks::parts::serving::HeadSigner;
+use crate::blocks::parts::succession::Succession;
+use crate::blocks::parts::waiting::Watch;
 use crate::blocks::wire::Spoken;
-
-/// Keys and contents of the notes of one topic.
-pub(super) type Notes = Vec<(Vec<u8>, Arc<[u8]>)>;
-
-/// Why a group could not be opened.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum OpenError {
-    /// The journal could not be read.
-    #[error("local data could not be read: {0}")]
-    Journal(String),
-    /// The recovered data are not a ledger of this group.
-    #[error("local data is damaged: {0}")]
-    Damaged(String),
-    /// The genesis documents could not be made, or do not verify.
-    #[error("genesis documents: {0}")]
-    Documents(String),
-    /// A block cannot be executed without a generation of the group's key.
-    #[error("block {block} cannot be executed without generation {generation} of the group's key")]
-    NoKey {
-        /// The block.
-        block: BlockId,
-        /// The first generation that is lacking.
-        generation: Generation,
-    },
-    /// Only the owner's node can create the group.
-    #[error("only the owner's key can create the group")]
-    NotOwner,
-}
 
 /// A view in which a group is opened although nobody has decided on it. Only predictions use this:
 /// they ask how a committee orders, not how it is formed. A node never does.
@@ -83,10 +56,6 @@ pub struct Assumed<K> {
     pub view: View,
     /// This member's keys in the view, if it is a producer.
     pub keys: Option<(ViewKey, K)>,
-}
-
-pub(super) fn damaged(what: impl Into<String>) -> OpenError {
-    OpenError::Damaged(what.into())
 }
 
 /// What the journal has recovered beside the ledger, sorted by the part of the replica that needs
@@ -200,9 +169,9 @@ impl<C: Core> Replica<C> {
         else {
             return false;
         };
-        let keys = Self::decode_secret(&unreached.secret);
+        let keys = decode_secret::<C>(&unreached.secret);
         let (Some(keys), true) = (keys, unreached.view == view.number) else { return false };
-        let head = self.ledger.head_id();
+        let head = self.local.head_id();
         let epoch = self.ordering.restore(head, view, unreached.noted).max(unreached.floor);
         self.ordering.remembers_from(unreached.floor);
         let past = unreached.past[usize::from(view.producers.len() == 1)];
@@ -252,7 +221,7 @@ impl<C: Core> Replica<C> {
             ledger.restore_note(key, bytes);
             pool.restore_note(key, bytes);
         }
-        let shelf = Shelf::restore(env.now, &sorted.group)
+        let stored = StoredTrxs::restore(env.now, &sorted.group)
             .map_err(|error| damaged(format!("named trxs: {error}")))?;
         let Some(documents) = documents else {
             // If there are blocks, damage has destroyed the note with the documents. Then the node
@@ -260,9 +229,9 @@ impl<C: Core> Replica<C> {
             // skips those that it has. It may still have the keys of a view, which came from a
             // backup.
             let mut this = Self::new(env.now, config, ledger, pool, None, keeper);
-            this.names.shelf = shelf;
+            this.ordering.restore_names(stored);
             this.unreached = Unreached::find(&sorted, None);
-            this.sync.fetch_genesis(env.now, &mut out);
+            this.fetching.sync.fetch_genesis(env.now, &mut out);
             return Ok((this, out));
         };
         let descriptor = &config.descriptor;
@@ -291,7 +260,7 @@ impl<C: Core> Replica<C> {
         let assumes = assumed.is_some();
         if let Some(Assumed { view, keys }) = assumed {
             let secret = keys.map(|(key, joint)| {
-                (view_secret(view.number), Self::encode_secret(&(key, Some(joint))))
+                (view_secret(view.number), encode_secret::<C>(&(key, Some(joint))))
             });
             ledger.assume(view);
             sorted.secrets.extend(secret);
@@ -308,27 +277,27 @@ impl<C: Core> Replica<C> {
             (pending, _) => pending,
         };
         let mut this = Self::new(env.now, config, ledger, pool, pending, keeper);
-        this.names.shelf = shelf;
-        this.taking = Taking::restore(env.now, &sorted.group);
-        this.backfill = Backfill::restore(sorted.edge.as_deref());
+        this.ordering.restore_names(stored);
+        this.changing.restore_motion(env.now, &sorted.group);
+        this.fetching.history = Backfill::restore(sorted.edge.as_deref());
         if let Some(voted) = sorted.pending.as_ref().and_then(|note| Block::peek(note).ok()) {
             this.ordering.has_voted_for(voted.id);
         }
-        if this.ordering.lacks_voted_block(this.ledger.head_id()) {
+        if this.ordering.lacks_voted_block(this.local.ledger.head_id()) {
             tracing::warn!(
                 group = %this.group(), block = %this.ordering.voted(),
                 "has voted for a block that its ledger has lost; it ends no view until a peer has sent it"
             );
         }
-        this.compare_seed();
+        this.joining.compare_seed(&this.local);
         if let Some(keys) = created {
-            this.ledger.record_genesis(&mut out);
-            let chain = this.ledger.chain().expect("just recovered");
-            out.record(Self::keep_keys(chain.view(), &keys));
-            sorted.secrets.insert(view_secret(chain.view().number), Self::encode_secret(&keys));
+            this.local.ledger.record_genesis(&mut out);
+            let chain = this.local.ledger.chain().expect("just recovered");
+            out.record(keep_keys::<C>(chain.view(), &keys));
+            sorted.secrets.insert(view_secret(chain.view().number), encode_secret::<C>(&keys));
         }
         this.resume(env, journal, sorted, &mut out)?;
-        this.author.note_block(this.ledger.block_time());
+        this.local.author.note_block(this.local.ledger.block_time());
         Ok((this, out))
     }
 
@@ -340,10 +309,10 @@ impl<C: Core> Replica<C> {
     {
         let mut this: Self = Loader::whole(image)?;
         this.pool.recount();
-        let keys = this.ledger.load_keys(this.config.key_ring(this.keeper.stored()));
-        this.author.set_key_ring(keys);
-        this.ledger.rebuild_tree();
-        if let Some(chain) = this.ledger.chain() {
+        let keys = this.local.ledger.load_keys(this.local.config.key_ring(this.keeper.stored()));
+        this.local.author.set_key_ring(keys);
+        this.local.ledger.rebuild_tree();
+        if let Some(chain) = this.local.ledger.chain() {
             this.ordering.rebuild_tree(chain);
         }
         Ok(this)
@@ -357,45 +326,20 @@ impl<C: Core> Replica<C> {
         pending: Option<Pending>,
         keeper: KeyKeeper,
     ) -> Self {
+        let local = Local { author: Arc::new(Author::new(&config)), config, ledger, now };
         Self {
-            ordering: Ordering::new(&config, pending),
-            sync: Syncer::new(now, &config, ledger.chain()),
-            author: Arc::new(Author::new(&config)),
-            id_fetch: IdFetch::default(),
-            names: Names::default(),
-            backfill: Backfill::default(),
-            fresh: FreshHeads::default(),
-            keeper,
-            approvals: Approvals::default(),
-            taking: Taking::default(),
-            change_waits_since: None,
-            wrong_field: None,
-            door: super::door::Door::default(),
+            pool,
+            ordering: Ordering::new(&local.config, pending),
             changing: Changing::new(),
             succession: Succession::default(),
-            unreached: None,
+            joining: Joining::default(),
+            fetching: Fetching::new(&local),
+            head_signer: HeadSigner::default(),
+            keeper,
             watch: Watch::new(now),
-            config,
-            ledger,
-            pool,
-            now,
+            unreached: None,
+            local,
         }
-    }
-
-    /// Encodes the view key, then the share of the joint key if there is one.
-    pub(super) fn encode_secret((key, joint): &(ViewKey, JointKey<C>)) -> Vec<u8> {
-        let mut bytes = key.to_bytes().to_vec();
-        bytes.extend(joint.iter().flat_map(C::Generation::encode_keys));
-        bytes
-    }
-
-    fn decode_secret(bytes: &[u8]) -> Option<(ViewKey, JointKey<C>)> {
-        let (seed, joint) = bytes.split_first_chunk::<32>()?;
-        let key = ViewKey::from_seed(seed);
-        if joint.is_empty() {
-            return Some((key, None));
-        }
-        Some((key, Some(C::Generation::decode_keys(joint)?)))
     }
 
     /// Restores pool, consensus change and core on the recovered ledger.
@@ -406,7 +350,7 @@ impl<C: Core> Replica<C> {
         sorted: Sorted,
         out: &mut Out,
     ) -> Result<(), OpenError> {
-        let chain = self.ledger.chain().expect("called with a chain");
+        let chain = self.local.chain().expect("called with a chain");
         let (head, view) = (chain.head, Arc::clone(chain.view()));
         self.ordering.follow(chain);
         let remembered = self.ordering.restore(head.id, &view, sorted.epochs(view.number));
@@ -415,20 +359,20 @@ impl<C: Core> Replica<C> {
         self.ordering.remembers_from(sorted.floor(view.number));
         let past = sorted.past(view.number, view.producers.len());
         out.output(Output::Notice(Notice::Ready));
-        self.ledger.announce_views(out);
-        self.pool.restore(env.now, &self.ledger, journal, sorted.pool, out)?;
+        self.local.ledger.announce_views(out);
+        self.pool.restore(env.now, &self.local.ledger, journal, sorted.pool, out)?;
         self.follow_keys(env, out);
         self.succession = Succession::restore(&sorted.secrets, &self.pool);
-        let step = self.restore_change(env, sorted.change, &sorted.secrets);
+        let step = self.changing.restore_change(&self.local, env, sorted.change, &sorted.secrets);
         self.changed(env, step, out);
         self.fill_history(env, journal, out);
         self.pool.judge_later(env.now, head.id, Scope::All);
         let keys = match sorted.secrets.get(&view_secret(view.number)) {
-            Some(bytes) => Self::decode_secret(bytes),
+            Some(bytes) => decode_secret::<C>(bytes),
             None => {
                 let taken = self.take_keys(&view, out);
                 if let Some(keys) = &taken {
-                    out.record(Self::keep_keys(&view, keys));
+                    out.record(keep_keys::<C>(&view, keys));
                     self.wake_change(env, out);
                 }
                 taken

@@ -3,7 +3,6 @@
 mod batches;
 mod clocks;
 mod committee;
-mod door;
 mod dropping;
 mod earlier_ids;
 mod envelopes;
@@ -13,6 +12,7 @@ mod generations;
 mod genesis;
 mod history;
 mod intervals;
+mod joining;
 mod late;
 mod leaps;
 mod names;
@@ -28,6 +28,7 @@ mod takeover;
 mod takeover_by_owners;
 mod upgrade;
 mod votes;
+mod waiting;
 
 use std::sync::Arc;
 
@@ -49,12 +50,20 @@ use quorate_ledger::result::TrxResult;
 use quorate_ledger::trx::{self, TrxType};
 use quorate_ledger::view::{Protocol, View};
 
-use super::OpenError;
 use crate::api::QueryError;
+use crate::blocks::OpenError;
 use crate::blocks::api::{Command, CommandError, Input, Reply};
 use crate::blocks::query::Certified;
-use crate::blocks::{block_maker, wire};
+use crate::blocks::{Replica, block_maker, parts, wire};
+use crate::executor::Planned;
 use crate::testing::{MemoryJournal, Net, Node, env, member, peer};
+
+impl Replica<crate::testing::Core> {
+    /// Executes a decision as the next block.
+    fn plan(&self, journal: &MemoryJournal, decision: &Decision) -> Planned {
+        self.local.plan::<BlsGeneration, _>(journal, &self.pool, decision, &[]).expect("readable")
+    }
+}
 
 fn texts(numbers: std::ops::Range<u32>) -> Vec<String> {
     numbers.map(|n| format!("{{\"n\":{n}}}")).collect()
@@ -150,7 +159,7 @@ impl Net {
 
     /// A post of such a client that a block can take now.
     fn stray_post(&self, number: u8) -> Trx {
-        let now = super::nanoseconds(self.now);
+        let now = parts::nanoseconds(self.now);
         self.foreign_post(TrxId::from_random([number; 16]), now, trx::expiry(now))
     }
 
@@ -191,7 +200,7 @@ impl Node {
     }
 
     fn chain(&self) -> &super::Chain {
-        self.driver().replica().ledger.chain().expect("a chain")
+        self.driver().replica().local.chain().expect("a chain")
     }
 
     /// The block that waits for votes.
@@ -200,7 +209,7 @@ impl Node {
     }
 
     fn view_key(&self, view: ViewNumber) -> ViewKey {
-        let secret = self.journal.secret(&super::blocks::view_secret(view));
+        let secret = self.journal.secret(&parts::ordering::view_keys::view_secret(view));
         ViewKey::from_seed(secret.expect("a producer has keys").first_chunk().expect("a seed"))
     }
 
@@ -219,8 +228,7 @@ impl Node {
         let (time_ns, trxs) = (trx.time_stamp, vec![Arc::<[u8]>::from(trx.encode_to_vec())]);
         let batch = crate::executor::proposal::Proposal { time_ns, trxs }.encode();
         let (epoch, batches) = (replica.ordering.epoch(), [(NodeIndex(0), batch)].into());
-        let planned =
-            replica.plan(&self.journal, &Decision { epoch, batches }, &[]).expect("readable");
+        let planned = replica.plan(&self.journal, &Decision { epoch, batches });
         let mut lineage = chain.lineage(&self.config.descriptor).expect("it has the edge");
         edit(&mut lineage);
         let tree = chain.tree_after(&planned.writes);
@@ -602,8 +610,8 @@ fn trxs_signed_elsewhere_are_taken_once() {
     let cipher = net.nodes[0].config.descriptor.cipher_key.clone();
     let mut rng = env(5, net.now).rng;
     let data = trx::encrypt_payload(&cipher, &mut rng, b"{}");
-    let id = TrxId(super::commands::fresh_uuid(&mut env(6, net.now)));
-    let stamp = super::nanoseconds(net.now);
+    let id = TrxId(parts::fresh_uuid(&mut env(6, net.now)));
+    let stamp = parts::nanoseconds(net.now);
     let signed = trx::build(&client, group, TrxType::Post, data.clone(), id, stamp, 0);
     let submit = |trx: &Trx| Command::SubmitSigned(Box::new(trx.clone()));
     let first = net.command(1, submit(&signed));
@@ -753,7 +761,7 @@ fn a_fetched_block_with_a_bad_trx_is_refused_and_its_signers_are_accused() {
     let mut net = Net::with_committee(5, 4, 31);
     net.order_posts(0, 0..3);
     let group = net.nodes[4].config.descriptor.id;
-    let chain = net.nodes[4].driver().replica().ledger.chain().expect("a chain");
+    let chain = net.nodes[4].driver().replica().local.chain().expect("a chain");
     let (head, view) = (chain.head, Arc::clone(chain.view()));
     let mut rng = env(9, net.now).rng;
     let data = trx::encrypt_payload(&net.nodes[4].config.descriptor.cipher_key, &mut rng, b"{}");

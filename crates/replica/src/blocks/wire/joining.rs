@@ -1,4 +1,4 @@
-//! Packets for nodes that join a group late ([`crate::blocks::replica`], `bootstrap.rs`).
+//! Packets for nodes that join a group late (`parts/fetching/sync/bootstrap.rs`).
 
 use std::sync::Arc;
 

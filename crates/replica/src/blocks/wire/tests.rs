@@ -167,7 +167,7 @@ fn drafts(world: &Fixture) -> Vec<Packet> {
     ];
     let message = ChangeMessage::Ask { request: Digest([1; 32]) };
     let mut maker = env(3, quorate_consensus::core::Time(1));
-    let created = crate::blocks::replica::genesis::create::<quorate_crypto::bls::BlsGeneration>(
+    let created = crate::blocks::parts::genesis::create::<quorate_crypto::bls::BlsGeneration>(
         &mut maker,
         &config(0),
     );

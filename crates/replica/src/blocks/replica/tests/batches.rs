@@ -78,7 +78,7 @@ fn older_formats_take_no_batch_signature() {
     let (node, proposer) = (net.nodes[1].driver(), quorate_crypto::threshold::NodeIndex(0));
     let (epoch, batches) = (node.status().epoch, [(proposer, batch)].into());
     let decision = quorate_consensus::core::Decision { epoch, batches };
-    let planned = node.replica().plan(node.journal(), &decision, &[]).expect("readable");
+    let planned = node.replica().plan(node.journal(), &decision);
     assert!(planned.trxs.is_empty());
     assert_eq!(planned.evidence[0].fault, Fault::BadTrx);
 }

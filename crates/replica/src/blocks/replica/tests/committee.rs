@@ -10,7 +10,7 @@ use quorate_ledger::proto::{
 use quorate_ledger::view::{Link, Protocol, View};
 
 use super::*;
-use crate::blocks::replica::succession::item;
+use crate::blocks::parts::succession::item;
 use crate::executor::committee::Roster;
 
 fn view(net: &Net, index: usize) -> View {

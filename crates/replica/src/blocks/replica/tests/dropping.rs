@@ -201,7 +201,7 @@ fn a_ledger_that_has_lost_its_end_drops_nothing_that_the_lost_blocks_allowed() {
 fn a_trx_that_expires_on_its_way_ends_everywhere() {
     let mut net = led(5, 4, 85);
     net.run_for(1_000);
-    let now = crate::blocks::replica::nanoseconds(net.now);
+    let now = crate::blocks::parts::nanoseconds(net.now);
     let id = TrxId::from_random([3; 16]);
     let trx = net.foreign_post(id, now, now + 1);
     assert!(matches!(

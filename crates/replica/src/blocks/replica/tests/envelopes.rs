@@ -8,11 +8,11 @@ use quorate_ledger::keyring::{Generation, Generations as _};
 use quorate_ledger::proto::WritersItem;
 use quorate_ledger::result::Reason;
 
-use super::super::nanoseconds;
 use super::generations::{closed, remove, ring, rotate};
 use super::late::follows;
 use super::*;
 use crate::blocks::api::GroupConfig;
+use crate::blocks::parts::nanoseconds;
 use crate::executor::CheckedTrx;
 use crate::incident::tests::{TestSink, identical};
 use crate::limits::{BATCH_BYTES, MAX_BATCH_WRITES, POOL_ITEMS_PER_TRX, POOL_TRXS};

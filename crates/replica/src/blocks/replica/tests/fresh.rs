@@ -35,7 +35,7 @@ fn any_node_gets_heads_of_an_idle_group_while_enough_producers_run() {
     let head = net.nodes[0].head();
     net.kill(3);
     for index in [0, 4] {
-        let asked = super::super::nanoseconds(net.now);
+        let asked = crate::blocks::parts::nanoseconds(net.now);
         assert!(ask(&mut net, index).expect("fresh").0.iter().all(|head| head.time >= asked));
     }
     assert_eq!(net.nodes[0].head(), head, "it takes no block");

@@ -11,12 +11,13 @@ use quorate_ledger::proto::MapWriteOp;
 use quorate_ledger::result::Reason;
 use quorate_ledger::sealed::open_stored;
 
-use super::super::{KEYS_SECRET, nanoseconds};
 use super::late::follows;
 use super::owners::OFFLINE;
 use super::*;
 use crate::blocks::HistoryCheck;
+use crate::blocks::KEYS_SECRET;
 use crate::blocks::govern::Intent;
+use crate::blocks::parts::nanoseconds;
 use crate::blocks::query::prover::{Question, Subject};
 use crate::incident::tests::{TestSink, identical};
 use crate::testing::config;
@@ -406,7 +407,6 @@ fn what_waits_at_a_new_key_is_sealed_again_or_dropped_and_takes_effect_once() {
     let old = trx::renew(&member(2), &old, time_ns, 0).encode_to_vec();
     let batch = crate::executor::proposal::Proposal { time_ns, trxs: vec![old] }.encode();
     let (epoch, batches) = (replica.ordering.epoch(), [(NodeIndex(0), batch)].into());
-    let planned =
-        replica.plan(&net.nodes[0].journal, &Decision { epoch, batches }, &[]).expect("read");
+    let planned = replica.plan(&net.nodes[0].journal, &Decision { epoch, batches });
     assert_eq!((planned.trxs, planned.evidence), (Vec::new(), Vec::new()));
 }

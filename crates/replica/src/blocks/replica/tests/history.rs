@@ -43,7 +43,7 @@ fn hashes_outlive_pruning_and_damage_and_reach_late_nodes_only_unchanged() {
     net.kill(0);
     net.nodes[0].journal.drop_tiles();
     let mut recovered = net.nodes[0].journal.recover();
-    recovered.notes.retain(|(_, key, _)| key != super::super::ledger::lineage::EDGE_NOTE);
+    recovered.notes.retain(|(_, key, _)| key != crate::blocks::parts::ledger::lineage::EDGE_NOTE);
     net.try_start_with(0, recovered).expect("opens");
     net.order_posts(0, 0..1);
     proves_all(&mut net, 0);

@@ -37,7 +37,7 @@ impl Node {
 #[test]
 fn no_decision_gives_an_earlier_release_another_block_or_a_traitor_the_epoch() {
     let net = Net::with_committee(4, 4, 1);
-    let (node, now) = (&net.nodes[0], super::super::nanoseconds(net.now));
+    let (node, now) = (&net.nodes[0], crate::blocks::parts::nanoseconds(net.now));
     let batch = |post: u8, time_ns| {
         Proposal { time_ns, trxs: vec![net.stray_post(post).encode_to_vec()] }.encode()
     };
@@ -47,8 +47,7 @@ fn no_decision_gives_an_earlier_release_another_block_or_a_traitor_the_epoch() {
         let earlier = Decision { epoch: node.instance(), batches };
         let settled = leap::settle(node.chain().view(), &earlier).expect("it has leaps");
         [earlier, settled.decision].map(|decision| {
-            let planned =
-                node.driver().replica().plan(&node.journal, &decision, &[]).expect("readable");
+            let planned = node.driver().replica().plan(&node.journal, &decision);
             (decision.epoch.0 - node.instance().0, planned.timestamp, planned.trxs.len())
         })
     };

@@ -7,7 +7,7 @@ use quorate_ledger::ids::Epoch;
 
 use super::*;
 use crate::blocks::compact::CompactMessage;
-use crate::blocks::names::{Shelf, Tally, Wanted};
+use crate::blocks::names::{StoredTrxs, Tally, Wanted};
 use crate::blocks::wire::{CommitteeMessage, Inbound, VerifyContext};
 use crate::executor::CheckedTrx;
 use crate::executor::proposal::Proposal;
@@ -28,7 +28,8 @@ fn group(n: usize, seed: u64) -> Net {
 fn batch(net: &Net, index: usize, text: &str) -> CheckedTrx {
     let (author, rng) =
         (net.nodes[index].driver().replica().author(), &mut env(net.now.0, net.now).rng);
-    let (now, posts) = (super::super::nanoseconds(net.now), vec![text.repeat(LARGE / 4); 4]);
+    let (now, posts) =
+        (crate::blocks::parts::nanoseconds(net.now), vec![text.repeat(LARGE / 4); 4]);
     author.batches(rng, now, TrxType::Post, &posts, &[], None).expect("a batch").remove(0)
 }
 
@@ -116,7 +117,8 @@ fn a_decided_name_outlasts_a_crash_of_all_and_the_loss_of_one_holder() {
         let mut net = group(4, seed);
         let id = leak(&mut net, &[0, 1]);
         net.run_until("a decision waits", |net| {
-            net.nodes[..4].iter().any(|node| node.driver().replica().lacks_named())
+            let mut replicas = net.nodes[..4].iter().map(|node| node.driver().replica());
+            replicas.any(|replica| replica.ordering.lacks_named(&replica.local))
         });
         (0..4).for_each(|index| net.kill(index));
         (1..4).for_each(|index| net.start(index));
@@ -205,14 +207,14 @@ fn an_answer_counts_only_if_it_was_asked_for_and_has_the_items() {
 #[test]
 fn a_member_that_asks_again_and_again_gets_few_answers() {
     let trx = batch(&group(4, 13), 4, "x");
-    let mut shelf = Shelf::default();
-    assert!(shelf.store(Time(0), (ViewNumber(1), Epoch(7)), &[&trx]).is_some());
-    assert!(shelf.store(Time(0), (ViewNumber(1), Epoch(8)), &[&trx]).is_none(), "written once");
+    let mut stored = StoredTrxs::default();
+    assert!(stored.store(Time(0), (ViewNumber(1), Epoch(7)), &[&trx]).is_some());
+    assert!(stored.store(Time(0), (ViewNumber(1), Epoch(8)), &[&trx]).is_none(), "written once");
     let mut answers = |member, is_late| {
         let times = (0..4 * NAMED_AGAIN_MS).map(|ms| Time(1_000_000 + ms));
         let leaves = [trx.leaf].into();
         times
-            .map(|now| shelf.answer(now, NodeIndex(member), &leaves, |_| is_late).len())
+            .map(|now| stored.answer(now, NodeIndex(member), &leaves, |_| is_late).len())
             .sum::<usize>()
     };
     assert_eq!((answers(1, false), answers(2, true)), (4, 1));

@@ -144,7 +144,7 @@ impl Net {
     fn force(&mut self, from: usize, request: &ChangeConsensusReq) {
         let (signer, group) = (member(from as u64), self.nodes[0].config.descriptor.clone());
         let bundle = build_bundle(ChangeResult::Failed, request, Vec::new()).encode_to_vec();
-        let (mut rng, now) = (env(1, self.now).rng, super::super::nanoseconds(self.now));
+        let (mut rng, now) = (env(1, self.now).rng, crate::blocks::parts::nanoseconds(self.now));
         let data = trx::encrypt_payload(&group.cipher_key, &mut rng, &bundle);
         let id = TrxId::from_random([request.nonce as u8 | 1; 16]);
         let result =
@@ -217,8 +217,12 @@ fn the_founder_changes_nothing_after_it_has_handed_the_group_over() {
     let (chain, replica) = (net.nodes[1].chain(), net.nodes[1].driver().replica());
     let header = BlockHeader { timestamp: chain.head.timestamp, ..kept.header.clone() };
     let block = Arc::new(Block { header, ..Block::clone(&kept) });
-    let refused =
-        replica.execute_block(&net.nodes[1].journal, &replica.config.descriptor, block, &|_| None);
+    let refused = replica.local.execute_block::<BlsGeneration, _>(
+        &net.nodes[1].journal,
+        &replica.local.config.descriptor,
+        block,
+        &|_| None,
+    );
     let why = refused.expect("readable").expect_err("it is not approved");
     assert!(why.contains("have not approved"), "{why}");
 }

@@ -7,7 +7,7 @@ use quorate_ledger::state::{StateTree, WriteSet};
 
 use super::committee::led_in;
 use super::*;
-use crate::blocks::replica::Replay;
+use crate::blocks::Replay;
 
 const MAP: &str = "public:m";
 
@@ -40,7 +40,7 @@ fn with_wrong_root(net: &Net) -> Block {
 fn a_group_has_no_tree_before_format_4_and_then_proves_older_values_too() {
     let mut net = led_in(Format(3), 2, 1, 1);
     put(&mut net, "old", "1");
-    assert!(net.nodes[0].driver().replica().ledger.chain().expect("a chain").tree.is_none());
+    assert!(net.nodes[0].driver().replica().local.chain().expect("a chain").tree.is_none());
     let lacks_root = |net: &Net, format| {
         net.nodes[0].ledger().prove(MAP, b"old") == Err(QueryError::NoStateRoot { format })
     };

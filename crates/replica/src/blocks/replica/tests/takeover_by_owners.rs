@@ -71,7 +71,7 @@ impl Net {
 
     /// Runs until a node has a motion, and returns it.
     fn await_motion(&mut self, index: usize) -> Motion {
-        let motion = |net: &Self| net.nodes[index].driver().replica().taking.motion().cloned();
+        let motion = |net: &Self| net.nodes[index].driver().replica().changing.motion().cloned();
         self.run_until("a motion", |net| motion(net).is_some());
         motion(self).expect("it is there")
     }
@@ -80,7 +80,7 @@ impl Net {
     fn decide_alone(&mut self, index: usize, number: u8) -> Digest {
         let block = self.nodes[index].build(&self.stray_post(number), |_| ());
         let mut recovered = self.nodes[index].journal.recover();
-        let key = super::super::ledger::PENDING_NOTE;
+        let key = crate::blocks::parts::ledger::PENDING_NOTE;
         recovered.notes.retain(|(_, known, _)| known != key);
         recovered.notes.push((Topic::Group, key.to_vec(), block.to_bytes().into()));
         self.kill(index);
@@ -312,7 +312,10 @@ fn a_lying_survivor_gets_no_second_block_signed() {
     net.cut.insert(1);
     net.run_for(10);
     let (replica, journal) = (net.nodes[1].driver().replica(), &net.nodes[1].journal);
-    let second = replica.own_motion(net.now.after(1), journal).expect("another block");
+    let second = replica
+        .changing
+        .own_motion(&replica.context(), net.now.after(1), journal)
+        .expect("another block");
     assert_ne!(first.block, second.block);
     net.kill(1);
     let signed = |motion: &Motion| {

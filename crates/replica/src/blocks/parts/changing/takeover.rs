@@ -1,0 +1,409 @@
+//! Lets the owners end a view of block format 5 whose two or three producers lack one of them. Such a view
+//! certifies nothing without all votes, so this takes the place of [`super::handover`].
+//!
+//! Producers and owners collect signatures in a [`Motion`] for one block at a time. The *keepers* are the producers of
+//! the view that the change lists again.
+//!
+//! | line | rule |
+//! |---|---|
+//! | TKO-1 | A producer that knows its own votes makes a motion when a handover would be due (HND-1), the result of a change has waited for [`HANDOVER_MS`], and no peer claims a higher head. The signer of the change goes first, so the others wait longer. While it has a motion, a producer orders nothing. |
+//! | TKO-2 | If it has voted for a block that is not certified, the silent producer may have all votes for it. So its motion is for that very block. |
+//! | TKO-3 | Otherwise it makes a block that names itself as the last takeover. That has the result, and before it the trx that approves the change, if the state does not. No producer makes another block after one that was taken over. |
+//! | TKO-4 | Another producer may have decided a block for which the keepers have not voted, and the takeover replaces it. So these producers keep a block in a note, and put it into the ledger files only with its certificate. |
+//! | TKO-5 | If damage has taken blocks from a producer's ledger, the silent one may have the only copy. The note brings the last one back. A producer that lacks more takes no part until a peer has sent them. |
+//! | TKO-6 | A producer *consents* only if it has voted for no other block with this id. It then votes for this one as for any block, and for no other. The keeper that leads consents last, so that it can still yield to the vote of another one. Other producers consent after all keepers. |
+//! | TKO-7 | An owner signs when all keepers have consented, and as a producer only after its own consent. It signs for one block of each id. So a correct keeper excludes every other certificate, an ordinary one and a takeover for the same change. |
+//! | TKO-8 | A node takes up a motion only if it has no progress either, and has checked the block by all rules. It replaces its own only before it has signed, and only by a [stronger](strength) one. A producer that the change leaves out can suggest a block, but never leads. |
+//! | TKO-9 | A producer that has consented certifies the block when enough owners have signed. If the silent one returns and consents, the block has all votes and needs no owner. |
+//! | TKO-10 | Keepers that have voted for different blocks wait for ever: each may face a liar whose other vote has completed a certificate. Only its operator can make one give its vote up. |
+//! | TKO-11 | A producer could put off its own removal for ever, by feigning progress or by claiming blocks that it never sends. So neither counts for longer than [`HANDOVER_LATEST_MS`]. |
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use quorate_consensus::core::{Core, Journal, Record, Time, Topic};
+use quorate_consensus::image::Image;
+use quorate_consensus::trace::Trace;
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::certificate::{Certificate, Takeover};
+use quorate_ledger::changes::WriteLog;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::ids::BlockId;
+use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::view::View;
+
+use super::{Changing, Context};
+use crate::api::Address;
+use crate::blocks::api::{CommandError, Reply};
+use crate::blocks::block_maker::Pending;
+use crate::blocks::change::ChangeMessage;
+use crate::blocks::change::motion::Motion;
+use crate::blocks::parts::ledger::Ledger;
+use crate::blocks::parts::local::Local;
+use crate::blocks::parts::opening::Notes;
+use crate::blocks::parts::{Out, send};
+use crate::blocks::wire;
+use crate::limits::{HANDOVER_LATEST_MS, HANDOVER_MS, TAKEOVER_AGAIN_LATEST_MS, TAKEOVER_AGAIN_MS};
+
+mod motions;
+
+/// Note of [`Topic::Group`] with this member's [`Motion`].
+const MOTION_NOTE: &[u8] = b"takeover";
+
+/// A member's part in a takeover.
+#[derive(Clone, Default, Image)]
+pub(super) struct Taking {
+    motion: Option<Motion>,
+    /// Whether this member has brought the motion to the keepers.
+    leads: bool,
+    /// When it took the motion up.
+    since: Time,
+    sent_at: Time,
+    /// How long after `sent_at` it sends the motion again, in milliseconds.
+    pause: u64,
+    /// The nonce of the last change for which it has taken up a block that no keeper had voted for. With one such block
+    /// after another, a producer could put off its own removal.
+    suggested: u64,
+    /// TKO-11: a head, and when a peer first claimed a later one.
+    behind: Option<(BlockId, Time)>,
+}
+
+impl Taking {
+    pub(super) fn wake(&self) -> Option<Time> {
+        self.motion.as_ref().map(|_| self.sent_at.after(self.pause))
+    }
+
+    /// Records the motion, which has changed, and sends it in this turn.
+    fn keep(&mut self, motion: Option<Motion>, out: &mut Out) {
+        let bytes = motion.as_ref().map(Motion::to_bytes).unwrap_or_default().into();
+        out.record(Record::Note { topic: Topic::Group, key: MOTION_NOTE.to_vec(), bytes });
+        (self.motion, self.sent_at, self.pause) = (motion, Time(0), 0);
+    }
+
+    fn take_up(&mut self, now: Time, motion: Motion, leads: bool, out: &mut Out) {
+        (self.since, self.leads) = (now, leads);
+        self.keep(Some(motion), out);
+    }
+}
+
+/// TKO-6: a consent that is due.
+pub(crate) struct Consent {
+    /// The executed block, unless this producer has voted for it already.
+    pub(crate) vote: Option<(Pending, WriteLog)>,
+}
+
+/// Whether this member has signed for the motion's block, as producer or as owner.
+fn binds(motion: &Motion, me: &MemberPublicKey) -> bool {
+    motion.consents.contains_key(me) || motion.takeover.signers().any(|signer| signer == me)
+}
+
+/// TKO-8. A motion that binds a keeper comes first, because no other can get all consents. Then comes a block that a
+/// producer has voted for, then the later change.
+fn strength(motion: &Motion, view: &View) -> (bool, bool, u64) {
+    let is_binding = motion.keepers(view).any(|keeper| motion.consents.contains_key(&keeper));
+    (is_binding || motion.is_agreed(view), !motion.is_marked(), motion.request.nonce)
+}
+
+impl<C: Core> Changing<C> {
+    /// TKO-1: while this member has a motion, it orders nothing.
+    pub(crate) const fn motion(&self) -> Option<&Motion> {
+        self.taking.motion.as_ref()
+    }
+
+    /// Continues with the motion in the notes of [`Topic::Group`], if they have one.
+    pub(crate) fn restore_motion(&mut self, now: Time, notes: &Notes) {
+        let note = notes.iter().find(|(key, _)| key == MOTION_NOTE);
+        if let Some(motion) = note.and_then(|(_, bytes)| Motion::from_bytes(bytes).ok()) {
+            self.taking =
+                Taking { motion: Some(motion), leads: true, since: now, ..Taking::default() };
+        }
+    }
+
+    /// TKO-1, TKO-11: whether a peer that claims a later head may still send it.
+    pub(crate) fn awaits_blocks(&mut self, local: &Local) -> bool {
+        let (now, head) = (local.now, local.head_id());
+        self.taking.behind.take_if(|(at, _)| *at != head);
+        now < self.taking.behind.get_or_insert((head, now)).1.after(HANDOVER_LATEST_MS)
+    }
+
+    /// Drops a motion whose block has a certificate or a rival with one, or that nobody needs and that binds nobody.
+    pub(crate) fn drop_idle_motion(&mut self, local: &Local, out: &mut Out) {
+        let Some(motion) = &self.taking.motion else { return };
+        let is_free = self.taking.leads && self.may_give_up(local, motion);
+        if motion.block.header.id <= local.head_id()
+            || (is_free && !self.is_wanted(local, &motion.request))
+        {
+            self.taking.keep(None, out);
+        }
+    }
+
+    /// Whether a motion binds neither this member nor a keeper. The consent of another producer does not count, or that
+    /// one could tie the keepers to a change that cannot end.
+    fn may_give_up(&self, local: &Local, motion: &Motion) -> bool {
+        !binds(motion, &local.me()) && local.view().is_some_and(|view| !strength(motion, view).0)
+    }
+
+    /// The motion, if its block follows the head. Damage may have cut the ledger back.
+    fn next_motion<'a>(&self, local: &'a Local) -> Option<(&Motion, &'a Arc<View>)> {
+        let (motion, chain) = self.taking.motion.as_ref().zip(local.chain())?;
+        (motion.block.header.previous == chain.head.hash).then(|| (motion, chain.view()))
+    }
+
+    /// TKO-1: makes a motion, or one for a later change while that is possible.
+    pub(crate) fn move_takeover<J: Journal<Error: Display>>(
+        &mut self,
+        cx: &Context<'_, C>,
+        journal: &J,
+        out: &mut Out,
+    ) {
+        let is_due = |at: Option<Time>| at.is_some_and(|at| at <= cx.local.now);
+        if !is_due(self.handover_due(cx)) || !is_due(self.taking.wake().or(Some(cx.local.now))) {
+            return;
+        }
+        let Some(new) = self.own_motion(cx, cx.local.now, journal) else { return };
+        match &self.taking.motion {
+            Some(own) if own.request.nonce >= new.request.nonce => {}
+            Some(own) if !own.is_marked() => {
+                let renewed = Motion { request: new.request, ..own.clone() };
+                self.taking.keep(Some(renewed), out);
+            }
+            Some(own) if !self.may_give_up(cx.local, own) => {}
+            _ => {
+                let (line, id) =
+                    (if new.is_marked() { "TKO-3" } else { "TKO-2" }, new.block.header.id);
+                out.trace(Trace::said(line, format!("moves to take block {id} over")));
+                self.taking.take_up(cx.local.now, new, true, out);
+            }
+        }
+    }
+
+    /// TKO-8: handles the motion of another member.
+    pub(crate) fn receive_motion<J: Journal<Error: Display>>(
+        &mut self,
+        cx: &Context<'_, C>,
+        journal: &J,
+        from: &MemberPublicKey,
+        theirs: &Motion,
+        out: &mut Out,
+    ) {
+        let Some(chain) = cx.local.chain().filter(|chain| chain.allows_takeover()) else {
+            return;
+        };
+        let (view, me) = (Arc::clone(chain.view()), cx.local.me());
+        if theirs.block.header.previous != chain.head.hash {
+            return;
+        }
+        let is_keeper = |key| theirs.keepers(&view).any(|keeper| keeper == key);
+        let is_ahead = is_keeper(*from) && view.index_of(from) < view.index_of(&me);
+        if self.taking.motion.as_ref().is_some_and(|own| own.block == theirs.block) {
+            self.taking.leads &= !is_ahead;
+            return self.merge_motion(cx, theirs, &view, out);
+        }
+        let own = self.taking.motion.as_ref();
+        let has_other_vote = cx.ordering.pending().is_some_and(|voted| voted.block != theirs.block);
+        if view.index_of(from).is_none()
+            || !self.is_stalled(cx, chain)
+            || ((has_other_vote || own.is_some_and(|own| binds(own, &me)))
+                && !mutated(Mutant::TakeoverAgainstVote))
+        {
+            return;
+        }
+        let theirs = theirs.checked(&view);
+        let (strong, own) = (strength(&theirs, &view), own.map(|own| strength(own, &view)));
+        let is_suggestion = !is_keeper(*from) && !strong.0;
+        let is_repeated =
+            is_suggestion && !theirs.is_marked() && theirs.request.nonce <= self.taking.suggested;
+        let is_stronger = Some(strong) > own || (Some(strong) == own && is_ahead);
+        let has_part =
+            is_keeper(me) || theirs.is_agreed(&view) || mutated(Mutant::TakeoverWithoutConsent);
+        if !(is_stronger || mutated(Mutant::TakeoverAgainstVote)) || !has_part || is_repeated {
+            return;
+        }
+        if let Err(why) = self.examine(cx, journal, &theirs) {
+            out.trace(Trace::said("TKO-8", format!("the motion of {from} is refused: {why}")));
+            return;
+        }
+        if is_suggestion && !theirs.is_marked() {
+            self.taking.suggested = theirs.request.nonce;
+        }
+        let id = theirs.block.header.id;
+        out.trace(Trace::said("TKO-8", format!("takes up the motion of {from} for block {id}")));
+        self.taking.take_up(cx.local.now, theirs, is_suggestion, out);
+    }
+
+    /// Takes what is new in another motion for the same block.
+    fn merge_motion(&mut self, cx: &Context<'_, C>, theirs: &Motion, view: &View, out: &mut Out) {
+        let Some(mut own) = self.taking.motion.clone() else { return };
+        let has_later_change = theirs.request.nonce > own.request.nonce
+            && !own.is_marked()
+            && self.is_wanted(cx.local, &theirs.request);
+        if has_later_change {
+            own.request = theirs.request.clone();
+        }
+        // One node may have all votes for the head, which another has taken over. All use the later base.
+        let has_later_base =
+            theirs.takeover.base.id > own.takeover.base.id && cx.check_base(theirs).is_ok();
+        if has_later_base {
+            let has_signed = own.takeover.signers().any(|key| *key == cx.local.me());
+            own.takeover = Takeover { signatures: Vec::new(), ..theirs.takeover.clone() };
+            // Only its signature binds an owner that is no producer.
+            if has_signed && !own.takeover.sign(&cx.local.config.member, &own.block.hash()) {
+                return;
+            }
+        }
+        if own.merge(theirs, view) || has_later_change || has_later_base {
+            self.taking.leads &= !strength(&own, view).0;
+            self.taking.keep(Some(own), out);
+        } else if own.consents.len() > theirs.consents.len() {
+            self.taking.pause = self.taking.pause.min(TAKEOVER_AGAIN_MS);
+        }
+    }
+
+    /// TKO-6: whether this producer may consent now. The caller casts the vote, and then calls [`Self::consent`].
+    pub(crate) fn due_consent<J: Journal<Error: Display>>(
+        &self,
+        cx: &Context<'_, C>,
+        journal: &J,
+    ) -> Option<Consent> {
+        let me = cx.local.me();
+        let (motion, view) = self.next_motion(cx.local)?;
+        if view.index_of(&me).is_none() || motion.consents.contains_key(&me) {
+            return None;
+        }
+        let voted = cx.ordering.pending().map(|voted| voted.block == motion.block);
+        if voted == Some(true) {
+            return Some(Consent { vote: None });
+        }
+        let is_last = motion.awaited(view).all(|keeper| keeper == me);
+        let follows = !self.taking.leads && motion.awaited(view).any(|keeper| keeper == me);
+        // A producer that has voted for another block and still runs sends its motion meanwhile.
+        let may_yield = !cx.ordering.dissenters(&motion.block.header).is_empty()
+            && cx.local.now < self.taking.since.after(HANDOVER_MS);
+        if !(is_last || follows)
+            || may_yield
+            || cx.ordering.lacks_voted_block(cx.local.head_id())
+            || (voted.is_some() && !mutated(Mutant::TakeoverAgainstVote))
+        {
+            return None;
+        }
+        Some(Consent { vote: Some(cx.execute_motion(journal, motion).ok()?) })
+    }
+
+    /// TKO-6: consents to the block of the motion, for which this producer has voted.
+    pub(crate) fn consent(&mut self, local: &Local, out: &mut Out) {
+        let Some(mut motion) = self.taking.motion.clone() else { return };
+        out.trace(Trace::said("TKO-6", format!("consents to block {}", motion.block.header.id)));
+        motion.consent(&local.config.member);
+        self.taking.keep(Some(motion), out);
+    }
+
+    /// TKO-7.
+    pub(crate) fn sign_as_owner(&mut self, local: &Local, out: &mut Out) {
+        let me = local.me();
+        let Some((motion, view)) = self.next_motion(local) else { return };
+        let is_allowed = (motion.is_agreed(view) || mutated(Mutant::TakeoverWithoutConsent))
+            && (view.index_of(&me).is_none() || motion.consents.contains_key(&me));
+        let takeover = &motion.takeover;
+        if is_allowed && takeover.owners.contains(&me) && takeover.signers().all(|key| *key != me) {
+            let mut motion = motion.clone();
+            motion.takeover.sign(&local.config.member, &motion.block.hash());
+            out.trace(Trace::said("TKO-7", format!("signs for block {}", motion.block.header.id)));
+            self.taking.keep(Some(motion), out);
+        }
+    }
+
+    /// TKO-9: certifies the block that waits for votes, if it can, and tells all nodes.
+    pub(crate) fn certify_by_owners(
+        &self,
+        cx: &Context<'_, C>,
+        out: &mut Out,
+    ) -> Option<Certificate> {
+        let (motion, view) = self.next_motion(cx.local)?;
+        let pending = cx.ordering.pending().filter(|voted| voted.block == motion.block)?;
+        if !cx.ordering.is_producer() || !motion.takeover.is_complete() {
+            return None;
+        }
+        if motion.block.header.next_view().is_some() {
+            let (group, view) = (cx.local.group(), view.number);
+            tracing::warn!(%group, %view, "ends the view without all of its producers; verifiers need a new anchor");
+        }
+        let certificate = cx.ordering.certify_by(motion.takeover.clone(), &motion.block.header);
+        out.trace(Trace::said("TKO-9", format!("takes block {} over", pending.id())));
+        let pair = (pending.bytes(), certificate.to_bytes().into());
+        send(Address::Everybody, wire::encode_blocks(&cx.local.group(), &[pair]), out);
+        Some(certificate)
+    }
+
+    /// Sends the motion to those whose signatures it can use now, with growing pauses.
+    pub(crate) fn send_motion(&mut self, local: &Local, out: &mut Out) {
+        let now = local.now;
+        if self.taking.wake().is_none_or(|at| at > now) {
+            return;
+        }
+        self.taking.sent_at = now;
+        self.taking.pause =
+            (2 * self.taking.pause).clamp(TAKEOVER_AGAIN_MS, TAKEOVER_AGAIN_LATEST_MS);
+        let me = local.me();
+        let Some((motion, view)) = self.next_motion(local) else { return };
+        let mut receivers: Vec<_> = motion.keepers(view).collect();
+        if motion.is_agreed(view) {
+            receivers = view.producers.iter().map(|producer| producer.member).collect();
+            let owners = motion.takeover.owners.keys().iter();
+            let unsigned = owners.filter(|key| view.index_of(key).is_none() && !binds(motion, key));
+            receivers.extend(unsigned.filter(|_| view.index_of(&me).is_some()));
+        }
+        let message = ChangeMessage::Takeover(Box::new(motion.clone()));
+        for to in receivers.into_iter().filter(|to| *to != me) {
+            let packet = wire::encode_member(&view.group, &local.config.member, &to, &message);
+            send(Address::Member(to), packet, out);
+        }
+    }
+
+    /// Takes the signatures of owners without a node, for the block with this hash.
+    pub(crate) fn sign_takeover(
+        &mut self,
+        local: &Local,
+        block: &Digest,
+        signed: &Takeover,
+        out: &mut Out,
+    ) -> Result<Reply, CommandError> {
+        let invalid = |text: &str| Err(CommandError::Invalid(text.to_owned()));
+        let own = self.next_motion(local).filter(|(own, view)| {
+            own.is_agreed(view) && own.block.hash() == *block && own.takeover.base == signed.base
+        });
+        let Some(mut motion) = own.map(|(own, _)| own.clone()) else {
+            return invalid(
+                "this node waits for no signatures of that takeover: `quorate consensus takeover` shows what it waits for",
+            );
+        };
+        if motion.takeover.add(&signed.signatures, block) == 0 {
+            return invalid("the file has no new signature: `quorate proposal sign` adds one");
+        }
+        self.taking.keep(Some(motion), out);
+        Ok(Reply::Left)
+    }
+
+    /// TKO-10: erases this producer's vote for the block with this hash, and its motion. The caller then makes the
+    /// ordering forget the vote.
+    pub(crate) fn give_up_vote(
+        &mut self,
+        cx: &Context<'_, C>,
+        block: &Digest,
+        out: &mut Out,
+    ) -> Result<Reply, CommandError> {
+        let voted = cx.ordering.pending().filter(|it| it.hash == *block && it.unfiled.is_some());
+        let Some(id) = voted.map(|voted| voted.id()).filter(|_| self.taking.motion.is_some())
+        else {
+            let text = "no takeover waits here with a vote of this node for that block";
+            return Err(CommandError::Invalid(text.to_owned()));
+        };
+        tracing::warn!(group = %cx.local.group(), block = id.0, "gives up its vote, as its operator says");
+        out.trace(Trace::said("TKO-10", format!("gives up its vote for block {id}")));
+        Ledger::erase_vote(out);
+        self.taking.keep(None, out);
+        // The other keeper repeats its motion within that time, so this one does not make a rival.
+        self.change_waits_since = Some(cx.local.now.after(TAKEOVER_AGAIN_LATEST_MS));
+        Ok(Reply::Left)
+    }
+}

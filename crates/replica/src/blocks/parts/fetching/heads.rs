@@ -1,0 +1,167 @@
+//! Collects the heads by which a caller knows that an answer is fresh ([`quorate_ledger::heads`]).
+//!
+//! | line | rule |
+//! |---|---|
+//! | FRS-1 | Any node asks all producers of the view in force, and asks again those that have not answered. In a new view it begins anew. |
+//! | FRS-2 | A producer signs the last block for which it has voted, unless it may have lost votes. It signs only so many heads in a second, and fewer for one peer. |
+//! | FRS-3 | The node answers its caller when `n - f` heights are not above its own head. So a producer that names a false height holds nothing up. |
+//!
+//! [`crate::blocks::parts::serving`] implements FRS-2.
+
+use std::collections::BTreeMap;
+
+use quorate_consensus::core::Time;
+use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
+use quorate_crypto::threshold::NodeIndex;
+use quorate_ledger::heads::{Heads, Nonce, SignedHead};
+use quorate_ledger::view::View;
+
+use crate::api::{Address, Ticket};
+use crate::blocks::api::{CommandError, Output, Reply};
+use crate::blocks::parts::local::Local;
+use crate::blocks::parts::{Out, send};
+use crate::blocks::wire::{self, HeadQuestion};
+use crate::limits::{HEADS_AGAIN_MS, HEADS_MS, MAX_HEAD_REQUESTS};
+
+/// A caller that waits for heads.
+#[derive(Clone, Image)]
+struct Request {
+    ticket: Ticket,
+    question: HeadQuestion,
+    /// The first answer of each producer.
+    heads: BTreeMap<NodeIndex, SignedHead>,
+    ask_at: Time,
+    until: Time,
+}
+
+/// The callers that wait for heads.
+#[derive(Clone, Default, Image)]
+pub(crate) struct FreshHeads {
+    requests: Vec<Request>,
+}
+
+impl FreshHeads {
+    pub(crate) fn wake(&self) -> Option<Time> {
+        self.requests.iter().map(|request| request.ask_at.min(request.until)).min()
+    }
+
+    pub(crate) fn footprint(&self, into: &mut Footprint) {
+        into.add("head_requests", self.requests.len(), MAX_HEAD_REQUESTS);
+    }
+
+    /// Takes an answer whose signature was checked.
+    pub(crate) fn receive(&mut self, question: &HeadQuestion, head: SignedHead) {
+        for request in self.requests.iter_mut().filter(|request| request.question == *question) {
+            request.heads.entry(head.producer).or_insert(head);
+        }
+    }
+
+    /// Takes a caller's request, which [`Self::gather`] answers.
+    pub(crate) fn request(
+        &mut self,
+        local: &Local,
+        ticket: Ticket,
+        nonce: Nonce,
+    ) -> Result<(), CommandError> {
+        let view = local.view().ok_or(CommandError::NotReady)?;
+        if !view.format.has_history() {
+            return Err(CommandError::Invalid(format!(
+                "producers sign their heads from block format 5 on; the owner can raise the format \
+                 with `quorate group upgrade {}`",
+                view.group
+            )));
+        }
+        if self.requests.len() >= MAX_HEAD_REQUESTS {
+            return Err(CommandError::NotFresh(format!(
+                "{MAX_HEAD_REQUESTS} requests wait already"
+            )));
+        }
+        let (question, until) =
+            (HeadQuestion { view: view.number, nonce }, local.now.after(HEADS_MS));
+        self.requests.push(Request {
+            ticket,
+            question,
+            heads: BTreeMap::new(),
+            ask_at: local.now,
+            until,
+        });
+        Ok(())
+    }
+
+    /// FRS-1, FRS-3: asks the producers if that is due, and answers the callers whose wait is over. `sign_own` gives
+    /// this member's own head.
+    pub(crate) fn gather(
+        &mut self,
+        local: &Local,
+        mut sign_own: impl FnMut(&HeadQuestion) -> Option<SignedHead>,
+        out: &mut Out,
+    ) {
+        let Some(view) = local.view().filter(|_| !self.requests.is_empty()).cloned() else {
+            return;
+        };
+        let (needed, own) = (Heads::needed(view.producers.len()), local.head_id());
+        for mut request in std::mem::take(&mut self.requests) {
+            if request.question.view != view.number {
+                (request.question.view, request.ask_at) = (view.number, local.now);
+                request.heads.clear();
+            }
+            if request.ask_at <= local.now {
+                ask_producers(local, &mut request, &view, &mut sign_own, out);
+            }
+            let reached = request.heads.values().filter(|head| head.height <= own);
+            let reached: Vec<_> = reached.take(needed).copied().collect();
+            if reached.len() == needed {
+                out.output(Output::Reply(
+                    request.ticket,
+                    Ok(Reply::Heads(view.number, Heads(reached))),
+                ));
+            } else if request.until <= local.now {
+                out.output(Output::Reply(request.ticket, Err(shortfall(&request, &view))));
+            } else {
+                self.requests.push(request);
+            }
+        }
+    }
+}
+
+/// Asks the producers that have not answered, and those with a later block, whose hint may have been too early.
+fn ask_producers(
+    local: &Local,
+    request: &mut Request,
+    view: &View,
+    sign_own: &mut impl FnMut(&HeadQuestion) -> Option<SignedHead>,
+    out: &mut Out,
+) {
+    request.ask_at = local.now.after(HEADS_AGAIN_MS);
+    let packet = wire::encode_fetch_signed_head(&view.group, &request.question);
+    for (index, producer) in (0..).map(NodeIndex).zip(&view.producers) {
+        let answer = request.heads.get(&index);
+        if answer.is_some_and(|head| head.height <= local.head_id()) {
+            continue;
+        }
+        if producer.member != local.me() {
+            send(Address::Member(producer.member), packet.clone(), out);
+        } else if answer.is_none() {
+            let head = sign_own(&request.question);
+            request.heads.extend(head.map(|head| (index, head)));
+        }
+    }
+}
+
+/// Why a request has too few heads.
+fn shortfall(request: &Request, view: &View) -> CommandError {
+    let needed = Heads::needed(view.producers.len());
+    if request.heads.len() >= needed {
+        let why = "producers have voted for blocks that this node does not have as certified yet";
+        return CommandError::NotFresh(why.to_owned());
+    }
+    let producers = (0..).map(NodeIndex).zip(&view.producers);
+    let silent = producers.filter(|(index, _)| !request.heads.contains_key(index));
+    let silent: Vec<_> = silent.map(|(_, producer)| producer.member.to_string()).collect();
+    CommandError::NotFresh(format!(
+        "{} producers have signed their head, and {needed} must; no answer from {}",
+        request.heads.len(),
+        silent.join(", ")
+    ))
+}

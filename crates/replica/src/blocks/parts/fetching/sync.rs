@@ -1,0 +1,261 @@
+//! What a member fetches from its peers: the genesis documents, then perhaps a state, then blocks.
+//!
+//! [`Syncer`] fetches one of the three at a time. It decides whom to ask and when, and never changes
+//! the ledger.
+
+mod bootstrap;
+mod offers;
+
+use quorate_consensus::core::Time;
+use quorate_consensus::footprint::Footprint;
+use quorate_consensus::image::Image;
+use quorate_consensus::trace::Trace;
+use quorate_ledger::checkpoint::CertifiedCheckpoint;
+use quorate_ledger::ids::{BlockId, GroupId};
+
+use crate::api::{Address, PeerRef};
+use crate::blocks::api::GroupConfig;
+use crate::blocks::catchup::Catchup;
+use crate::blocks::parts::ledger::{Chain, Downloaded};
+use crate::blocks::parts::{Out, earliest, send};
+use crate::blocks::wire::{self, Inbound};
+use crate::limits::{GENESIS_MS, OFFER_PATIENCE_MS};
+use bootstrap::Bootstrap;
+
+/// What this node asks its peers for.
+#[derive(Image)]
+enum Phase {
+    /// The genesis documents.
+    Genesis { ask_at: Time },
+    /// A state, instead of the blocks that have led to it.
+    State(Box<Bootstrap>),
+    /// Blocks. If none arrives by `state_at`, it asks for a state again (BST-5, BST-7).
+    Blocks { state_at: Option<Time> },
+}
+
+impl Phase {
+    /// The phase of a node that has this chain.
+    fn of(now: Time, config: &GroupConfig, chain: &Chain) -> Self {
+        if chain.head.id == BlockId(0) {
+            Self::seek_state(now, config, chain)
+        } else {
+            Self::Blocks { state_at: None }
+        }
+    }
+
+    /// Looks for a state after the head, if this node may skip blocks.
+    fn seek_state(now: Time, config: &GroupConfig, chain: &Chain) -> Self {
+        if may_skip_blocks(config, chain) {
+            Self::State(Box::new(Bootstrap::new(now, chain)))
+        } else {
+            Self::Blocks { state_at: None }
+        }
+    }
+}
+
+fn may_skip_blocks(config: &GroupConfig, chain: &Chain) -> bool {
+    let has_seat = chain.view().index_of(&config.member.public()).is_some();
+    config.from_checkpoint && !config.is_owner() && !has_seat
+}
+
+/// Fetches what the ledger of this node lacks.
+#[derive(Image)]
+pub(crate) struct Syncer {
+    group: GroupId,
+    phase: Phase,
+    catchup: Catchup,
+}
+
+impl Syncer {
+    /// Fetches what follows `chain`, or the genesis documents if there is none.
+    pub(crate) fn new(now: Time, config: &GroupConfig, chain: Option<&Chain>) -> Self {
+        let phase =
+            chain.map_or(Phase::Genesis { ask_at: now }, |chain| Phase::of(now, config, chain));
+        Self { group: config.descriptor.id, phase, catchup: Catchup::new(now) }
+    }
+
+    /// Whether a peer claims a later head.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.catchup.syncing()
+    }
+
+    /// Whether this node knows that it lacks documents, a state or blocks.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.is_behind() || !matches!(self.phase, Phase::Blocks { .. })
+    }
+
+    /// An estimate of the bytes of memory that the download of a state takes.
+    pub(crate) fn memory(&self) -> u64 {
+        match &self.phase {
+            Phase::State(bootstrap) => bootstrap.memory(),
+            Phase::Genesis { .. } | Phase::Blocks { .. } => 0,
+        }
+    }
+
+    /// The download of a state, which takes the answers of peers while it lasts.
+    pub(crate) fn bootstrap(&mut self) -> Option<&mut Bootstrap> {
+        match &mut self.phase {
+            Phase::State(bootstrap) => Some(bootstrap),
+            Phase::Genesis { .. } | Phase::Blocks { .. } => None,
+        }
+    }
+
+    /// Whether a packet offers a state that this node may take, or has what it needs for one.
+    pub(crate) fn wants<M>(
+        &self,
+        config: &GroupConfig,
+        chain: &Chain,
+        inbound: &Inbound<M>,
+    ) -> bool {
+        match (inbound, &self.phase) {
+            (Inbound::States(_), _) => may_skip_blocks(config, chain),
+            (Inbound::Links(..) | Inbound::Offer(_) | Inbound::Segment { .. }, Phase::State(_)) => {
+                true
+            }
+            (Inbound::Blocks(blocks), Phase::State(bootstrap)) => bootstrap.awaits(blocks),
+            _ => false,
+        }
+    }
+
+    /// Whether this node takes the blocks after its head. Only one without blocks waits for a state instead.
+    pub(crate) fn follows_blocks(&self) -> bool {
+        match &self.phase {
+            Phase::Genesis { .. } => false,
+            Phase::State(bootstrap) => bootstrap.skips_ahead(),
+            Phase::Blocks { .. } => true,
+        }
+    }
+
+    /// BST-6, BST-7: a peer offers states, because this node has asked for them or for removed blocks.
+    pub(crate) fn states(
+        &mut self,
+        now: Time,
+        chain: &Chain,
+        peer: &PeerRef,
+        states: &[CertifiedCheckpoint],
+        out: &mut Out,
+    ) {
+        let Some(latest) = states.last().filter(|state| state.header.id > chain.head.id) else {
+            return;
+        };
+        match &mut self.phase {
+            Phase::Genesis { .. } => {}
+            Phase::State(bootstrap) => bootstrap.offered_by_peer(peer, latest, out),
+            Phase::Blocks { state_at } => {
+                *state_at = state_at.or(Some(now.after(OFFER_PATIENCE_MS)))
+            }
+        }
+    }
+
+    /// CUP-3: a peer has connected, and may have what this node lacks.
+    pub(crate) fn met(&mut self, peer: &PeerRef, head: BlockId, out: &mut Out) {
+        match self.phase {
+            Phase::Genesis { .. } => {
+                send(Address::Peer(peer.clone()), wire::encode_fetch_genesis(&self.group), out);
+            }
+            Phase::State(_) | Phase::Blocks { .. } => self.catchup.met(peer, head),
+        }
+    }
+
+    /// CUP-1: a peer claims to have block `id`. Without the genesis documents that is of no use.
+    pub(crate) fn claim(&mut self, peer: &PeerRef, id: BlockId, head: BlockId) {
+        if !matches!(self.phase, Phase::Genesis { .. }) {
+            self.catchup.claim(peer, id, head);
+        }
+    }
+
+    /// CUP-2: `applied` blocks of a peer have advanced the head. `wrong` tells that one did not verify.
+    pub(crate) fn answered(&mut self, peer: &PeerRef, applied: usize, wrong: bool, head: BlockId) {
+        self.catchup.answered(peer, applied, wrong, head);
+    }
+
+    /// CUP-7: a peer refuses to send the ledger. Returns whether this node had asked for it.
+    pub(crate) fn refused(&mut self, peer: &PeerRef, head: BlockId) -> bool {
+        let asked = matches!(self.phase, Phase::State(_)) || self.catchup.asked(peer);
+        self.catchup.answered(peer, 0, false, head);
+        asked
+    }
+
+    /// Notes a new head, which settles the claims up to it and ends the search for a state.
+    pub(crate) fn progress(&mut self, now: Time, head: BlockId) {
+        self.catchup.progress(now, head);
+        self.phase = Phase::Blocks { state_at: None };
+    }
+
+    /// Asks for the genesis documents again and again until they have arrived.
+    pub(crate) fn fetch_genesis(&mut self, now: Time, out: &mut Out) {
+        if let Phase::Genesis { ask_at } = &mut self.phase
+            && *ask_at <= now
+        {
+            *ask_at = now.after(GENESIS_MS);
+            send(Address::Somebody, wire::encode_fetch_genesis(&self.group), out);
+        }
+    }
+
+    /// Asks for the missing parts of a state, and returns the state once it is whole.
+    pub(crate) fn fetch_state(
+        &mut self,
+        now: Time,
+        config: &GroupConfig,
+        chain: &Chain,
+        out: &mut Out,
+    ) -> Option<Downloaded> {
+        if matches!(self.phase, Phase::Blocks { state_at: Some(at) } if at <= now) {
+            self.phase = Phase::seek_state(now, config, chain);
+        }
+        let Phase::State(bootstrap) = &mut self.phase else { return None };
+        let is_late = bootstrap.is_late(now);
+        if is_late || bootstrap.is_in_vain(&config.member.public()) {
+            let text = "no peer offers a usable state: goes on with blocks";
+            out.trace(Trace::said("BST-5", text.to_owned()));
+            let again = is_late && !bootstrap.skips_ahead();
+            self.phase = Phase::Blocks { state_at: again.then(|| now.after(OFFER_PATIENCE_MS)) };
+            return None;
+        }
+        bootstrap.ask(now, self.group, out);
+        let finished = bootstrap.finished(chain)?;
+        if finished.is_err() && bootstrap.reject_peers(out) {
+            return None;
+        }
+        self.phase = Phase::Blocks { state_at: None };
+        if finished.is_err() {
+            tracing::error!(group = %self.group, "the producers agree on a state that is wrong");
+        }
+        finished.ok()
+    }
+
+    /// CUP-1: asks for the blocks after `head` if that is due, and returns whom it has asked.
+    pub(crate) fn fetch_blocks(
+        &mut self,
+        now: Time,
+        head: BlockId,
+        out: &mut Out,
+    ) -> Option<Address> {
+        let question = self.follows_blocks().then(|| self.catchup.tick(now, head))??;
+        let text = format!("asks for {} blocks from {} on", question.max, question.from);
+        out.trace(Trace::said("CUP-1", text));
+        let packet = wire::encode_fetch_blocks(&self.group, question.from, question.max);
+        send(question.to.clone(), packet, out);
+        Some(question.to)
+    }
+
+    pub(crate) const fn catchup(&self) -> &Catchup {
+        &self.catchup
+    }
+
+    /// When the next question is due. None for blocks is before `blocks_from`.
+    pub(crate) fn wake(&self, now: Time, blocks_from: Time) -> Option<Time> {
+        let blocks = self.catchup.wake(now).max(blocks_from);
+        match &self.phase {
+            Phase::Genesis { ask_at } => Some(*ask_at),
+            Phase::State(bootstrap) => {
+                earliest([bootstrap.wake(), self.follows_blocks().then_some(blocks)])
+            }
+            Phase::Blocks { state_at } => earliest([Some(blocks), *state_at]),
+        }
+    }
+
+    pub(crate) fn footprint(&self, into: &mut Footprint) {
+        self.catchup.footprint(into);
+    }
+}

@@ -1,0 +1,129 @@
+//! Answers nodes that want to join with an invitation. They cannot send trxs, so a member orders the join for them.
+
+use quorate_consensus::core::Time;
+use quorate_consensus::image::Image;
+use quorate_consensus::trace::Trace;
+use quorate_crypto::hash::Digest;
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::govern::{self, Join, Message, Role, Status};
+use quorate_ledger::ids::TrxId;
+
+use super::Joining;
+use crate::api::PeerRef;
+use crate::blocks::admission::Admission;
+use crate::blocks::api::CommandError;
+use crate::blocks::parts::Out;
+use crate::blocks::parts::local::Local;
+use crate::blocks::pool::Pool;
+use crate::blocks::wire::Knock;
+use crate::limits::JOIN_AGAIN_MS;
+
+/// A join that this member has sent to the producers.
+#[derive(Clone, Image)]
+pub(super) struct SentJoin {
+    trx: TrxId,
+    at: Time,
+}
+
+/// What a member does about a request to join.
+pub(crate) enum JoinAnswer {
+    /// It tells the peer this.
+    Known(Admission),
+    /// It sends a GOVERN trx with this payload, and calls [`Joining::note_join`].
+    Order(Vec<u8>),
+}
+
+impl Joining {
+    /// Handles the request of a peer that has proved the cipher key and the joining key. `None` if this node does not
+    /// answer now. The peer asks again.
+    pub(crate) fn answer_join(
+        &mut self,
+        local: &Local,
+        pool: &Pool,
+        peer: &PeerRef,
+        Knock { join, proposal }: &Knock,
+    ) -> Option<JoinAnswer> {
+        if !self.takes_part(local) || !self.allowance.answer(local.now, peer) {
+            return None;
+        }
+        let known = |admission| Some(JoinAnswer::Known(admission));
+        let (state, now) = (&local.chain()?.state, local.time());
+        let standing = govern::standing(state, &join.key.address());
+        if let Some(standing) = standing.filter(|it| it.role != Role::Application) {
+            return known(standing.removed.map_or(Admission::CatchingUp, Admission::Removed));
+        }
+        if let Some(invitation) = govern::invitation(state, &join.invitation) {
+            return match invitation.bound_to {
+                _ if now > invitation.expiry => known(Admission::Expired),
+                Some(key) if key != join.key => known(Admission::OtherKey),
+                _ => self.order_join(local, pool, join),
+            };
+        }
+        if !self.allowance.lookup() {
+            return None;
+        }
+        let record = if *proposal == Digest([0; 32]) {
+            govern::proposal_of_invitation(state, &join.invitation).map(|(_, record)| record)
+        } else {
+            govern::proposal(state, proposal)
+        };
+        // The id of another proposal tells its holder nothing.
+        let expiry = record.as_ref().and_then(|record| {
+            record.proposal.acts.iter().find_map(|act| match act {
+                govern::Act::Invite { key, invitation } if *key == join.invitation => {
+                    Some(invitation.expiry)
+                }
+                _ => None,
+            })
+        });
+        let Some((record, expiry)) = record.zip(expiry) else { return known(Admission::Unknown) };
+        let owners = govern::owners_or(state, &local.config.descriptor.owner);
+        known(match record.status_in(state, &owners) {
+            Status::Rejected => Admission::Rejected,
+            Status::Withdrawn => Admission::Withdrawn,
+            _ if now > expiry => Admission::Expired,
+            Status::Open if now > record.proposal.expiry => Admission::Expired,
+            Status::Open => Admission::WaitsForApproval,
+            Status::Done => Admission::Used,
+            Status::Failed(_) => Admission::Failed,
+        })
+    }
+
+    /// Orders a join whose invitation is open, unless one with this invitation waits or has lately had no effect. So
+    /// the state's limit on invitations bounds the trxs that outsiders can cause.
+    fn order_join(&mut self, local: &Local, pool: &Pool, join: &Join) -> Option<JoinAnswer> {
+        self.sent_joins
+            .retain(|_, it| pool.is_own(&it.trx) || local.now < it.at.after(JOIN_AGAIN_MS));
+        if let Some(sent) = self.sent_joins.get(&join.invitation) {
+            let why = || Admission::Refused("the join was sent, and has had no effect".to_owned());
+            return Some(JoinAnswer::Known(if pool.is_own(&sent.trx) {
+                Admission::Joining
+            } else {
+                why()
+            }));
+        }
+        join.verify(local.group())
+            .then(|| JoinAnswer::Order(Message::Join(Box::new(join.clone())).to_bytes()))
+    }
+
+    /// Notes what has become of the trx of [`JoinAnswer::Order`], and returns the answer for the peer.
+    pub(crate) fn note_join(
+        &mut self,
+        now: Time,
+        join: &Join,
+        accepted: Result<TrxId, CommandError>,
+        out: &mut Out,
+    ) -> Option<Admission> {
+        match accepted {
+            Ok(trx) => {
+                out.trace(Trace::said("JOIN", format!("orders the join of {}", join.key)));
+                self.sent_joins.insert(join.invitation, SentJoin { trx, at: now });
+                Some(Admission::Joining)
+            }
+            Err(CommandError::Invalid(why) | CommandError::Forbidden(why)) => {
+                Some(Admission::Refused(why))
+            }
+            Err(_) => None,
+        }
+    }
+}

@@ -1,0 +1,565 @@
+//! The certified blocks of a member: head, views and state.
+//!
+//! [`Ledger`] changes them only together with the records from which [`Ledger::recover`] derives the
+//! same values after a restart.
+
+pub(crate) mod audit;
+mod before;
+pub(crate) mod history;
+pub(crate) mod lineage;
+mod pruning;
+mod rebuild;
+pub(crate) mod replay;
+
+use std::cell::{OnceCell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use prost::Message as _;
+use quorate_consensus::core::{BlockTrxIds, Journal, Record, Topic};
+use quorate_consensus::image::Image;
+use quorate_consensus::trace::Trace;
+use quorate_crypto::hash::Digest;
+use quorate_ledger::block::{Block, BlockHeader};
+use quorate_ledger::certificate::{Certificate, Takeover};
+use quorate_ledger::changes::{BlockWrites, SentValues, WriteLog};
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::group::GenesisDocuments;
+use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
+use quorate_ledger::keyring::{GENERATIONS, Generation, KEYS, KeyRing, Wrap};
+use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::state::file::StateFiles;
+use quorate_ledger::state::{NotWritten, Reversal, State, StateTree, WriteSet, WrongState};
+use quorate_ledger::summary;
+use quorate_ledger::view::{Link, View};
+
+use super::Out;
+use super::genesis::genesis_note;
+use crate::backlog::{Backlog, period};
+use crate::blocks::api::{GroupConfig, Notice, Output};
+use crate::blocks::block_maker::{Head, Pending};
+use crate::blocks::history::Edge;
+use crate::executor::order::Accounts;
+use crate::limits::{SNAPSHOT_BACKLOG, SNAPSHOT_BLOCKS};
+use before::LedgerPrefix;
+use lineage::{Origin, edge_note};
+
+/// Note of [`Topic::Group`] with the last block for which this member has voted in a view that can be taken over (TKO-4).
+/// It stays after the certificate, because damage to the ledger files must not undo that vote (TKO-5).
+pub(crate) const PENDING_NOTE: &[u8] = b"pending";
+
+/// Executing a block again costs about as much as this many bytes of its trxs.
+const BLOCK_COST: u64 = 4096;
+
+fn pending_note(bytes: Arc<[u8]>) -> Record {
+    Record::Note { topic: Topic::Group, key: PENDING_NOTE.to_vec(), bytes }
+}
+
+/// The certified ledger, as far as the replica keeps it in memory. [`Ledger`] lends it for
+/// reading only.
+#[derive(Clone, Image)]
+pub(crate) struct Chain {
+    pub(crate) documents: Arc<GenesisDocuments>,
+    pub(crate) state: State,
+    /// All views in order. The last one is in force.
+    pub(crate) views: Vec<Arc<View>>,
+    pub(crate) head: Head,
+    /// The header of the head; `None` before the first block.
+    pub(crate) header: Option<BlockHeader>,
+    /// The tree of the state, if that header has its root.
+    #[unsaved]
+    pub(crate) tree: Option<StateTree>,
+    /// The blocks since the last one after which all members store their state.
+    backlog: Backlog,
+    /// `None` until a view has format 5.
+    pub(crate) origin: Option<Origin>,
+    /// The edge of the history up to the head, if this node has it. Before format 5 it has one only for an upgrade.
+    pub(crate) edge: Option<Edge>,
+    /// The certificate of the head, if that has format 5.
+    pub(crate) certificate: Option<Arc<Certificate>>,
+    /// The group's keys that this member holds. The ring has followed the state.
+    #[unsaved]
+    pub(crate) keys: KeyRing,
+}
+
+impl Chain {
+    /// The accounts that share pool and proposals; `None` before block format 5.
+    pub(crate) fn accounts(&self) -> Option<Accounts<'_>> {
+        self.view().format.has_history().then(|| Accounts::new(&self.state))
+    }
+
+    /// The view in force.
+    pub(crate) fn view(&self) -> &Arc<View> {
+        self.views.last().expect("a chain has its genesis view")
+    }
+
+    /// Whether the owners can end the view in force by a takeover.
+    pub(crate) fn allows_takeover(&self) -> bool {
+        self.view().format.has_history() && Takeover::is_possible(self.view().producers.len())
+    }
+
+    /// Keeps the certificate of the head, on which a takeover may have to build.
+    fn keep_certificate(&mut self, certificate: &Certificate) {
+        let has_history = self.header.as_ref().is_some_and(|head| head.format().has_history());
+        self.certificate = has_history.then(|| Arc::new(certificate.clone()));
+    }
+
+    /// The first epoch whose outcome is not in the ledger.
+    pub(crate) fn next_epoch(&self) -> Epoch {
+        let (head, view) = (&self.head, self.view());
+        let in_view = head.view == view.number && head.id > view.parent.0;
+        if in_view { head.epoch.next() } else { view.start_epoch }
+    }
+
+    /// The tree of the state after the next block, if the view's format has state roots. The first
+    /// such block builds the whole tree.
+    pub(crate) fn tree_after(&self, writes: &WriteSet) -> Option<StateTree> {
+        self.view().format.has_state_root().then(|| match &self.tree {
+            _ if mutated(Mutant::StateRootBeforeBlock) => StateTree::of(&self.state),
+            Some(tree) => tree.after(writes),
+            None => StateTree::of(&self.state).after(writes),
+        })
+    }
+
+    /// [`Self::tree_after`] for a block that has its header already. Fails if that has another root.
+    pub(crate) fn checked_tree_after(
+        &self,
+        header: &BlockHeader,
+        writes: &WriteSet,
+    ) -> Result<Option<StateTree>, WrongState> {
+        let tree = self.tree_after(writes);
+        let fits = tree.as_ref().map(StateTree::root) == header.state_root();
+        if fits { Ok(tree) } else { Err(WrongState(header.id)) }
+    }
+
+    /// Applies the next block. State, tree, head, views and edge always move together. Returns the records of
+    /// the tiles that the block fills, and what the state had before.
+    fn extend(
+        &mut self,
+        header: &BlockHeader,
+        hash: Digest,
+        writes: &WriteSet,
+        next_view: Option<View>,
+        tree: Option<StateTree>,
+    ) -> (Vec<Record>, Reversal) {
+        let reversal = self.state.apply_reversibly(writes);
+        if writes.iter().any(|(map, ..)| map == KEYS || map == GENERATIONS) {
+            self.keys.follow(&self.state);
+        }
+        self.tree = tree;
+        self.header = Some(header.clone());
+        self.head = Head::after(header, hash, next_view.is_some());
+        self.views
+            .extend(next_view.map(|view| Arc::new(View { parent: (header.id, hash), ..view })));
+        self.find_origin();
+        (self.extend_edge(header, hash), reversal)
+    }
+
+    /// Counts the block that has just become the head. Returns the record of the state, if members store it there.
+    ///
+    /// A node that joins needs the same state from several producers. So the rule depends only on the ledger since the
+    /// last stored state, from which every start executes. Earlier releases store at the multiples of the period alone.
+    fn count(&mut self, config: &GroupConfig, block: &Block) -> Option<Record> {
+        let (id, blocks) = (block.header.id, config.snapshot_blocks);
+        let bytes = block.trxs.iter().map(|trx| trx.encoded_len()).sum();
+        self.backlog.add(bytes);
+        self.state.add_backlog(bytes as u64 + BLOCK_COST);
+        let least = SNAPSHOT_BACKLOG / SNAPSHOT_BLOCKS * blocks.max(1);
+        if !id.0.is_multiple_of(period(blocks, &self.state))
+            && !self.backlog.is_due(&self.state, least)
+        {
+            return None;
+        }
+        self.backlog = Backlog::after(&self.state);
+        // The blocks before a snapshot may be pruned, so the state's file must not stay behind it.
+        self.state.add_backlog(u64::MAX);
+        Some(Record::Snapshot { id, state: self.state.clone() })
+    }
+
+    /// Keeps state and tree within their memory. The journal must have the head.
+    fn keep_state(&mut self) -> Result<(), NotWritten> {
+        self.state.keep(self.tree.as_mut(), (self.head.id, self.head.hash), &self.backlog.to_note())
+    }
+
+    /// An estimate of the bytes that state and tree take in memory.
+    pub(crate) fn memory(&self) -> u64 {
+        self.state.memory() + self.tree.as_ref().map_or(0, StateTree::memory)
+    }
+
+    /// Continues after `block`, with the state and the views that it has led to.
+    fn jump_to(
+        &mut self,
+        block: &Block,
+        state: State,
+        tree: Option<StateTree>,
+        views: Vec<Arc<View>>,
+    ) {
+        let ends_view = views.last().is_some_and(|view| view.parent.0 == block.header.id);
+        self.head = Head::after(&block.header, block.hash(), ends_view);
+        self.views = views;
+        self.backlog = Backlog::after(&state);
+        self.keys.follow(&state);
+        self.state = state;
+        self.tree = tree;
+        self.header = Some(block.header.clone());
+        self.edge = None;
+        self.find_origin();
+    }
+
+    /// What the next block changes by these writes.
+    fn changes(&self, writes: WriteSet, log: WriteLog) -> BlockWrites {
+        BlockWrites::new(writes, log, |map, key| self.state.get(map, key).as_ref().into())
+    }
+
+    /// The record of what the block after the head writes.
+    fn record_of(&self, pending: &Pending, log: WriteLog) -> Arc<[u8]> {
+        let changes = self.changes(pending.writes.clone(), log);
+        changes.to_record(|| SentValues::of(&pending.block, &self.keys))
+    }
+
+    /// The view that made a block.
+    pub(crate) fn view_of(&self, id: BlockId) -> &Arc<View> {
+        let later = self.views.iter().rev().find(|view| view.parent.0 < id);
+        later.unwrap_or(&self.views[0])
+    }
+}
+
+/// A state that this node has downloaded and checked, with its last block (BST-4).
+pub(crate) struct Downloaded {
+    pub(crate) state: State,
+    /// Its tree, if the block's header has a state root.
+    pub(crate) tree: Option<StateTree>,
+    /// The size of the encoded state, in bytes.
+    pub(crate) bytes: u64,
+    pub(crate) block: Arc<Block>,
+    pub(crate) certificate: Certificate,
+    /// All views up to the one in force after the block.
+    pub(crate) views: Vec<Arc<View>>,
+    /// The encoded links that make these views.
+    pub(crate) links: BTreeMap<ViewNumber, Arc<[u8]>>,
+}
+
+/// The chain before the present turn.
+#[derive(Default)]
+enum ChainBefore {
+    /// The turn has not changed it.
+    #[default]
+    Same,
+    /// The turn has begun the ledger.
+    Absent,
+    Other(Box<EarlierChain>),
+}
+
+/// A chain whose state is computed only if the disk refuses the turn.
+struct EarlierChain {
+    /// With an empty state.
+    rest: Chain,
+    /// What the turn's changes of the state have replaced, in their order.
+    reversals: Vec<Reversal>,
+    whole: OnceCell<Chain>,
+}
+
+impl EarlierChain {
+    fn before(&self, present: &Chain) -> &Chain {
+        self.whole.get_or_init(|| {
+            let mut state = present.state.clone();
+            self.reversals.iter().rev().for_each(|reversal| state.reverse(reversal));
+            Chain { state, ..self.rest.clone() }
+        })
+    }
+}
+
+/// The certified ledger of a member, and how much of it the journal has.
+#[derive(Default, Image)]
+pub(crate) struct Ledger {
+    /// `None` until the genesis documents are known.
+    chain: Option<Chain>,
+    before: LedgerPrefix,
+    missing_ids: Option<(BlockId, BlockId)>,
+    unstored_ids: bool,
+    /// Trxs of blocks that this turn has recorded. The journal does not know them yet.
+    fresh: BTreeSet<TrxId>,
+    /// The last block that the journal has durably with its certificate.
+    durable: BlockId,
+    /// Callers read this while the disk refuses the turn.
+    #[unsaved]
+    chain_before: ChainBefore,
+    /// Takes a state that outgrows its memory.
+    #[unsaved]
+    files: Option<Arc<dyn StateFiles>>,
+    /// The links that proofs have needed. Each has cost the reading of a block.
+    #[unsaved]
+    summary_links: RefCell<BTreeMap<ViewNumber, summary::Link>>,
+}
+
+impl Ledger {
+    /// A ledger without a chain, whose state may go to these files.
+    pub(crate) fn new(files: Option<Arc<dyn StateFiles>>) -> Self {
+        Self { files, ..Self::default() }
+    }
+
+    /// Head, views and state; `None` until the genesis documents are known.
+    pub(crate) const fn chain(&self) -> Option<&Chain> {
+        self.chain.as_ref()
+    }
+
+    /// The chain that the journal has until the records of the last turn are durable.
+    pub(crate) fn chain_before_turn(&self) -> Option<&Chain> {
+        match &self.chain_before {
+            ChainBefore::Same => self.chain(),
+            ChainBefore::Absent => None,
+            ChainBefore::Other(earlier) => self.chain().map(|present| earlier.before(present)),
+        }
+    }
+
+    /// Lends the chain for a change that this turn records. A change of its state needs [`Self::keep_reversal`].
+    fn change_chain(&mut self) -> &mut Chain {
+        let chain = self.chain.as_mut().expect("blocks and states follow the genesis documents");
+        if matches!(self.chain_before, ChainBefore::Same) {
+            let rest = Chain { state: State::new(), ..chain.clone() };
+            let earlier = EarlierChain { rest, reversals: Vec::new(), whole: OnceCell::new() };
+            self.chain_before = ChainBefore::Other(Box::new(earlier));
+        }
+        chain
+    }
+
+    /// Keeps the way back from a change of the state, for [`Self::chain_before_turn`].
+    fn keep_reversal(&mut self, reversal: Reversal) {
+        if let ChainBefore::Other(earlier) = &mut self.chain_before {
+            earlier.reversals.push(reversal);
+        }
+    }
+
+    /// Records the genesis documents of the chain, which the journal lacks.
+    pub(crate) fn record_genesis(&mut self, out: &mut Out) {
+        let chain = self.chain.as_ref().expect("the caller has made it");
+        out.record(genesis_note(&chain.documents.to_bytes()));
+        self.chain_before = ChainBefore::Absent;
+    }
+
+    /// Builds the tree of the state, which an image leaves out.
+    pub(crate) fn rebuild_tree(&mut self) {
+        if let Some(chain) = &mut self.chain {
+            let root = chain.header.as_ref().and_then(BlockHeader::state_root);
+            chain.tree = root.map(|_| StateTree::of(&chain.state));
+        }
+    }
+
+    /// Gives the chain its ring, which an image leaves out. Returns the ring as it is then.
+    pub(crate) fn load_keys(&mut self, mut keys: KeyRing) -> KeyRing {
+        if let Some(chain) = &mut self.chain {
+            keys.follow(&chain.state);
+            chain.keys = keys.clone();
+        }
+        keys
+    }
+
+    /// See [`KeyRing::take`].
+    pub(crate) fn take_key(&mut self, generation: Generation, wrap: &Wrap) -> bool {
+        self.chain.as_mut().is_some_and(|chain| chain.keys.take(generation, wrap))
+    }
+
+    /// The last certified block; 0 if there is none.
+    pub(crate) fn head_id(&self) -> BlockId {
+        self.chain().map_or(BlockId(0), |chain| chain.head.id)
+    }
+
+    /// The first block in the ledger of this node.
+    pub(crate) fn first(&self) -> BlockId {
+        self.before.first.max(BlockId(1))
+    }
+
+    /// The time of the last block, in nanoseconds. No later block takes a trx that has expired by then.
+    pub(crate) fn block_time(&self) -> i64 {
+        self.chain.as_ref().map_or(0, |chain| chain.head.timestamp)
+    }
+
+    /// The first and last of the next blocks whose trx ids this node lacks, because it has begun with a state.
+    pub(crate) const fn missing_ids(&self) -> Option<(BlockId, BlockId)> {
+        self.missing_ids
+    }
+
+    /// Whether this turn has recorded something that changes [`Self::missing_ids`].
+    pub(crate) const fn has_unstored_ids(&self) -> bool {
+        self.unstored_ids
+    }
+
+    /// Asks the journal which ids are missing, if the last turn has changed that.
+    pub(crate) fn update_missing_ids<J: Journal>(&mut self, journal: &J) {
+        if std::mem::take(&mut self.unstored_ids) {
+            self.missing_ids = journal.missing_ids();
+        }
+    }
+
+    /// IDS-3: records the trx ids of the blocks from `first` on.
+    pub(crate) fn add_earlier_ids(&mut self, first: BlockId, ids: BlockTrxIds, out: &mut Out) {
+        out.record(Record::EarlierIds { first, ids });
+        self.unstored_ids = true;
+    }
+
+    /// The link that makes a view, if this node keeps it in place of its block.
+    pub(crate) fn kept_link(&self, view: ViewNumber) -> Option<Link> {
+        self.before.link(view)
+    }
+
+    /// The link that makes a view, as proofs have it. It calls `read` once for each view.
+    pub(crate) fn summary_link<E>(
+        &self,
+        view: ViewNumber,
+        read: impl FnOnce() -> Result<summary::Link, E>,
+    ) -> Result<summary::Link, E> {
+        if let Some(link) = self.summary_links.borrow().get(&view) {
+            return Ok(link.clone());
+        }
+        let link = read()?;
+        self.summary_links.borrow_mut().insert(view, link.clone());
+        Ok(link)
+    }
+
+    /// Whether the journal has this block and its certificate, so that other nodes can fetch them.
+    pub(crate) fn is_durable(&self, id: BlockId) -> bool {
+        id <= self.durable
+    }
+
+    /// Whether a trx of this id is in the ledger up to the block before `block`, or in a block
+    /// recorded in this turn.
+    pub(crate) fn packaged<J: Journal>(
+        &self,
+        journal: &J,
+        id: &TrxId,
+        block: BlockId,
+    ) -> Result<bool, J::Error> {
+        if mutated(Mutant::DuplicateTrx) {
+            return Ok(false);
+        }
+        if self.fresh.contains(id) {
+            return Ok(true);
+        }
+        Ok(journal.find_trx(id.0.as_bytes())?.is_some_and(|(found, _)| found < block))
+    }
+
+    /// Notes that all earlier records are durable. The driver begins a turn only then.
+    pub(crate) fn begin_turn(&mut self) {
+        self.fresh.clear();
+        self.durable = self.head_id();
+        self.chain_before = ChainBefore::Same;
+        // What a full disk refuses stays in memory. That disk also stalls the journal, so the state stops growing.
+        let _ = self.chain.as_mut().map(Chain::keep_state);
+    }
+
+    /// Begins an empty ledger with verified genesis documents, and records them.
+    pub(crate) fn begin(&mut self, mut chain: Chain, out: &mut Out) {
+        chain.state.set_files(self.files.clone());
+        assert!(self.chain.is_none(), "a ledger begins once");
+        self.chain = Some(chain);
+        self.record_genesis(out);
+    }
+
+    /// Records the block after the head in the ledger files.
+    pub(crate) fn record_block(&mut self, pending: &Pending, log: WriteLog, out: &mut Out) {
+        let chain = self.chain.as_ref().expect("a block follows a chain");
+        self.file(pending, chain.record_of(pending, log), out);
+    }
+
+    /// BLK-1, TKO-4: records the block after the head before this member votes for it.
+    pub(crate) fn record_for_vote(&mut self, pending: &mut Pending, log: WriteLog, out: &mut Out) {
+        let Some(chain) = self.chain.as_ref().filter(|chain| chain.allows_takeover()) else {
+            return self.record_block(pending, log, out);
+        };
+        pending.unfiled = Some(chain.record_of(pending, log));
+        out.record(pending_note(pending.bytes()));
+    }
+
+    /// TKO-10: erases the block that [`Self::record_for_vote`] has put into a note.
+    pub(crate) fn erase_vote(out: &mut Out) {
+        out.record(pending_note(Arc::from([])));
+    }
+
+    fn file(&mut self, pending: &Pending, writes: Arc<[u8]>, out: &mut Out) {
+        let ids: Vec<TrxId> = pending.block.trxs.iter().filter_map(|trx| trx.id()).collect();
+        assert_eq!(ids.len(), pending.block.trxs.len(), "the rules checked the ids");
+        out.record(Record::Block {
+            id: pending.id(),
+            bytes: pending.bytes(),
+            trx_ids: ids.iter().map(|id| *id.0.as_bytes()).collect(),
+        });
+        out.record(Record::Writes { id: pending.id(), bytes: writes });
+        self.fresh.extend(ids);
+    }
+
+    /// BLK-4: makes a recorded block the head, and the view that it makes the one in force. Returns
+    /// the new head.
+    pub(crate) fn certify(
+        &mut self,
+        config: &GroupConfig,
+        pending: &Pending,
+        certificate: &Certificate,
+        out: &mut Out,
+    ) -> Head {
+        if let Some(writes) = &pending.unfiled {
+            self.file(pending, Arc::clone(writes), out);
+        }
+        let chain = self.change_chain();
+        if chain.allows_takeover() && pending.next_view.is_some() {
+            out.record(pending_note(Arc::from([])));
+        }
+        let id = pending.id();
+        out.record(Record::Certificate { id, bytes: certificate.to_bytes().into() });
+        out.trace(Trace::said("BLK-4", format!("block {id} is certified")));
+        let late = u64::from(mutated(Mutant::WrongHandover) && !config.is_owner());
+        let next_view = pending
+            .next_view
+            .clone()
+            .map(|view| View { start_epoch: Epoch(view.start_epoch.0 + late), ..view });
+        let (tiles, reversal) = chain.extend(
+            &pending.block.header,
+            pending.hash,
+            &pending.writes,
+            next_view,
+            pending.tree.clone(),
+        );
+        chain.keep_certificate(certificate);
+        let snapshot = chain.count(config, &pending.block);
+        let edge = snapshot.as_ref().and(chain.edge.as_ref()).map(edge_note);
+        for record in tiles.into_iter().chain(snapshot).chain(edge) {
+            out.record(record);
+        }
+        let head = chain.head;
+        self.keep_reversal(reversal);
+        head
+    }
+
+    /// BST-4: continues after a downloaded state, and records block, state and links in one step.
+    pub(crate) fn take_over(&mut self, downloaded: Downloaded, out: &mut Out) {
+        let Downloaded { state, tree, bytes, block, certificate, views, links } = downloaded;
+        let (group, id) = (block.header.group, block.header.id);
+        let ids = block.trxs.iter().filter_map(|trx| trx.id());
+        let trx_ids = ids.map(|id| *id.0.as_bytes()).collect();
+        (self.missing_ids, self.unstored_ids) = (Some((BlockId(1), BlockId(id.0 - 1))), true);
+        out.record(Record::Skip { to: id });
+        out.record(Record::Block { id, bytes: block.to_bytes().into(), trx_ids });
+        out.record(Record::Certificate { id, bytes: certificate.to_bytes().into() });
+        out.record(Record::Snapshot { id, state: state.clone() });
+        self.before = LedgerPrefix { begins: id, first: id, links };
+        for record in self.before.records() {
+            out.record(record);
+        }
+        let chain = self.change_chain();
+        let earlier = chain.state.clone();
+        chain.jump_to(&block, state, tree, views);
+        chain.state.add_backlog(u64::MAX);
+        chain.keep_certificate(&certificate);
+        self.keep_reversal(earlier.into());
+        let text = format!("begins with the state after block {id}, {bytes} bytes");
+        out.trace(Trace::said("BST-4", text));
+        tracing::info!(%group, block = id.0, bytes, "begins with a stored state");
+        out.output(Output::Notice(Notice::Began(id)));
+    }
+
+    /// Reports the views whose frames can be verified: the one in force and the one before.
+    pub(crate) fn announce_views(&self, out: &mut Out) {
+        let Some(Chain { views, .. }) = &self.chain else { return };
+        let recent = views[views.len().saturating_sub(2)..].to_vec();
+        out.output(Output::Notice(Notice::Views(recent)));
+    }
+}

@@ -1,0 +1,360 @@
+//! Derives head, views and state from the genesis documents, a snapshot and the stored blocks.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use quorate_consensus::core::{Journal, Record};
+use quorate_crypto::keygen::KeyGeneration;
+use quorate_ledger::block::Block;
+use quorate_ledger::certificate::Certificate;
+use quorate_ledger::changes::{BlockWrites, WriteLog};
+use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::group::{DocumentsError, GenesisDocuments, GroupDescriptor};
+use quorate_ledger::ids::{BlockId, Epoch};
+use quorate_ledger::keyring::KeyRing;
+use quorate_ledger::state::{KeptState, State, StateDecoder, StateTree, WriteSet, WrongState};
+use quorate_ledger::view::View;
+
+use super::{Chain, Ledger};
+use crate::backlog::Backlog;
+use crate::blocks::api::GroupConfig;
+use crate::blocks::block_maker::{Head, Pending};
+use crate::blocks::parts::opening::{OpenError, damaged};
+use crate::executor;
+
+impl Chain {
+    /// The ledger that begins with these documents, after verifying them.
+    pub(crate) fn new<G: KeyGeneration>(
+        descriptor: &GroupDescriptor,
+        keys: KeyRing,
+        documents: GenesisDocuments,
+    ) -> Result<Self, DocumentsError> {
+        let genesis = &descriptor.genesis;
+        let view = documents.verify::<G>(genesis)?;
+        documents.charter.as_ref().map_or(Ok(()), |charter| charter.agrees_with(descriptor))?;
+        let head = genesis_head(&view, genesis.timestamp);
+        let mut chain = Self {
+            state: executor::genesis_state(&documents),
+            documents: Arc::new(documents),
+            views: vec![Arc::new(view)],
+            head,
+            header: None,
+            tree: None,
+            backlog: Backlog::default(),
+            origin: None,
+            edge: None,
+            certificate: None,
+            keys,
+        };
+        chain.find_origin();
+        Ok(chain)
+    }
+
+    /// Extends the chain by a block of this member's ledger. Returns what the block writes.
+    pub(crate) fn replay<G: KeyGeneration>(
+        &mut self,
+        descriptor: &GroupDescriptor,
+        block: &Block,
+    ) -> Result<BlockWrites, OpenError> {
+        let (writes, log, next_view) = self.redo::<G>(descriptor, block)?;
+        let tree = self.checked_tree_after(&block.header, &writes)?;
+        let changes = self.changes(writes, log);
+        self.extend(&block.header, block.hash(), &changes.writes, next_view, tree);
+        Ok(changes)
+    }
+
+    /// Extends the chain by this member's blocks up to `last`. A chain without a tree builds it once, at the
+    /// end: the last root covers the whole state, and each block's write set is checked by its digest.
+    /// Also returns the record of the last state that was due among these blocks.
+    ///
+    /// It ends early if this member has lost a key. The replica then goes on as if damage had cut its ledger back.
+    fn replay_to<G: KeyGeneration, J: Journal<Error: Display>>(
+        mut self,
+        config: &GroupConfig,
+        journal: &J,
+        last: BlockId,
+    ) -> Result<(Self, Option<Record>), OpenError> {
+        let mut due = None;
+        while self.head.id < last && self.keys.lacks().is_none() {
+            let block = read_block(journal, self.head.id.next())?;
+            let (writes, _, next_view) = self.redo::<G>(&config.descriptor, &block)?;
+            let tree = match self.tree {
+                Some(_) => self.checked_tree_after(&block.header, &writes)?,
+                None => None,
+            };
+            self.extend(&block.header, block.hash(), &writes, next_view, tree);
+            due = self.count(config, &block).or(due);
+            self.keep_state().map_err(|error| OpenError::Journal(error.to_string()))?;
+        }
+        if let Some(header) = &self.header {
+            if self.tree.is_none() {
+                self.tree = StateTree::checked(&self.state, header)?;
+                self.state.add_backlog(u64::MAX);
+            }
+            if header.format().has_history() {
+                self.keep_certificate(&read_certificate(journal, header.id)?);
+            }
+        }
+        Ok((self, due))
+    }
+
+    /// Compares a large state from a snapshot with its root, because a start trusts the file that it goes to.
+    fn check_before_keeping(&mut self) -> Result<(), OpenError> {
+        if let Some(header) = self.header.as_ref().filter(|_| self.state.has_file()) {
+            self.tree = StateTree::checked(&self.state, header)?;
+            self.state.add_backlog(u64::MAX);
+        }
+        Ok(())
+    }
+
+    /// Executes a block of this member's ledger again.
+    fn redo<G: KeyGeneration>(
+        &self,
+        descriptor: &GroupDescriptor,
+        block: &Block,
+    ) -> Result<(WriteSet, WriteLog, Option<View>), OpenError> {
+        let id = block.header.id;
+        if block.header.previous != self.head.hash || id != self.head.id.next() {
+            return Err(damaged(format!("block {id} does not follow the one before it")));
+        }
+        if let Some(generation) = self.keys.lacks() {
+            return Err(OpenError::NoKey { block: id, generation });
+        }
+        let rules = executor::RuleContext { descriptor, state: &self.state, keys: &self.keys };
+        let (writes, log) = executor::redo(&rules, self.view(), block)
+            .map_err(|error| damaged(format!("block {id}: {error}")))?;
+        let made = writes.iter().any(|(map, _, _)| map == executor::VIEWS);
+        if !made {
+            return Ok((writes, log, None));
+        }
+        let mut state = self.state.clone();
+        state.apply(&writes);
+        let entry = executor::views(&state).next_back();
+        let entry = entry.ok_or_else(|| damaged(format!("block {id} makes no view")))?;
+        let view = derive::<G>(descriptor, &state, self.view(), &entry)?;
+        Ok((writes, log, Some(view)))
+    }
+}
+
+impl Ledger {
+    /// Takes in a note of the group, if it is about blocks that this node does not have.
+    pub(crate) fn restore_note(&mut self, key: &[u8], bytes: &Arc<[u8]>) {
+        self.before.read(key, bytes);
+    }
+
+    /// Derives the state from the snapshot and every later certified block up to `last`. `chain` has
+    /// the genesis documents only. Returns the record of a later state that the journal should have, and lacks.
+    pub(crate) fn recover<G: KeyGeneration, J: Journal<Error: Display>>(
+        &mut self,
+        config: &GroupConfig,
+        journal: &J,
+        mut chain: Chain,
+        snapshot: Option<(BlockId, State)>,
+        last: BlockId,
+    ) -> Result<Option<Record>, OpenError> {
+        chain.state.set_files(self.files.clone());
+        let descriptor = &config.descriptor;
+        // A snapshot is derived data, so a damaged one, or one ahead of the ledger, is ignored.
+        let snapshot = snapshot.filter(|(id, _)| (BlockId(1)..=last).contains(id));
+        let (chain, due) = if let Some((id, state)) = snapshot {
+            let mut later = chain.clone();
+            let jumped = self.jump::<G, J>(descriptor, journal, &mut later, id, state);
+            let jumped = jumped.and_then(|()| later.check_before_keeping());
+            match jumped.and_then(|()| later.replay_to::<G, J>(config, journal, last)) {
+                Err(OpenError::Damaged(_)) if is_refuted(journal, id, &chain.state) => {
+                    tracing::warn!(group = %descriptor.id, "ignores a stored state: {}", WrongState(id));
+                    return self.recover::<G, J>(config, journal, chain, None, last);
+                }
+                replayed => replayed?,
+            }
+        } else if self.before.first > BlockId(1) {
+            return Err(damaged(format!(
+                "no good state is stored, and this node has no blocks before {}: leave the group, clear its \
+                 data, and join it again",
+                self.before.first
+            )));
+        } else {
+            chain.replay_to::<G, J>(config, journal, last)?
+        };
+        self.continue_with(chain, journal);
+        Ok(due)
+    }
+
+    /// As [`Self::recover`], from the state's file.
+    pub(crate) fn reopen<G: KeyGeneration, J: Journal<Error: Display>>(
+        &mut self,
+        config: &GroupConfig,
+        journal: &J,
+        mut chain: Chain,
+        KeptState { state, tree, block: (id, _), note }: KeptState,
+        last: BlockId,
+    ) -> Result<Option<Record>, OpenError> {
+        self.jump::<G, J>(&config.descriptor, journal, &mut chain, id, state)?;
+        chain.tree = tree;
+        chain.backlog = Backlog::from_note(&note).unwrap_or(chain.backlog);
+        let (chain, due) = chain.replay_to::<G, J>(config, journal, last)?;
+        self.continue_with(chain, journal);
+        Ok(due)
+    }
+
+    fn continue_with<J: Journal>(&mut self, chain: Chain, journal: &J) {
+        self.durable = chain.head.id;
+        if self.before.begins > BlockId(0) {
+            self.missing_ids = journal.missing_ids();
+        }
+        self.chain = Some(chain);
+    }
+
+    /// Takes the state after block `id` from a snapshot, and derives the views from it.
+    fn jump<G: KeyGeneration, J: Journal<Error: Display>>(
+        &self,
+        descriptor: &GroupDescriptor,
+        journal: &J,
+        chain: &mut Chain,
+        id: BlockId,
+        state: State,
+    ) -> Result<(), OpenError> {
+        let block = read_block(journal, id)?;
+        let mut views = vec![Arc::clone(&chain.views[0])];
+        for entry in executor::views(&state).skip(1) {
+            let previous = views.last().expect("there is the genesis view");
+            let view = derive::<G>(descriptor, &state, previous, &entry)?;
+            let hash = match self.before.link(entry.number) {
+                Some(link) => link.header().hash(),
+                None => read_block(journal, entry.block)?.hash(),
+            };
+            let parent = (entry.block, hash);
+            views.push(Arc::new(View { parent, ..view }));
+        }
+        chain.jump_to(&block, state, None, views);
+        Ok(())
+    }
+
+    /// Puts a view in force that no block has made. See [`crate::blocks::Assumed`].
+    pub(crate) fn assume(&mut self, view: View) {
+        let chain = self.chain.as_mut().expect("an assumed view follows the genesis view");
+        let parent = (BlockId(0), chain.documents.genesis.hash());
+        chain.views.push(Arc::new(View { parent, ..view }));
+        chain.find_origin();
+    }
+
+    /// TKO-4: the block of a note, if it follows the head. Damage may have cut the ledger back.
+    pub(crate) fn unfiled<G: KeyGeneration>(
+        &self,
+        descriptor: &GroupDescriptor,
+        note: &[u8],
+    ) -> Result<Option<Pending>, OpenError> {
+        let chain = self.chain.as_ref().expect("blocks follow a chain");
+        let block = Block::from_bytes(note)
+            .map_err(|error| damaged(format!("the block that waits for votes: {error}")))?;
+        if block.header.previous != chain.head.hash || chain.keys.lacks().is_some() {
+            return Ok(None);
+        }
+        let (writes, log, next_view) = chain.redo::<G>(descriptor, &block)?;
+        let tree = chain.checked_tree_after(&block.header, &writes)?;
+        let mut pending = Pending::new(block, writes, next_view, tree);
+        pending.unfiled = Some(chain.record_of(&pending, log));
+        Ok(Some(pending))
+    }
+
+    /// Reads the block after the last certified one, if there is one.
+    pub(crate) fn uncertified<G: KeyGeneration, J: Journal<Error: Display>>(
+        &self,
+        descriptor: &GroupDescriptor,
+        journal: &J,
+        last_block: BlockId,
+        last_certificate: BlockId,
+    ) -> Result<Option<Pending>, OpenError> {
+        let lacks_key = self.chain.as_ref().is_some_and(|chain| chain.keys.lacks().is_some());
+        if last_block == last_certificate || lacks_key {
+            return Ok(None);
+        }
+        if last_block < last_certificate {
+            let text = format!("blocks up to {last_block}, certificates up to {last_certificate}");
+            return Err(damaged(text));
+        }
+        // Damage can have destroyed certificates. They come back one by one, with blocks that the
+        // journal already has.
+        let block = read_block(journal, last_certificate.next())?;
+        let chain = self.chain.as_ref().expect("blocks follow a chain");
+        let (writes, _, next_view) = chain.redo::<G>(descriptor, &block)?;
+        let tree = chain.checked_tree_after(&block.header, &writes)?;
+        Ok(Some(Pending::new(block, writes, next_view, tree)))
+    }
+}
+
+impl From<WrongState> for OpenError {
+    fn from(error: WrongState) -> Self {
+        damaged(error.to_string())
+    }
+}
+
+/// Whether the header of block `id` shows that the snapshot is not the state after that block. It reads the snapshot
+/// again, because a copy would keep every value that later blocks have replaced.
+fn is_refuted<J: Journal<Error: Display>>(journal: &J, id: BlockId, genesis: &State) -> bool {
+    let mut decoder = StateDecoder::default();
+    decoder.state.set_files(genesis.files());
+    let segments = (0..).map_while(|index| journal.segment(id, index).ok().flatten());
+    segments.take_while(|segment| !segment.is_empty()).for_each(|segment| {
+        decoder.push(&segment);
+        // What a full disk refuses stays in memory.
+        let _ = decoder.state.spill();
+    });
+    let found = read_block(journal, id).ok().zip(decoder.finish());
+    found.is_some_and(|(block, state)| StateTree::checked(&state, &block.header).is_err())
+}
+
+/// The head of a ledger without blocks.
+fn genesis_head(view: &View, timestamp: i64) -> Head {
+    Head {
+        id: BlockId(0),
+        hash: view.parent.1,
+        timestamp,
+        view: view.number,
+        epoch: Epoch(0),
+        last_view_change: BlockId(0),
+    }
+}
+
+fn read_block<J: Journal<Error: Display>>(journal: &J, id: BlockId) -> Result<Block, OpenError> {
+    let bytes = journal.block(id).map_err(|error| OpenError::Journal(error.to_string()))?;
+    let bytes = bytes.ok_or_else(|| damaged(format!("block {id} is missing")))?;
+    let block =
+        Block::from_bytes(&bytes).map_err(|error| damaged(format!("block {id}: {error}")))?;
+    if block.header.id != id {
+        return Err(damaged(format!("block {id} is another block")));
+    }
+    Ok(block)
+}
+
+fn read_certificate<J: Journal<Error: Display>>(
+    journal: &J,
+    id: BlockId,
+) -> Result<Certificate, OpenError> {
+    let bytes = journal.certificate(id).map_err(|error| OpenError::Journal(error.to_string()))?;
+    let certificate = bytes.and_then(|bytes| Certificate::from_bytes(&bytes).ok());
+    certificate.ok_or_else(|| damaged(format!("the certificate of block {id} is missing")))
+}
+
+/// The view that an entry of the state and its proof describe, still without the hash of its
+/// parent.
+fn derive<G: KeyGeneration>(
+    descriptor: &GroupDescriptor,
+    state: &State,
+    previous: &View,
+    entry: &executor::ViewEntry,
+) -> Result<View, OpenError> {
+    let number = entry.number;
+    if let Some(view) = executor::committee::succession(state, number) {
+        return Ok(view);
+    }
+    let wrong = |why: String| damaged(format!("view {number}: {why}"));
+    let proof = executor::proof(state, entry.nonce)
+        .ok_or_else(|| wrong("its proof is missing".to_owned()))?;
+    let rules = executor::RuleContext { descriptor, state, keys: &descriptor.cipher_key };
+    let bundle = &proof.bundle;
+    let view = executor::next_view::<G>(&rules, previous, bundle, &entry.trx_id)
+        .map_err(|error| wrong(error.to_string()))?;
+    view.filter(|view| view.number == number)
+        .ok_or_else(|| wrong("its proof makes no view".to_owned()))
+}

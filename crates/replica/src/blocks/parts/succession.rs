@@ -1,0 +1,186 @@
+//! A member's part in forming the next committee of a `bft` group. The rules that the ledger
+//! applies are in [`crate::executor::committee`].
+//!
+//! | line | rule |
+//! |---|---|
+//! | SUC-1 | A member that is elected makes its key of the next view, stores it as a secret, and names it in a COMMITTEE trx. If the committee of that view is elected anew, the member uses the same key. |
+//! | SUC-2 | When the view begins, the key becomes the member's key of the view. If the view does not list the member, the member erases the key. |
+//! | SUC-3 | If keys of other members are missing after the deadline, a producer has the committee elected anew. Producers try this one after the other, so that usually only one of them sends a trx. |
+//! | SUC-4 | A producer asks for no election that cannot succeed because too few members could stand in. In an idle group it also counts out the members that were silent in earlier elections of the view. So an idle group makes no blocks while it waits. The election ends when the missing keys arrive. |
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_consensus::core::{Env, Record, Time};
+use quorate_consensus::image::Image;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_crypto::view::ViewKey;
+use quorate_ledger::ids::{BlockId, TrxId, ViewNumber};
+use quorate_ledger::proto::{CommitteeAction, CommitteeItem};
+use quorate_ledger::trx::TrxType;
+use quorate_ledger::view::View;
+
+use super::ledger::Chain;
+use super::local::Local;
+use super::{Out, nanoseconds};
+use crate::blocks::pool::Pool;
+use crate::executor::committee::Roster;
+use crate::executor::{Payload, read_payload};
+
+/// First part of the name of a secret that holds a key of a view that has not begun; its number follows.
+const NEXT_SECRET: &str = "next-view-";
+/// How long a producer waits for the one before it to act, in nanoseconds (SUC-3).
+const TURN_NS: i64 = 2_000_000_000;
+
+fn secret(number: ViewNumber) -> String {
+    format!("{NEXT_SECRET}{number}")
+}
+
+/// What a member remembers of the next committee.
+#[derive(Default, Image)]
+pub(crate) struct Succession {
+    /// Its key of the next view, which has not begun.
+    key: Option<(ViewNumber, ViewKey)>,
+    /// Its COMMITTEE trxs that may still wait in the pool.
+    sent: BTreeSet<TrxId>,
+    /// The members that have been elected in this view and have named no key.
+    silent: BTreeSet<MemberPublicKey>,
+    /// The head when this member last read the roster.
+    seen: Option<BlockId>,
+    /// This member asks for no new election before this time, in nanoseconds. If its clock is ahead of the
+    /// leader's, each request makes a block that refuses it.
+    quiet_until_ns: i64,
+    /// When this member has to act if no block arrives before.
+    wake: Option<Time>,
+}
+
+impl Succession {
+    /// Reads what the journal has stored: the secrets, and the own trxs in `pool`.
+    pub(crate) fn restore(secrets: &BTreeMap<String, Vec<u8>>, pool: &Pool) -> Self {
+        let key = secrets.iter().find_map(|(name, bytes)| {
+            let number = name.strip_prefix(NEXT_SECRET)?.parse().ok()?;
+            Some((ViewNumber(number), ViewKey::from_seed(bytes.first_chunk()?)))
+        });
+        let sent =
+            pool.of_kind(true).filter(|(_, own)| own.trx.trx_type() == Some(TrxType::Committee));
+        Self { key, sent: sent.map(|(id, _)| *id).collect(), ..Self::default() }
+    }
+
+    /// When this member has to act if no block arrives before.
+    pub(crate) const fn wake(&self) -> Option<Time> {
+        self.wake
+    }
+
+    /// Notes that a COMMITTEE trx of this member waits.
+    pub(crate) fn sent(&mut self, id: TrxId) {
+        self.sent.insert(id);
+    }
+
+    /// SUC-2: takes this member's key of a view that begins.
+    pub(crate) fn take_next_key(&mut self, view: &View, out: &mut Out) -> Option<ViewKey> {
+        self.silent.clear();
+        let (number, key) = self.key.take_if(|(number, _)| *number <= view.number)?;
+        out.record(Record::Secret { name: secret(number), bytes: None });
+        let public = key.public();
+        let listed = view.producers.iter().any(|producer| producer.view_key == public);
+        (number == view.number && listed).then_some(key)
+    }
+
+    /// SUC-1 and SUC-3: the item of the COMMITTEE trx that the roster requires of this member now.
+    pub(crate) fn due_item(
+        &mut self,
+        local: &Local,
+        pool: &Pool,
+        env: &mut Env,
+        out: &mut Out,
+    ) -> Option<CommitteeItem> {
+        let chain = local.chain()?;
+        let head = chain.head.id;
+        if !chain.view().protocol.elects_committees() || local.ledger.missing_ids().is_some() {
+            // An expired time would wake this replica again and again.
+            self.wake = None;
+            return None;
+        }
+        let due = self.wake.is_some_and(|at| at <= env.now);
+        if self.seen == Some(head) && !due {
+            return None;
+        }
+        self.seen = Some(head);
+        self.wake = None;
+        self.sent.retain(|id| pool.is_own(id));
+        let view = chain.view();
+        let roster = Roster::of(&chain.state, view);
+        let me = local.me();
+        let Some(elected) = &roster.elected else {
+            self.silent.clear();
+            return None;
+        };
+        if roster.silent().any(|member| member == me) {
+            let next = view.number.next();
+            let key = self.next_key(env, next, out).public();
+            let item =
+                CommitteeItem { view_key: key.0.to_vec(), ..item(view, CommitteeAction::Key) };
+            return self.unless_waiting(local, pool, chain, item);
+        }
+        let place = view.index_of(&me)?;
+        let silent = &mut self.silent;
+        if chain.head.timestamp > elected.deadline {
+            // SUC-4: the group makes blocks anyway, and members that were silent may be back.
+            silent.clear();
+        }
+        silent.extend(roster.silent());
+        silent.retain(|member| {
+            roster.members.contains_key(member) && !roster.keys.contains_key(member)
+        });
+        if roster.members.len() - silent.len() < elected.committee.len() {
+            return None;
+        }
+        let turn = elected.deadline.saturating_add(TURN_NS.saturating_mul(i64::from(place.0) + 1));
+        let turn = turn.max(self.quiet_until_ns);
+        if nanoseconds(env.now) > turn {
+            self.quiet_until_ns = nanoseconds(env.now).saturating_add(TURN_NS - 1);
+            // If this trx is not ordered, the next producer tries.
+            self.wake = Some(env.now.after((TURN_NS / 1_000_000) as u64));
+            self.unless_waiting(local, pool, chain, item(view, CommitteeAction::Rotate))
+        } else {
+            self.wake = Some(Time(u64::try_from(turn / 1_000_000 + 1).unwrap_or(0)));
+            None
+        }
+    }
+
+    /// SUC-1: this member's key of the next view, made if there is none yet.
+    fn next_key(&mut self, env: &mut Env, next: ViewNumber, out: &mut Out) -> ViewKey {
+        if let Some((_, key)) = self.key.as_ref().filter(|(number, _)| *number == next) {
+            return key.clone();
+        }
+        let key = ViewKey::generate(&mut env.rng);
+        out.record(Record::Secret { name: secret(next), bytes: Some(key.to_bytes().to_vec()) });
+        self.key = Some((next, key.clone()));
+        key
+    }
+
+    /// The item, unless an equal one of this member waits.
+    fn unless_waiting(
+        &self,
+        local: &Local,
+        pool: &Pool,
+        chain: &Chain,
+        item: CommitteeItem,
+    ) -> Option<CommitteeItem> {
+        let waits = self.sent.iter().filter_map(|id| pool.get(id)).any(|trx| {
+            let said = read_payload(&local.rules(chain), &trx.trx, TrxType::Committee);
+            matches!(said, Ok(Payload::Committee(said)) if *said == item)
+        });
+        (!waits).then_some(item)
+    }
+}
+
+/// An item for a COMMITTEE trx about the view in force.
+#[must_use]
+pub(crate) fn item(view: &View, action: CommitteeAction) -> CommitteeItem {
+    CommitteeItem {
+        group_id: view.group.to_string(),
+        view: view.number.0,
+        action: action as i32,
+        ..CommitteeItem::default()
+    }
+}
