@@ -216,8 +216,29 @@ impl<C: Core> Replica<C> {
         journal: &J,
         out: &mut Out,
     ) {
-        // Without the genesis documents no other line has anything to do.
+        // Without the genesis documents no phase has anything to do.
         self.fetching.sync.fetch_genesis(env.now, out);
+        // All later phases must see the head and the epoch that the inputs and timers have led to.
+        self.finish_epochs(env, journal, out);
+        // A view is given up only if the phase above has made no progress in it.
+        self.end_stalled_view(env, journal, out);
+        // Backlog and proposal need the pool as it is after that head.
+        self.update_pool(env, journal, out);
+        self.order_pool(env, journal, out);
+        // No further decision is planned in this turn, so what is still open has to be repeated or fetched.
+        self.repeat_unanswered(env, out);
+        self.fetch_missing(env, out);
+        // The epochs move no more, and all messages are known.
+        self.flush(env, out);
+    }
+
+    /// Lets consensus change and core go on, and makes blocks of the decisions.
+    fn finish_epochs<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        out: &mut Out,
+    ) {
         // A change that ends puts its result into the pool, in time for handover and proposal.
         if self.changing.is_change_due(env.now) {
             self.wake_change(env, out);
@@ -226,7 +247,7 @@ impl<C: Core> Replica<C> {
         self.ordering.release_postponed(env.now);
         // The pool has all gossip of this turn now, and a whole proposal may bring a decision.
         self.complete_proposals(env, out);
-        // All lines below must see the head and the epoch that the inputs have led to.
+        // The lines below must see the head and the epoch that the inputs have led to.
         self.advance_chain(env, journal, out);
         // The end of a silence depends on the head, and the lines below need the core.
         self.recall(env, out);
@@ -236,19 +257,45 @@ impl<C: Core> Replica<C> {
         self.ordering.wake_core(env, out);
         // A timer may have led to a decision, and HND-3 allows no handover while one waits.
         self.advance_chain(env, journal, out);
+    }
+
+    /// Follows the approvals of a change, and ends a view that cannot order its result.
+    fn end_stalled_view<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        out: &mut Out,
+    ) {
         // The approvals in state and pool decide which results wait, and which change runs.
         self.follow_approvals(env, journal, out);
-        // The owner gives up a view only if nothing above has made progress in it.
         self.hand_over(env, journal, out);
         // HND-3: the handover's block, its certificate and the end of the core are one step.
         self.advance_chain(env, journal, out);
+    }
+
+    /// Drops refused trxs, and adds those that the state requires of this member.
+    fn update_pool<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        out: &mut Out,
+    ) {
         // Trxs that the new state refuses must be neither proposed nor reported as waiting.
         self.drop_refused(out);
-        // This may add a COMMITTEE trx, which the backlog and the proposal must find in the pool.
+        // This may add a COMMITTEE trx.
         self.succeed(env, journal, out);
         // So may this, a GOVERN trx. A key of this turn's packets or blocks counts.
         self.confirm_key(env, journal, out);
-        // The pool is complete now. The core suspects its leader only while trxs wait.
+    }
+
+    /// Proposes trxs of the pool, and acts on a block that this makes at once.
+    fn order_pool<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        out: &mut Out,
+    ) {
+        // The core suspects its leader only while trxs wait.
         self.ordering.tell_backlog(env, self.backlog(), out);
         // The batch comes after the backlog, which can change whether the core wants one.
         self.propose(env, out);
@@ -258,14 +305,22 @@ impl<C: Core> Replica<C> {
         self.follow_approvals(env, journal, out);
         // That block may refuse further trxs, and no timer would bring a turn for them.
         self.drop_refused(out);
-        // No further decision is planned in this turn, and waiting for gossip puts the status off.
+    }
+
+    /// Asks for named trxs, and sends the status and own trxs again, where the pause is over.
+    fn repeat_unanswered(&mut self, env: &mut Env, out: &mut Out) {
+        // Waiting for gossip puts the status off, so this comes first.
         self.ordering.tend_names(&self.local, out);
-        // Progress or a proposal above puts the status off, and it must name the final head.
+        // Progress or a proposal of this turn puts the status off, and it must name the final head.
         if let Some(chain) = self.local.chain().filter(|_| !self.ordering.rests(&self.pool)) {
             self.ordering.say_status(env.now, &chain.head, out);
         }
         // Only trxs that this turn has neither ordered nor dropped are sent again.
         self.pool.resend_due(&self.local, self.ordering.flow(), out);
+    }
+
+    /// Asks peers for what this node lacks.
+    fn fetch_missing(&mut self, env: &mut Env, out: &mut Out) {
         // A download that ends or fails lets the next line ask for blocks in the same turn.
         self.fetch_state(env, out);
         // The head moves no more, so this node asks for no block that it has.
@@ -286,11 +341,14 @@ impl<C: Core> Replica<C> {
         let sign_own =
             |question: &_| self.head_signer.sign_own(&self.local, &self.ordering, question);
         self.fetching.heads.gather(&self.local, sign_own, out);
-        // The epochs move no more, so one note for the turn is enough.
+    }
+
+    /// Records how far this member is, and packs the messages and trxs of the turn.
+    fn flush(&mut self, env: &mut Env, out: &mut Out) {
         self.ordering.note_epoch(self.local.head_id(), out);
-        // Whether this producer rests depends on all of the above, and its note shares their sync.
+        // Whether this producer rests depends on the whole turn, and its note shares their sync.
         self.ordering.note_rest(env.now, &self.pool, out);
-        // All committee messages are known, so each receiver costs one signature.
+        // Each receiver costs one signature.
         self.ordering.flush_frames(out);
         // The trxs of commands, succession and resending share their bundles.
         self.pool.flush_trxs(&self.local, env, self.joining.wrong_seed().is_none(), out);
