@@ -50,6 +50,10 @@ pub const POLL_MS: u64 = 5_000;
 /// one.
 pub const MAX_CLAIMS: usize = 64;
 
+/// Largest number of peers of which a fetcher remembers when it has asked them and how they have answered. A whole
+/// committee must fit, or its last producers would never get their turn.
+pub const MAX_SCORED_PEERS: usize = quorate_consensus::limits::MAX_COMMITTEE + MAX_CLAIMS;
+
 /// Largest number of trxs in a pool, own and gossiped. When it is reached, a client's trx is
 /// refused with a time to try again, and a gossiped one is dropped, because its sender sends it
 /// again.

@@ -21,15 +21,11 @@ use quorate_consensus::image::Image;
 use quorate_ledger::ids::BlockId;
 
 use crate::api::{Address, PeerRef};
+use crate::blocks::asker::Asker;
 use crate::limits::{
-    FETCH_START, FETCH_TIMEOUT_MAX_MS, FETCH_TIMEOUT_MS, MAX_CLAIMS, MAX_FETCH_BLOCKS, POLL_MS,
+    FETCH_START, FETCH_TIMEOUT_MAX_MS, FETCH_TIMEOUT_MS, MAX_CLAIMS, MAX_FETCH_BLOCKS,
+    MAX_SCORED_PEERS, POLL_MS,
 };
-
-#[derive(Clone, PartialEq, Eq, Debug, Image)]
-struct Fetch {
-    to: Address,
-    deadline: Time,
-}
 
 /// A fetch to send.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -42,25 +38,14 @@ pub struct Question {
     pub max: u32,
 }
 
-/// How a peer has behaved. The peer with the smallest value is asked next.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug, Image)]
-struct PeerScore {
-    /// How many fetches in a row the peer has not answered well.
-    failures: u32,
-    /// The number of the last fetch that was sent to this peer.
-    asked: u64,
-}
-
 /// The heads that peers claim, and the fetch in progress.
 #[derive(Clone, Debug, Image)]
 pub struct Catchup {
     claims: BTreeMap<PeerRef, BlockId>,
-    /// How peers that were asked have answered.
-    records: BTreeMap<PeerRef, PeerScore>,
-    asked: u64,
-    fetch: Option<Fetch>,
+    asker: Asker<FETCH_TIMEOUT_MS, FETCH_TIMEOUT_MAX_MS>,
+    /// Whom the fetch in progress went to.
+    fetch: Option<Address>,
     batch: u32,
-    failures: u32,
     poll_at: Time,
 }
 
@@ -70,11 +55,9 @@ impl Catchup {
     pub fn new(now: Time) -> Self {
         Self {
             claims: BTreeMap::new(),
-            records: BTreeMap::new(),
-            asked: 0,
+            asker: Asker::default(),
             fetch: None,
             batch: FETCH_START,
-            failures: 0,
             poll_at: now,
         }
     }
@@ -116,13 +99,12 @@ impl Catchup {
 
     /// Whether the fetch in progress went to any peer.
     fn asks_anybody(&self) -> bool {
-        self.fetch.as_ref().is_some_and(|fetch| fetch.to == Address::Somebody)
+        self.fetch == Some(Address::Somebody)
     }
 
     /// Whether this peer was asked because of its claim and has not answered yet.
     fn owes(&self, peer: &PeerRef) -> bool {
-        let to = self.fetch.as_ref().map(|fetch| &fetch.to);
-        matches!(to, Some(Address::Peer(asked)) if asked == peer)
+        matches!(&self.fetch, Some(Address::Peer(asked)) if asked == peer)
     }
 
     /// CUP-2: handles blocks from `peer`. `applied` of them advanced the head. `wrong` tells that
@@ -135,38 +117,20 @@ impl Catchup {
         }
         if wrong || (owes && applied == 0) {
             self.claims.remove(peer);
-            self.blame(peer);
+            self.asker.blame(&Address::Peer(peer.clone()));
             // Blocks that nobody has asked for are no reason to ask other peers for fewer.
             if owes {
                 self.fail();
             }
         } else if asked && applied > 0 {
-            if let Some(record) = self.records.get_mut(peer) {
-                record.failures = 0;
-            }
-            self.failures = 0;
+            self.asker.credit(&Address::Peer(peer.clone()));
+            self.asker.reset_back_off();
             self.batch = (self.batch * 2).min(MAX_FETCH_BLOCKS as u32);
         }
     }
 
-    /// The record of a peer. If there are too many records, the best one is dropped.
-    fn record(&mut self, peer: &PeerRef) -> &mut PeerScore {
-        if self.records.len() >= MAX_CLAIMS && !self.records.contains_key(peer) {
-            let best = self.records.iter().min_by_key(|(_, record)| **record);
-            if let Some(best) = best.map(|(peer, _)| peer.clone()) {
-                self.records.remove(&best);
-            }
-        }
-        self.records.entry(peer.clone()).or_default()
-    }
-
-    fn blame(&mut self, peer: &PeerRef) {
-        let record = self.record(peer);
-        record.failures = record.failures.saturating_add(1);
-    }
-
     fn fail(&mut self) {
-        self.failures = self.failures.saturating_add(1);
+        self.asker.back_off();
         self.batch = (self.batch / 2).max(1);
     }
 
@@ -179,38 +143,26 @@ impl Catchup {
 
     /// The fetch to send now, if any.
     pub fn tick(&mut self, now: Time, head: BlockId) -> Option<Question> {
-        if let Some(fetch) = &self.fetch {
-            if now < fetch.deadline && !self.is_better_asked() {
-                return None;
-            }
-            // CUP-2: the answer is late. A peer that was asked without a claim is not blamed.
-            if let Address::Peer(peer) = fetch.to.clone() {
-                self.claims.remove(&peer);
-                self.blame(&peer);
-                self.fail();
-            }
-            self.fetch = None;
+        if self.fetch.is_some() && !self.asker.is_due(now) && !self.is_better_asked() {
+            return None;
         }
-        let rank = |(peer, id): &(&PeerRef, &BlockId)| {
-            (self.records.get(*peer).copied().unwrap_or_default(), Reverse(**id))
+        // CUP-2: the answer is late. A peer that was asked without a claim is not blamed.
+        if let Some(Address::Peer(peer)) = self.fetch.take() {
+            self.claims.remove(&peer);
+            self.asker.blame(&Address::Peer(peer));
+            self.fail();
+        }
+        // A liar may be the only peer with a claim.
+        let to = if now >= self.poll_at {
+            self.poll_at = now.after(POLL_MS);
+            Address::Somebody
+        } else {
+            let mut claims: Vec<_> = self.claims.iter().collect();
+            claims.sort_by_key(|(_, id)| Reverse(**id));
+            self.asker.choose(claims.into_iter().map(|(peer, _)| Address::Peer(peer.clone())))?
         };
-        let best = self.claims.iter().min_by_key(rank).map(|(peer, _)| peer.clone());
-        let to = match best {
-            // A liar may be the only peer with a claim.
-            _ if now >= self.poll_at => {
-                self.poll_at = now.after(POLL_MS);
-                Address::Somebody
-            }
-            Some(peer) => {
-                self.asked += 1;
-                let asked = self.asked;
-                self.record(&peer).asked = asked;
-                Address::Peer(peer)
-            }
-            None => return None,
-        };
-        let timeout = (FETCH_TIMEOUT_MS << self.failures.min(8)).min(FETCH_TIMEOUT_MAX_MS);
-        self.fetch = Some(Fetch { to: to.clone(), deadline: now.after(timeout) });
+        self.asker.wait(now);
+        self.fetch = Some(to.clone());
         Some(Question { to, from: head.next(), max: self.batch })
     }
 
@@ -224,7 +176,7 @@ impl Catchup {
     pub fn wake(&self, now: Time) -> Time {
         match &self.fetch {
             Some(_) if self.is_better_asked() => now,
-            Some(fetch) => fetch.deadline,
+            Some(_) => self.asker.wake().unwrap_or(now),
             None if self.claims.is_empty() => self.poll_at,
             None => now,
         }
@@ -233,7 +185,7 @@ impl Catchup {
     /// Reports how full the buffers are.
     pub fn footprint(&self, into: &mut Footprint) {
         into.add("claims", self.claims.len(), MAX_CLAIMS);
-        into.add("records_of_peers", self.records.len(), MAX_CLAIMS);
+        into.add("records_of_peers", self.asker.scored(), MAX_SCORED_PEERS);
     }
 
     /// Whether a fetch is in progress.

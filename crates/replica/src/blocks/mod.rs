@@ -17,12 +17,14 @@
 //! | [`change`] | consensus change: owner's and participants' side, key generation |
 //! | [`govern`] | what an owner asks for, and the acts of its proposal |
 //! | [`author`] | trxs of this node's member, made on any thread |
+//! | `asker` | whom a fetcher asks, and when it asks again |
 //! | [`catchup`] | fetching, verifying and serving certified blocks; skipping blockless epochs |
 //! | [`rest`] | counting the epochs of an idle `poa` group without running them |
 //! | [`history`] | the tree over the hashes of all blocks, in tiles |
 //! | [`query`] | reads of certified state and blocks |
 pub mod admission;
 pub mod api;
+mod asker;
 pub mod author;
 pub mod block_maker;
 pub mod catchup;

@@ -1,6 +1,7 @@
 //! What a node asks its peers for.
 //!
-//! The fetchers do not know each other, and none changes the ledger. Each checks the answers in its own way:
+//! The fetchers do not know each other, and none changes the ledger. All ask through an
+//! [`Asker`](crate::blocks::asker::Asker), and each checks the answers in its own way:
 //!
 //! | fetcher | asks for | an answer counts if |
 //! |---|---|---|

@@ -16,13 +16,13 @@ use quorate_consensus::core::{Journal, TileId, Time};
 use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
-use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::block::Block;
 use quorate_ledger::certificate::Certificate;
 use quorate_ledger::codec::Canonical as _;
 use quorate_ledger::ids::BlockId;
 
 use crate::api::{Address, PeerRef};
+use crate::blocks::asker::Asker;
 use crate::blocks::history::{Edge, Tree, WIDTH, edge_tiles, full_tiles};
 use crate::blocks::parts::ledger::Chain;
 use crate::blocks::parts::local::Local;
@@ -80,12 +80,8 @@ pub(crate) struct Backfill {
     noted: Option<Edge>,
     /// Whether this process has begun at block 0. A second time would give the same tiles.
     has_recomputed: bool,
-    /// The peer whose last answer was good.
-    source: Option<PeerRef>,
-    /// How many questions have gone to other peers.
-    questions: usize,
-    /// When the next step is due, if there is one.
-    wake: Option<Time>,
+    /// Its timer also paces the steps that ask nobody.
+    asker: Asker<FETCH_TIMEOUT_MS>,
 }
 
 impl Backfill {
@@ -95,7 +91,7 @@ impl Backfill {
     }
 
     pub(crate) const fn wake(&self) -> Option<Time> {
-        self.wake
+        self.asker.wake()
     }
 
     /// Whether the node still reads its old blocks, which must not be pruned meanwhile.
@@ -127,33 +123,22 @@ impl Backfill {
     }
 
     /// Asks the peer that has just answered, or else the next of the producers, the owner and any peer.
-    fn ask(
-        &mut self,
-        now: Time,
-        chain: &Chain,
-        me: MemberPublicKey,
-        packet: Packet,
-        out: &mut Out,
-    ) {
-        let to = self.source.take().map_or_else(
-            || {
-                let producers = chain.view().producers.iter().map(|producer| producer.member);
-                let mut members: BTreeSet<_> = producers.collect();
-                members.insert(chain.documents.genesis.owner);
-                members.remove(&me);
-                self.questions += 1;
-                let next = members.iter().nth((self.questions - 1) % (members.len() + 1));
-                next.map_or(Address::Somebody, |member| Address::Member(*member))
-            },
-            Address::Peer,
-        );
-        send(to, packet, out);
-        self.wake = Some(now.after(FETCH_TIMEOUT_MS));
+    fn ask(&mut self, local: &Local, chain: &Chain, packet: Packet, out: &mut Out) {
+        let to = self.asker.take_suggestion().or_else(|| {
+            let producers = chain.view().producers.iter().map(|producer| producer.member);
+            let mut members: BTreeSet<_> = producers.collect();
+            members.insert(chain.documents.genesis.owner);
+            members.remove(&local.me());
+            self.asker.choose(members.into_iter().map(Address::Member).chain([Address::Somebody]))
+        });
+        send(to.unwrap_or(Address::Somebody), packet, out);
+        self.asker.wait(local.now);
     }
 
     /// Notes a useful answer. The next step reads what this turn records.
     fn answered(&mut self, now: Time, peer: &PeerRef) {
-        (self.source, self.wake) = (Some(peer.clone()), Some(now.after(1)));
+        self.asker.suggest(Address::Peer(peer.clone()));
+        self.asker.wake_at(now.after(1));
     }
 }
 
@@ -222,21 +207,21 @@ impl Backfill {
                 chain.edge.as_ref().map(Edge::blanked) != Some(blanked)
             }
         };
-        let may_collect = matches!(self.task, Task::Collect(..)) && self.wake.is_none();
+        let may_collect = matches!(self.task, Task::Collect(..)) && self.asker.wake().is_none();
         if is_stale {
             (self.task, self.has_recomputed) = (Task::Begin, false);
         }
         if is_stale || (may_collect && (chain.origin.is_some() || demand.upgrade.is_some())) {
-            self.wake = Some(local.now.after(1));
+            self.asker.wake_at(local.now.after(1));
         }
     }
 
     /// The `L` of the history, if [`Self::fill`] has a step to take now.
     pub(crate) fn due(&mut self, local: &Local, demand: Demand) -> Option<u64> {
-        if self.wake.is_some_and(|at| at > local.now) {
+        if !self.asker.is_due(local.now) {
             return None;
         }
-        self.wake = None;
+        self.asker.stop();
         self.needed_history(local, demand)
     }
 
@@ -261,10 +246,10 @@ impl Backfill {
         }
         self.task = match std::mem::take(&mut self.task) {
             Task::Compute(mut edge) => {
-                self.wake = Some(local.now.after(1));
+                self.asker.wake_at(local.now.after(1));
                 match compute(&mut edge, chain, journal, out) {
                     Stop::Pause(ms) => {
-                        self.wake = Some(local.now.after(ms));
+                        self.asker.wake_at(local.now.after(ms));
                         Task::Compute(edge)
                     }
                     Stop::Whole => {
@@ -329,11 +314,11 @@ impl Backfill {
                 self.ask_for_old_blocks(local, demand, edge, last, out)
             });
         };
-        let (head, me) = (chain.head.id, local.me());
+        let head = chain.head.id;
         let ids: Vec<_> =
             edge_tiles(head.0).filter(|(_, length)| *length > 0).map(|(id, _)| id).collect();
         out.trace(Trace::said("HIS-2", format!("asks for the history before block {head}")));
-        self.ask(local.now, chain, me, wire::encode_fetch_tiles(&local.group(), &ids), out);
+        self.ask(local, chain, wire::encode_fetch_tiles(&local.group(), &ids), out);
         Task::FetchEdge(head, history)
     }
 
@@ -356,7 +341,7 @@ impl Backfill {
         let (tree, start) = (Tree::new(edge, journal), end.saturating_sub(MAX_FETCH_TILES as u64));
         let ids = (start..end).map(|index| TileId { level, index });
         let missing: Vec<_> = ids.filter(|id| tree.tile(*id).is_none()).collect();
-        self.wake = Some(local.now.after(HISTORY_PAUSE_MS));
+        self.asker.wake_at(local.now.after(HISTORY_PAUSE_MS));
         if missing.is_empty() {
             return Task::Check { level, end: start, asked: BTreeSet::new() };
         }
@@ -367,9 +352,9 @@ impl Backfill {
         if chain.origin.is_some() {
             out.trace(Trace::said("HIS-4", format!("asks for {} tiles", missing.len())));
             let packet = wire::encode_fetch_tiles(&local.group(), &missing);
-            self.ask(local.now, chain, local.me(), packet, out);
+            self.ask(local, chain, packet, out);
         } else {
-            self.wake = Some(local.now.after(FETCH_TIMEOUT_MS));
+            self.asker.wait(local.now);
         }
         Task::Check { level, end, asked: missing.into_iter().collect() }
     }

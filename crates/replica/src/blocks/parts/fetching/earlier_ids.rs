@@ -19,6 +19,7 @@ use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::ids::{BlockId, Day, ViewNumber};
 
 use crate::api::Address;
+use crate::blocks::asker::Asker;
 use crate::blocks::parts::local::Local;
 use crate::blocks::parts::{Out, send};
 use crate::blocks::wire::{self, IdPage, IdRange};
@@ -31,15 +32,26 @@ pub(crate) struct IdFetch {
     digests: BTreeMap<NodeIndex, Digest>,
     /// The ids of the producers that were asked for them; empty until they arrive.
     pages: BTreeMap<NodeIndex, BlockTrxIds>,
-    /// The position of the producer that is asked for the ids.
-    source: usize,
-    wake: Option<Time>,
+    /// The producer that was last asked for the ids.
+    source: Option<Address>,
+    asker: Asker<ID_PAGE_MS>,
 }
 
 impl IdFetch {
     /// When the next question is due.
     pub(crate) const fn wake(&self) -> Option<Time> {
-        self.wake
+        self.asker.wake()
+    }
+
+    /// Forgets the answers so far, and waits for this page. A producer that has not failed is asked for the next one.
+    fn await_page(&mut self, asked: Option<(ViewNumber, IdRange)>) {
+        // A committee that changes often must not keep the node at a silent producer.
+        if let Some(source) = self.source.take().filter(|_| asked.is_none()) {
+            self.asker.suggest(source);
+        }
+        self.asked = asked;
+        self.digests.clear();
+        self.pages.clear();
     }
 
     /// IDS-3: notes an answer, and returns the ids once `needed` producers agree on them.
@@ -71,33 +83,27 @@ impl IdFetch {
         };
         if local.ledger.has_unstored_ids() {
             // The journal tells in the next turn what is missing then.
-            *self = Self { source: self.source, wake: Some(local.now.after(1)), ..Self::default() };
+            self.await_page(None);
+            self.asker.wake_at(local.now.after(1));
             return;
         }
         let range = IdRange { first, last, today: Day::of(local.ledger.block_time()) };
         let asked = Some((view.number, range));
-        let is_late = self.asked.is_some() && self.wake.is_some_and(|at| at <= local.now);
         if self.asked != asked {
-            // A committee that changes often must not keep the node at a silent producer.
-            let source = self.source + usize::from(self.asked.is_some());
-            *self = Self { asked, source, ..Self::default() };
-        } else if is_late {
-            self.source += 1;
-        } else {
+            self.await_page(asked);
+        } else if !self.asker.is_due(local.now) {
             return;
         }
-        self.source %= view.producers.len();
-        self.wake = Some(local.now.after(ID_PAGE_MS));
-        for (index, producer) in (0..).map(NodeIndex).zip(&view.producers) {
-            let whole =
-                index.get() == self.source && self.pages.entry(index).or_default().is_empty();
-            let is_other = producer.member != local.me();
-            if is_other && (whole || !self.digests.contains_key(&index)) {
-                send(
-                    Address::Member(producer.member),
-                    wire::encode_fetch_ids(&view.group, range, whole),
-                    out,
-                );
+        let producers: Vec<_> =
+            view.producers.iter().map(|it| Address::Member(it.member)).collect();
+        let suggested = self.asker.take_suggestion().filter(|it| producers.contains(it));
+        self.source = suggested.or_else(|| self.asker.choose(producers.iter().cloned()));
+        self.asker.wait(local.now);
+        for (index, to) in (0..).map(NodeIndex).zip(producers) {
+            let whole = self.source.as_ref() == Some(&to)
+                && self.pages.entry(index).or_default().is_empty();
+            if to != Address::Member(local.me()) && (whole || !self.digests.contains_key(&index)) {
+                send(to, wire::encode_fetch_ids(&view.group, range, whole), out);
             }
         }
     }
@@ -114,7 +120,7 @@ impl IdFetch {
         let IdRange { first, last, .. } = page.range;
         let ids = self.receive(page, needed);
         let ids = ids.filter(|ids| ids.len() as u64 <= last.0 - first.0 + 1)?;
-        self.asked = None;
+        self.await_page(None);
         out.trace(Trace::said(
             "IDS-3",
             format!("has the ids of {} blocks from {first} on", ids.len()),

@@ -19,8 +19,9 @@ use quorate_ledger::view::View;
 
 use crate::api::{Address, Ticket};
 use crate::blocks::api::{CommandError, Output, Reply};
+use crate::blocks::asker::Asker;
 use crate::blocks::parts::local::Local;
-use crate::blocks::parts::{Out, send};
+use crate::blocks::parts::{Out, earliest, send};
 use crate::blocks::wire::{self, HeadQuestion};
 use crate::limits::{HEADS_AGAIN_MS, HEADS_MS, MAX_HEAD_REQUESTS};
 
@@ -31,7 +32,7 @@ struct Request {
     question: HeadQuestion,
     /// The first answer of each producer.
     heads: BTreeMap<NodeIndex, SignedHead>,
-    ask_at: Time,
+    asker: Asker<HEADS_AGAIN_MS>,
     until: Time,
 }
 
@@ -43,7 +44,7 @@ pub(crate) struct FreshHeads {
 
 impl FreshHeads {
     pub(crate) fn wake(&self) -> Option<Time> {
-        self.requests.iter().map(|request| request.ask_at.min(request.until)).min()
+        earliest(self.requests.iter().flat_map(|it| [it.asker.wake(), Some(it.until)]))
     }
 
     pub(crate) fn footprint(&self, into: &mut Footprint) {
@@ -83,7 +84,7 @@ impl FreshHeads {
             ticket,
             question,
             heads: BTreeMap::new(),
-            ask_at: local.now,
+            asker: Asker::due_at(local.now),
             until,
         });
         Ok(())
@@ -103,10 +104,11 @@ impl FreshHeads {
         let (needed, own) = (Heads::needed(view.producers.len()), local.head_id());
         for mut request in std::mem::take(&mut self.requests) {
             if request.question.view != view.number {
-                (request.question.view, request.ask_at) = (view.number, local.now);
+                request.question.view = view.number;
+                request.asker.wake_at(local.now);
                 request.heads.clear();
             }
-            if request.ask_at <= local.now {
+            if request.asker.is_due(local.now) {
                 ask_producers(local, &mut request, &view, &mut sign_own, out);
             }
             let reached = request.heads.values().filter(|head| head.height <= own);
@@ -133,7 +135,7 @@ fn ask_producers(
     sign_own: &mut impl FnMut(&HeadQuestion) -> Option<SignedHead>,
     out: &mut Out,
 ) {
-    request.ask_at = local.now.after(HEADS_AGAIN_MS);
+    request.asker.wait(local.now);
     let packet = wire::encode_fetch_signed_head(&view.group, &request.question);
     for (index, producer) in (0..).map(NodeIndex).zip(&view.producers) {
         let answer = request.heads.get(&index);

@@ -15,6 +15,7 @@ use quorate_ledger::ids::{BlockId, GroupId};
 
 use crate::api::{Address, PeerRef};
 use crate::blocks::api::GroupConfig;
+use crate::blocks::asker::Asker;
 use crate::blocks::catchup::Catchup;
 use crate::blocks::parts::ledger::{Chain, Downloaded};
 use crate::blocks::parts::{Out, earliest, send};
@@ -26,7 +27,7 @@ use bootstrap::Bootstrap;
 #[derive(Image)]
 enum Phase {
     /// The genesis documents.
-    Genesis { ask_at: Time },
+    Genesis(Asker<GENESIS_MS>),
     /// A state, instead of the blocks that have led to it.
     State(Box<Bootstrap>),
     /// Blocks. If none arrives by `state_at`, it asks for a state again (BST-5, BST-7).
@@ -70,7 +71,7 @@ impl Syncer {
     /// Fetches what follows `chain`, or the genesis documents if there is none.
     pub(crate) fn new(now: Time, config: &GroupConfig, chain: Option<&Chain>) -> Self {
         let phase =
-            chain.map_or(Phase::Genesis { ask_at: now }, |chain| Phase::of(now, config, chain));
+            chain.map_or(Phase::Genesis(Asker::due_at(now)), |chain| Phase::of(now, config, chain));
         Self { group: config.descriptor.id, phase, catchup: Catchup::new(now) }
     }
 
@@ -88,7 +89,7 @@ impl Syncer {
     pub(crate) fn memory(&self) -> u64 {
         match &self.phase {
             Phase::State(bootstrap) => bootstrap.memory(),
-            Phase::Genesis { .. } | Phase::Blocks { .. } => 0,
+            Phase::Genesis(_) | Phase::Blocks { .. } => 0,
         }
     }
 
@@ -96,7 +97,7 @@ impl Syncer {
     pub(crate) fn bootstrap(&mut self) -> Option<&mut Bootstrap> {
         match &mut self.phase {
             Phase::State(bootstrap) => Some(bootstrap),
-            Phase::Genesis { .. } | Phase::Blocks { .. } => None,
+            Phase::Genesis(_) | Phase::Blocks { .. } => None,
         }
     }
 
@@ -120,7 +121,7 @@ impl Syncer {
     /// Whether this node takes the blocks after its head. Only one without blocks waits for a state instead.
     pub(crate) fn follows_blocks(&self) -> bool {
         match &self.phase {
-            Phase::Genesis { .. } => false,
+            Phase::Genesis(_) => false,
             Phase::State(bootstrap) => bootstrap.skips_ahead(),
             Phase::Blocks { .. } => true,
         }
@@ -139,7 +140,7 @@ impl Syncer {
             return;
         };
         match &mut self.phase {
-            Phase::Genesis { .. } => {}
+            Phase::Genesis(_) => {}
             Phase::State(bootstrap) => bootstrap.offered_by_peer(peer, latest, out),
             Phase::Blocks { state_at } => {
                 *state_at = state_at.or(Some(now.after(OFFER_PATIENCE_MS)))
@@ -150,7 +151,7 @@ impl Syncer {
     /// CUP-3: a peer has connected, and may have what this node lacks.
     pub(crate) fn met(&mut self, peer: &PeerRef, head: BlockId, out: &mut Out) {
         match self.phase {
-            Phase::Genesis { .. } => {
+            Phase::Genesis(_) => {
                 send(Address::Peer(peer.clone()), wire::encode_fetch_genesis(&self.group), out);
             }
             Phase::State(_) | Phase::Blocks { .. } => self.catchup.met(peer, head),
@@ -159,7 +160,7 @@ impl Syncer {
 
     /// CUP-1: a peer claims to have block `id`. Without the genesis documents that is of no use.
     pub(crate) fn claim(&mut self, peer: &PeerRef, id: BlockId, head: BlockId) {
-        if !matches!(self.phase, Phase::Genesis { .. }) {
+        if !matches!(self.phase, Phase::Genesis(_)) {
             self.catchup.claim(peer, id, head);
         }
     }
@@ -184,10 +185,10 @@ impl Syncer {
 
     /// Asks for the genesis documents again and again until they have arrived.
     pub(crate) fn fetch_genesis(&mut self, now: Time, out: &mut Out) {
-        if let Phase::Genesis { ask_at } = &mut self.phase
-            && *ask_at <= now
+        if let Phase::Genesis(asker) = &mut self.phase
+            && asker.is_due(now)
         {
-            *ask_at = now.after(GENESIS_MS);
+            asker.wait(now);
             send(Address::Somebody, wire::encode_fetch_genesis(&self.group), out);
         }
     }
@@ -247,7 +248,7 @@ impl Syncer {
     pub(crate) fn wake(&self, now: Time, blocks_from: Time) -> Option<Time> {
         let blocks = self.catchup.wake(now).max(blocks_from);
         match &self.phase {
-            Phase::Genesis { ask_at } => Some(*ask_at),
+            Phase::Genesis(asker) => asker.wake(),
             Phase::State(bootstrap) => {
                 earliest([bootstrap.wake(), self.follows_blocks().then_some(blocks)])
             }

@@ -18,7 +18,7 @@ use crate::blocks::parts::Out;
 use crate::blocks::parts::ledger::Chain;
 use crate::blocks::parts::local::Local;
 use crate::blocks::wire::{self, InboundBlock};
-use crate::limits::{FETCH_TIMEOUT_MS, MAX_FETCH_BLOCKS};
+use crate::limits::MAX_FETCH_BLOCKS;
 
 /// The headers of consecutive blocks from `first` on, if the view of the last has certified it. Without this any
 /// peer could make the node begin again and again.
@@ -54,13 +54,15 @@ impl Backfill {
         let Some(chain) = local.chain() else { return Task::Begin };
         let must_order = chain.origin.is_some() && demand.is_producer;
         // An upgrade that has timed out is tried again, so the node does not give up a fetch that makes progress.
-        if must_order || demand.upgrade.is_some() || self.source.is_some() {
+        if must_order || demand.upgrade.is_some() || self.asker.has_suggestion() {
             let (from, most) = (BlockId(edge.size()), MAX_FETCH_BLOCKS as u32);
             out.trace(Trace::said("HIS-3", format!("asks for the old blocks from {from} on")));
             let packet = wire::encode_fetch_blocks(&local.group(), from, most);
-            self.ask(local.now, chain, local.me(), packet, out);
+            self.ask(local, chain, packet, out);
+        } else if chain.origin.is_some() {
+            self.asker.wait(local.now);
         } else {
-            self.wake = chain.origin.map(|_| local.now.after(FETCH_TIMEOUT_MS));
+            self.asker.stop();
         }
         Task::Collect(edge, last)
     }
@@ -90,7 +92,8 @@ impl Backfill {
                     "HIS-3",
                     "old blocks of a peer are of another ledger".to_owned(),
                 ));
-                (self.task, self.source) = (Task::Begin, None);
+                self.task = Task::Begin;
+                self.asker.take_suggestion();
                 return true;
             }
             if own.is_some() {

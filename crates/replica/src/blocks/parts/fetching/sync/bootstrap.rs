@@ -37,6 +37,7 @@ use quorate_ledger::view::{Link, View};
 use super::offers::PeerOffers;
 use crate::api::{Address, PeerRef};
 use crate::blocks::api::{GroupConfig, Notice, Output};
+use crate::blocks::asker::Asker;
 use crate::blocks::download::{Download, Received};
 use crate::blocks::parts::ledger::{Chain, Downloaded};
 use crate::blocks::parts::{Out, earliest, send};
@@ -106,7 +107,8 @@ pub(crate) struct Bootstrap {
     /// The view in force at that head.
     in_force: ViewNumber,
     target: Option<TargetState>,
-    ask_at: Time,
+    /// Times the questions for links, offers and the state's block.
+    asker: Asker<OFFER_MS>,
     give_up_at: Time,
     /// Takes a state that outgrows its memory while it arrives.
     #[unsaved]
@@ -124,7 +126,7 @@ impl Bootstrap {
             offers: BTreeMap::new(),
             target: None,
             files: chain.state.files(),
-            ask_at: now,
+            asker: Asker::due_at(now),
             give_up_at: now.after(OFFER_PATIENCE_MS),
         }
     }
@@ -145,7 +147,7 @@ impl Bootstrap {
 
     pub(super) fn wake(&self) -> Option<Time> {
         let download = self.target.as_ref().and_then(|target| target.download.wake());
-        earliest([Some(self.ask_at), download])
+        earliest([self.asker.wake(), download])
     }
 
     /// BST-2: the latest state that enough producers have named, with those who have.
@@ -187,14 +189,15 @@ impl Bootstrap {
         {
             self.target = None;
             self.offers.clear();
-            (self.ask_at, self.give_up_at) = (now, now.after(OFFER_PATIENCE_MS));
+            self.asker.wake_at(now);
+            self.give_up_at = now.after(OFFER_PATIENCE_MS);
         }
         if self.has_agreed_target() {
             return;
         }
         if let Some(agreed) = self.choose(now) {
             self.target = Some(agreed);
-        } else if self.ask_at <= now
+        } else if self.asker.is_due(now)
             && self
                 .target
                 .as_ref()
@@ -211,8 +214,8 @@ impl Bootstrap {
     pub(super) fn ask(&mut self, now: Time, group: GroupId, out: &mut Out) {
         self.retarget(now, out);
         let mut packets = Vec::new();
-        if self.ask_at <= now {
-            self.ask_at = now.after(OFFER_MS);
+        if self.asker.is_due(now) {
+            self.asker.wait(now);
             if !self.has_agreed_target() {
                 let view = self.view();
                 packets.push((Address::Somebody, wire::encode_fetch_links(&group, view.number)));
@@ -281,7 +284,7 @@ impl Bootstrap {
         }
         if self.views.len() > known {
             self.offers.clear();
-            self.ask_at = now;
+            self.asker.wake_at(now);
         }
         if self.views.len() > known && self.view().number > self.in_force {
             let recent = self.views[self.views.len().saturating_sub(2)..].to_vec();
