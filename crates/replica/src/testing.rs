@@ -34,9 +34,8 @@ use crate::api::{Address, PeerRef, Ticket};
 use crate::blocks::api::{Command, CommandError, GroupConfig, Input, Notice, Output, Reply};
 use crate::blocks::query::BlockLedger;
 use crate::blocks::query::search::SearchCriteria;
-use crate::blocks::replica::OpenError;
 use crate::blocks::wire::{CommitteeMessage, Inbound, VerifyContext, verify};
-use crate::blocks::{BlockDriver, TurnOutput};
+use crate::blocks::{BlockDriver, OpenError, TurnOutput};
 use crate::limits::SNAPSHOT_BLOCKS;
 
 pub type Core = Ordering<BlsGeneration>;
