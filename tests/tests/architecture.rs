@@ -460,3 +460,28 @@ fn rust_files(dir: &std::path::Path) -> Vec<std::path::PathBuf> {
     }
     files
 }
+
+#[test]
+fn commands_build_and_read_no_json_by_the_names_of_fields() {
+    let by_name = |code: &str| {
+        // After a name or a bracket, `["` begins an index and no list.
+        let mut before =
+            code.match_indices("[\"").filter_map(|(at, _)| code[..at].chars().next_back());
+        before.any(|c| c.is_alphanumeric() || "])?".contains(c))
+            || ["json!", ".get(\"", ".pointer(\""].iter().any(|way| code.contains(way))
+    };
+    let mut found = Vec::from_iter(sources("cli").into_iter().filter_map(|(path, text)| {
+        let is_command = path.starts_with("cli/src/commands/") || path.starts_with("cli/src/dev/");
+        (is_command && by_name(text.split("#[cfg(test)]\nmod tests {").next()?)).then_some(path)
+    }));
+    found.sort();
+    let allowed = [
+        // It reads the kind of a file before it knows the file's type.
+        "cli/src/commands/consensus/takeover.rs",
+        // It does the same with the file of a final height.
+        "cli/src/commands/verify.rs",
+        // It passes on the JSON of quorum's protobuf messages, with names in place of numbers.
+        "cli/src/commands/verify/contents.rs",
+    ];
+    assert_eq!(found, allowed, "give the result a type, and the request a call in the client");
+}

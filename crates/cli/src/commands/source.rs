@@ -76,10 +76,7 @@ pub async fn run(api: &Api, command: SourceCommand, format: Format) -> Result<Op
         SourceCommand::Erase(EraseArgs { group, table, key, name, url, ca }) => {
             let source = SourceArgs { group, url, name, slot: None, ca, timeout: TIMEOUT_S };
             let salts = source::erase(&job(api, source, &show), &with_schema(&table), &key).await?;
-            Report::of(
-                &Outcome::Salts(salts),
-                format!("deleted {}", count(salts as u64, "salt")),
-            )
+            Report::of(&Outcome::Salts(salts), format!("deleted {}", count(salts as u64, "salt")))
         }
         SourceCommand::Remove(source) => {
             let done = source::remove(&job(api, source, &show)).await?;
