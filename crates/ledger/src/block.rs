@@ -100,11 +100,11 @@ impl Roots {
     #[must_use]
     pub fn new(format: Format, results: &[TrxResult], next_view: Option<&View>) -> Option<Self> {
         let announced = || next_view.map(View::announcement).unwrap_or_default();
-        (format != Format::FIRST).then(|| Self {
+        format.has_results().then(|| Self {
             result_root: result_tree(results).root(),
             checkpoint_root: Digest::default(),
-            next_view: (format >= Format::WITH_NEXT_VIEW).then(announced),
-            format: (format >= Format::WITH_REFUSALS).then_some(format),
+            next_view: format.announces_views().then(announced),
+            format: format.has_state_root().then_some(format),
             commitments: None,
         })
     }
@@ -137,11 +137,11 @@ impl BlockHeader {
     /// Whether it says that its block makes the view `next`, or no view. Formats 1 and 2 say nothing, so any fits.
     #[must_use]
     pub fn announces(&self, next: Option<&View>) -> bool {
-        let announcement = |view: &View| match self.format().has_history() {
+        let announcement = |view: &View| match self.format().proves_history() {
             true => Summary::of(view).announcement(),
             false => view.announcement(),
         };
-        self.format() < Format::WITH_NEXT_VIEW || self.next_view() == next.map(announcement)
+        !self.format().announces_views() || self.next_view() == next.map(announcement)
     }
 
     /// The block hash.
@@ -255,7 +255,7 @@ fn read_roots(reader: &mut Reader<'_>) -> Result<Option<Roots>, CodecError> {
                 Format::WITH_RESULTS => None,
                 _ => Some(Digest::read(reader)?),
             },
-            format: (format >= Format::WITH_REFUSALS).then_some(format),
+            format: format.has_state_root().then_some(format),
             commitments: None,
         })),
         _ => Err(CodecError::Invalid("block format")),

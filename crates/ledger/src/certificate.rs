@@ -197,7 +197,8 @@ impl Certificate {
         committee: usize,
         format: Format,
     ) -> Option<Self> {
-        let grounds = if format.has_history() { Grounds::AllButFaulty } else { Grounds::Majority };
+        let grounds =
+            if format.has_full_quorum() { Grounds::AllButFaulty } else { Grounds::Majority };
         let mut certificate = Self::of_all(votes, committee, grounds)?;
         let quorum = certificate_quorum(committee, format);
         let is_enough = votes_of(certificate.signatures.len()) >= quorum;
@@ -261,7 +262,7 @@ impl Certificate {
             let (found, expected) = (self.view, view.number);
             return Err(CertificateError::View { found, expected });
         }
-        if (self.grounds == Grounds::Majority) == view.format.has_history() {
+        if (self.grounds == Grounds::Majority) == view.format.has_full_quorum() {
             return Err(CertificateError::Block);
         }
         let (votes, hash) = (&self.signatures, &self.hash);

@@ -239,7 +239,8 @@ pub fn signer_in(
     founder: &MemberPublicKey,
     req: Option<&ChangeConsensusReq>,
 ) -> MemberPublicKey {
-    let named = req.filter(|_| format.has_history()).and_then(|req| req.sender_pubkey.parse().ok());
+    let named =
+        req.filter(|_| format.has_governance()).and_then(|req| req.sender_pubkey.parse().ok());
     named.unwrap_or(*founder)
 }
 
@@ -472,7 +473,10 @@ impl VerifiedChange {
         }
         let format = most.map_or(*newest, |most| most.min(*newest)).max(oldest);
         // A founder must not hand over a group whose nonces it has used up.
-        if format.has_history() && !in_force.has_history() && self.request.nonce > MAX_NUMBER / 2 {
+        if format.has_governance()
+            && !in_force.has_governance()
+            && self.request.nonce > MAX_NUMBER / 2
+        {
             return Err(ChangeError::Field("Nonce"));
         }
         Ok(format)

@@ -1,4 +1,4 @@
-//! The format of a view's blocks, and what participants of a change say about the formats they know.
+//! The table of block formats with their properties, and what participants of a change say about the formats they know.
 //!
 //! Every view names the format of its blocks; the genesis view has the first one of its protocol,
 //! unless the owner names another. A change of the consensus
@@ -28,21 +28,83 @@ use uuid::{Builder, Uuid, Version};
 #[serde(transparent)]
 pub struct Format(pub u8);
 
+/// Turns each row of the table into a constant, and each property into a method that holds from its row on.
+macro_rules! formats {
+    ($($(#[$about:meta])* $name:ident = $number:literal { $($(#[$doc:meta])* $property:ident,)* })*) => {
+        impl Format {$(
+            $(#[$about])*
+            pub const $name: Self = Self($number);
+            $(
+                $(#[$doc])*
+                #[must_use]
+                pub const fn $property(self) -> bool {
+                    self.0 >= Self::$name.0
+                }
+            )*
+        )*}
+    };
+}
+
+// A format has the properties of its row and of all rows above it. Code asks for a property, and compares no numbers.
+formats! {
+    /// Format 1: a header has the root of the trxs and the digest of the write set.
+    FIRST = 1 {}
+
+    /// Format 2.
+    WITH_RESULTS = 2 {
+        /// Whether a block records what became of each trx.
+        has_results,
+    }
+
+    /// Format 3, the first in which Mod-SMaRt orders.
+    WITH_NEXT_VIEW = 3 {
+        /// Whether a header names the view that its block makes, so that a verifier follows views without the seed.
+        announces_views,
+        /// Whether blocks take PARALLEL trxs.
+        has_parallel_chains,
+    }
+
+    /// Format 4.
+    WITH_REFUSALS = 4 {
+        /// Whether a header has the root of the state after its block.
+        has_state_root,
+        /// Whether a block also holds the trxs that the state refuses, each with the reason.
+        records_refusals,
+        /// Whether blocks refuse expired ids, and producers tell a node that has joined with a state all other ids.
+        expires_ids,
+        /// Whether several single trxs of one sender can share one signature.
+        shares_signatures,
+        /// Whether blocks take WRITERS trxs, which say who may write to a map.
+        has_writer_rules,
+        /// Whether the writes of a trx to the group and to a parallel chain take effect in both or in neither.
+        has_atomic_writes,
+        /// Whether `bft` has compact proposals, STOPs that sign their epoch, elections that can be cancelled, and a
+        /// committee that keeps its settings through a change of the consensus.
+        has_bft_extensions,
+    }
+
+    /// Format 5.
+    WITH_HISTORY = 5 {
+        /// Whether a header has the root over all earlier blocks, so that a proof needs only an anchor. Views then
+        /// have summaries, and the group has a charter.
+        proves_history,
+        /// Whether the state has entries in place of plain values: each with a salt, a version and a payer, and sealed
+        /// by the nodes that execute the write.
+        has_entries,
+        /// Whether blocks take batches, and reserve the ids of version 8 for them.
+        takes_batches,
+        /// Whether owners decide by proposals, about members, generations of the key, rules and changes of the consensus.
+        has_governance,
+        /// Whether a certificate needs `n - f` votes and not `2f + 1`. Signed heads and takeovers rest on that.
+        has_full_quorum,
+        /// Whether accounts share the pool and the blocks, in an order that the proposers' entropy draws.
+        orders_fairly,
+        /// Whether `poa` producers name trxs by their ids, publish proposals, and cannot object to a leap of epochs.
+        has_poa_extensions,
+    }
+}
+
 impl Format {
-    /// Header with the root of the trxs and the digest of the write set.
-    pub const FIRST: Self = Self(1);
-    /// Adds the roots of the trxs' results and of the checkpoint ([`crate::block::Roots`]).
-    pub const WITH_RESULTS: Self = Self(2);
-    /// Adds the digest of the view that the block makes ([`crate::block::Roots::next_view`]). The first format in
-    /// which Mod-SMaRt orders, so that who knows it knows that protocol, too.
-    pub const WITH_NEXT_VIEW: Self = Self(3);
-    /// Blocks also hold the trxs that the state refuses, each with the reason
-    /// ([`TrxResult::Refused`](crate::result::TrxResult::Refused)). The header has the fields of format 3,
-    /// and the root of the state in one of them.
-    pub const WITH_REFUSALS: Self = Self(4);
-    /// For proofs to strangers: a header has the root of the [history](crate::history), all that it covers is salted,
-    /// and a certificate has `n - f` votes.
-    pub const WITH_HISTORY: Self = Self(5);
     /// The newest one that this release reads and writes.
     pub const NEWEST: Self = Self::WITH_HISTORY;
     /// The format of a new group whose owner names none.
@@ -51,18 +113,6 @@ impl Format {
     /// format would lock out the group's older nodes and verifying clients. It must equal the value of release
     /// 0.4.0, whose nodes take part in the same changes.
     pub const NEWEST_UNASKED: Self = Self::WITH_REFUSALS;
-
-    /// Whether headers have the root of the state after their block.
-    #[must_use]
-    pub const fn has_state_root(self) -> bool {
-        self.0 >= Self::WITH_REFUSALS.0
-    }
-
-    /// Whether headers have the root of the [history](crate::history), with all else that format 5 brings.
-    #[must_use]
-    pub const fn has_history(self) -> bool {
-        self.0 >= Self::WITH_HISTORY.0
-    }
 
     /// The id of a response by a participant that knows this format and all before it. `random` makes it unique.
     #[must_use]
@@ -73,13 +123,6 @@ impl Format {
         let mut bytes = random.into_bytes();
         bytes[0] = self.0;
         Builder::from_custom_bytes(bytes).into_uuid()
-    }
-
-    /// Whether blocks refuse [expired ids](crate::ids::TrxId::is_expired), and producers tell a node that has
-    /// joined with a state all other ids.
-    #[must_use]
-    pub const fn expires_ids(self) -> bool {
-        self.0 >= Self::WITH_REFUSALS.0
     }
 
     /// The newest format that the sender of a response with this id knows.
@@ -115,6 +158,15 @@ mod tests {
             prop_assert_eq!(Format::known_by(&id), format);
             prop_assert_eq!(&id.as_bytes()[9..], &random.as_bytes()[9..]);
         }
+    }
+
+    #[test]
+    fn a_property_holds_from_its_row_on_and_in_formats_of_later_releases() {
+        let formats = |has: fn(Format) -> bool| Vec::from_iter((1..=6).filter(|n| has(Format(*n))));
+        assert_eq!(formats(Format::has_results), [2, 3, 4, 5, 6]);
+        assert_eq!(formats(Format::announces_views), [3, 4, 5, 6]);
+        assert_eq!(formats(Format::has_state_root), [4, 5, 6]);
+        assert_eq!(formats(Format::proves_history), [5, 6]);
     }
 
     #[test]

@@ -200,7 +200,7 @@ impl GenesisDocuments {
             return Err(DocumentsError::NotOwner);
         }
         let view = self.link().verify::<G>()?;
-        match (&self.charter, view.format.has_history()) {
+        match (&self.charter, view.format.proves_history()) {
             (None, false) => {}
             (Some(charter), true) if charter.genesis == *genesis => {
                 charter.verify(&Summary::of(&view))?;
@@ -219,7 +219,7 @@ impl GenesisDocuments {
 
 /// Whether a genesis proof asks for format 5.
 fn needs_charter(bundle: &ChangeConsensusResultBundle) -> bool {
-    bundle.req.as_ref().and_then(|req| Contract::of(req).format).is_some_and(Format::has_history)
+    bundle.req.as_ref().and_then(|req| Contract::of(req).format).is_some_and(Format::proves_history)
 }
 
 /// The genesis proof tells whether a charter follows, because packets have the documents without a version byte.

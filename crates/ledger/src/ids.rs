@@ -156,7 +156,7 @@ impl TrxId {
     #[must_use]
     pub fn is_expired_in(&self, format: Format, today: Day) -> bool {
         let [.., high, low] = *self.0.as_bytes();
-        let is_batch = format.has_history() && self.is_reserved();
+        let is_batch = format.takes_batches() && self.is_reserved();
         (format.expires_ids() && self.is_expired(today))
             || (is_batch && u16::from_be_bytes([high, low]) < today.0)
     }

@@ -137,8 +137,8 @@ pub fn deciding_chain(parts: &[ParallelPart]) -> Option<Title> {
 pub fn awaited_chain(parts: &[ParallelPart], format: Format) -> Option<Title> {
     let mut chains = parts.iter().filter_map(|part| part.title.parse().ok());
     match (chains.next(), chains.next()) {
-        (only, None) if format.has_history() => only,
-        _ => deciding_chain(parts).filter(|_| format >= Format::WITH_REFUSALS),
+        (only, None) if format.has_governance() => only,
+        _ => deciding_chain(parts).filter(|_| format.has_atomic_writes()),
     }
 }
 

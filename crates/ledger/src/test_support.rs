@@ -220,8 +220,7 @@ impl GroupFixture {
         let failed = |place: usize| TrxResult::ConditionFailed { write: place as u16 };
         let of = |place| if place % 2 == 0 { TrxResult::Done } else { failed(place) };
         let format = self.view().format;
-        let count =
-            if format == Format::FIRST { 0 } else { trxs.iter().map(Trx::item_count).sum() };
+        let count = if format.has_results() { trxs.iter().map(Trx::item_count).sum() } else { 0 };
         let results: Vec<_> = (0..count).map(of).collect();
         self.block_with(trxs, results, next)
     }
@@ -234,7 +233,7 @@ impl GroupFixture {
         next: Option<&View>,
     ) -> (Block, Certificate) {
         let format = self.view().format;
-        let block = match format.has_history() {
+        let block = match format.proves_history() {
             true => self.salted(trxs, results, next),
             false => self.unsalted(trxs, results, next),
         };

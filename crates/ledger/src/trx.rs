@@ -181,7 +181,7 @@ impl Trx {
 
     /// Checks that a block of this format takes batches if it is one, and its id if it is none.
     pub fn fits(&self, format: Format) -> Result<(), TrxError> {
-        match (self.is_envelope(), format.has_history()) {
+        match (self.is_envelope(), format.takes_batches()) {
             (true, false) => Err(TrxError::NoBatches),
             (false, true) if self.id().is_some_and(|id| id.is_reserved()) => {
                 Err(TrxError::ReservedId)

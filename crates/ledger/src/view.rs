@@ -45,7 +45,7 @@ pub const MAX_BUNDLE: usize = crate::trx::MAX_CONSENSUS_DATA;
 #[must_use]
 pub fn certificate_quorum(producers: usize, format: Format) -> usize {
     let faulty = producers.saturating_sub(1) / 3;
-    let quorum = if format.has_history() && !mutated(Mutant::CertificateOfMajority) {
+    let quorum = if format.has_full_quorum() && !mutated(Mutant::CertificateOfMajority) {
         producers - faulty
     } else {
         2 * faulty + 1
@@ -387,7 +387,7 @@ impl ViewLink {
             return wrong("the trx is not the owner's");
         }
         // A block of format 5 may be sealed under a generation that no seed has. Its header names the whole view.
-        if !header.format().has_history() {
+        if !header.format().has_governance() {
             let Ok(payload) = decrypt_payload(cipher, &trx.data) else {
                 return wrong("the trx does not open with the group's cipher key");
             };

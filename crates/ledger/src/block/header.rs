@@ -64,7 +64,7 @@ impl BlockHeader {
     pub fn is_well_formed(&self) -> bool {
         let named = self.roots.and_then(|roots| roots.format);
         match self.commitments() {
-            None => named.is_none_or(|format| !format.has_history()),
+            None => named.is_none_or(|format| !format.proves_history()),
             Some(_) => self.format() == Format::WITH_HISTORY && self.last_checkpoint == BlockId(0),
         }
     }

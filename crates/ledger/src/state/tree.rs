@@ -81,7 +81,7 @@ impl StateTree {
         let Some(root) = header.state_root() else { return Ok(None) };
         let tree = Self::of(state);
         // The bytes of entries, taken as plain values, have the same root.
-        let fits = state.has_entries() == header.format().has_history();
+        let fits = state.has_entries() == header.format().has_entries();
         if fits && tree.root() == root { Ok(Some(tree)) } else { Err(WrongState(header.id)) }
     }
 

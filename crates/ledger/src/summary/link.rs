@@ -126,12 +126,12 @@ impl Link {
     pub fn of(link: &view::Link, made: &View) -> Self {
         let (header, certificate) = (link.header().clone(), link.certificate());
         match link {
-            _ if header.format().has_history() => Self::Summary {
+            _ if header.format().proves_history() => Self::Summary {
                 header: Box::new(header),
                 certificate: certificate.bare(),
                 summary: Summary::of(made),
             },
-            view::Link::Change(link) if header.format() < Format::WITH_NEXT_VIEW => {
+            view::Link::Change(link) if !header.format().announces_views() => {
                 Self::Change(link.clone())
             }
             _ => {
@@ -168,18 +168,19 @@ impl Link {
         seed: Option<&GroupDescriptor>,
         takeovers: Takeovers,
     ) -> Result<KnownView, LinkError> {
-        let announces = |view: &View| view.format >= Format::WITH_NEXT_VIEW;
         let (next, is_named) = match (self, before) {
             (Self::Summary { header, certificate, summary }, KnownView::Summary(before)) => {
                 certificate.certifies(header, before, takeovers)?;
                 let is_named = header.next_view() == Some(summary.announcement());
                 (KnownView::Summary(summary.clone()), is_named)
             }
-            (Self::Announced(link), KnownView::Whole(before)) if announces(before) => {
+            (Self::Announced(link), KnownView::Whole(before))
+                if before.format.announces_views() =>
+            {
                 certified_by(&link.header, &link.certificate, before, None)?;
                 (link.view.clone().into(), link.header.announces(Some(&link.view)))
             }
-            (Self::Change(link), KnownView::Whole(before)) if !announces(before) => {
+            (Self::Change(link), KnownView::Whole(before)) if !before.format.announces_views() => {
                 let seed = seed.ok_or(LinkError::NeedsSeed(before.number))?;
                 (link.verify::<G>(before, &seed.owner, &seed.cipher_key)?.into(), true)
             }

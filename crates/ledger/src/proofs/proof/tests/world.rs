@@ -99,7 +99,7 @@ impl World {
         let secret =
             BlockSecret::derive(&cipher, &self.group.head.1, NOW, trxs.iter().map(Trx::digest));
         let recorder = Recorder::new(id, &secret, &cipher, true);
-        let is_salted = self.group.view().format.has_history();
+        let is_salted = self.group.view().format.proves_history();
         let converted =
             (is_salted && !self.state.has_entries()).then(|| recorder.convert(&self.state));
         let base = converted.as_ref().unwrap_or(&self.state);
@@ -158,9 +158,9 @@ impl World {
     pub fn anchor(&self) -> Anchor {
         let (view, (head, head_hash)) =
             (KnownView::from(self.group.view().clone()), self.group.head);
-        let has_history =
+        let proves_history =
             self.group.certified.last().is_some_and(|(head, _)| head.history().is_some());
-        let kind = match (&view, has_history) {
+        let kind = match (&view, proves_history) {
             (KnownView::Whole(_), _) => AnchorKind::WholeView,
             (_, false) => AnchorKind::BeforeHistory,
             (_, true) => AnchorKind::History,
@@ -191,7 +191,7 @@ impl World {
     pub fn certified(&self, from: Option<&Anchor>, block: u64, claim: Claim) -> Proof {
         let (group, first) = (&self.group, from.map_or(0, |anchor| anchor.view.0 as usize));
         let (view, (header, certificate)) = (&group.views[first], group.certified.last().unwrap());
-        let start = match (from, group.documents.charter.clone(), view.format.has_history()) {
+        let start = match (from, group.documents.charter.clone(), view.format.proves_history()) {
             (Some(_), _, true) => Start::Summary(Summary::of(view)),
             (Some(_), _, false) => Start::View(Box::new(view.clone())),
             (None, Some(charter), _) => Start::Charter(Box::new(charter), Summary::of(view)),
