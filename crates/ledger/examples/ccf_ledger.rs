@@ -7,10 +7,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use quorate_ledger::ccf::Flags;
+use quorate_ledger::service::ccf::Flags;
 
 #[allow(dead_code)]
-#[path = "../src/ccf/test_support.rs"]
+#[path = "../src/service/ccf/test_support.rs"]
 mod test_support;
 
 use test_support::{Service, puts};

@@ -8,12 +8,12 @@
 use std::hint::black_box;
 use std::time::Instant;
 
-use quorate_ledger::ccf::signature::{Identities, Signature};
-use quorate_ledger::ccf::{Flags, Notary, Transaction, TxId, entry};
+use quorate_ledger::service::ccf::signature::{Identities, Signature};
+use quorate_ledger::service::ccf::{Flags, Notary, Transaction, TxId, entry};
 use quorate_ledger::state::WriteSet;
 
 #[allow(dead_code)]
-#[path = "../src/ccf/test_support.rs"]
+#[path = "../src/service/ccf/test_support.rs"]
 mod test_support;
 
 use test_support::Service;
@@ -77,7 +77,7 @@ fn main() {
         let mut signed = None;
         measure(&name, count, |_| {
             let notary = &service.nodes[0];
-            let writes = quorate_ledger::ccf::signature::make(
+            let writes = quorate_ledger::service::ccf::signature::make(
                 &tree,
                 previous,
                 id,

@@ -17,7 +17,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use self::fields::Forge;
-use crate::codec::Canonical;
+use crate::encoding::codec::Canonical;
 
 fn encoded(part: &impl Canonical) -> Value {
     STANDARD.encode(part.to_bytes()).into()

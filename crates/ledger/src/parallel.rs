@@ -16,11 +16,11 @@ use quorate_crypto::member::MemberPublicKey;
 
 pub use self::finality::{FINAL_MAP, Final, MEMBERS_BYTES, key, read_members, write_members};
 pub use self::outcome::{MAX_OUTCOME, Outcome, Point, Results, agreement};
-use crate::format::Format;
-use crate::ids::TrxId;
-pub use crate::limits::{MAX_MEMBERS, MAX_OUTCOMES, MAX_PARTS, MAX_TITLE};
-use crate::proto::{MapWrite, MapWriteBatch, ParallelAction, ParallelItem, ParallelPart};
-use crate::trx::{MapWriteError, check_map_writes};
+use crate::chain::map_write::{MapWriteError, check_map_writes};
+use crate::encoding::format::Format;
+use crate::encoding::ids::TrxId;
+pub use crate::encoding::limits::{MAX_MEMBERS, MAX_OUTCOMES, MAX_PARTS, MAX_TITLE};
+use crate::encoding::proto::{MapWrite, MapWriteBatch, ParallelAction, ParallelItem, ParallelPart};
 
 /// Name of a parallel chain: 1 to [`MAX_TITLE`] lower-case letters, digits and hyphens.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

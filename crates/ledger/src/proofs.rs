@@ -13,82 +13,46 @@
 //! | the committees | [`ViewsFile`], [`ChangeFile`] | |
 //! | two histories of one group | [`Fork`] | [`Fork`] |
 
+pub mod anchored;
 mod blocks;
 mod cft;
+mod cft_ledger;
 mod change;
+pub mod checkpoint;
+mod content;
+mod encoded;
 mod error;
 mod finality;
 mod fork;
 mod item;
-mod ledger;
-pub mod proof;
+pub mod legacy;
+pub mod link;
 mod standing;
+pub mod tlog;
 mod trust;
+mod trx_writes;
 mod views;
+pub mod witness;
+pub mod write_set;
 
-use std::marker::PhantomData;
-
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
-
-pub use self::blocks::{
-    BlockFile, Content, ProvedBlock, ProvedTrx, ProvedValue, ReceiptFile, ValueFile, ViewsFile,
-};
+pub use self::anchored::ProofFile;
+pub use self::blocks::{BlockFile, ProvedBlock, ProvedTrx, ReceiptFile, ViewsFile};
 pub use self::cft::{CftReceiptFile, ProvedEntry, ProvedWrite, WriteFile};
+pub use self::cft_ledger::{IdentityChange, LedgerCheck, LedgerSummary};
 pub use self::change::{ChangeFile, ProvedChange};
-pub use self::error::ProofError;
+pub use self::content::Content;
+pub use self::encoded::Encoded;
+pub use self::error::{ProofError, ValueProofError};
 pub use self::finality::{CftFinalFile, FinalFile, FinalHeight, ProvedFinal};
 pub use self::fork::{Finding, Fork, ForkError, Side};
 pub use self::item::ProvedItem;
-pub use self::ledger::{IdentityChange, LedgerCheck, LedgerSummary};
-pub use self::proof::ProofFile;
+pub use self::legacy::{ProvedValue, ValueFile};
 pub use self::standing::{Level, Reliance, Standing, TakenOver};
 pub use self::trust::{MaxAge, Trust};
+pub use self::trx_writes::NoWrites;
 pub use self::views::VerifiedViews;
-use crate::codec::Canonical;
 
-/// Refuses an unsigned field that contradicts what the signatures cover. Readers see that field first.
-fn check_label(name: &'static str, label: Option<&str>, signed: String) -> Result<(), ProofError> {
-    match label {
-        Some(label) if label != signed => Err(ProofError::Label(name, label.to_owned(), signed)),
-        _ => Ok(()),
-    }
-}
-
-/// A JSON field with the canonical encoding of a `T` in base64. It is decoded on demand, so that an
-/// error can name the field, and a file passes on what a newer release has encoded.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct Encoded<T>(Value, #[serde(skip)] PhantomData<T>);
-
-impl<T> Default for Encoded<T> {
-    fn default() -> Self {
-        Value::Null.into()
-    }
-}
-
-impl<T> From<Value> for Encoded<T> {
-    fn from(field: Value) -> Self {
-        Self(field, PhantomData)
-    }
-}
-
-impl<T: Canonical> Encoded<T> {
-    /// Encodes a part.
-    #[must_use]
-    pub fn new(part: &T) -> Self {
-        Value::from(STANDARD.encode(part.to_bytes())).into()
-    }
-
-    /// Decodes the part. It verifies nothing.
-    ///
-    /// # Errors
-    /// If the field is absent or malformed. The error has its `name`.
-    pub fn decode(&self, name: &'static str) -> Result<T, ProofError> {
-        let text = self.0.as_str().ok_or(ProofError::Missing(name))?;
-        let bytes = STANDARD.decode(text).map_err(|error| ProofError::Base64(name, error))?;
-        T::from_bytes(&bytes).map_err(|error| ProofError::Damaged(name, error))
-    }
+/// The documented path of these items of [`anchored`].
+pub mod proof {
+    pub use super::anchored::{Facts, KeyFact, ProvedClaim};
 }

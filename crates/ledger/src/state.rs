@@ -7,27 +7,31 @@
 //! From block format 4 on, the header also has the root of a [`StateTree`] over the whole state.
 //!
 //! From format 5 on, the tree has an [`entry`] in place of each value, and a write set has [`records`]. Readers of
-//! values see no difference, except that they open them with [`sealed::open_stored`].
+//! values see no difference, except that they open them with [`crate::state::entry::open_stored`].
 //!
 //! A state that outgrows its share of the memory keeps rows and tree in a [`file`]. So readers get rows of their own.
 
-mod encoding;
-mod entries;
+pub mod blob;
+pub mod checkpoint;
 pub mod entry;
+mod entry_tables;
 pub mod file;
+pub(crate) mod hashes;
 mod keeping;
 mod key;
+pub mod legacy;
 mod merged;
+pub mod number;
 pub mod part;
-pub(crate) mod path;
-mod recorder;
 pub mod records;
 mod reversal;
+pub mod sealed;
+mod segmented;
 mod small_map;
 mod tables;
 mod tree;
 mod undo;
-pub mod usage;
+pub mod write_log;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -35,25 +39,26 @@ use std::sync::Arc;
 use compact_str::CompactString;
 use quorate_crypto::hash::{Digest, Hasher};
 
-pub use self::encoding::{DecoderPosition, StateDecoder};
-use self::entry::{Entry, Version};
+use self::entry::Entry;
 use self::file::Section;
+pub use self::hashes::Leaf;
 use self::keeping::Keeping;
 pub use self::keeping::{KeptState, NotWritten};
 pub use self::key::Key;
-pub use self::path::{Leaf, PathEnd, StatePath};
-pub use self::recorder::Recorder;
 use self::records::Records;
 pub use self::reversal::Reversal;
+pub use self::segmented::{DecoderPosition, StateDecoder};
 use self::small_map::SmallMap;
 use self::tables::{Base, Row, Tables};
 pub use self::tree::{StateTree, WrongState};
 use self::undo::Undo;
-use crate::changes::{Author, WriteLog};
-use crate::codec::{Canonical, CodecError, Reader, VERSION, VERSION_WITH_HISTORY, Writer};
-use crate::keyring::{Generation, Generations};
-pub use crate::limits::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, MAX_WRITES};
-use crate::sealed;
+use self::write_log::{Author, WriteLog};
+use crate::chain::generation::{Generation, Generations};
+use crate::chain::map_write::{Version, WriteError, check_write};
+use crate::encoding::codec::{
+    Canonical, CodecError, Reader, VERSION, VERSION_WITH_HISTORY, Writer,
+};
+pub use crate::encoding::limits::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, MAX_WRITES};
 
 /// The beginning of the names of all maps that the system uses.
 pub const SYSTEM: &str = "quorate.";
@@ -314,36 +319,6 @@ fn require_ascending<T: Ord>(
     if last.is_some_and(|last| last >= next) { Err(CodecError::Invalid(what)) } else { Ok(()) }
 }
 
-/// Why a write was refused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("{what}: {length} bytes are more than the limit of {limit}")]
-pub struct WriteError {
-    /// "map name", "key", "value" or "write set" (whose unit is writes).
-    pub what: &'static str,
-    /// Its length.
-    pub length: usize,
-    /// The limit.
-    pub limit: usize,
-}
-
-/// Checks the sizes of one write.
-///
-/// # Errors
-/// [`WriteError`] if the name, key or value is too long.
-pub fn check_write(map: &str, key: &[u8], value: &[u8]) -> Result<(), WriteError> {
-    let lengths = [
-        ("map name", map.len(), MAX_MAP_NAME),
-        ("key", key.len(), MAX_KEY),
-        ("value", value.len(), MAX_VALUE),
-    ];
-    for (what, length, limit) in lengths {
-        if length > limit {
-            return Err(WriteError { what, length, limit });
-        }
-    }
-    Ok(())
-}
-
 /// Writes to named maps, the last to a key counts.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct WriteSet {
@@ -516,7 +491,7 @@ impl Canonical for WriteSet {
 pub struct StateView<'a> {
     base: &'a dyn Maps,
     writes: WriteSet,
-    log: Option<WriteLog>,
+    pub(crate) log: Option<WriteLog>,
     undo: Option<Undo>,
     /// The group's keys, if the base has sealed entries and the writes are plain.
     keys: Option<&'a dyn Generations>,
@@ -552,7 +527,7 @@ impl<'a> StateView<'a> {
         Self { log: Some(WriteLog::default()), ..Self::new(base) }
     }
 
-    /// A logged view of a state with entries. A [`Recorder`] seals what is written to it.
+    /// A logged view of a state with entries. A [`Recorder`](crate::governance::billing::Recorder) seals what is written to it.
     #[must_use]
     pub fn opening(base: &'a State, keys: &'a dyn Generations) -> Self {
         Self { keys: Some(keys), ..Self::logged(base) }
@@ -683,7 +658,7 @@ impl<'a> StateView<'a> {
         }
     }
 
-    /// Lets the author of the writes since `mark` pay for them also in system maps ([`usage`]).
+    /// Lets the author of the writes since `mark` pay for them also in system maps ([usage](crate::governance::billing)).
     pub fn bill(&mut self, mark: usize) {
         if let Some(log) = &mut self.log
             && log.writes[mark..].iter().any(|(map, ..)| map.starts_with(SYSTEM))

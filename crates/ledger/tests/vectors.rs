@@ -4,18 +4,18 @@ use prost::Message as _;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::{sha256, sha256_concat};
 use quorate_crypto::member::{MemberPublicKey, MemberSignature};
-use quorate_ledger::change::{self, ChangeError, ChangeResult};
-use quorate_ledger::codec::decode_message;
-use quorate_ledger::genesis::GenesisBlock;
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::json::from_value_insensitive;
-use quorate_ledger::proto::{
+use quorate_ledger::chain::consensus_change::{self, ChangeError, ChangeResult};
+use quorate_ledger::chain::genesis::GenesisBlock;
+use quorate_ledger::chain::seed::{Seed, SeedError};
+use quorate_ledger::chain::trx::{self, TrxError};
+use quorate_ledger::chain::{announce, view};
+use quorate_ledger::encoding::codec::decode_message;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::json::from_value_insensitive;
+use quorate_ledger::encoding::proto::{
     AnnounceItem, ChangeConsensusReq, ChangeConsensusResultBundle, ProducerItem, ProtoBlock, Trx,
     TrxType,
 };
-use quorate_ledger::seed::{Seed, SeedError};
-use quorate_ledger::trx::{self, TrxError};
-use quorate_ledger::{announce, view};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -207,8 +207,8 @@ fn preimage(req: &ChangeConsensusReq) -> Vec<u8> {
 fn the_genesis_request_is_that_of_quorum() {
     let req: ChangeConsensusReq = round_trip(&["genesis_proof_req", "req"]);
     check_signed(&vectors()["genesis_proof_req"], &preimage(&req));
-    let request = change::verify_request(&req, &owner(), group()).unwrap();
-    assert_eq!((request.nonce, request.epoch_tick_ms), (0, change::GENESIS_TICK_MS));
+    let request = consensus_change::verify_request(&req, &owner(), group()).unwrap();
+    assert_eq!((request.nonce, request.epoch_tick_ms), (0, consensus_change::GENESIS_TICK_MS));
     assert_eq!(request.producers, [owner()]);
     let result: ChangeResult =
         text(&vectors()["genesis_proof_req"]["proof_last_json"]["result"]).parse().unwrap();
@@ -277,13 +277,13 @@ fn the_result_bundle_is_that_of_quorum() {
     let json = compact(&["result_bundle", "json_without_Req"]);
     assert_eq!(serde_json::to_string(&bare).unwrap(), json);
 
-    let answers = change::verify_answers(&bundle, &owner(), group()).unwrap();
+    let answers = consensus_change::verify_answers(&bundle, &owner(), group()).unwrap();
     assert_eq!(answers.result.as_str(), text(&vector["Result"]["api_text"]));
     assert_eq!(answers.responders, [owner()]);
     assert_eq!(answers.request.start_epoch.0, 10_000);
     assert_eq!(answers.request.epoch_tick_ms, 3000);
     // It brings no key material, so it could make no view of ours.
-    let error = change::verify_bundle(&bundle, &owner(), group()).unwrap_err();
+    let error = consensus_change::verify_bundle(&bundle, &owner(), group()).unwrap_err();
     assert_eq!(error, ChangeError::KeyMaterial(owner()));
 }
 
@@ -303,7 +303,9 @@ fn as_many_producers_may_fail_as_in_quorum() {
     for vector in vectors()["failable_producers"].as_array().unwrap() {
         let producers = usize::try_from(vector["producers"].as_u64().unwrap()).unwrap();
         let failable =
-            (view::certificate_quorum(producers, quorate_ledger::format::Format::FIRST) - 1) / 2;
+            (view::certificate_quorum(producers, quorate_ledger::encoding::format::Format::FIRST)
+                - 1)
+                / 2;
         assert_eq!(vector["expect"], failable, "{producers} producers");
     }
 }
@@ -351,7 +353,7 @@ fn refuses(change: &Value) -> &'static str {
         }
         ("genesis_proof_req", _) => {
             let req: ChangeConsensusReq = changed_object(change, 2);
-            match change::verify_request(&req, &owner(), group()).unwrap_err() {
+            match consensus_change::verify_request(&req, &owner(), group()).unwrap_err() {
                 ChangeError::Hash("request") => "hash differs",
                 error => panic!("{error}"),
             }

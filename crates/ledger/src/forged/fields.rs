@@ -10,23 +10,27 @@ use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::{ViewPublicKey, ViewSignature};
 use serde_json::{Value, json};
 
-use crate::block::{Block, BlockHeader, Roots};
-use crate::certificate::Certificate;
-use crate::checkpoint::{CertifiedCheckpoint, Segments};
-use crate::format::Format;
-use crate::genesis::GenesisBlock;
-use crate::ids::{BlockId, Epoch, GroupId, ViewNumber};
-use crate::proto::{
+use crate::chain::block::Block;
+use crate::chain::certificate::Certificate;
+use crate::chain::genesis::GenesisBlock;
+use crate::chain::header::{BlockHeader, Roots};
+use crate::chain::receipt::{ProvenResult, Receipt};
+use crate::chain::result::TrxResult;
+use crate::chain::test_support::member;
+use crate::chain::view::{Producer, Protocol, View};
+use crate::chain::view_chain::{GenesisLink, Link, Succession, ViewChain, ViewLink};
+use crate::encoding::format::Format;
+use crate::encoding::ids::{BlockId, Epoch, GroupId, ViewNumber};
+use crate::encoding::proto::{
     ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResultBundle, ConsensusContract,
     KeyMaterial, Trx,
 };
-use crate::receipt::{ProvenResult, Receipt};
-use crate::result::TrxResult;
-use crate::state::{Leaf, PathEnd, StatePath, WriteSet};
-use crate::test_support::member;
-use crate::value_proof::ValueProof;
-use crate::view::{GenesisLink, Link, Producer, Protocol, Succession, View, ViewChain, ViewLink};
-use crate::written::Written;
+use crate::proofs::checkpoint::CertifiedCheckpoint;
+use crate::proofs::legacy::ValueProof;
+use crate::proofs::write_set::Written;
+use crate::state::checkpoint::Segments;
+use crate::state::legacy::{PathEnd, StatePath};
+use crate::state::{Leaf, WriteSet};
 
 /// A value that a forger can change.
 pub trait Forge: Sized {

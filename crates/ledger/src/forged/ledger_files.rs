@@ -7,15 +7,17 @@ use serde_json::{Value, json};
 
 use super::Vector;
 use super::service::AT_MS;
-use crate::ccf::maps::{GENESIS, GENESIS_BLOCK, NodeStatus, OWNER_SIGNATURE, ServiceStatus};
-use crate::ccf::test_support::{Service, ec_key, puts};
-use crate::ccf::{Flags, NodeNotary, Notary as _, Tree};
-use crate::codec::Canonical as _;
-use crate::group::GroupDescriptor;
-use crate::seed::Seed;
+use crate::chain::group::GroupDescriptor;
+use crate::chain::seed::Seed;
+use crate::chain::test_support::GroupFixture;
+use crate::chain::view::Protocol;
+use crate::encoding::codec::Canonical as _;
+use crate::service::ccf::maps::{
+    GENESIS, GENESIS_BLOCK, NodeStatus, OWNER_SIGNATURE, ServiceStatus,
+};
+use crate::service::ccf::test_support::{Service, ec_key, puts};
+use crate::service::ccf::{Flags, NodeNotary, Notary as _, Tree};
 use crate::state::WriteSet;
-use crate::test_support::GroupFixture;
-use crate::view::Protocol;
 
 /// The first node of a service, whose certificates are the same in each copy.
 struct Identity {

@@ -7,18 +7,18 @@ use serde_json::{Value, json};
 
 use super::Vector;
 use super::blocks::{claim, final_row};
-use crate::ccf::signature::Identities;
-use crate::ccf::test_support::{Service, puts};
-use crate::ccf::{Flags, Notary as _, TxId};
-use crate::cft::root::{Lineage, SignedRoot};
-use crate::cft::stamp::{Caller, Stamp};
-use crate::codec::Canonical as _;
-use crate::group::GroupDescriptor;
+use crate::chain::group::GroupDescriptor;
+use crate::chain::seed::Seed;
+use crate::chain::test_support::GroupFixture;
+use crate::chain::view::Protocol;
+use crate::encoding::codec::Canonical as _;
 use crate::parallel::FINAL_MAP;
 use crate::proofs::Fork;
-use crate::seed::Seed;
-use crate::test_support::GroupFixture;
-use crate::view::Protocol;
+use crate::service::ccf::signature::Identities;
+use crate::service::ccf::test_support::{Service, puts};
+use crate::service::ccf::{Flags, Notary as _, TxId};
+use crate::service::root::{Lineage, SignedRoot};
+use crate::service::stamp::{Caller, Stamp};
 
 pub const AT_MS: u64 = 1_700_000_000_000;
 /// The COSE receipt has a forgery for every so many bytes. Each of its digests and signatures is longer.

@@ -4,11 +4,11 @@ use prost::Message as _;
 use serde_json::{Value, json};
 
 use super::encoded;
-use crate::format::Format;
-use crate::proto::TrxType;
-use crate::seed::Seed;
+use crate::chain::seed::Seed;
+use crate::chain::test_support::{GroupFixture, member};
+use crate::encoding::format::Format;
+use crate::encoding::proto::TrxType;
 use crate::state::WriteSet;
-use crate::test_support::{GroupFixture, member};
 
 /// For the first and the newest format: the block that ends view 0, a further block of that view, and a view chain
 /// that conceals the end.

@@ -16,10 +16,10 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 
 use super::{Item, Payment, Point, Title};
-use crate::ids::TrxId;
+use crate::chain::result::Breach;
+use crate::encoding::ids::TrxId;
+use crate::encoding::proto::{MapWriteBatch, ParallelPart};
 use crate::mutants::{Mutant, mutated};
-use crate::proto::{MapWriteBatch, ParallelPart};
-use crate::result::Breach;
 use crate::state::State;
 
 /// A trx of a main block that has parts for parallel chains.

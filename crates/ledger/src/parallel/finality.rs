@@ -1,13 +1,13 @@
 //! What the main group records of a final block of a parallel chain. With a proof of what a main block has written
-//! ([`crate::written`]) anybody can check it.
+//! ([`crate::proofs::write_set`]) anybody can check it.
 
 use std::collections::BTreeSet;
 
 use quorate_crypto::member::MemberPublicKey;
 
 use super::{MAX_MEMBERS, MAX_OUTCOME, Outcome, Title};
-use crate::codec::{Canonical, CodecError, Reader, Writer};
-use crate::ids::BlockId;
+use crate::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use crate::encoding::ids::BlockId;
 
 /// The map of the main group's state that holds the final blocks. Their keys are those of [`key`].
 pub const FINAL_MAP: &str = "quorate.parallel.final";

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use quorate_crypto::hash::Digest;
 use serde::{Deserialize, Serialize};
 
-use crate::block::MAX_TRXS;
-use crate::codec::{Canonical, CodecError, Reader, Writer};
+use crate::chain::block::MAX_TRXS;
+use crate::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use crate::encoding::proto::ParallelOutcome;
 use crate::mutants::{Mutant, mutated};
-use crate::proto::ParallelOutcome;
 
 /// Longest encoding of an outcome, in bytes.
 pub const MAX_OUTCOME: usize = Outcome::MAX_BYTES;

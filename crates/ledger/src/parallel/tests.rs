@@ -6,8 +6,9 @@ use uuid::Uuid;
 
 use super::derive::{Derived, Draft, MainBlock, MainChange, MainTrx, Rules, Tip, derive, taken};
 use super::*;
-use crate::proto::{MapWrite, MapWriteBatch};
-use crate::test_support::{check_codec, member};
+use crate::chain::test_support::member;
+use crate::encoding::proto::{MapWrite, MapWriteBatch};
+use crate::encoding::test_support::check_codec;
 
 const GROUP: &str = "6a0e3d1c-0000-4000-8000-000000000001";
 

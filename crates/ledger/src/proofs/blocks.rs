@@ -1,17 +1,15 @@
 //! Files of `poa` and `bft` groups. Each carries the view chain, and with it the group's cipher key.
 
-use quorate_crypto::cipher::SymmetricKey;
 use serde::{Deserialize, Serialize};
 
-use super::{Encoded, ProofError, ProvedItem, Standing, Trust, VerifiedViews, check_label};
-use crate::block::Block;
-use crate::certificate::Certificate;
-use crate::receipt::{NoWrites, Receipt};
-use crate::sealed;
-use crate::state::Value;
-use crate::value_proof::ValueProof;
-use crate::view::ViewChain;
-use crate::written::Written;
+use super::{Encoded, ProofError, ProvedItem, Standing, Trust, VerifiedViews};
+use crate::chain::block::Block;
+use crate::chain::certificate::Certificate;
+use crate::chain::receipt::Receipt;
+use crate::chain::view_chain::ViewChain;
+use crate::proofs::encoded::check_label;
+use crate::proofs::write_set::Written;
+use crate::proofs::{Content, NoWrites};
 
 /// The history of a group's committees. All other files of such a group contain it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -118,90 +116,5 @@ impl ProvedTrx {
     /// What the trx has written to a key; `None` if it has written only other keys.
     pub fn written(&self, map: &str, key: &[u8]) -> Result<Option<Content>, NoWrites> {
         self.item().written(map, key)
-    }
-}
-
-/// What a key has.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Content {
-    /// No value.
-    Absent,
-    /// This value.
-    Plain(Vec<u8>),
-    /// An encrypted value that neither the proof nor the verifier's seed opens.
-    Unreadable,
-}
-
-impl Content {
-    /// Decrypts what the state of a `poa` or `bft` group stores for a key.
-    #[must_use]
-    pub fn open(cipher: &SymmetricKey, map: &str, key: &[u8], stored: Option<&Value>) -> Self {
-        let Some(stored) = stored else { return Self::Absent };
-        let plain = sealed::open(cipher, None, map, key, stored);
-        plain.map_or(Self::Unreadable, |plain| Self::Plain(plain.into_owned()))
-    }
-
-    /// Opens a value as its writer has sent it, or as a state before format 5 stores it.
-    pub(super) fn of_bytes(
-        cipher: Option<&SymmetricKey>,
-        map: &str,
-        key: &[u8],
-        bytes: &[u8],
-    ) -> Self {
-        match cipher {
-            Some(cipher) => sealed::open(cipher, None, map, key, bytes)
-                .map_or(Self::Unreadable, |plain| Self::Plain(plain.into_owned())),
-            None if sealed::is_encrypted(map) && sealed::looks_encrypted(bytes) => Self::Unreadable,
-            None => Self::Plain(bytes.to_vec()),
-        }
-    }
-
-    /// The value, if there is a readable one.
-    #[must_use]
-    pub fn plain(&self) -> Option<&[u8]> {
-        if let Self::Plain(value) = self { Some(value) } else { None }
-    }
-}
-
-/// Claims that a key has a value, or none, after a block.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(tag = "kind", rename = "quorate.value.v1", default)]
-pub struct ValueFile {
-    /// The views, at least up to that of the block.
-    #[serde(flatten)]
-    pub chain: ViewsFile,
-    /// The proof.
-    pub proof: Encoded<ValueProof>,
-}
-
-/// What a key has after a certified block. Later blocks may have changed it.
-#[derive(Clone, Debug)]
-pub struct ProvedValue {
-    /// The group's views.
-    pub views: VerifiedViews,
-    /// The map, the key and the block.
-    pub proof: ValueProof,
-    /// What the key has.
-    pub content: Content,
-    /// How far the verifier can believe the block.
-    pub standing: Standing,
-}
-
-impl ValueFile {
-    /// The file of a proof. `views` must reach the view of its header.
-    #[must_use]
-    pub fn new(proof: &ValueProof, views: &ViewChain) -> Self {
-        let group_id = Some(proof.header.group.to_string());
-        let chain = ViewsFile { group_id, views: Encoded::new(views) };
-        Self { chain, proof: Encoded::new(proof) }
-    }
-
-    /// Verifies the proof, and decrypts the value.
-    pub fn check(&self, trust: &Trust) -> Result<ProvedValue, ProofError> {
-        let (proof, views) = (self.proof.decode("proof")?, self.chain.check(trust)?);
-        proof.verify_among(&views.all)?;
-        let content = Content::open(&views.cipher_key, &proof.map, &proof.key, proof.value());
-        let standing = views.standing(&proof.header, &proof.certificate)?;
-        Ok(ProvedValue { views, proof, content, standing })
     }
 }

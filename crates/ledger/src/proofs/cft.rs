@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Content, ProofError, Trust};
-use crate::ccf::receipt::{Proven, verify_cose};
-use crate::ccf::{NodeId, Receipt, Transaction};
-use crate::cft::root::Lineage;
-use crate::cft::stamp::Stamp;
+use crate::service::ccf::receipt::{Proven, verify_cose};
+use crate::service::ccf::{NodeId, Receipt, Transaction};
+use crate::service::root::Lineage;
+use crate::service::stamp::Stamp;
 use crate::state::WriteSet;
 
 /// A transaction in the ledger of a service.

@@ -3,9 +3,9 @@
 use serde::{Deserialize, Deserializer};
 
 use super::{ProofError, Trust};
-use crate::change::{self, Answers, ChangeResult, Contract, VerifiedChange};
-use crate::format::Format;
-use crate::proto::{
+use crate::chain::consensus_change::{self, Answers, ChangeResult, Contract, VerifiedChange};
+use crate::encoding::format::Format;
+use crate::encoding::proto::{
     ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResult, ChangeConsensusResultBundle,
 };
 
@@ -53,7 +53,7 @@ impl ChangeFile {
         };
         trust.check_group(group)?;
         let format = Contract::of(&req).format.unwrap_or(Format::FIRST);
-        if change::signer_in(format, &owner, Some(&req)) != owner {
+        if consensus_change::signer_in(format, &owner, Some(&req)) != owner {
             return Err(ProofError::Request(
                 "the founder has not signed it, and only the ledger shows that the owners have approved it: verify \
                  the group's views or its ledger instead",
@@ -70,10 +70,10 @@ impl ChangeFile {
         };
         let answers = if has_key_material {
             let VerifiedChange { result, request, responders, .. } =
-                change::verify_bundle(&bundle, &owner, group)?;
+                consensus_change::verify_bundle(&bundle, &owner, group)?;
             Answers { result, request, responders }
         } else {
-            change::verify_answers(&bundle, &owner, group)?
+            consensus_change::verify_answers(&bundle, &owner, group)?
         };
         Ok(ProvedChange { answers, has_key_material })
     }

@@ -1,18 +1,19 @@
 //! Why a file proves nothing.
 
-use crate::anchor::AnchorKind;
-use crate::ccf::{self, EntryError, TxId};
-use crate::change::ChangeError;
-use crate::codec::CodecError;
-use crate::genesis::GenesisBlock;
-use crate::heads::HeadsError;
-use crate::ids::{BlockId, GroupId, ViewNumber};
-use crate::receipt::ReceiptError;
+use crate::chain::anchor::AnchorKind;
+use crate::chain::consensus_change::ChangeError;
+use crate::chain::genesis::GenesisBlock;
+use crate::chain::group::CharterError;
+use crate::chain::heads::HeadsError;
+use crate::chain::receipt::ReceiptError;
+use crate::chain::view_chain::ChainError;
+use crate::encoding::codec::CodecError;
+use crate::encoding::format::Format;
+use crate::encoding::ids::{BlockId, GroupId, ViewNumber};
+use crate::proofs::link::LinkError;
+use crate::proofs::tlog::CosignedError;
+use crate::service::ccf::{self, EntryError, TxId};
 use crate::state::part::PartError;
-use crate::summary::{CharterError, LinkError};
-use crate::tlog::CosignedError;
-use crate::value_proof::ValueProofError;
-use crate::view::ChainError;
 
 /// Why a file proves nothing.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -178,4 +179,21 @@ pub enum ProofError {
          its new certificate"
     )]
     NoHandover(TxId),
+}
+
+/// Why the proof of a value does not hold.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ValueProofError {
+    /// The header has no state root.
+    #[error("blocks of format {0} have no root of the state")]
+    NoStateRoot(Format),
+    /// The header has format 5, whose state tree has entries in place of values.
+    #[error("values after a block of format 5 have proofs of another kind")]
+    Entries,
+    /// The path does not lead to the header's state root.
+    #[error("the state after the block has something else for this key")]
+    Path,
+    /// The group has not certified the header.
+    #[error(transparent)]
+    Header(#[from] ReceiptError),
 }

@@ -3,14 +3,14 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::proof::{Facts, KeyFact};
+use super::anchored::{Facts, KeyFact};
 use super::{Encoded, ProofError, ProvedEntry, Standing, Trust, VerifiedViews, ViewsFile};
-use crate::ccf::entry::PUBLIC;
-use crate::cft::root::Lineage;
-use crate::codec::Canonical as _;
+use crate::encoding::codec::Canonical as _;
 use crate::parallel::{FINAL_MAP, Final, Title, key};
+use crate::proofs::write_set::Written;
+use crate::service::ccf::entry::PUBLIC;
+use crate::service::root::Lineage;
 use crate::state::WriteSet;
-use crate::written::Written;
 
 /// A final height of a parallel chain.
 #[derive(Clone, Debug)]
@@ -105,7 +105,7 @@ pub struct CftFinalFile {
     pub title: String,
     /// The height.
     pub height: Option<u64>,
-    /// The [receipt](crate::ccf::Receipt) of the transaction that has made the height final.
+    /// The [receipt](crate::service::ccf::Receipt) of the transaction that has made the height final.
     pub receipt: Value,
     /// That transaction's ledger entry, in base64.
     pub entry: Option<String>,

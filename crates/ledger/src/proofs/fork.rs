@@ -8,17 +8,18 @@ use quorate_crypto::hash::Digest;
 use serde::{Deserialize, Serialize};
 
 use super::{Level, ProofError, Standing, Trust, VerifiedViews};
-use crate::block::BlockInfo;
-use crate::ccf::Tree;
-use crate::cft::root::{Lineage, PrefixPath, RootError, SignedRoot, contradicts};
-use crate::codec::Canonical;
-use crate::genesis::GenesisBlock;
-use crate::group::GroupDescriptor;
-use crate::history::{root_before, root_from};
-use crate::ids::GroupId;
-use crate::limits::MAX_FORK;
-use crate::view::{ChainError, GenesisLink, Link, View};
-use crate::witness::{HeadError, signers_since};
+use crate::chain::block::BlockInfo;
+use crate::chain::genesis::GenesisBlock;
+use crate::chain::group::GroupDescriptor;
+use crate::chain::history::{root_before, root_from};
+use crate::chain::view::View;
+use crate::chain::view_chain::{ChainError, GenesisLink, Link};
+use crate::encoding::codec::Canonical;
+use crate::encoding::ids::GroupId;
+use crate::encoding::limits::MAX_FORK;
+use crate::proofs::witness::{HeadError, signers_since};
+use crate::service::ccf::Tree;
+use crate::service::root::{Lineage, PrefixPath, RootError, SignedRoot, contradicts};
 
 /// Why a file proves no fork.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -3,15 +3,20 @@
 use quorate_crypto::cipher::SymmetricKey;
 
 use super::{Content, ProofError};
-use crate::batch::BatchHead;
-use crate::block::{BlockHeader, Item, ItemForm, ItemLeaf};
-use crate::keyring::Generations;
+use crate::chain::block::{Item, ItemForm, ItemLeaf};
+use crate::chain::generation::Generations;
+use crate::chain::header::BlockHeader;
+use crate::chain::map_write::read_map_writes;
+use crate::chain::receipt::Receipt;
+use crate::chain::result::TrxResult;
+use crate::chain::trx::batch::BatchHead;
+use crate::chain::trx::decrypt_payload;
+use crate::encoding::proto::{MapWrite, Trx, TrxType};
+use crate::governance::RuleRefusal;
 use crate::parallel::{self, read_item};
-use crate::proto::{MapWrite, Trx, TrxType};
-use crate::receipt::{NoWrites, Receipt, writes_of};
-use crate::result::{RuleRefusal, TrxResult};
-use crate::sealed;
-use crate::trx::{decrypt_payload, read_map_writes};
+use crate::proofs::NoWrites;
+use crate::proofs::trx_writes::writes_of;
+use crate::state::sealed;
 
 /// A single trx or an item of a batch that its sender has signed, in a proved block.
 #[derive(Clone, PartialEq, Debug)]
@@ -97,7 +102,7 @@ impl ProvedItem {
         &self.header
     }
 
-    /// Decrypts its payload. `keys` are those [of its block](crate::keyring::KeyRing::at). They open no age file.
+    /// Decrypts its payload. `keys` are those [of its block](crate::chain::keyring::KeyRing::at). They open no age file.
     #[must_use]
     pub fn open(&self, keys: &dyn Generations) -> Option<Vec<u8>> {
         match &self.batch {

@@ -5,11 +5,11 @@ use std::fmt;
 use quorate_crypto::member::MemberPublicKey;
 use serde::{Deserialize, Serialize};
 
-use crate::block::BlockHeader;
-use crate::certificate::{Takeover, Votes};
-use crate::ids::{BlockId, ViewNumber};
-use crate::tlog::Cosigner;
-use crate::view::Producer;
+use crate::chain::certificate::{Takeover, Votes};
+use crate::chain::header::BlockHeader;
+use crate::chain::view::Producer;
+use crate::encoding::ids::{BlockId, ViewNumber};
+use crate::proofs::tlog::Cosigner;
 
 /// What a check rests on, from the weakest to the strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]

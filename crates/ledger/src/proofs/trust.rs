@@ -1,15 +1,16 @@
 //! What a verifier trusts, and what it demands.
 
 use super::ProofError;
-use crate::anchor::{Anchor, AnchorKind};
-use crate::block::BlockHeader;
-use crate::cft::root::Lineage;
-use crate::group::GroupDescriptor;
-use crate::heads::Nonce;
-use crate::ids::GroupId;
+use super::encoded::check_label;
+use crate::chain::anchor::{Anchor, AnchorKind};
+use crate::chain::group::GroupDescriptor;
+use crate::chain::header::BlockHeader;
+use crate::chain::heads::Nonce;
+use crate::chain::seed::Seed;
+use crate::encoding::ids::GroupId;
 use crate::mutants::{Mutant, mutated};
-use crate::seed::Seed;
-use crate::tlog::{CosignedError, WitnessPolicy};
+use crate::proofs::tlog::{CosignedError, WitnessPolicy};
+use crate::service::root::Lineage;
 
 /// What a verifier knows from another source than the file, and what it demands of the file.
 #[derive(Clone, Debug)]
@@ -126,7 +127,7 @@ impl Trust {
         let Some(anchor) = &self.anchor else { return Ok(()) };
         match label.and_then(|label| label.parse().ok()) {
             Some(group) => self.check_group(group),
-            None => super::check_label("group_id", label, anchor.group.to_string()),
+            None => check_label("group_id", label, anchor.group.to_string()),
         }
     }
 

@@ -6,18 +6,19 @@ use quorate_crypto::hash::Digest;
 
 use super::standing::Signatures;
 use super::{Level, ProofError, Reliance, Standing, Trust};
-use crate::anchor::{Anchor, AnchorKind};
-use crate::block::BlockHeader;
-use crate::certificate::{Certificate, Takeovers};
-use crate::change;
-use crate::genesis::GenesisBlock;
-use crate::ids::ViewNumber;
+use crate::chain::anchor::{Anchor, AnchorKind};
+use crate::chain::certificate::{Certificate, Takeovers};
+use crate::chain::consensus_change;
+use crate::chain::genesis::GenesisBlock;
+use crate::chain::header::BlockHeader;
+use crate::chain::receipt::ReceiptError;
+use crate::chain::trx::decrypt_payload;
+use crate::chain::view::View;
+use crate::chain::view_chain::{GenesisLink, Link, ViewChain, ViewLink};
+use crate::encoding::ids::ViewNumber;
+use crate::encoding::proto::{ChangeConsensusResultBundle, Trx, TrxType};
 use crate::mutants::{Mutant, mutated};
-use crate::proto::{ChangeConsensusResultBundle, Trx, TrxType};
-use crate::receipt::ReceiptError;
-use crate::summary::{self, KnownView};
-use crate::trx::decrypt_payload;
-use crate::view::{GenesisLink, Link, View, ViewChain, ViewLink};
+use crate::proofs::link::{self, KnownView};
 
 impl Trust {
     /// Verifies a view chain. It must begin with the genesis block of the seed, and contain the view of the anchor.
@@ -51,7 +52,7 @@ impl Trust {
                 // `standing` decides whether a takeover counts.
                 let (known, any) = (before.clone().into(), Takeovers::Allowed);
                 let followed =
-                    summary::Link::of(link, &made).follow::<BlsGeneration>(&known, None, any);
+                    link::Link::of(link, &made).follow::<BlsGeneration>(&known, None, any);
                 followed.map_err(|error| ProofError::Link(before.number, error))?;
             }
             all.push(made);
@@ -114,10 +115,10 @@ fn signatures(header: &BlockHeader, certificate: &Certificate) -> Signatures {
 pub(super) fn view_named(link: &ViewLink, before: &View) -> Result<View, ProofError> {
     let owner = link.bundle.req.as_ref().and_then(|req| req.sender_pubkey.parse().ok());
     let owner = owner.ok_or(ProofError::Request("SenderPubkey is no key"))?;
-    let change = change::verify_bundle(&link.bundle, &owner, before.group)?;
+    let change = consensus_change::verify_bundle(&link.bundle, &owner, before.group)?;
     let (header, trx) = (&link.receipt.header, &link.receipt.trx);
     let parent = (header.id, header.hash());
-    Ok(change::next_view::<BlsGeneration>(&change, Some(before), parent, &trx.trx_id)?)
+    Ok(consensus_change::next_view::<BlsGeneration>(&change, Some(before), parent, &trx.trx_id)?)
 }
 
 /// The views of a group, each of which follows from the one before. The last one may have ended.

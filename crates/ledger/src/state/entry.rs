@@ -3,22 +3,23 @@
 //! The salt is known only to members, so a stranger with the hash of an entry cannot test a guess. A sealed value has
 //! a key of its own, which a proof can disclose.
 
-use std::fmt;
-use std::str::FromStr;
+use std::borrow::Cow;
 
 use quorate_crypto::cipher::{self, COMMITTED_OVERHEAD, SymmetricKey};
 use quorate_crypto::hash::{Digest, sha256_concat};
 use quorate_crypto::mac::MacKey;
 use quorate_crypto::recipient::EncryptKey;
 
-use super::path::key_hash;
+use super::hashes::key_hash;
 use super::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, Value};
-use crate::block::Salt;
-use crate::codec::{Canonical, CodecError, Reader, Writer};
-use crate::ids::BlockId;
-use crate::keyring::{Generation, Generations, KeyRing};
-use crate::proto::MapWrite;
-use crate::sealed;
+use crate::chain::block::Salt;
+use crate::chain::generation::{Generation, Generations};
+use crate::chain::keyring::KeyRing;
+use crate::chain::map_write::Version;
+use crate::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use crate::encoding::ids::Address;
+use crate::encoding::proto::MapWrite;
+use crate::state::sealed;
 
 /// The system map with a [`MapCount`] for each other map.
 pub const MAPS: &str = "quorate.maps";
@@ -29,9 +30,6 @@ pub const CHARTER: &[u8] = b"charter";
 /// The key of the owners' record.
 pub const OWNERS: &[u8] = b"owners";
 
-/// The Ethereum address of a member key.
-pub type Address = [u8; 20];
-
 /// Bytes of salt, version, payer and kind.
 const HEAD: usize = 16 + 12 + 20 + 1;
 /// Bytes of the generation with which a sealed value begins.
@@ -40,66 +38,6 @@ const GENERATION: usize = 4;
 const HELD: &[u8] = b"\0qv\x03";
 /// Longest entry, in bytes.
 pub const MAX_STATE_ENTRY: usize = HEAD + GENERATION + COMMITTED_OVERHEAD + MAX_VALUE;
-
-/// Where in the ledger a key was written. Its text is `BLOCK.PLACE`.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub struct Version {
-    /// The block.
-    pub block: BlockId,
-    /// The place of the item in it.
-    pub place: u32,
-}
-
-impl Version {
-    /// What the first write to a key replaces.
-    pub const NONE: Self = Self { block: BlockId(0), place: 0 };
-    /// That of values from before the first block of format 5.
-    pub const CONVERTED: Self = Self { block: BlockId(0), place: 1 };
-    /// The place of all writes to system maps.
-    pub const SYSTEM_PLACE: u32 = u32::MAX;
-
-    /// The block and the place, big-endian.
-    #[must_use]
-    pub fn to_array(self) -> [u8; 12] {
-        let mut bytes = [0; 12];
-        bytes[..8].copy_from_slice(&self.block.0.to_be_bytes());
-        bytes[8..].copy_from_slice(&self.place.to_be_bytes());
-        bytes
-    }
-}
-
-impl fmt::Display for Version {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.block, self.place)
-    }
-}
-
-/// A text is no [`Version`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("a version is BLOCK.PLACE, for example 12.0")]
-pub struct VersionError;
-
-impl FromStr for Version {
-    type Err = VersionError;
-
-    fn from_str(text: &str) -> Result<Self, VersionError> {
-        let (block, place) = text.split_once('.').ok_or(VersionError)?;
-        let (block, place) = block.parse().ok().zip(place.parse().ok()).ok_or(VersionError)?;
-        Ok(Self { block: BlockId(block), place })
-    }
-}
-
-impl Canonical for Version {
-    const MAX_BYTES: usize = 1 + 12;
-
-    fn write(&self, writer: &mut Writer) {
-        writer.raw(&self.to_array());
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
-        Ok(Self { block: BlockId::read(reader)?, place: reader.u32()? })
-    }
-}
 
 /// How an entry has its value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -116,7 +54,7 @@ pub enum Kind {
 
 impl Kind {
     /// The kind of the entry for a plain value, in a private group or another.
-    pub(super) fn of(map: &str, value: Option<&Value>, private: bool) -> Self {
+    pub(crate) fn of(map: &str, value: Option<&Value>, private: bool) -> Self {
         match value {
             None => Self::Tombstone,
             Some(_) if !sealed::is_encrypted(map) => Self::Plain,
@@ -126,7 +64,7 @@ impl Kind {
     }
 
     /// The bytes of an entry of this kind for a plain value of this length.
-    pub(super) fn entry_length(self, value: usize) -> usize {
+    pub(crate) fn entry_length(self, value: usize) -> usize {
         let seal = if self == Self::Sealed { size_of::<u32>() + COMMITTED_OVERHEAD } else { 0 };
         HEAD + seal + value
     }
@@ -137,7 +75,7 @@ impl Kind {
 pub struct Entry {
     /// Where it was written.
     pub version: Version,
-    /// The account that [pays](super::usage) for it; zeros for the system.
+    /// The account that [pays](crate::governance::billing) for it; zeros for the system.
     pub payer: Address,
     salt: Salt,
     kind: Kind,
@@ -175,7 +113,7 @@ impl Entry {
     }
 
     /// The entry that seals a value. A salt must serve one value only.
-    pub(super) fn sealing(
+    pub(crate) fn sealing(
         (generation, group): &(Generation, MacKey),
         key_hash: &Digest,
         (salt, version, payer): (Salt, Version, Address),
@@ -197,7 +135,7 @@ impl Entry {
         self.kind
     }
 
-    /// The value as [`State::get`](super::State::get) gives it, for [`sealed::open_stored`]; `None` in a tombstone.
+    /// The value as [`State::get`](super::State::get) gives it, for [`crate::state::entry::open_stored`]; `None` in a tombstone.
     #[must_use]
     pub fn stored(&self) -> Option<&Value> {
         (self.kind != Kind::Tombstone).then_some(&self.held)
@@ -231,7 +169,7 @@ impl Entry {
     }
 
     /// The number of its bytes.
-    pub(super) fn length(&self) -> usize {
+    pub(crate) fn length(&self) -> usize {
         HEAD + self.rest().len()
     }
 
@@ -295,6 +233,25 @@ pub(crate) fn open_held(
     let (salt, generation, text) = split_held(held)?;
     let own = value_key(&*keys.deriving(generation)?, &key_hash(map, key), salt);
     cipher::open_committed(&own, text).ok()
+}
+
+/// [`sealed::open`] for a value that a [`State`](crate::state::State) or the write set of a block gives. From format 5 on that
+/// can be the sealed value of an entry.
+#[must_use]
+pub fn open_stored<'a>(
+    keys: &dyn Generations,
+    own: Option<&EncryptKey>,
+    map: &str,
+    key: &[u8],
+    stored: &'a [u8],
+) -> Option<Cow<'a, [u8]>> {
+    let held = sealed::is_encrypted(map).then(|| open_held(keys, map, key, stored)).flatten();
+    let lacks_key = || held_generation(stored).is_some_and(|it| keys.key(it).is_none());
+    if held.is_none() && sealed::is_encrypted(map) && lacks_key() {
+        return None;
+    }
+    held.map(Cow::Owned)
+        .or_else(|| sealed::open(keys.key(Generation::SEED)?, own, map, key, stored))
 }
 
 /// Seals a value again. `before` ends with the encoding of its entry up to the sealed text, which this returns.
@@ -419,7 +376,7 @@ pub struct MapCount {
 
 impl MapCount {
     /// The number of its bytes.
-    pub(super) const LENGTH: usize = 8 + 12;
+    pub(crate) const LENGTH: usize = 8 + 12;
 
     /// Its bytes.
     #[must_use]

@@ -4,10 +4,10 @@
 //! nothing that was computed from it leaves the node.
 
 use std::fmt::Debug;
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::{Key, Value};
-use crate::blob::{BlobError, BlobFile};
 
 /// The first byte of each key in a file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -53,6 +53,20 @@ pub trait StateFile: Debug + Send + Sync {
 
     /// Learns that it has a whole state, with which the next start can begin.
     fn is_whole(&self);
+}
+
+/// The disk has failed, for this reason.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct BlobError(pub String);
+
+/// The file of a blob.
+pub trait BlobFile: Send + Sync {
+    /// Exactly the bytes in a range.
+    fn read(&self, range: Range<u64>) -> Result<Vec<u8>, BlobError>;
+
+    /// Writes without a sync.
+    fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), BlobError>;
 }
 
 /// The files and the memory of one group's states.

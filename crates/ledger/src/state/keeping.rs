@@ -11,9 +11,9 @@ use quorate_crypto::hash::Digest;
 
 use super::file::{Committed, Put, Section, StateFile, StateFiles};
 use super::{State, StateTree};
-use crate::codec::{Canonical as _, CodecError, Reader, Writer};
-use crate::ids::BlockId;
-use crate::limits::MAX_STATE_NOTE;
+use crate::encoding::codec::{Canonical as _, CodecError, Reader, Writer};
+use crate::encoding::ids::BlockId;
+use crate::encoding::limits::MAX_STATE_NOTE;
 
 /// A state gets a file at this many bytes of memory at the latest. A start decodes a smaller one in about a second.
 const MOST_WITHOUT_FILE: u64 = 256 << 20;

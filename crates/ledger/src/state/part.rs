@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use quorate_crypto::hash::Digest;
 
 use super::entry::{Kind, MAPS, MapCount, Opened, ShownEntry};
-use super::path::{EMPTY, Leaf, key_hash, node_hash, turns_right};
-use crate::codec::{Canonical, CodecError, Reader, Writer};
-use crate::limits::{MAX_PART_BYTES, MAX_PART_NODES, MAX_STATE_PATH};
+use super::hashes::{EMPTY, Leaf, key_hash, node_hash, turns_right};
+use crate::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use crate::encoding::limits::{MAX_PART_BYTES, MAX_PART_NODES, MAX_STATE_PATH};
 use crate::mutants::{Mutant, mutated};
 
 /// A subtree, as far as a proof shows it. [`StateTree::part`](super::StateTree::part) makes one.

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use quorate_crypto::hash::Digest;
 use uuid::Uuid;
 
-use super::entry::{Discloser, Kind, ShownEntry, Version};
+use super::entry::{Discloser, Kind, ShownEntry};
 use super::{Rows, SYSTEM, State, WriteSet, require_ascending};
-use crate::codec::{Canonical, CodecError, Reader, Writer, fields_in_order};
-use crate::ids::TrxId;
-use crate::limits::MAX_WRITES;
-use crate::merkle::MerkleTree;
+use crate::chain::map_write::Version;
+use crate::encoding::codec::{Canonical, CodecError, Reader, Writer, fields_in_order};
+use crate::encoding::ids::TrxId;
+use crate::encoding::limits::MAX_WRITES;
+use crate::encoding::merkle::MerkleTree;
 
 /// Most write records of a block: each write can change the count of another map and the usage of two accounts, and the
 /// first block has the charter, the owners, and the counts of their map and of the usage.
@@ -65,12 +66,12 @@ pub struct RecordedWrite {
 
 impl RecordedWrite {
     /// Its position among the records of a block.
-    pub(super) fn order(&self) -> (u32, &str, &[u8]) {
+    pub(crate) fn order(&self) -> (u32, &str, &[u8]) {
         (self.shown.entry.version.place, &self.shown.map, &self.shown.key)
     }
 
     /// Whether the state keeps the entry. System maps have no tombstones.
-    pub(super) fn stays(&self) -> bool {
+    pub(crate) fn stays(&self) -> bool {
         self.shown.entry.kind() != Kind::Tombstone || !self.shown.map.starts_with(SYSTEM)
     }
 }
@@ -85,7 +86,7 @@ pub(super) struct Records {
 
 impl WriteSet {
     /// The set of these writes, which are in their order.
-    pub(super) fn of_records(list: Vec<RecordedWrite>) -> Self {
+    pub(crate) fn of_records(list: Vec<RecordedWrite>) -> Self {
         let mut set = Self::new();
         for RecordedWrite { shown: ShownEntry { map, key, entry, .. }, .. } in &list {
             if set.maps.get(map.as_str()).is_none() {

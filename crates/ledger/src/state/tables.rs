@@ -12,7 +12,7 @@ use super::entry::Entry;
 use super::file::{Committed, Put, Section};
 use super::merged::Merged;
 use super::{Key, MapName, SYSTEM, Value, read_name, size_of};
-use crate::codec::{CodecError, Reader, Writer};
+use crate::encoding::codec::{CodecError, Reader, Writer};
 
 /// What a row takes in memory beyond what it counts, in bytes: its share of the nodes of its map and of the tree.
 const ROW_MEMORY: u64 = 160;

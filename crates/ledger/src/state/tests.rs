@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::test_support::check_codec;
+use crate::encoding::test_support::check_codec;
 
 fn put(set: &mut WriteSet, map: &str, key: &str, value: &str) {
     set.put(map, key, value.as_bytes()).unwrap();
@@ -156,7 +156,7 @@ proptest! {
 
     #[test]
     fn arbitrary_bytes_never_panic(bytes in any::<Vec<u8>>()) {
-        let versioned = [&[crate::codec::VERSION], bytes.as_slice()].concat();
+        let versioned = [&[crate::encoding::codec::VERSION], bytes.as_slice()].concat();
         if let Ok(state) = State::from_bytes(&versioned) {
             prop_assert_eq!(state.to_bytes(), versioned.clone());
         }

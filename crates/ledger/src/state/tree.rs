@@ -1,4 +1,4 @@
-//! The Merkle tree over a state. `path.rs` defines its hashes, and `pages.rs` how it lies in a file.
+//! The Merkle tree over a state. `hashes.rs` defines its hashes, and `pages.rs` how it lies in a file.
 //!
 //! A tree never changes. [`StateTree::after`] makes a second one that shares all untouched subtrees
 //! with the first, so a block can wait for its certificate beside the certified state. It hashes
@@ -17,10 +17,10 @@ use smallvec::SmallVec;
 
 use self::pages::{Builder, PAGE_LEAVES, toward};
 use super::file::Committed;
-use super::path::{EMPTY, Leaf, PathEnd, StatePath, key_hash, node_hash, turns_right};
+use super::hashes::{EMPTY, Leaf, key_hash, node_hash, turns_right};
 use super::{State, WriteSet};
-use crate::block::BlockHeader;
-use crate::ids::BlockId;
+use crate::chain::header::BlockHeader;
+use crate::encoding::ids::BlockId;
 use crate::mutants::{Mutant, mutated};
 
 /// A subtree with at most this many leaves stores no inner nodes. Four saves three quarters of all
@@ -127,25 +127,18 @@ impl StateTree {
         }
     }
 
+    /// The leaf at which the path of a key ends, if any, and the hashes beside the path from there up to the root.
+    pub(super) fn descend(&self, key: &Digest) -> (Option<Leaf>, Vec<Digest>) {
+        let mut siblings = Vec::new();
+        let leaf = self.top.walk(self, key, &mut siblings);
+        siblings.reverse();
+        (leaf, siblings)
+    }
+
     /// The root.
     #[must_use]
     pub const fn root(&self) -> Digest {
         self.top.hash
-    }
-
-    /// The path that proves the value of a key, or that it has none. `state` supplies the value, and
-    /// must be the state of this tree.
-    #[must_use]
-    pub fn path(&self, state: &State, map: &str, key: &[u8]) -> StatePath {
-        let mut siblings = Vec::new();
-        let leaf = self.top.walk(self, &key_hash(map, key), &mut siblings);
-        siblings.reverse();
-        let end = match (state.get(map, key), leaf) {
-            (Some(value), _) => PathEnd::Value(value),
-            (None, Some(leaf)) if !mutated(Mutant::ProofOmitsOtherLeaf) => PathEnd::Other(leaf),
-            (None, _) => PathEnd::Empty,
-        };
-        StatePath { end, siblings }
     }
 }
 

@@ -2,17 +2,18 @@ use quorate_crypto::hash::sha256;
 use quorate_crypto::view::ViewKey;
 
 use super::*;
-use crate::ccf::signature::Identities;
-use crate::ccf::test_support::{Service, ec_key, puts};
-use crate::ccf::{Covering, Flags, NodeNotary, Notary as _, Transaction};
-use crate::certificate::Certificate;
-use crate::cft::root::Statement;
-use crate::format::Format;
-use crate::ids::ViewNumber;
-use crate::proto::TrxType;
-use crate::test_support::{GroupFixture, member, mutations};
-use crate::view::Protocol;
-use crate::witness::{Head, MAX_RECORDED_BLOCKS, Record};
+use crate::chain::certificate::Certificate;
+use crate::chain::test_support::{GroupFixture, member};
+use crate::chain::view::Protocol;
+use crate::encoding::format::Format;
+use crate::encoding::ids::ViewNumber;
+use crate::encoding::proto::TrxType;
+use crate::encoding::test_support::mutations;
+use crate::proofs::witness::{Head, MAX_RECORDED_BLOCKS, Record};
+use crate::service::ccf::signature::Identities;
+use crate::service::ccf::test_support::{Service, ec_key, puts};
+use crate::service::ccf::{Covering, Flags, NodeNotary, Notary as _, Transaction};
+use crate::service::root::Statement;
 
 /// A certified block after the head. The head stays, so the next call makes a rival.
 fn rival(world: &mut GroupFixture, text: &str) -> BlockInfo {
@@ -122,7 +123,7 @@ fn a_record_is_recognised_by_its_beginning_and_has_limits() {
         record(0).to_json(),
         record(MAX_RECORDED_BLOCKS + 1).to_json(),
         text.replace("witness.v1", "witness.v2").into_bytes(),
-        (text + &" ".repeat(crate::witness::MAX_RECORD)).into_bytes(),
+        (text + &" ".repeat(crate::proofs::witness::MAX_RECORD)).into_bytes(),
     ] {
         assert_eq!(Record::read(&other), None);
     }

@@ -1,10 +1,10 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::encoding::test_support::check_codec;
+use crate::governance::billing::recorder::tests::{CIPHER, Ledger, Write};
 use crate::state::State;
 use crate::state::entry::Discloser;
-use crate::state::recorder::tests::{CIPHER, Ledger, Write};
-use crate::test_support::check_codec;
 
 const NAMES: [&str; 2] = ["m", "public:m"];
 

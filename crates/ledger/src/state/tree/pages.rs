@@ -12,9 +12,9 @@ use std::sync::Arc;
 use quorate_crypto::hash::Digest;
 
 use super::{BUCKET, Change, Content, StateTree, Subtree, hash_of};
-use crate::codec::{Canonical as _, CodecError, Reader, Writer};
+use crate::encoding::codec::{Canonical as _, CodecError, Reader, Writer};
 use crate::state::file::{Committed, Put, Section, StateFile};
-use crate::state::path::{Leaf, node_hash};
+use crate::state::hashes::{Leaf, node_hash};
 
 /// Most leaves of a leaf page, which then has about 2.7 KiB.
 pub(super) const PAGE_LEAVES: u8 = 32;

@@ -5,8 +5,8 @@ use quorate_crypto::hash::Digest;
 use super::{Content, StateTree, Subtree, hash_of, split};
 use crate::state::State;
 use crate::state::entry::{Discloser, MAPS};
+use crate::state::hashes::{EMPTY, Leaf, key_hash, turns_right};
 use crate::state::part::StatePart;
-use crate::state::path::{EMPTY, Leaf, key_hash, turns_right};
 
 /// A key that a part proves: its hash, the map and the key.
 type Wanted<'a> = (Digest, &'a str, &'a [u8]);

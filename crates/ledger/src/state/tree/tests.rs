@@ -1,6 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::state::legacy::{PathEnd, StatePath};
 
 /// The root by the definition, without any stored node.
 fn defined_root(state: &State) -> Digest {

@@ -1,0 +1,180 @@
+//! The items of a block: its single trxs and the items of its batches alike.
+
+use std::borrow::Cow;
+
+use super::Block;
+use crate::chain::generation::Generations;
+use crate::chain::result::TrxResult;
+use crate::chain::trx::batch::BatchItem;
+use crate::chain::trx::{Sender, decrypt_payload};
+use crate::encoding::ids::TrxId;
+use crate::encoding::proto::{Trx, TrxType};
+
+/// A single trx, or one item of a batch. It borrows its bytes.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub struct Item<'a> {
+    /// Its place among the items of its block.
+    pub place: u32,
+    /// Its id. Zeros for a single trx whose id is malformed, which no verified block has.
+    pub id: TrxId,
+    /// What became of it; `None` in format 1, and outside a block.
+    pub result: Option<TrxResult>,
+    /// How it was sent.
+    pub form: ItemForm<'a>,
+}
+
+/// How an item was sent.
+#[derive(Clone, Copy, PartialEq, Debug)]
+#[expect(clippy::large_enum_variant, reason = "a box would cost an allocation for each item")]
+pub enum ItemForm<'a> {
+    /// As a trx of its own.
+    Single(&'a Trx),
+    /// In a batch.
+    InBatch(BatchItem<'a>),
+}
+
+impl<'a> Item<'a> {
+    /// Its type, if it is one that a ledger holds.
+    #[must_use]
+    pub fn kind(&self) -> Option<TrxType> {
+        match &self.form {
+            ItemForm::Single(trx) => trx.trx_type(),
+            ItemForm::InBatch(item) => Some(item.head.kind),
+        }
+    }
+
+    /// Its sender.
+    #[must_use]
+    pub fn sender(&self) -> Option<Sender> {
+        match &self.form {
+            ItemForm::Single(trx) => trx.sender(),
+            ItemForm::InBatch(item) => Some(Sender::Key(item.head.sender)),
+        }
+    }
+
+    /// Its sender, as its trx names it.
+    #[must_use]
+    pub fn sender_text(&self) -> Cow<'a, str> {
+        match &self.form {
+            ItemForm::Single(trx) => Cow::Borrowed(&trx.sender_pubkey),
+            ItemForm::InBatch(item) => Cow::Owned(item.head.sender.to_string()),
+        }
+    }
+
+    /// When its sender has made it, in nanoseconds since the Unix epoch.
+    #[must_use]
+    pub const fn time(&self) -> i64 {
+        match &self.form {
+            ItemForm::Single(trx) => trx.time_stamp,
+            ItemForm::InBatch(item) => item.head.time,
+        }
+    }
+
+    /// Its encrypted payload as the block stores it. In a private group that of a post is an age file.
+    #[must_use]
+    pub fn stored(&self) -> &'a [u8] {
+        match self.form {
+            ItemForm::Single(trx) => &trx.data,
+            ItemForm::InBatch(item) => item.stored,
+        }
+    }
+
+    /// Its payload. `keys` are those [of its block](crate::chain::keyring::KeyRing::at). They open no age file.
+    #[must_use]
+    pub fn open(&self, keys: &dyn Generations) -> Option<Vec<u8>> {
+        match &self.form {
+            ItemForm::Single(trx) => decrypt_payload(keys.key_in_force()?, &trx.data).ok(),
+            ItemForm::InBatch(item) => item.open(keys),
+        }
+    }
+
+    /// The trx that readers see: a single one as it is, otherwise [`BatchItem::opened_trx`].
+    #[must_use]
+    pub fn trx(&self, keys: &dyn Generations) -> Cow<'a, Trx> {
+        match &self.form {
+            ItemForm::Single(trx) => Cow::Borrowed(trx),
+            ItemForm::InBatch(item) => Cow::Owned(item.opened_trx(keys).0),
+        }
+    }
+
+    /// As [`Self::trx`], but `Data` is [as stored](Self::stored). It needs no key.
+    #[must_use]
+    pub fn stored_trx(&self) -> Cow<'a, Trx> {
+        match &self.form {
+            ItemForm::Single(trx) => Cow::Borrowed(trx),
+            ItemForm::InBatch(item) => Cow::Owned(item.stored_trx()),
+        }
+    }
+}
+
+impl Trx {
+    /// Its items, with places from 0 and without results: itself, or those of the batch in this envelope.
+    pub fn items(&self) -> impl Iterator<Item = Item<'_>> {
+        let single = (!self.is_envelope()).then(|| Item {
+            place: 0,
+            id: self.id().unwrap_or(TrxId(uuid::Uuid::nil())),
+            result: None,
+            form: ItemForm::Single(self),
+        });
+        let in_batch = self.batch().into_iter().flat_map(|batch| batch.items()).map(|item| Item {
+            place: item.index.into(),
+            id: item.id,
+            result: None,
+            form: ItemForm::InBatch(item),
+        });
+        single.into_iter().chain(in_batch)
+    }
+
+    /// The index of the item with this id: 0 for its own id, or that in the batch of this envelope.
+    #[must_use]
+    pub fn index_of(&self, id: TrxId) -> Option<u16> {
+        let (whole, index) = if self.is_envelope() { id.in_batch()? } else { (id, 0) };
+        (self.id() == Some(whole) && usize::from(index) < self.item_count()).then_some(index)
+    }
+}
+
+/// Each of the trxs of a block, with the place of its first item.
+pub fn with_places<'a>(
+    trxs: impl IntoIterator<Item = &'a Trx>,
+) -> impl Iterator<Item = (u32, &'a Trx)> {
+    trxs.into_iter().scan(0, |next: &mut u32, trx| {
+        let first = *next;
+        *next = first.saturating_add(trx.item_count() as u32);
+        Some((first, trx))
+    })
+}
+
+impl Block {
+    /// Its items, in the order of their places.
+    pub fn items(&self) -> impl Iterator<Item = Item<'_>> {
+        with_places(&self.trxs).flat_map(|(first, trx)| self.items_of(first, trx))
+    }
+
+    /// The number of its items.
+    #[must_use]
+    pub fn item_count(&self) -> usize {
+        self.trxs.iter().map(Trx::item_count).sum()
+    }
+
+    /// The item at a place.
+    #[must_use]
+    pub fn item_at(&self, place: u32) -> Option<Item<'_>> {
+        let (first, trx) =
+            with_places(&self.trxs).take_while(|(first, _)| *first <= place).last()?;
+        self.items_of(first, trx).nth((place - first) as usize)
+    }
+
+    /// The item with this id.
+    #[must_use]
+    pub fn item(&self, id: TrxId) -> Option<Item<'_>> {
+        let of = |(first, trx): (u32, _)| self.items_of(first, trx).nth(trx.index_of(id)?.into());
+        with_places(&self.trxs).find_map(of)
+    }
+
+    fn items_of<'a>(&'a self, first: u32, trx: &'a Trx) -> impl Iterator<Item = Item<'a>> {
+        trx.items().map(move |item| {
+            let place = first + item.place;
+            Item { place, result: self.results.get(place as usize).copied(), ..item }
+        })
+    }
+}

@@ -1,0 +1,198 @@
+//! What a node reads of its own stored blocks without checking them again.
+//!
+//! Reading a whole block ([`Block`](crate::chain::block::Block)) checks the spelling of every trx and hashes them all.
+//! That was done before the block was stored, and the store has a checksum, so searches and indexes do without.
+
+use prost::Message as _;
+
+use crate::chain::block::{Block, MAX_TRXS, RawBody, RawTrx};
+use crate::chain::generation::Generations;
+use crate::chain::header::BlockHeader;
+use crate::chain::post::Opener;
+use crate::chain::result::TrxResult;
+use crate::chain::trx::batch::BatchItem;
+use crate::chain::trx::{MAX_TRX, decrypt_payload};
+use crate::encoding::codec::{Canonical as _, CodecError, Reader};
+use crate::encoding::ids::{BlockId, TrxId};
+use crate::encoding::proto::{Trx, TrxType};
+
+/// The fields of a [`Trx`] that searches and indexes ask for. The decoder skips the others.
+#[derive(Clone, PartialEq, prost::Message)]
+struct Fields {
+    #[prost(string, tag = "1")]
+    id: String,
+    #[prost(enumeration = "TrxType", tag = "2")]
+    kind: i32,
+    #[prost(string, tag = "10")]
+    sender: String,
+}
+
+/// A transaction in the encoding of its block: a single trx, or a whole batch.
+#[derive(Clone, Debug)]
+pub struct StoredTrx<'a> {
+    /// The place of its first item.
+    pub place: usize,
+    /// Number of its items.
+    pub count: usize,
+    /// Its id, if that is well-formed.
+    pub id: Option<TrxId>,
+    /// Whether its items are posts.
+    pub is_post: bool,
+    /// Its sender, as a trx names it.
+    pub sender: String,
+    raw: RawTrx<'a>,
+}
+
+impl<'a> StoredTrx<'a> {
+    fn new((place, raw): (u32, RawTrx<'a>)) -> Result<Self, CodecError> {
+        let (count, id, kind, sender) = match &raw {
+            RawTrx::Single(bytes) => {
+                let trx = Fields::decode(*bytes).map_err(|_| CodecError::Invalid("trx"))?;
+                (1, TrxId::from_canonical(&trx.id), trx.kind, trx.sender)
+            }
+            RawTrx::Batch(batch) => {
+                let head = &batch.head;
+                (head.count.into(), Some(batch.id()), head.kind as i32, head.sender.to_string())
+            }
+        };
+        let is_post = kind == TrxType::Post as i32;
+        Ok(Self { place: place as usize, count, id, is_post, sender, raw })
+    }
+
+    /// The payloads of those of its items that are stored with `least` bytes or more, if `keys` open them.
+    #[must_use]
+    pub fn long_payloads(&self, least: usize, keys: &dyn Generations) -> Vec<Vec<u8>> {
+        match &self.raw {
+            RawTrx::Single(bytes) if bytes.len() < least => Vec::new(),
+            RawTrx::Single(bytes) => {
+                let trx = Trx::decode(*bytes).ok().filter(|trx| trx.data.len() >= least);
+                Vec::from_iter(
+                    trx.and_then(|trx| decrypt_payload(keys.key_in_force()?, &trx.data).ok()),
+                )
+            }
+            RawTrx::Batch(batch) => {
+                let keys = batch.head.keys(keys);
+                let long = (0..).zip(batch.stored_items()).filter(|(_, item)| item.len() >= least);
+                long.filter_map(|(index, item)| keys.as_ref()?.open(index, item)).collect()
+            }
+        }
+    }
+
+    /// Its posts, in their order.
+    #[must_use]
+    pub fn posts(&self) -> Vec<StoredPost<'a>> {
+        let post = |index: u16, form| StoredPost {
+            place: self.place + usize::from(index),
+            sender: self.sender.clone(),
+            form,
+        };
+        match &self.raw {
+            _ if !self.is_post => Vec::new(),
+            RawTrx::Single(bytes) => vec![post(0, PostForm::Single(bytes))],
+            RawTrx::Batch(batch) => {
+                batch.items().map(|item| post(item.index, PostForm::InBatch(item))).collect()
+            }
+        }
+    }
+}
+
+/// A post in the encoding of its block.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StoredPost<'a> {
+    /// Its place among the items of the block.
+    pub place: usize,
+    /// Its sender, as the trx names it.
+    pub sender: String,
+    form: PostForm<'a>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[expect(clippy::large_enum_variant, reason = "a box would cost an allocation for each item")]
+enum PostForm<'a> {
+    Single(&'a [u8]),
+    InBatch(BatchItem<'a>),
+}
+
+impl StoredPost<'_> {
+    /// The post as a trx whose `Data` is as the block stores it. Readers want [`Self::read`].
+    ///
+    /// # Errors
+    /// [`CodecError::Invalid`] if the bytes are not one.
+    pub fn trx(&self) -> Result<Trx, CodecError> {
+        match &self.form {
+            PostForm::Single(bytes) => Trx::decode(*bytes).map_err(|_| CodecError::Invalid("trx")),
+            PostForm::InBatch(item) => Ok(item.stored_trx()),
+        }
+    }
+
+    /// The trx that readers see, and its content, as [`Opener::read`] gives them.
+    ///
+    /// # Errors
+    /// As [`Self::trx`].
+    pub fn read(
+        &self,
+        opener: &Opener,
+        block: BlockId,
+    ) -> Result<(Trx, Option<Vec<u8>>), CodecError> {
+        if let (Opener::Group(keys), PostForm::InBatch(item)) = (opener, &self.form) {
+            return Ok(item.opened_trx(keys));
+        }
+        let trx = self.trx()?;
+        let content = opener.open(Some(block), &trx.data);
+        Ok((trx, content))
+    }
+}
+
+/// A stored block. From format 5 on nothing of it is hashed.
+///
+/// # Errors
+/// [`CodecError`] if the bytes are not a block.
+pub fn block(bytes: &[u8]) -> Result<Block, CodecError> {
+    let mut reader = Reader::versioned(bytes, Block::NEWEST_VERSION)?;
+    let header = BlockHeader::read(&mut reader)?;
+    if header.commitments().is_none() {
+        return Block::from_bytes(bytes);
+    }
+    let body = RawBody::read(header.group, &mut reader)?;
+    reader.finish()?;
+    body.decode(header)
+}
+
+/// The transactions of a stored block, in their order. It allocates nothing for the items of a batch.
+///
+/// # Errors
+/// [`CodecError`] if the bytes are not a block.
+pub fn transactions(block: &[u8]) -> Result<Vec<StoredTrx<'_>>, CodecError> {
+    let mut reader = Reader::versioned(block, Block::NEWEST_VERSION)?;
+    let header = BlockHeader::read(&mut reader)?;
+    let trxs = if header.commitments().is_some() {
+        RawBody::read(header.group, &mut reader)?.trxs
+    } else {
+        let trxs = reader.list("trxs", MAX_TRXS, |reader| reader.bytes("trx", MAX_TRX))?;
+        if header.roots.is_some() {
+            reader.list("results", MAX_TRXS, TrxResult::read)?;
+        }
+        (0..).zip(trxs.into_iter().map(RawTrx::Single)).collect()
+    };
+    reader.finish()?;
+    trxs.into_iter().map(StoredTrx::new).collect()
+}
+
+/// The ids of the transactions in a stored block, in their order. A batch has one.
+///
+/// # Errors
+/// [`CodecError`] if the bytes are not a block.
+pub fn trx_ids(block: &[u8]) -> Result<Vec<TrxId>, CodecError> {
+    Ok(transactions(block)?.iter().filter_map(|trx| trx.id).collect())
+}
+
+/// The posts in a stored block, in their order.
+///
+/// # Errors
+/// [`CodecError`] if the bytes are not a block.
+pub fn posts(block: &[u8]) -> Result<Vec<StoredPost<'_>>, CodecError> {
+    Ok(transactions(block)?.iter().flat_map(StoredTrx::posts).collect())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,5 @@
+//! Views, certificates, blocks and heads of format 5 together.
+
+mod blocks;
+mod certificates;
+mod vectors;

@@ -1,0 +1,225 @@
+//! How a sender makes a batch.
+
+use quorate_crypto::cipher::{COMMITTED_OVERHEAD, SymmetricKey, seal_committed};
+use quorate_crypto::hash::{Digest, Hasher};
+use quorate_crypto::mac::MacKey;
+use quorate_crypto::member::{MemberKey, MemberPublicKey};
+use quorate_crypto::recipient::is_age_file;
+use rand_core::CryptoRng;
+
+use super::{Batch, BatchHead, MAX_BATCH_BYTES, MAX_BATCH_ITEMS, SIGNED_HEAD};
+use crate::chain::generation::{Generation, Generations};
+use crate::encoding::codec::{Canonical as _, Writer};
+use crate::encoding::ids::{Day, GroupId, TrxId};
+use crate::encoding::limits::MAX_TRX_DATA;
+use crate::encoding::merkle::MerkleTree;
+use crate::encoding::proto::{Trx, TrxType};
+
+/// What a sender chooses to give a batch its id.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct BatchTag(pub [u8; 16]);
+
+impl BatchTag {
+    /// A tag for a new batch.
+    #[must_use]
+    pub fn random(rng: &mut impl CryptoRng) -> Self {
+        let mut tag = [0; 16];
+        rng.fill_bytes(&mut tag);
+        Self(tag)
+    }
+
+    /// The tag of batch number `part` of a request with an idempotency key. It gives the same id at any time only
+    /// with [`Day::NEVER`].
+    #[must_use]
+    pub fn of_key(cipher: &SymmetricKey, part: u32, key: &[u8]) -> Self {
+        Self(MacKey::new(cipher.as_bytes()).salt("tag", &[&part.to_be_bytes(), key]))
+    }
+
+    /// The id of a sender's batch with this tag. It covers the sender, so no other sender can take it.
+    #[must_use]
+    pub fn id(&self, group: GroupId, sender: &MemberPublicKey, last_day: Day) -> TrxId {
+        let hasher = Hasher::new("quorate.batch-id.v5").field(group.0.as_bytes());
+        TrxId::of_batch(&hasher.field(sender.as_bytes()).field(&self.0).finish(), last_day)
+    }
+}
+
+/// Why items make no batch.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum BatchError {
+    /// Its type is neither POST nor MAP_WRITE.
+    #[error("a batch has only posts or only writes to maps")]
+    Type,
+    /// A time is negative.
+    #[error("a batch has no negative time")]
+    Time,
+    /// There are none, or too many.
+    #[error("a batch has 1 to {MAX_BATCH_ITEMS} items, not {0}")]
+    Count(usize),
+    /// The item with this index is too long.
+    #[error("item {0} has more than {MAX_TRX_DATA} bytes when it is encrypted")]
+    Item(usize),
+    /// Together they are too long.
+    #[error("a batch of {0} bytes is over the limit of {MAX_BATCH_BYTES}: make several")]
+    Bytes(usize),
+    /// The key of this generation is not held, or does not open an item that is to be sealed again.
+    #[error("generation {0} of the group's key is not held, or does not open the batch")]
+    Key(Generation),
+}
+
+/// How many of the first items fit into one batch. `overhead` is what storing adds to each length:
+/// [`COMMITTED_OVERHEAD`] for payloads, 0 for age files.
+#[must_use]
+pub fn fitting(lengths: impl IntoIterator<Item = usize>, overhead: usize) -> usize {
+    let mut bytes = SIGNED_HEAD + 4;
+    let fits = |length: &usize| {
+        bytes += 4 + overhead + length;
+        bytes <= MAX_BATCH_BYTES
+    };
+    lengths.into_iter().take(MAX_BATCH_ITEMS).take_while(fits).count()
+}
+
+/// The fields of a batch that its sender chooses.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct BatchDraft {
+    /// The group.
+    pub group: GroupId,
+    /// POST or MAP_WRITE.
+    pub kind: TrxType,
+    /// Makes its id.
+    pub tag: BatchTag,
+    /// No block after this day takes it.
+    pub last_day: Day,
+    /// Now, in nanoseconds since the Unix epoch.
+    pub time: i64,
+    /// When the signature expires, likewise; 0: never.
+    pub expiry: i64,
+}
+
+impl BatchDraft {
+    /// The id that the batch of this sender gets. Those of its items are [`TrxId::item`].
+    #[must_use]
+    pub fn id(&self, sender: &MemberPublicKey) -> TrxId {
+        self.tag.id(self.group, sender, self.last_day)
+    }
+
+    /// Seals payloads under the generation in force, and returns the signed envelope.
+    pub fn seal(
+        &self,
+        member: &MemberKey,
+        keys: &dyn Generations,
+        rng: &mut impl CryptoRng,
+        payloads: &[impl AsRef<[u8]>],
+    ) -> Result<Trx, BatchError> {
+        let head = self.head(member, keys.in_force(), rng, payloads, COMMITTED_OVERHEAD)?;
+        let keys = head.keys(keys).ok_or(BatchError::Key(head.generation))?;
+        let seal = |(index, payload)| seal_committed(&keys.item(index), AsRef::as_ref(payload));
+        let stored: Vec<_> = (0..head.count).zip(payloads).map(seal).collect();
+        Ok(sign_items(member, self.group, head, &stored))
+    }
+
+    /// The signed envelope of items that are stored as they are: the age files of a private group's posts.
+    pub fn with_files(
+        &self,
+        member: &MemberKey,
+        generation: Generation,
+        rng: &mut impl CryptoRng,
+        files: &[impl AsRef<[u8]>],
+    ) -> Result<Trx, BatchError> {
+        let head = self.head(member, generation, rng, files, 0)?;
+        Ok(sign_items(member, self.group, head, files))
+    }
+
+    /// Checks the limits, and returns a head without its root.
+    fn head(
+        &self,
+        member: &MemberKey,
+        generation: Generation,
+        rng: &mut impl CryptoRng,
+        items: &[impl AsRef<[u8]>],
+        overhead: usize,
+    ) -> Result<BatchHead, BatchError> {
+        let Self { kind, tag, last_day, time, expiry, .. } = *self;
+        if !matches!(kind, TrxType::Post | TrxType::MapWrite) {
+            return Err(BatchError::Type);
+        }
+        if time < 0 || expiry < 0 {
+            return Err(BatchError::Time);
+        }
+        if !(1..=MAX_BATCH_ITEMS).contains(&items.len()) {
+            return Err(BatchError::Count(items.len()));
+        }
+        let lengths = items.iter().map(|item| item.as_ref().len() + overhead);
+        if let Some(index) = lengths.clone().position(|length| length > MAX_TRX_DATA) {
+            return Err(BatchError::Item(index));
+        }
+        let bytes = encoded_length(lengths);
+        if bytes > MAX_BATCH_BYTES {
+            return Err(BatchError::Bytes(bytes));
+        }
+        let mut nonce = [0; 16];
+        rng.fill_bytes(&mut nonce);
+        let (sender, count, root) = (member.public(), items.len() as u16, Digest::default());
+        Ok(BatchHead { kind, sender, generation, nonce, tag, last_day, time, expiry, count, root })
+    }
+}
+
+impl Batch<'_> {
+    /// The envelope of the sender's own batch with new times. It has the same id.
+    #[must_use]
+    pub fn renew(&self, member: &MemberKey, time: i64, expiry: i64) -> Trx {
+        let head = BatchHead { sender: member.public(), time, expiry, ..self.head };
+        sign(member, self.group, &head, self.bytes.len(), |writer| {
+            writer.raw(&self.bytes[SIGNED_HEAD..]);
+        })
+    }
+
+    /// The envelope of the sender's own batch under the generation in force. It has the same id and times.
+    pub fn reseal(
+        &self,
+        member: &MemberKey,
+        keys: &dyn Generations,
+        rng: &mut impl CryptoRng,
+    ) -> Result<Trx, BatchError> {
+        let BatchHead { kind, tag, last_day, time, expiry, generation, .. } = self.head;
+        let draft = BatchDraft { group: self.group, kind, tag, last_day, time, expiry };
+        if self.stored_items().all(is_age_file) {
+            let files: Vec<_> = self.stored_items().collect();
+            return draft.with_files(member, keys.in_force(), rng, &files);
+        }
+        let payloads: Option<Vec<_>> = self.payloads(keys).collect();
+        draft.seal(member, keys, rng, &payloads.ok_or(BatchError::Key(generation))?)
+    }
+}
+
+fn encoded_length(stored: impl Iterator<Item = usize>) -> usize {
+    SIGNED_HEAD + 4 + stored.map(|length| 4 + length).sum::<usize>()
+}
+
+fn sign_items(
+    member: &MemberKey,
+    group: GroupId,
+    head: BatchHead,
+    stored: &[impl AsRef<[u8]>],
+) -> Trx {
+    let head = BatchHead { root: MerkleTree::from_leaves(stored).root(), ..head };
+    let bytes = encoded_length(stored.iter().map(|item| item.as_ref().len()));
+    sign(member, group, &head, bytes, |writer| {
+        writer.list(stored, |writer, item| writer.bytes(item.as_ref()));
+    })
+}
+
+/// The envelope of a batch of so many bytes. `items` writes its list.
+pub(super) fn sign(
+    member: &MemberKey,
+    group: GroupId,
+    head: &BatchHead,
+    bytes: usize,
+    items: impl FnOnce(&mut Writer),
+) -> Trx {
+    let signature = member.sign(&head.digest(group));
+    let mut writer = Writer::with_capacity(bytes);
+    head.write(&mut writer);
+    signature.write(&mut writer);
+    items(&mut writer);
+    Trx { data: writer.finish(), ..head.bare_envelope(group, &signature) }
+}

@@ -1,0 +1,260 @@
+//! The limits of the formats. A reader refuses data beyond a limit, so all nodes of a group must
+//! have the same values. The module of a format exports the limits that its users need.
+
+/// Most trxs under one signature. Their paths then take 192 bytes each; longer ones would cost more time
+/// than the signatures that they save. The value is part of block format 4.
+pub const MAX_SIGNED_BATCH: u8 = 64;
+
+/// How many shared signatures a thread remembers as verified: those of several full blocks.
+pub const MAX_VERIFIED_BATCHES: usize = 1024;
+
+/// Longest memo of an announcement, in bytes.
+pub const MAX_MEMO: usize = 4096;
+
+/// Longest encryption key text, in bytes.
+pub const MAX_ENCRYPT_KEY: usize = 256;
+
+/// Most [content](crate::encoding::proto::Trx::content) of the trxs in a block, in bytes.
+pub const MAX_CONTENT: usize = 900 * 1024;
+
+/// So many bytes of a batch of posts count as one of a block's content. Such a batch has one signature and executes
+/// nothing, so a block full of them takes less time than one of other trxs. A group far apart makes few blocks a second.
+pub const POST_BYTES_PER_CONTENT: usize = 4;
+
+/// Largest encrypted payload of a trx of any type but CONSENSUS, in bytes. It is quorum's limit.
+pub const MAX_TRX_DATA: usize = 300 * 1024;
+
+/// Largest encrypted payload of a CONSENSUS trx, in bytes. It carries the responses and dealer logs of
+/// all producers, and must fit a block.
+pub const MAX_CONSENSUS_DATA: usize = 768 * 1024;
+
+/// Most trxs in a block; those that are left stay in the pool.
+pub const MAX_TRXS: usize = 8192;
+
+/// Most items in a block of format 5. A single trx is one.
+pub const MAX_ITEMS: usize = 16_384;
+
+/// Most items in a batch.
+pub const MAX_BATCH_ITEMS: usize = 4096;
+
+/// Longest batch with its signature and items, in bytes. Its envelope is no longer than the longest single trx.
+pub const MAX_BATCH_BYTES: usize = MAX_CONSENSUS_DATA;
+
+/// Maximum size of an entry, in bytes. Raft replicates no larger entry.
+pub const MAX_ENTRY: usize = 4 * 1024 * 1024;
+
+/// Maximum size of a JSON receipt, in bytes. It bounds the parsing of untrusted input.
+pub const MAX_RECEIPT: usize = 128 * 1024;
+
+/// Maximum number of endorsements in a receipt. Each recovery since the transaction adds one, and
+/// each costs the verifier a signature check.
+pub const MAX_ENDORSEMENTS: usize = 16;
+
+/// Size limit for a signature or certificate in a row, in bytes; far above what EC keys need.
+pub const MAX_SIGNATURE: usize = 8 * 1024;
+
+/// Maximum size of a snapshot, in bytes: half of what AES-GCM can seal, and the size of the largest stored state of
+/// other groups.
+pub const MAX_SNAPSHOT: usize = 32 * 1024 * 1024 * 1024;
+
+/// Maximum number of views in a snapshot's view history, which then takes 8 MiB.
+pub const MAX_VIEWS: usize = 1024 * 1024;
+
+/// Maximum number of steps in a Merkle path: one for each bit of a seqno.
+pub const MAX_TREE_PATH: usize = 64;
+
+/// Maximum number of levels, since a tree has fewer than 2^63 leaves.
+pub const MAX_TREE_LEVELS: usize = 63;
+
+/// Highest view of an entry. The field has 32 bits, and the top bit marks snapshots.
+pub const MAX_VIEW: u64 = (1 << 31) - 1;
+
+/// Highest seqno of an entry. The format allows 2^63, but the Raft log has this lower limit.
+pub const MAX_SEQNO: u64 = 1 << 62;
+
+/// Most producers a request may list. Responses and dealer logs grow with the square of the
+/// committee and must fit one CONSENSUS trx.
+pub const MAX_PRODUCERS: usize = 50;
+
+/// Longest dealer log, in bytes.
+pub const MAX_DEALER_LOG: usize = 128 * 1024;
+
+/// Longest epoch interval or agreement round, in milliseconds: a week.
+pub const MAX_TICK_MS: u64 = 7 * 24 * 3600 * 1000;
+
+/// Most agreement rounds.
+pub const MAX_TICK_COUNT: u64 = 1_000_000;
+
+/// Largest nonce and first epoch: what a JSON number carries exactly, and far from overflow.
+pub const MAX_NUMBER: u64 = 1 << 53;
+
+/// Longest group name, in bytes: 100 characters, as the API checks.
+pub const MAX_NAME: usize = 400;
+
+/// Longest application key, in bytes: 20 characters, as the API checks.
+pub const MAX_APP_KEY: usize = 80;
+
+/// Longest announcement of the owner in the genesis documents, in bytes.
+pub const MAX_ANNOUNCE: usize = 16 * 1024;
+
+/// Longest inclusion path: a tree of 2^32 leaves.
+pub const MAX_PATH: usize = 32;
+
+/// Longest title of a parallel chain, in bytes.
+pub const MAX_TITLE: usize = 32;
+
+/// Most parts of a WRITE.
+pub const MAX_PARTS: usize = 20;
+
+/// Most outcomes in a COMMIT.
+pub const MAX_OUTCOMES: usize = 20;
+
+/// Most members of a parallel chain.
+pub const MAX_MEMBERS: usize = 64;
+
+/// Largest weight of a member.
+pub const MAX_WEIGHT: u8 = 16;
+
+/// Longest seed URL read, in bytes.
+pub const MAX_SEED: usize = 16 * 1024;
+
+/// Most chain URLs in a seed.
+pub const MAX_URLS: usize = 16;
+
+/// Most addresses of members' nodes in an invitation. One that answers is enough, and each lengthens the text.
+pub const MAX_INVITATION_PEERS: usize = 12;
+
+/// Longest such address, in bytes. One that leads through a relay has two peer ids and a host name.
+pub const MAX_PEER_ADDRESS: usize = 512;
+
+/// Longest map name, in bytes.
+pub const MAX_MAP_NAME: usize = 128;
+
+/// Longest key, in bytes.
+pub const MAX_KEY: usize = 1024;
+
+/// Longest value, in bytes: a block's content fits.
+pub const MAX_VALUE: usize = 1024 * 1024;
+
+/// Most hashes in a path of the state tree: one for each bit of a key's hash.
+pub const MAX_STATE_PATH: usize = 256;
+
+/// Most nodes in the part of the state tree that a proof shows. They take 40 bytes of memory each, and one on the wire.
+pub const MAX_PART_NODES: usize = 4 * 1024 * 1024;
+
+/// Longest part of the state tree in a proof, in bytes.
+pub const MAX_PART_BYTES: usize = 128 * 1024 * 1024;
+
+/// Most writes in a set.
+pub const MAX_WRITES: usize = 65_536;
+
+/// Most bytes of replaced values that a node stores with one block. A small block can delete gigabytes.
+pub const MAX_REPLACED_BYTES: usize = 4 * 1024 * 1024;
+
+/// Largest difference between a member's clock and the time of the blocks, in nanoseconds: a day, and an hour
+/// for the time between signing a trx and ordering it.
+pub const MAX_CLOCK_ERROR_NS: i64 = 25 * 3_600 * 1_000_000_000;
+
+/// Most writes of one MAP_WRITE trx.
+pub const MAX_MAP_WRITES: usize = 1024;
+
+/// Largest committee of any view; a change request may list no more than
+/// [`MAX_PRODUCERS`].
+pub const MAX_COMMITTEE: usize = 100;
+
+/// Longest public key material, in bytes.
+pub const MAX_KEY_MATERIAL: usize = 64 * 1024;
+
+/// Most owners of a group.
+pub const MAX_OWNERS: usize = 64;
+
+/// Longest id of a request or trx in a view, in bytes.
+pub const MAX_ID_TEXT: usize = 64;
+
+/// Most headers in one witness record. With the largest committee they take about 100 KiB.
+pub const MAX_RECORDED_BLOCKS: usize = 8;
+
+/// Longest witness record, in bytes. It fits into a post.
+pub const MAX_RECORD: usize = 256 * 1024;
+
+/// Longest proof of block format 5, in bytes. It holds a million links of four producers.
+pub const MAX_PROOF: usize = 1024 * 1024 * 1024;
+
+/// Most keys or writes that one proof names. It bounds the copies of a large value that a repeated key would make.
+pub const MAX_CLAIMED_KEYS: usize = 1024;
+
+/// Most keys in a claim about the past. They are distinct.
+pub const MAX_PAST_KEYS: usize = 65_536;
+
+/// A proved page of a key's history takes no further write once it has so many bytes.
+pub const MAX_PAGE_BYTES: usize = 2 * 1024 * 1024;
+
+/// Longest proof of a fork, in bytes; ample for a view chain of thousands of changes.
+pub const MAX_FORK: usize = 256 * 1024 * 1024;
+
+/// Most levels of arrays and objects in a post. Recursive parsers, such as those of PostgreSQL and
+/// Python, fail on texts that are much deeper.
+pub const MAX_POST_DEPTH: usize = 128;
+
+/// Longest signed note, in bytes. It has room for 16 post-quantum signatures, which other logs may add.
+pub const MAX_NOTE: usize = 128 * 1024;
+
+/// Most signatures of a note.
+pub const MAX_NOTE_SIGNATURES: usize = 100;
+
+/// Longest name of a log, or of a key that verifies notes, in bytes.
+pub const MAX_NOTE_NAME: usize = 255;
+
+/// Most hashes of a consistency proof that a witness takes. Its specification sets the number.
+pub const MAX_CONSISTENCY_LINES: usize = 63;
+
+/// Longest name of a member or an application, in bytes.
+pub const MAX_MEMBER_NAME: usize = 64;
+
+/// Most members of a group that are not removed, without applications. A new group key is wrapped for each.
+pub const MAX_GROUP_MEMBERS: usize = 256;
+
+/// Most applications of one sponsor that are not removed.
+pub const MAX_APPLICATIONS: usize = 64;
+
+/// Most applications of one sponsor, with the removed ones. It bounds each walk over the members.
+pub const MAX_APPLICATIONS_EVER: usize = 1024;
+
+/// Most open invitations of a group.
+pub const MAX_INVITATIONS: usize = 256;
+
+/// Most acts of a proposal: enough to admit the largest committee and close its group.
+pub const MAX_ACTS: usize = 64;
+
+/// Most entries that a proposal lists.
+pub const MAX_LISTED: usize = 64;
+
+/// Longest proposal, in bytes. With all its votes it fits into a trx.
+pub const MAX_PROPOSAL: usize = 128 * 1024;
+
+/// Longest memo of a proposal, in bytes.
+pub const MAX_PROPOSAL_MEMO: usize = 1024;
+
+/// Most open proposals of one proposer. No limit is shared, so no owner can use up that of another.
+pub const MAX_OPEN_PROPOSALS: usize = 16;
+
+/// Most proposals of one proposer that the state has, open or ended, until they expire.
+pub const MAX_STORED_PROPOSALS: usize = 1024;
+
+/// Most bytes of these.
+pub const MAX_STORED_PROPOSAL_BYTES: usize = 8 * 1024 * 1024;
+
+/// Longest time from a block to the expiry of a proposal or an invitation in it, in nanoseconds: 30 days.
+pub const MAX_LIFETIME_NS: i64 = 30 * 24 * 3_600 * 1_000_000_000;
+
+/// Most expired proposals and invitations that one block deletes.
+pub const MAX_EXPIRED_AT_ONCE: usize = 256;
+
+/// Longest file with a proposal, in bytes: the largest proposal in base64, and the names of all members.
+pub const MAX_PROPOSAL_FILE: usize = 1024 * 1024;
+
+/// Most segments of a state. An offer has the hashes of two states, and must fit into a packet.
+pub const MAX_SEGMENTS: usize = 32 * 1024;
+
+/// Most bytes of the note with which a state is kept in its file. That of a `cft` group has its view history.
+pub const MAX_STATE_NOTE: usize = 1024 + 8 * MAX_VIEWS;

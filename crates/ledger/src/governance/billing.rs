@@ -1,0 +1,248 @@
+//! Who pays for an entry of format 5, and how much.
+//!
+//! | line | rule |
+//! |---|---|
+//! | USE-1 | An entry costs its payer [`OVERHEAD`] and the lengths of map name, key and entry. An account's *usage* is the sum over its entries. |
+//! | USE-2 | The account of a value's writer pays for it, whoever has paid before. A tombstone keeps the payer. So no write raises the usage of another account. |
+//! | USE-3 | In a system map only a [billed](StateView::bill) write takes its writer as payer. Others keep the payer that the entry has, if any. |
+//! | USE-4 | A map's first writer pays for its count, unless it is a system map. |
+//! | USE-5 | Writes that wait for a chain also cost the most that their release can, so that no quota has to refuse it. |
+//!
+//! The [`Recorder`] writes the usage after a block. A [`Meter`] tells it at each place.
+
+pub(crate) mod recorder;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+pub use self::recorder::Recorder;
+use super::readers;
+use crate::chain::trx::Sender;
+use crate::encoding::ids::Address;
+use crate::state::entry::{Entry, Kind, MAPS, MapCount};
+use crate::state::write_log::{Author, WriteLog};
+use crate::state::{Key, MapName, SYSTEM, State, StateView, Value};
+
+/// The payer of the system's entries.
+pub const NOBODY: Address = [0; 20];
+/// The system map with the writes that wait for chains. The key of a row with a payer ends with its [`reserve`] (8).
+pub const PENDING: &str = "quorate.parallel.pending";
+/// Bytes that an entry costs beside its lengths.
+pub const OVERHEAD: u64 = 64;
+
+fn bytes(map: &str, key: &[u8], entry: usize) -> u64 {
+    OVERHEAD + (map.len() + key.len() + entry) as u64
+}
+
+/// What the count of a map costs.
+fn count_bytes(map: &str) -> u64 {
+    bytes(MAPS, map.as_bytes(), Kind::Plain.entry_length(MapCount::LENGTH))
+}
+
+/// USE-5: the most that writing this value, or deleting the key, can cost.
+#[must_use]
+pub fn reserve(map: &str, key: &[u8], value: Option<&Value>) -> u64 {
+    let length = Kind::Sealed.entry_length(value.map_or(0, |value| value.len()));
+    bytes(map, key, length) + count_bytes(map)
+}
+
+/// What one entry costs, and whom.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Charge {
+    /// The account.
+    pub payer: Address,
+    /// The bytes; 0 for [`NOBODY`].
+    pub bytes: u64,
+}
+
+impl Charge {
+    fn new(payer: Address, map: &str, key: &[u8], entry: usize) -> Self {
+        if payer == NOBODY {
+            return Self::default();
+        }
+        let reserve = key.last_chunk().filter(|_| map == PENDING).copied().unwrap_or_default();
+        Self { payer, bytes: bytes(map, key, entry) + u64::from_be_bytes(reserve) }
+    }
+
+    /// USE-1.
+    #[must_use]
+    pub fn of(map: &str, key: &[u8], entry: &Entry) -> Self {
+        Self::new(entry.payer, map, key, entry.length())
+    }
+
+    /// USE-4.
+    fn of_count(map: &str, payer: Address) -> Self {
+        Self { payer, bytes: count_bytes(map) }
+    }
+}
+
+/// By how many bytes the usage of each account changes.
+#[derive(Debug, Default)]
+struct Changes(BTreeMap<Address, i64>);
+
+impl Changes {
+    fn replace(&mut self, before: Charge, after: Charge) {
+        for (charge, sign) in [(before, -1), (after, 1)] {
+            if charge.payer != NOBODY {
+                *self.0.entry(charge.payer).or_default() += sign * charge.bytes.cast_signed();
+            }
+        }
+    }
+
+    fn of(&self, account: &Address) -> i64 {
+        self.0.get(account).copied().unwrap_or_default()
+    }
+
+    fn usage(&self, base: &State, account: &Address) -> u64 {
+        let usage = readers::usage(base, account).checked_add_signed(self.of(account));
+        usage.expect("an account has paid for what it is refunded")
+    }
+
+    /// The accounts whose usage is not that of `base`, each with its new one.
+    fn over(&self, base: &State) -> impl Iterator<Item = (Address, u64)> {
+        let changed = self.0.iter().filter(|(_, change)| **change != 0);
+        changed.map(move |(account, _)| (*account, self.usage(base, account)))
+    }
+}
+
+/// Finds the payers of one block's writes, by the accounts of the state before it.
+#[derive(Debug)]
+struct Payers<'a> {
+    base: &'a State,
+    /// Few senders write in a block, and an account takes a hash to find.
+    accounts: BTreeMap<String, Address>,
+}
+
+impl<'a> Payers<'a> {
+    const fn new(base: &'a State) -> Self {
+        Self { base, accounts: BTreeMap::new() }
+    }
+
+    fn account(&mut self, author: &Author) -> Address {
+        if let Some(account) = self.accounts.get(&author.sender) {
+            return *account;
+        }
+        let sender = Sender::parse(&author.sender).expect("the rules have checked the sender");
+        let account = readers::account(self.base, &readers::address_of(&sender));
+        self.accounts.insert(author.sender.clone(), account);
+        account
+    }
+
+    /// USE-2, USE-3: the account that the write at this index of the log makes the payer. `None`: the payer stays.
+    fn of(&mut self, log: &WriteLog, index: usize) -> Option<Address> {
+        let (map, _, write) = &log.writes[index];
+        let pays = write.value.is_some() && (!map.starts_with(SYSTEM) || log.is_billed(index));
+        pays.then(|| self.account(&log.authors[write.author.expect("an item has written it")]))
+    }
+}
+
+/// What the items of a block have made of one key.
+#[derive(Clone, Copy, Debug, Default)]
+struct Held {
+    charge: Charge,
+    has_value: bool,
+}
+
+/// What one item changes.
+#[derive(Default)]
+struct Bill {
+    held: Vec<((MapName, Key), Held)>,
+    counted: BTreeSet<MapName>,
+    changes: Changes,
+}
+
+/// Follows the usage while a block is executed. It reads the log only when it is asked, so a group without quotas
+/// pays nothing for it.
+#[derive(Debug)]
+pub struct Meter<'a> {
+    base: &'a State,
+    private: bool,
+    payers: Payers<'a>,
+    /// How many items it has read.
+    items: usize,
+    held: BTreeMap<(MapName, Key), Held>,
+    /// The maps that have had no count before the block.
+    counted: BTreeSet<MapName>,
+    changes: Changes,
+}
+
+impl<'a> Meter<'a> {
+    /// For the block after `base`, of a private group or another.
+    #[must_use]
+    pub fn new(base: &'a State, private: bool) -> Self {
+        let (held, counted, changes) = Default::default();
+        Self { base, private, payers: Payers::new(base), items: 0, held, counted, changes }
+    }
+
+    /// Whether the item that `view` has just executed lowers its account's usage, or leaves it within the quota.
+    /// `ends` has the [`StateView::mark`] after each earlier item. If not, the caller must undo the item.
+    ///
+    /// # Panics
+    /// If the view is not logged, or the item's writes have no author.
+    pub fn admits(&mut self, view: &StateView<'_>, ends: &[usize]) -> bool {
+        let log = view.log.as_ref().expect("the view is logged");
+        let start = |item: usize| item.checked_sub(1).map_or(0, |before| ends[before]);
+        for (item, end) in ends.iter().enumerate().skip(self.items) {
+            let bill = self.bill(log, start(item)..*end);
+            self.pay(bill);
+        }
+        let own = start(ends.len())..log.mark();
+        let Some((.., write)) = log.writes[own.clone()].last() else { return true };
+        let account = self.payers.account(&log.authors[write.author.expect("it has an author")]);
+        let bill = self.bill(log, own);
+        let rise = bill.changes.of(&account);
+        let usage = self.changes.usage(self.base, &account).saturating_add_signed(rise);
+        if rise > 0 && readers::quota(view, &account).is_some_and(|quota| usage > quota) {
+            return false;
+        }
+        self.pay(bill);
+        true
+    }
+
+    fn bill(&mut self, log: &WriteLog, writes: Range<usize>) -> Bill {
+        let name = |index: usize| (&log.writes[index].0, &log.writes[index].1);
+        let last: BTreeMap<_, _> = writes.map(|index| (name(index), index)).collect();
+        let mut bill = Bill::default();
+        for ((map, key), index) in last {
+            let name = (map.clone(), key.clone());
+            let stored = |entry: &Entry| Held {
+                charge: Charge::of(map, key, entry),
+                has_value: entry.stored().is_some(),
+            };
+            let before = self.held.get(&name).copied();
+            let before = before
+                .or_else(|| self.base.entry(map, key).as_ref().map(stored))
+                .unwrap_or_default();
+            let (value, is_system) = (log.writes[index].2.value.as_ref(), map.starts_with(SYSTEM));
+            if value.is_none() && !before.has_value {
+                continue;
+            }
+            let payer = self.payers.of(log, index).unwrap_or(before.charge.payer);
+            let length =
+                Kind::of(map, value, self.private).entry_length(value.map_or(0, |it| it.len()));
+            let stays = value.is_some() || !is_system;
+            let charge =
+                if stays { Charge::new(payer, map, key, length) } else { Charge::default() };
+            bill.changes.replace(before.charge, charge);
+            bill.held.push((name, Held { charge, has_value: value.is_some() }));
+            let has_count =
+                self.counted.contains(map) || self.base.get(MAPS, map.as_bytes()).is_some();
+            if !is_system && !has_count && bill.counted.insert(map.clone()) {
+                bill.changes.replace(Charge::default(), Charge::of_count(map, payer));
+            }
+        }
+        bill
+    }
+
+    fn pay(&mut self, bill: Bill) {
+        self.items += 1;
+        self.held.extend(bill.held);
+        self.counted.extend(bill.counted);
+        for (account, change) in bill.changes.0 {
+            *self.changes.0.entry(account).or_default() += change;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

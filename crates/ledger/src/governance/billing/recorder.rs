@@ -1,0 +1,265 @@
+//! Turns what a block of format 5 has written into entries and write records.
+//!
+//! Execution reads and writes plain values. This step follows it, seals the values of encrypted maps, and keeps the
+//! counts of the maps and the [usage](super) of the accounts.
+
+use std::collections::BTreeMap;
+
+use quorate_crypto::hash::Digest;
+use quorate_crypto::mac::MacKey;
+
+use super::{Changes, Charge, NOBODY, Payers};
+use crate::chain::block::BlockSecret;
+use crate::chain::generation::{Generation, Generations, sealing_key};
+use crate::chain::map_write::Version;
+use crate::encoding::ids::{Address, BlockId, TrxId};
+use crate::governance::maps::USAGE;
+use crate::mutants::{Mutant, mutated};
+use crate::state::entry::{Entry, GROUP, Kind, MAPS, MapCount, ShownEntry};
+use crate::state::hashes::key_hash;
+use crate::state::records::{RecordedWrite, WriteRecord};
+use crate::state::write_log::{self, WriteLog};
+use crate::state::{Key, MapName, SYSTEM, State, Value, WriteSet, sealed};
+
+/// Makes the entries of one block.
+#[derive(Debug)]
+pub struct Recorder<'a> {
+    block: BlockId,
+    secret: MacKey,
+    keys: &'a dyn Generations,
+    group: (Generation, MacKey),
+    private: bool,
+}
+
+/// The count of a map that the block writes to.
+struct Counted {
+    before: MapCount,
+    now: MapCount,
+    payer: Address,
+}
+
+impl<'a> Recorder<'a> {
+    /// For the block with this id and secret, in a group with these keys.
+    #[must_use]
+    pub fn new(
+        block: BlockId,
+        secret: &BlockSecret,
+        keys: &'a dyn Generations,
+        private: bool,
+    ) -> Self {
+        let group = (keys.in_force(), MacKey::new(&sealing_key(keys).0));
+        Self { block, secret: secret.for_contents(keys).key(), keys, group, private }
+    }
+
+    /// A key gets one entry for each version, so no salt, and no key that follows from it, serves two values.
+    fn entry(
+        &self,
+        (map, hash): (&str, &Digest),
+        version: Version,
+        payer: Address,
+        value: Option<Value>,
+    ) -> Entry {
+        let salt = self.secret.salt("entry", &[&hash.0, &version.to_array()]);
+        let kind = Kind::of(map, value.as_ref(), self.private);
+        match value {
+            Some(value) if kind == Kind::Sealed => {
+                Entry::sealing(&self.group, hash, (salt, version, payer), &value)
+            }
+            other => Entry::new(salt, version, payer, kind, other.unwrap_or_default()),
+        }
+    }
+
+    /// A state of an earlier format with each value as an entry, and with the counts of its maps. It leaves out
+    /// [`GROUP`], which the block writes.
+    #[must_use]
+    pub fn convert(&self, state: &State) -> State {
+        let mut converted = State::new();
+        converted.set_files(state.files());
+        let mut add = |map: &str, key: &[u8], value: Value| {
+            let entry =
+                self.entry((map, &key_hash(map, key)), Version::CONVERTED, NOBODY, Some(value));
+            converted.set_entry(map, key, Some(entry));
+            // What a full disk refuses stays in memory, where the node's guard sees it.
+            let _ = converted.spill();
+        };
+        for map in state.maps().filter(|map| ![GROUP, MAPS].contains(map)) {
+            for (key, value) in state.iter(map) {
+                let seed_key = self.keys.key(Generation::SEED);
+                let opened = seed_key.and_then(|it| sealed::open_for_group(it, map, &key, &value));
+                add(map, &key, opened.map_or(value, Value::from));
+            }
+            let count = MapCount { count: state.len(map) as u64, forgotten: Version::NONE };
+            add(MAPS, map.as_bytes(), count.encode().into());
+        }
+        converted
+    }
+
+    /// The set of the logged writes over `base`, and a log that has their values as the state stores them.
+    /// `ends` has the [`WriteLog::mark`] after each item.
+    ///
+    /// # Panics
+    /// If a write outside the system's maps has no author with a valid id and sender.
+    #[must_use]
+    pub fn record(&self, base: &State, log: WriteLog, ends: &[usize]) -> (WriteSet, WriteLog) {
+        let last = last_writes(base, &log, ends);
+        // A few more for the counts and the usage.
+        let room = last.len() + 16;
+        let (list, logged) = (Vec::with_capacity(room), Vec::with_capacity(room));
+        let (mut made, mut item) =
+            (Made { list, logged, ..Made::default() }, (None, WriteRecord::NO_ITEM));
+        for LastWrite { name: (place, map, key), write, payer } in last {
+            let author = write.author.filter(|_| !map.starts_with(SYSTEM));
+            if author != item.0 {
+                let id = author.map(|author| TrxId::from_canonical(&log.authors[author].trx));
+                item = (
+                    author,
+                    id.map_or(WriteRecord::NO_ITEM, |id| id.expect("the rules have checked it")),
+                );
+            }
+            self.write(
+                base,
+                &mut made,
+                (place, map.clone(), key.clone()),
+                (item.1, payer),
+                write.clone(),
+            );
+        }
+        for (map, counted) in &made.counts {
+            if counted.now != counted.before && base.entry(MAPS, map.as_bytes()).is_none() {
+                made.usage.replace(Charge::default(), Charge::of_count(map, counted.payer));
+            }
+        }
+        for (account, usage) in std::mem::take(&mut made.usage).over(base) {
+            let value = (usage > 0).then(|| usage.to_be_bytes().into());
+            let name = (Version::SYSTEM_PLACE, USAGE.into(), account[..].into());
+            let write = write_log::Version { author: None, value };
+            self.write(base, &mut made, name, (WriteRecord::NO_ITEM, None), write);
+        }
+        let Made { mut list, logged, counts, .. } = made;
+        let version = Version { block: self.block, place: Version::SYSTEM_PLACE };
+        for (map, counted) in counts.iter().filter(|(_, counted)| counted.now != counted.before) {
+            let (key, value) = (map.as_bytes(), counted.now.encode().into());
+            let hash = key_hash(MAPS, key);
+            let entry = self.entry((MAPS, &hash), version, counted.payer, Some(value));
+            list.push(recorded(
+                (MAPS, key, hash),
+                base.entry(MAPS, key).as_ref(),
+                WriteRecord::NO_ITEM,
+                entry,
+            ));
+        }
+        list.sort_by(|a, b| a.order().cmp(&b.order()));
+        (WriteSet::of_records(list), WriteLog { writes: logged, billed: Vec::new(), ..log })
+    }
+
+    /// Makes the entry and the record of one write. Without a `payer`, the key keeps the one that it has.
+    fn write(
+        &self,
+        base: &State,
+        made: &mut Made,
+        (place, map, key): Name,
+        (item, payer): (TrxId, Option<Address>),
+        write_log::Version { author, value }: write_log::Version,
+    ) {
+        let hash = key_hash(&map, &key);
+        let newest = made.newest.get(&hash).map(|at| &made.list[*at].shown.entry);
+        let stored = if newest.is_none() { base.entry(&map, &key) } else { None };
+        let before = newest.or(stored.as_ref());
+        let had_value = before.is_some_and(|entry| entry.stored().is_some());
+        if value.is_none() && !had_value {
+            return;
+        }
+        let is_system = map.starts_with(SYSTEM);
+        let payer = payer.or(before.map(|entry| entry.payer)).unwrap_or(NOBODY);
+        let version = Version { block: self.block, place };
+        let entry = self.entry((&map, &hash), version, payer, value);
+        let write = recorded((&map, &key, hash), before, item, entry);
+        let entry = &write.shown.entry;
+        let charge = |entry: Option<&Entry>| {
+            entry.map(|entry| Charge::of(&map, &key, entry)).unwrap_or_default()
+        };
+        let refunded = before.filter(|_| !mutated(Mutant::GovernNoRefund));
+        made.usage.replace(charge(refunded), charge(write.stays().then_some(entry)));
+        let first = if is_system { NOBODY } else { payer };
+        let counted = made.counts.entry(map.clone()).or_insert_with(|| count_in(base, &map, first));
+        counted.now.count += u64::from(entry.stored().is_some());
+        counted.now.count -= u64::from(had_value);
+        if !write.stays() {
+            counted.now.forgotten = version;
+        }
+        made.logged.push((map, key, write_log::Version { author, value: entry.stored().cloned() }));
+        made.newest.insert(hash, made.list.len());
+        made.list.push(write);
+    }
+}
+
+/// The place, map and key of a write record.
+type Name = (u32, MapName, Key);
+
+/// What a recorder has made of a block's writes so far.
+#[derive(Default)]
+struct Made {
+    list: Vec<RecordedWrite>,
+    logged: Vec<(MapName, Key, write_log::Version)>,
+    /// The index in `list` of the latest record of each key.
+    newest: BTreeMap<Digest, usize>,
+    counts: BTreeMap<MapName, Counted>,
+    usage: Changes,
+}
+
+/// A write that gets a record.
+struct LastWrite<'a> {
+    name: (u32, &'a MapName, &'a Key),
+    write: &'a write_log::Version,
+    /// The payer that it gives its key.
+    payer: Option<Address>,
+}
+
+/// The writes that get a record, in the order of their names.
+fn last_writes<'a>(base: &State, log: &'a WriteLog, ends: &[usize]) -> Vec<LastWrite<'a>> {
+    let (mut all, mut payers) = (Vec::with_capacity(log.writes.len()), Payers::new(base));
+    for (index, (map, key, write)) in log.writes.iter().enumerate() {
+        let (mut place, mut payer) = (Version::SYSTEM_PLACE, payers.of(log, index));
+        if !map.starts_with(SYSTEM) {
+            place = u32::try_from(ends.partition_point(|end| *end <= index)).unwrap_or(place);
+        } else if write.value.is_none() {
+            payer = Some(NOBODY);
+        }
+        all.push(LastWrite { name: (place, map, key), write, payer });
+    }
+    // The sort is stable, so the writes of one name stay in the order of execution.
+    all.sort_by(|a, b| a.name.cmp(&b.name));
+    all.dedup_by(|later, kept| {
+        let is_same = later.name == kept.name;
+        if is_same {
+            // In a system map one record stands for all writes of the block to this key.
+            let earlier = kept.payer.filter(|_| kept.name.1.starts_with(SYSTEM));
+            (kept.write, kept.payer) = (later.write, later.payer.or(earlier));
+        }
+        is_same
+    });
+    all
+}
+
+fn recorded(
+    (map, key, hash): (&str, &[u8], Digest),
+    before: Option<&Entry>,
+    item: TrxId,
+    entry: Entry,
+) -> RecordedWrite {
+    let replaced = before.map_or(Version::NONE, |before| before.version);
+    let record = WriteRecord { key: hash, replaced, item, entry: entry.hash() };
+    RecordedWrite { record, shown: ShownEntry::closed(map, key, entry) }
+}
+
+/// The count of a map before the block. `writer` pays for it if the map has none yet.
+fn count_in(base: &State, map: &str, writer: Address) -> Counted {
+    let entry = base.entry(MAPS, map.as_bytes());
+    let count =
+        entry.as_ref().and_then(Entry::stored).and_then(|value| MapCount::decode(value).ok());
+    let (before, payer) = (count.unwrap_or_default(), entry.map_or(writer, |entry| entry.payer));
+    Counted { before, now: before, payer }
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -1,0 +1,89 @@
+use proptest::prelude::*;
+
+use super::*;
+use crate::chain::block::BlockSecret;
+use crate::chain::test_support::member;
+use crate::encoding::ids::{BlockId, TrxId};
+use crate::governance;
+use crate::governance::billing::Recorder;
+use crate::governance::billing::recorder::tests::CIPHER;
+use crate::governance::maps::{QUOTAS, USAGE};
+
+const NAMES: [&str; 4] = ["m", "public:m", "quorate.m", QUOTAS];
+const QUOTA: u64 = 1_000;
+
+/// Sender, whether it is billed, and writes: map, key, length of the value.
+type Item = (u64, bool, Vec<(usize, u8, Option<usize>)>);
+
+fn items() -> impl Strategy<Value = Vec<Item>> {
+    let write = (0..3usize, 0..3u8, prop::option::weighted(0.7, 0..300usize));
+    prop::collection::vec((1..4u64, any::<bool>(), prop::collection::vec(write, 0..4)), 1..8)
+}
+
+/// Executes a block. Returns the state after it, and for each item whether its quota has admitted it.
+fn execute(base: &State, block: u64, items: &[Item], is_metered: bool) -> (State, Vec<bool>) {
+    let (mut view, mut meter) = (StateView::opening(base, &CIPHER), Meter::new(base, false));
+    let (mut ends, mut admitted) = (Vec::new(), Vec::new());
+    for (place, (sender, is_billed, writes)) in (0..).zip(items) {
+        let (mark, before) = (view.mark(), view.writes().clone());
+        view.begin();
+        for (map, key, length) in writes {
+            match length {
+                _ if NAMES[*map] == QUOTAS => view.put(QUOTAS, [], QUOTA.to_be_bytes()),
+                Some(length) => view.put(NAMES[*map], [*key], vec![7; *length]),
+                None => view.delete(NAMES[*map], [*key]),
+            }
+            .unwrap();
+        }
+        let (trx, sender) = (TrxId::from_random([place; 16]), member(*sender).public());
+        view.attribute(mark, || Author { trx: trx.to_string(), sender: sender.to_string() });
+        if *is_billed {
+            view.bill(mark);
+        }
+        admitted.push(!is_metered || !is_billed || meter.admits(&view, &ends));
+        if admitted.last() == Some(&false) {
+            view.undo();
+            assert_eq!((view.mark(), view.writes()), (mark, &before));
+        }
+        ends.push(view.mark());
+    }
+    let recorder = Recorder::new(BlockId(block), &BlockSecret([1; 32]), &CIPHER, false);
+    let mut state = base.clone();
+    state.apply(&recorder.record(base, view.into_logged().1, &ends).0);
+    (state, admitted)
+}
+
+/// The usage of each account as the layout defines it.
+fn sums(state: &State) -> BTreeMap<Vec<u8>, u64> {
+    let mut sums = BTreeMap::new();
+    for (map, key, entry) in state.all_entries().filter(|(.., entry)| entry.payer != NOBODY) {
+        *sums.entry(entry.payer.to_vec()).or_default() +=
+            (64 + map.len() + key.len() + entry.encode().len()) as u64;
+    }
+    sums
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(48))]
+
+    /// Each item is also executed as a block of its own, without a meter. That shows what it costs.
+    #[test]
+    fn usage_is_the_sum_of_the_entries_and_the_meter_knows_it_at_each_place(items in items()) {
+        let first = (9, false, vec![(0, 9, Some(1)), (1, 9, Some(1)), (3, 0, None)]);
+        let base = execute(&State::new(), 1, &[first], false).0;
+        let (whole, admitted) = execute(&base, 2, &items, true);
+        let mut state = base;
+        for ((block, item), admitted) in (2..).zip(&items).zip(admitted) {
+            let next = execute(&state, block, std::slice::from_ref(item), false).0;
+            let account = member(item.0).public().address();
+            let [before, after] = [&state, &next].map(|state| governance::usage(state, &account));
+            prop_assert_eq!(admitted, !item.1 || after <= before.max(QUOTA));
+            state = if admitted { next } else { state };
+        }
+        let stored = whole.iter(USAGE).map(|(account, _)| {
+            (account.to_vec(), governance::usage(&whole, account[..].try_into().unwrap()))
+        });
+        prop_assert_eq!(stored.collect::<BTreeMap<_, _>>(), sums(&whole));
+        prop_assert_eq!(sums(&whole), sums(&state));
+    }
+}

@@ -1,0 +1,125 @@
+//! The file in which a proposal goes to an owner whose key is offline, and comes back with its vote.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quorate_crypto::member::{MemberKey, MemberPublicKey};
+use serde::{Deserialize, Serialize};
+
+use super::{Message, Name, Names, Proposal, Record, Verdict, Vote, readers, words};
+use crate::chain::result::Reason;
+use crate::encoding::codec::{Canonical, CodecError};
+use crate::encoding::limits::MAX_PROPOSAL_FILE;
+use crate::state::Maps;
+
+/// Why a file cannot be read or signed.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum FileError {
+    /// It is something else.
+    #[error("this is no file of a proposal: `quorate proposal show --out FILE` writes one")]
+    Kind,
+    /// Its proposal does not decode.
+    #[error("the proposal in the file is damaged: {0}")]
+    Proposal(#[from] CodecError),
+    /// One of its votes is not signed by its key.
+    #[error("a vote in the file is not signed for this proposal")]
+    Forged,
+    /// The key may not give this vote.
+    #[error("{0}")]
+    Vote(#[from] Reason),
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Json {
+    kind: String,
+    proposal: String,
+    names: BTreeMap<MemberPublicKey, String>,
+}
+
+/// A proposal with the votes that it has so far.
+#[derive(Clone, PartialEq, Debug)]
+pub struct ProposalFile {
+    /// The proposal and its votes. Without votes it is a draft, and its first signer becomes the proposer.
+    pub record: Record,
+    /// The names of members. Nothing vouches for them, so the words have the key beside each.
+    pub names: BTreeMap<MemberPublicKey, Name>,
+}
+
+impl ProposalFile {
+    /// The field `kind` of the file.
+    pub const KIND: &str = "quorate.proposal.v5";
+
+    /// The file of a proposal, with the names in `state`.
+    #[must_use]
+    pub fn new(proposal: Proposal, votes: &[Vote], state: &dyn Maps) -> Self {
+        let mut record = Record::new(proposal);
+        for vote in votes {
+            // A vote that cannot count need not travel.
+            let _ = record.add(*vote);
+        }
+        let named = readers::members(state).filter(|member| member.sponsor.is_none());
+        Self { record, names: named.map(|member| (member.key, member.name)).collect() }
+    }
+
+    /// Reads a file, and checks its votes.
+    pub fn read(bytes: &[u8]) -> Result<Self, FileError> {
+        let bytes = Some(bytes).filter(|bytes| bytes.len() <= MAX_PROPOSAL_FILE);
+        let json = bytes.and_then(|bytes| serde_json::from_slice::<Json>(bytes).ok());
+        let json = json.filter(|json| json.kind == Self::KIND).ok_or(FileError::Kind)?;
+        let bytes = STANDARD.decode(&json.proposal).map_err(|_| CodecError::Invalid("base64"))?;
+        let Record { proposal, votes, .. } = Record::from_bytes(&bytes)?;
+        let (id, mut record) = (proposal.digest(), Record::new(proposal));
+        for vote in votes {
+            if !vote.verify(&id) {
+                return Err(FileError::Forged);
+            }
+            record.add(vote)?;
+        }
+        let named = |(key, name): (_, String)| Some((key, name.parse().ok()?));
+        let names: Option<_> = json.names.into_iter().map(named).collect();
+        Ok(Self { record, names: names.ok_or(CodecError::Invalid("name"))? })
+    }
+
+    /// The JSON of the file.
+    #[must_use]
+    pub fn to_json(&self) -> serde_json::Value {
+        serde_json::json!(Json {
+            kind: Self::KIND.to_owned(),
+            proposal: STANDARD.encode(self.record.to_bytes()),
+            names: self.names.iter().map(|(key, name)| (*key, name.to_string())).collect(),
+        })
+    }
+
+    /// What the proposal does, one text for each act.
+    #[must_use]
+    pub fn words(&self) -> Vec<String> {
+        words(&self.record.proposal, &Names::Claimed(&self.names))
+    }
+
+    /// Adds the vote of a key. [`Verdict::Approve`] becomes an acceptance if the key is only a future owner.
+    pub fn sign(&mut self, key: &MemberKey, verdict: Verdict) -> Result<Vote, FileError> {
+        let mut record = self.record.clone();
+        if record.votes.is_empty() {
+            if verdict != Verdict::Approve || !record.proposal.owners.contains(&key.public()) {
+                return Err(Reason::NotAnOwner.into());
+            }
+            record.proposal.proposer = key.public();
+        }
+        let consent = record.proposal.consent(&key.public());
+        let verdict = consent.filter(|_| verdict == Verdict::Approve).unwrap_or(verdict);
+        let vote = Vote::sign(key, &record.proposal.digest(), verdict);
+        if !record.add(vote)? {
+            return Err(Reason::AlreadyVoted.into());
+        }
+        self.record = record;
+        Ok(vote)
+    }
+
+    /// The payload that hands in the proposal with all its votes.
+    #[must_use]
+    pub fn into_message(self) -> Message {
+        Message::Propose { proposal: Box::new(self.record.proposal), votes: self.record.votes }
+    }
+}

@@ -1,0 +1,234 @@
+//! The payload of a GOVERN trx.
+
+use quorate_crypto::hash::{Digest, Hasher};
+use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
+use quorate_crypto::recipient::EncryptPublicKey;
+
+use super::member::read_encrypt_key;
+use super::{Name, Proposal, Record, Verdict, Vote};
+use crate::chain::trx::is_signed_by;
+use crate::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use crate::encoding::ids::{Address, GroupId};
+use crate::mutants::{Mutant, mutated};
+
+/// The use of an invitation.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Join {
+    /// The public half of the invitation's key.
+    pub invitation: MemberPublicKey,
+    /// The new member's key.
+    pub key: MemberPublicKey,
+    /// Its encryption key.
+    pub encrypt_key: EncryptPublicKey,
+    /// The signatures of the invitation's key and of the member's.
+    pub signatures: [MemberSignature; 2],
+}
+
+impl Join {
+    fn digest(&self, group: GroupId) -> Digest {
+        let hasher = Hasher::new("quorate.join.v5").field(group.0.as_bytes());
+        let hasher = hasher.field(self.invitation.as_bytes()).field(self.key.as_bytes());
+        hasher.field(self.encrypt_key.as_bytes()).finish()
+    }
+
+    /// Makes and signs one.
+    #[must_use]
+    pub fn sign(
+        group: GroupId,
+        invitation: &MemberKey,
+        member: &MemberKey,
+        encrypt_key: EncryptPublicKey,
+    ) -> Self {
+        let signatures = [MemberSignature([0; 65]); 2];
+        let join =
+            Self { invitation: invitation.public(), key: member.public(), encrypt_key, signatures };
+        let digest = join.digest(group);
+        Self { signatures: [invitation.sign(&digest), member.sign(&digest)], ..join }
+    }
+
+    /// Whether both keys have signed it for this group.
+    #[must_use]
+    pub fn verify(&self, group: GroupId) -> bool {
+        let digest = self.digest(group);
+        is_signed_by(&self.invitation, &digest, &self.signatures[0])
+            && is_signed_by(&self.key, &digest, &self.signatures[1])
+    }
+}
+
+impl Canonical for Join {
+    of_format_5!(1 + 33 + 33 + 32 + 2 * 65);
+
+    fn write(&self, writer: &mut Writer) {
+        self.invitation.write(writer);
+        self.key.write(writer);
+        writer.raw(self.encrypt_key.as_bytes());
+        self.signatures.iter().for_each(|signature| signature.write(writer));
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Ok(Self {
+            invitation: MemberPublicKey::read(reader)?,
+            key: MemberPublicKey::read(reader)?,
+            encrypt_key: read_encrypt_key(reader.array()?)?,
+            signatures: [MemberSignature::read(reader)?, MemberSignature::read(reader)?],
+        })
+    }
+}
+
+/// An application's consent to be registered. The sender of the trx is its sponsor.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Application {
+    /// The application's key.
+    pub key: MemberPublicKey,
+    /// Its name, without the sponsor's.
+    pub name: Name,
+    /// Its signature of [`Application::digest`].
+    pub signature: MemberSignature,
+}
+
+impl Application {
+    /// What an application signs.
+    #[must_use]
+    pub fn digest(group: GroupId, sponsor: &Address, name: &Name) -> Digest {
+        let hasher = Hasher::new("quorate.application.v5").field(group.0.as_bytes());
+        hasher.field(sponsor).field(name.as_str().as_bytes()).finish()
+    }
+
+    /// Makes and signs one.
+    #[must_use]
+    pub fn sign(group: GroupId, sponsor: &Address, key: &MemberKey, name: Name) -> Self {
+        Self { key: key.public(), signature: key.sign(&Self::digest(group, sponsor, &name)), name }
+    }
+
+    /// Whether its key has signed it for this group and sponsor.
+    #[must_use]
+    pub fn verify(&self, group: GroupId, sponsor: &Address) -> bool {
+        is_signed_by(&self.key, &Self::digest(group, sponsor, &self.name), &self.signature)
+    }
+}
+
+/// The payload of a GOVERN trx, in the encoding of [`Canonical::to_bytes`].
+#[derive(Clone, PartialEq, Debug)]
+pub enum Message {
+    /// `00`: stores a proposal, or adds the new ones of these votes to the stored one.
+    Propose {
+        /// The proposal.
+        proposal: Box<Proposal>,
+        /// Votes in any order, among them the proposer's approval.
+        votes: Vec<Vote>,
+    },
+    /// `01`: a vote on a stored proposal.
+    Vote {
+        /// The id of the proposal.
+        proposal: Digest,
+        /// The vote.
+        vote: Vote,
+    },
+    /// `02`.
+    Join(Box<Join>),
+    /// `03`: the sender registers an application.
+    Register(Box<Application>),
+    /// `04`: the sender removes its application.
+    Unregister(Address),
+    /// `05`: the sender holds this generation of the group's key.
+    Holds(u32),
+}
+
+impl Message {
+    /// A proposal with the approval of its proposer, whose key this is.
+    #[must_use]
+    pub fn propose(proposer: &MemberKey, proposal: Proposal) -> Self {
+        let votes = vec![Vote::sign(proposer, &proposal.digest(), Verdict::Approve)];
+        Self::Propose { proposal: Box::new(proposal), votes }
+    }
+
+    /// The id of the proposal that it is about.
+    #[must_use]
+    pub fn proposal_id(&self) -> Option<Digest> {
+        match self {
+            Self::Propose { proposal, .. } => Some(proposal.digest()),
+            Self::Vote { proposal, .. } => Some(*proposal),
+            Self::Join(_) | Self::Register(_) | Self::Unregister(_) | Self::Holds(_) => None,
+        }
+    }
+
+    /// Checks what needs no state: the group and all signatures. The error says what is wrong.
+    pub fn verify(&self, group: GroupId, sender: &Address) -> Result<(), &'static str> {
+        let is_signed = match self {
+            Self::Propose { proposal, votes } => {
+                if proposal.group != group {
+                    return Err("the proposal is of another group");
+                }
+                let opens =
+                    |vote: &Vote| vote.key == proposal.proposer && vote.verdict == Verdict::Approve;
+                if !votes.iter().any(opens) {
+                    return Err("the proposer has not approved the proposal");
+                }
+                let id = proposal.digest();
+                votes.iter().all(|vote| vote.verify(&id))
+            }
+            Self::Vote { proposal, vote } => vote.verify(proposal),
+            Self::Join(join) => join.verify(group),
+            Self::Register(application) => application.verify(group, sender),
+            Self::Unregister(_) | Self::Holds(_) => true,
+        };
+        let is_signed = is_signed || mutated(Mutant::GovernUnsigned);
+        if is_signed { Ok(()) } else { Err("a signature in it does not verify") }
+    }
+}
+
+impl Canonical for Message {
+    of_format_5!(Record::MAX_BYTES);
+
+    fn write(&self, writer: &mut Writer) {
+        match self {
+            Self::Propose { proposal, votes } => {
+                writer.u8(0);
+                proposal.write(writer);
+                Vote::write_all(writer, votes);
+            }
+            Self::Vote { proposal, vote } => {
+                writer.u8(1);
+                proposal.write(writer);
+                vote.write(writer);
+            }
+            Self::Join(join) => {
+                writer.u8(2);
+                join.write(writer);
+            }
+            Self::Register(application) => {
+                writer.u8(3);
+                application.key.write(writer);
+                application.name.write(writer);
+                application.signature.write(writer);
+            }
+            Self::Unregister(address) => {
+                writer.u8(4);
+                writer.raw(address);
+            }
+            Self::Holds(generation) => {
+                writer.u8(5);
+                writer.u32(*generation);
+            }
+        }
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Ok(match reader.u8()? {
+            0 => Self::Propose {
+                proposal: Box::new(Proposal::read(reader)?),
+                votes: Vote::read_all(reader)?,
+            },
+            1 => Self::Vote { proposal: Digest::read(reader)?, vote: Vote::read(reader)? },
+            2 => Self::Join(Box::new(Join::read(reader)?)),
+            3 => Self::Register(Box::new(Application {
+                key: MemberPublicKey::read(reader)?,
+                name: Name::read(reader)?,
+                signature: MemberSignature::read(reader)?,
+            })),
+            4 => Self::Unregister(reader.array()?),
+            5 => Self::Holds(reader.u32()?),
+            _ => return Err(CodecError::Invalid("kind of GOVERN payload")),
+        })
+    }
+}

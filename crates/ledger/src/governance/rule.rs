@@ -1,0 +1,116 @@
+//! The rules for the values of maps, as [`RULES`] stores them.
+
+use std::fmt;
+
+use super::maps::{RULES, rule_key};
+use super::quoted;
+use crate::encoding::codec::{CodecError, Reader, Writer};
+use crate::encoding::limits::{MAX_KEY, MAX_PROPOSAL};
+use crate::parallel::Title;
+use crate::state::Maps;
+
+/// The keys that a rule judges.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Coverage {
+    /// The name of a map, or [`Self::ALL_MAPS`]. For a parallel chain its title and `/` come first.
+    pub map: String,
+    /// How the keys begin.
+    pub prefix: String,
+}
+
+impl Coverage {
+    /// The map's name in the rule for all of the group's own maps.
+    pub const ALL_MAPS: &str = "*";
+
+    /// All keys of all maps.
+    #[must_use]
+    pub fn all() -> Self {
+        Self { map: Self::ALL_MAPS.to_owned(), prefix: String::new() }
+    }
+
+    /// The rule's key in [`RULES`].
+    #[must_use]
+    pub fn row(&self) -> Vec<u8> {
+        rule_key(&self.map, self.prefix.as_bytes())
+    }
+
+    /// The parallel chain that it names, and the same keys as that chain names them.
+    #[must_use]
+    pub fn chain(&self) -> Option<(Title, Self)> {
+        let (title, map) = self.map.split_once('/')?;
+        Some((title.parse().ok()?, Self { map: map.to_owned(), prefix: self.prefix.clone() }))
+    }
+
+    /// The reverse of [`Self::chain`].
+    #[must_use]
+    pub fn in_chain(self, title: &Title) -> Self {
+        Self { map: format!("{title}/{}", self.map), ..self }
+    }
+
+    /// The reverse of [`Self::row`].
+    #[must_use]
+    pub fn of_row(row: &[u8]) -> Option<Self> {
+        let (length, rest) = row.split_first()?;
+        let (map, prefix) = str::from_utf8(rest).ok()?.split_at_checked(usize::from(*length))?;
+        Some(Self { map: map.to_owned(), prefix: prefix.to_owned() })
+    }
+}
+
+impl fmt::Display for Coverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (&self.map[..], &self.prefix[..]) {
+            (Self::ALL_MAPS, "") => f.write_str("all maps"),
+            (map, "") => write!(f, "map {}", quoted(map)),
+            (map, prefix) => write!(f, "map {} and prefix {}", quoted(map), quoted(prefix)),
+        }
+    }
+}
+
+/// The value in [`RULES`] of an expression. It has no flag.
+#[must_use]
+pub fn rule_value(expression: &str) -> Vec<u8> {
+    [&[0], expression.as_bytes()].concat()
+}
+
+/// The expression in a value of [`RULES`].
+#[must_use]
+pub fn rule_expression(value: &[u8]) -> Option<&str> {
+    str::from_utf8(value.strip_prefix(&[0])?).ok()
+}
+
+/// The rules in force, with their expressions.
+pub fn rules(state: &dyn Maps) -> impl Iterator<Item = (Coverage, String)> {
+    let rows = state.range(RULES, &[]);
+    rows.filter_map(|(row, value)| {
+        Coverage::of_row(&row).zip(rule_expression(&value).map(str::to_owned))
+    })
+}
+
+/// Writes the fields of act 9.
+pub(super) fn write(writer: &mut Writer, coverage: &Coverage, expression: Option<&str>) {
+    writer.bytes(&coverage.row());
+    writer.option(expression, |writer, expression| writer.bytes(&rule_value(expression)));
+}
+
+/// Reads the fields of act 9.
+pub(super) fn read(reader: &mut Reader<'_>) -> Result<(Coverage, Option<String>), CodecError> {
+    let coverage = Coverage::of_row(reader.bytes("keys of a rule", MAX_KEY)?);
+    let expression = reader.option(|reader| {
+        let expression = rule_expression(reader.bytes("rule", MAX_PROPOSAL)?);
+        expression.map(str::to_owned).ok_or(CodecError::Invalid("rule"))
+    })?;
+    Ok((coverage.ok_or(CodecError::Invalid("keys of a rule"))?, expression))
+}
+
+/// What act 9 does.
+pub(super) fn words(coverage: &Coverage, expression: Option<&str>) -> String {
+    let (keys, limit) = match coverage.chain() {
+        Some((title, within)) => (format!("{within} of the parallel chain {title}"), ""),
+        None if *coverage == Coverage::all() => {
+            (coverage.to_string(), " It does not cover the maps of parallel chains.")
+        }
+        None => (coverage.to_string(), ""),
+    };
+    let Some(expression) = expression else { return format!("Delete the rule for {keys}.") };
+    format!("Set the rule for {keys}: each write must satisfy {}.{limit}", quoted(expression))
+}

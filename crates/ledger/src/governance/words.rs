@@ -1,0 +1,226 @@
+//! What a proposal does, in words that follow from its acts alone.
+//!
+//! An owner approves what it reads here. So the words name every field that has an effect, and each text of the
+//! proposer stands in quotes as ASCII: it can neither steer a terminal nor pass for a sentence of the program.
+
+mod items;
+
+use std::collections::BTreeMap;
+
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::MemberPublicKey;
+
+use super::{Act, Invitation, Member, Name, Owners, Proposal, Role, quoted, readers};
+use crate::chain::consensus_change::Contract;
+use crate::chain::trx::Sender;
+use crate::encoding::ids::Address;
+use crate::encoding::proto::ChangeConsensusReq;
+use crate::state::Maps;
+
+/// Where the names of members come from.
+#[derive(Clone, Copy, Debug)]
+pub enum Names<'a> {
+    /// From the group's state.
+    State(&'a dyn Maps),
+    /// From a file that anybody may have written. The key stands beside each name.
+    Claimed(&'a BTreeMap<MemberPublicKey, Name>),
+}
+
+impl Names<'_> {
+    fn find(&self, address: &Address) -> Option<String> {
+        match self {
+            Self::State(state) => readers::name_of(*state, address).map(|name| quoted(&name)),
+            Self::Claimed(names) => {
+                let (key, name) = names.iter().find(|(key, _)| key.address() == *address)?;
+                Some(format!("{} (key {key})", quoted(name.as_str())))
+            }
+        }
+    }
+
+    /// The name of a key's member in quotes, or else the key.
+    #[must_use]
+    pub fn key(&self, key: &MemberPublicKey) -> String {
+        self.find(&key.address()).unwrap_or_else(|| format!("key {key}"))
+    }
+
+    fn address(&self, address: &Address) -> String {
+        self.find(address).unwrap_or_else(|| format!("address 0x{}", hex::encode(address)))
+    }
+
+    /// For a key or an address as quorum's messages have it.
+    fn text(&self, text: &str) -> String {
+        match Sender::parse(text) {
+            Some(sender @ Sender::Address(_)) => self.address(&readers::address_of(&sender)),
+            _ => {
+                text.parse().map_or_else(|_| format!("no key: {}", quoted(text)), |k| self.key(&k))
+            }
+        }
+    }
+}
+
+fn list(items: impl IntoIterator<Item = String>) -> String {
+    let items: Vec<_> = items.into_iter().collect();
+    if items.is_empty() { "nobody".to_owned() } else { items.join(", ") }
+}
+
+/// A time as `2026-01-31 23:59:59 UTC`.
+fn date(nanoseconds: i64) -> String {
+    let seconds = nanoseconds.max(0) / 1_000_000_000;
+    let (mut days, second) = (seconds / 86_400, seconds % 86_400);
+    let (mut year, mut month) = (1970, 1);
+    loop {
+        let length = match month {
+            2 => 28 + i64::from(year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)),
+            4 | 6 | 9 | 11 => 30,
+            _ => 31,
+        };
+        if days < length {
+            break;
+        }
+        days -= length;
+        (year, month) = if month == 12 { (year + 1, 1) } else { (year, month + 1) };
+    }
+    let (day, hour, minute) = (days + 1, second / 3_600, second / 60 % 60);
+    format!("{year}-{month:02}-{day:02} {hour:02}:{minute:02}:{:02} UTC", second % 60)
+}
+
+/// What a proposal does: one text for each act, in their order.
+#[must_use]
+pub fn words(proposal: &Proposal, names: &Names<'_>) -> Vec<String> {
+    let mut owners = Some(proposal.owners.clone());
+    let describe = |act: &Act| match act {
+        Act::Item(item) => items::words(item, proposal.group, names),
+        Act::Change(request) => change(request, names),
+        Act::Owners(next) => {
+            owners = Some(next.clone());
+            format!("Make the owners {}. Open invitations end.", of_owners(next, names))
+        }
+        Act::Invite { invitation, .. } => invite(invitation),
+        Act::Admit(member) => admit(member, names),
+        Act::Remove(address) => remove(address, &mut owners, names),
+        Act::NewKey { generation, key } => format!(
+            "Replace the group key by generation {generation}, for {}. Whoever has written the \
+             proposal or its draft knows that key.",
+            list(key.wraps.iter().map(|(address, _)| names.address(address)))
+        ),
+        Act::Close => "Close the group for ever: only members write and are served, and only \
+                       partners order."
+            .to_owned(),
+        Act::Quota { account, bytes } => {
+            let whose = account.map_or_else(
+                || "the default quota".to_owned(),
+                |account| format!("the quota of {}", names.address(&account)),
+            );
+            bytes.map_or_else(
+                || format!("Delete {whose}."),
+                |n| format!("Set {whose} to {n} bytes."),
+            )
+        }
+        Act::Rule { coverage, expression } => super::rule::words(coverage, expression.as_deref()),
+        Act::Nodes { trust, retire } => nodes(trust, retire),
+    };
+    proposal.acts.iter().map(describe).collect()
+}
+
+fn of_owners(owners: &Owners, names: &Names<'_>) -> String {
+    let (needed, count) = (owners.needed(), owners.keys().len());
+    let rule = if owners.threshold() == 0 { "always more than half" } else { "a fixed number" };
+    let keys = list(owners.keys().iter().map(|key| names.key(key)));
+    format!("{keys}, of whom {needed} of {count} must approve ({rule})")
+}
+
+fn rights(role: Role) -> &'static str {
+    match role {
+        Role::Partner => "reads, writes and can order blocks",
+        Role::Writer | Role::Application => "reads and writes",
+        Role::Reader => "reads",
+    }
+}
+
+fn invite(Invitation { role, name, expiry, bound_to }: &Invitation) -> String {
+    let owns = if *role == Role::Partner { ", and becomes an owner" } else { "" };
+    let who = bound_to.map_or_else(
+        || "Whoever has the invitation can use it, also the proposer".to_owned(),
+        |key| format!("Only key {key} can use the invitation"),
+    );
+    format!(
+        "Invite {} as {role}, who {}{owns}. {who}, once, until {}. It replaces an open invitation \
+         with this name.",
+        quoted(name.as_str()),
+        rights(*role),
+        date(*expiry)
+    )
+}
+
+fn admit(member: &Member, names: &Names<'_>) -> String {
+    let Member { key, role, name, .. } = member;
+    let encrypt_key = member.encrypt_key.map(|key| key.to_string()).unwrap_or_default();
+    let known = names.find(&key.address()).map(|name| format!(", now {name},")).unwrap_or_default();
+    // Nobody knows such a key by sight, so a change of the role could hide that it is another.
+    let is_other = |before: Member| before.encrypt_key != member.encrypt_key;
+    let replaces = match names {
+        Names::State(state) if readers::member(*state, &key.address()).is_some_and(is_other) => {
+            " This replaces its encryption key: whoever has the new one gets the group keys in its \
+             place."
+        }
+        Names::State(_) => "",
+        Names::Claimed(_) => " A file cannot show whether that is its own encryption key.",
+    };
+    format!(
+        "Make key {key}{known} the {role} {}, who {}. Group keys are encrypted for it to \
+         {encrypt_key}.{replaces}",
+        quoted(name.as_str()),
+        rights(*role)
+    )
+}
+
+/// `owners` are those before the act, and become those after it.
+fn remove(address: &Address, owners: &mut Option<Owners>, names: &Names<'_>) -> String {
+    let next = owners.as_ref().and_then(|owners| owners.without(address));
+    let rest = match &next {
+        next if next == owners => String::new(),
+        Some(next) => {
+            format!(" The owners are then {}.", of_owners(next, names))
+        }
+        None => " It is the last owner, so this cannot take effect.".to_owned(),
+    };
+    *owners = next;
+    format!(
+        "Remove {} from the group for ever, with its applications.{rest} Open invitations end.",
+        names.address(address)
+    )
+}
+
+fn change(request: &ChangeConsensusReq, names: &Names<'_>) -> String {
+    let Contract { protocol, format, blanked } = Contract::of(request);
+    let mut terms = vec![
+        format!(
+            "the producers {}",
+            list(request.producer_pubkey_list.iter().map(|k| names.text(k)))
+        ),
+        format!("epochs of {} ms", request.trx_epoch_tick_len_in_ms),
+        format!("the first epoch {}", request.start_from_epoch),
+    ];
+    terms.extend(protocol.map(|protocol| format!("the protocol {}", protocol.name())));
+    terms.extend(format.map(|format| format!("block format {format}")));
+    terms.extend((blanked > 0).then(|| format!("a history without the blocks up to {blanked}")));
+    format!(
+        "Change the consensus to {}. {} runs this change (number {}), for {} rounds of {} ms.",
+        terms.join("; "),
+        names.text(&request.sender_pubkey),
+        request.nonce,
+        request.agreement_tick_count,
+        request.agreement_tick_len_in_ms
+    )
+}
+
+fn nodes(trust: &[Digest], retire: &[Digest]) -> String {
+    let all = |nodes: &[Digest]| list(nodes.iter().map(|node| format!("node {node}")));
+    let trusts = format!("Trust {}: a trusted node gets all keys of the service.", all(trust));
+    match (trust.is_empty(), retire.is_empty()) {
+        (true, true) => "Give up the change of the nodes that is under way.".to_owned(),
+        (false, true) => trusts,
+        (true, false) => format!("Retire {}.", all(retire)),
+        (false, false) => format!("{trusts} Then retire {}.", all(retire)),
+    }
+}

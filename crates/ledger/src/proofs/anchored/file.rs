@@ -1,0 +1,105 @@
+//! The JSON file of a proof, and the order of its checks.
+
+use serde::{Deserialize, Serialize};
+
+use super::basis::Ground;
+use super::{Facts, Proof, ProvedClaim};
+use crate::chain::anchor::{Anchor, AnchorKind};
+use crate::chain::heads::{Heads, HeadsError};
+use crate::encoding::ids::GroupId;
+use crate::proofs::encoded::check_label;
+use crate::proofs::tlog::Cosigned;
+use crate::proofs::{Encoded, Level, ProofError, Trust};
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+enum Kind {
+    #[serde(rename = "quorate.proof.v5")]
+    Proof,
+}
+
+/// The file of a [`Proof`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ProofFile {
+    kind: Kind,
+    /// The group, for readers of the file.
+    pub group_id: Option<String>,
+    /// The proof.
+    #[serde(default)]
+    pub proof: Encoded<Proof>,
+    /// The producers' heads for a verifier's nonce. They mean nothing to another verifier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub heads: Option<Encoded<Heads>>,
+    /// A checkpoint that witnesses have cosigned, and the place of the claim's block in it.
+    #[serde(flatten)]
+    pub cosigned: Cosigned,
+}
+
+impl ProofFile {
+    /// The field `kind` of such a file.
+    pub const KIND: &str = "quorate.proof.v5";
+
+    /// The file of a proof.
+    #[must_use]
+    pub fn new(group: GroupId, proof: &Proof) -> Self {
+        let (group_id, proof) = (Some(group.to_string()), Encoded::new(proof));
+        Self { kind: Kind::Proof, group_id, proof, heads: None, cosigned: Cosigned::default() }
+    }
+
+    /// Verifies the proof, and opens what it discloses.
+    pub fn check(&self, trust: &Trust) -> Result<ProvedClaim, ProofError> {
+        let heads = self.heads.as_ref().filter(|_| trust.nonce.is_some());
+        let heads = heads.map(|heads| heads.decode("heads")).transpose()?;
+        let mut proved = self.proof.decode("proof")?.check(trust, heads.as_ref())?;
+        check_label("group_id", self.group_id.as_deref(), proved.block.group.to_string())?;
+        if let Some(witnesses) = &trust.witnesses {
+            let block = &proved.block;
+            proved.standing.cosigners =
+                witnesses.check(&self.cosigned, block.group, (block.id, &block.hash()))?;
+        }
+        Ok(proved)
+    }
+}
+
+impl Proof {
+    /// What the claim says about the block that the proof names. It does not check that the ledger has that block.
+    pub fn claimed(&self) -> Result<Facts, ProofError> {
+        self.claim.check(self.basis.block(), None)
+    }
+
+    fn check(&self, trust: &Trust, heads: Option<&Heads>) -> Result<ProvedClaim, ProofError> {
+        let Ground { mut standing, view } = self.basis.check(trust)?;
+        let (block, header) = (self.basis.block(), self.basis.header());
+        // The age is that of the claim's block: a node could put an old value under a new header.
+        match trust.nonce.zip(heads) {
+            Some((nonce, heads)) => {
+                let view = view.as_ref().ok_or(HeadsError::View(block.id))?;
+                standing.time = heads.check(view, &nonce, block)?;
+            }
+            None => trust.check_age(Some(block.timestamp))?,
+        }
+        let facts = self.claim.check(block, trust.group.as_ref().map(|group| &group.cipher_key))?;
+        if let Some((max_age, time)) = trust.max_age.zip(facts.earlier_time(block)) {
+            max_age.check(Some(time))?;
+        }
+        let is_later = trust.anchor.is_none_or(|anchor| anchor.head < header.id);
+        let may_move = is_later && standing.level != Level::Signed;
+        let anchor = view.as_ref().filter(|_| may_move).map(|view| Anchor {
+            kind: AnchorKind::History,
+            group: header.group,
+            view: view.number,
+            view_digest: view.digest(),
+            head: header.id,
+            head_hash: header.hash(),
+        });
+        let genesis = self.basis.genesis().filter(|_| trust.anchor.is_none()).cloned();
+        Ok(ProvedClaim {
+            genesis,
+            block: block.clone(),
+            header: header.clone(),
+            standing,
+            view,
+            anchor,
+            facts,
+        })
+    }
+}

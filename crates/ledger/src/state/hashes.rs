@@ -1,0 +1,50 @@
+//! The hashes of the state tree.
+//!
+//! The tree is the sparse Merkle tree of Diem, with the domains of the crate `jmt`, so both give the
+//! same roots. The bits of a key's hash lead from the root to its leaf. A subtree without leaves
+//! has the hash [`EMPTY`], and a subtree with one leaf has the hash of that leaf.
+
+use quorate_crypto::hash::{Digest, sha256, sha256_concat};
+
+use crate::mutants::{Mutant, mutated};
+
+/// The hash of a subtree without leaves.
+pub(super) const EMPTY: Digest = Digest(*b"SPARSE_MERKLE_PLACEHOLDER_HASH__");
+
+/// The position of a key in the tree.
+pub(crate) fn key_hash(map: &str, key: &[u8]) -> Digest {
+    let length = u32::try_from(map.len()).unwrap_or(u32::MAX);
+    let length = if mutated(Mutant::StateNamesJoined) { 0 } else { length };
+    sha256_concat(&[&length.to_be_bytes(), map.as_bytes(), key])
+}
+
+/// The hash of a subtree with at least two leaves. The spelling of the domain is that of `jmt`.
+pub(super) fn node_hash(left: &Digest, right: &Digest) -> Digest {
+    sha256_concat(&[b"JMT::IntrnalNode", &left.0, &right.0])
+}
+
+/// Whether the path of a key turns right at `depth`. The root has depth 0.
+pub(super) const fn turns_right(key: &Digest, depth: usize) -> bool {
+    key.0[depth / 8] & (0x80 >> (depth % 8)) != 0
+}
+
+/// An entry of the state, as the tree has it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Leaf {
+    /// Hash of the map's name and the key.
+    pub key: Digest,
+    /// Hash of the value.
+    pub value: Digest,
+}
+
+impl Leaf {
+    /// The leaf of an entry.
+    #[must_use]
+    pub fn of(map: &str, key: &[u8], value: &[u8]) -> Self {
+        Self { key: key_hash(map, key), value: sha256(value) }
+    }
+
+    pub(super) fn hash(&self) -> Digest {
+        sha256_concat(&[b"JMT::LeafNode", &self.key.0, &self.value.0])
+    }
+}

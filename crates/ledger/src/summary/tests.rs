@@ -1,6 +1,0 @@
-//! Views, certificates, blocks and heads of format 5 together.
-
-mod blocks;
-mod certificates;
-mod links;
-mod vectors;
