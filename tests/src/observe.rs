@@ -8,7 +8,7 @@ use quorate_cli::wait::{Polled, until};
 use quorate_client::calls::bulk::put_line;
 use quorate_client::calls::kv::Condition;
 use quorate_client::{Api, KvApi};
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::encoding::ids::TrxId;
 use serde_json::{Value, json};
 
 /// A step that takes longer than this has failed.

@@ -14,7 +14,7 @@ use base64::engine::general_purpose::STANDARD;
 use futures::StreamExt as _;
 use quorate_crypto::ec::EcKey;
 use quorate_crypto::x509::{Validity, issue_node, issue_service};
-use quorate_ledger::seed::Seed;
+use quorate_ledger::chain::seed::Seed;
 use quorate_tests::prelude::*;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

@@ -5,7 +5,7 @@ use std::io::Write as _;
 
 use quorate_cli::cluster::same_blocks;
 use quorate_lab::bench::signed::{PostTemplate, Signed, posts};
-use quorate_ledger::seed::Seed;
+use quorate_ledger::chain::seed::Seed;
 use quorate_tests::prelude::*;
 use tokio::task::JoinSet;
 use uuid::Uuid;

@@ -10,7 +10,7 @@ use quorate_cli::output::text;
 use quorate_client::KvApi;
 use quorate_client::answers::bulk::WrittenLine;
 use quorate_client::answers::kv::TxStatus;
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::encoding::ids::TrxId;
 use quorate_tests::prelude::*;
 use reqwest::Method;
 

@@ -4,9 +4,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_cli::output::text;
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::seed::Seed;
-use quorate_ledger::trx::{self, TrxType};
+use quorate_ledger::chain::seed::Seed;
+use quorate_ledger::chain::trx::{self, TrxType};
+use quorate_ledger::encoding::ids::TrxId;
 use quorate_tests::prelude::*;
 
 use super::late::{reaches, status};

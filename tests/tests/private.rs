@@ -7,9 +7,9 @@ use quorate_cli::cluster::GroupNode;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::recipient::EncryptKey;
 use quorate_lab::bench::signed::sign;
-use quorate_ledger::announce::{self, Announcement};
-use quorate_ledger::proto::{ActionType, AnnounceType, TrxType};
-use quorate_ledger::trx::encrypt_payload;
+use quorate_ledger::chain::announce::{self, Announcement};
+use quorate_ledger::chain::trx::encrypt_payload;
+use quorate_ledger::encoding::proto::{ActionType, AnnounceType, TrxType};
 use quorate_tests::prelude::*;
 
 /// A private group. `p1` is the owner's node, and `u1`, `u2`, ... are the other members.

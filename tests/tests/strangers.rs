@@ -10,12 +10,12 @@ use prost::Message as _;
 use quorate_cli::output::text;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::chain::seed::Seed;
+use quorate_ledger::chain::trx;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, TrxType};
 use quorate_ledger::proofs::Trust;
-use quorate_ledger::proofs::proof::{Facts, ProofFile, ProvedClaim};
-use quorate_ledger::proto::{MapWrite, MapWriteBatch, TrxType};
-use quorate_ledger::seed::Seed;
-use quorate_ledger::trx;
+use quorate_ledger::proofs::anchored::{Facts, ProofFile, ProvedClaim};
 use quorate_tests::prelude::*;
 
 /// A `bft` group of format 5 that the first of these nodes owns and orders.

@@ -80,7 +80,7 @@ async fn commands_and_websockets_work_over_tls_for_those_who_trust_the_authority
     let _ = timeout(LIMIT, wrong.read_to_end(&mut Vec::new())).await.expect("the node closes it");
 
     let made = json_of(&run("group create --name safe --consensus bft --output json"));
-    let seed = quorate_ledger::seed::Seed::parse(made["seed"].as_str().expect("a seed"));
+    let seed = quorate_ledger::chain::seed::Seed::parse(made["seed"].as_str().expect("a seed"));
     assert!(seed.expect("a seed").urls[0].base.starts_with("https://"), "{made}");
     // Longer than what a connection buffers, in both directions.
     let value = "v".repeat(100_000);

@@ -301,8 +301,10 @@ async fn groups_that_witness_each_other_become_idle_and_a_liar_frames_nobody() {
     let genuine = shown(&api, &format!("kv get public:witness.records {key} --group {other}"));
     assert!(genuine.contains("certificate") && !genuine.contains("secret"), "{genuine}");
     let mut lie =
-        quorate_ledger::witness::Record::read(genuine.trim().as_bytes()).expect("a record");
-    let quorate_ledger::witness::Head::Blocks(heads) = &mut lie.head else { panic!("{genuine}") };
+        quorate_ledger::proofs::witness::Record::read(genuine.trim().as_bytes()).expect("a record");
+    let quorate_ledger::proofs::witness::Head::Blocks(heads) = &mut lie.head else {
+        panic!("{genuine}")
+    };
     heads[0].header.timestamp += 1;
     (heads[0].hash, heads[0].certificate.hash) = (heads[0].header.hash(), heads[0].header.hash());
     let lie = String::from_utf8(lie.to_json()).expect("JSON");

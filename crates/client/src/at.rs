@@ -4,7 +4,7 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-use quorate_ledger::proofs::proof::PastFacts;
+use quorate_ledger::proofs::anchored::PastFacts;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use quorate_client::stream::FollowError;
 use quorate_client::{Api, group};
-use quorate_ledger::anchor::Anchor;
+use quorate_ledger::chain::anchor::Anchor;
 use tokio::time::Instant;
 
 use self::ledger::Ledger;

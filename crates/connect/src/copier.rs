@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use quorate_client::stream::{Event, EventKind, FollowError, Follower, Offset};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 
 use crate::error::{Error, Result, SinkError, lasting, passing};
 use crate::limits::{MAX_BATCH_BYTES, MAX_BATCH_EVENTS};

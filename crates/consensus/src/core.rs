@@ -10,12 +10,12 @@ use std::sync::Arc;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::checkpoint::Segments;
-use quorate_ledger::ids::{BlockId, Epoch};
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::{BlockId, Epoch};
 use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::state::checkpoint::Segments;
 use quorate_ledger::state::file::StateFiles;
 use quorate_ledger::state::{KeptState, State};
-use quorate_ledger::view::View;
 use rand_chacha::ChaCha20Rng;
 
 use crate::evidence::Evidence;

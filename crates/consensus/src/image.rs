@@ -13,9 +13,9 @@ mod standard;
 use std::sync::Arc;
 
 pub use quorate_derive::Image;
-use quorate_ledger::blob::{Blob, Source as _};
-use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::state::State;
+use quorate_ledger::state::blob::{Blob, Source as _};
 
 /// A [`Saver`] keeps shared bytes of this length and more by reference, because that is faster than
 /// a copy.

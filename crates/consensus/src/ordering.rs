@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::{NodeIndex, Threshold};
-use quorate_ledger::ids::Epoch;
-use quorate_ledger::view::{Protocol, View};
+use quorate_ledger::chain::view::{Protocol, View};
+use quorate_ledger::encoding::ids::Epoch;
 
 use crate::core::{Core, Env, Event, Leadership, Message, ProposalDemand, Setup, Step, Verified};
 use crate::evidence::{Evidence, Fault};
@@ -226,7 +226,7 @@ impl Message for OrderingMessage {
 
 #[cfg(test)]
 mod tests {
-    use quorate_ledger::ids::Epoch;
+    use quorate_ledger::encoding::ids::Epoch;
 
     use super::*;
     use crate::honeybadger::message::EpochMessage;

@@ -8,7 +8,7 @@ use std::{fs, io};
 
 use miniz_oxide::{deflate, inflate};
 use quorate_crypto::hash::sha256;
-use quorate_ledger::codec::{Reader, Writer};
+use quorate_ledger::encoding::codec::{Reader, Writer};
 
 /// Bounds the inputs in one file, and with them the time of `make test`.
 const PACKED_INPUTS: usize = 96;

@@ -6,7 +6,7 @@ mod picture;
 use quorate_cli::args::PlanArgs;
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::{Report, print_note, progress, table};
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::view::Protocol;
 use quorate_simulator::whatif::costs::Costs;
 use quorate_simulator::whatif::{Demand, Prediction, Scenario, predict};
 use quorate_simulator::world::conditions::Conditions;

@@ -34,7 +34,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use quorate_client::answers::operations::ArchivedGroup;
-use quorate_ledger::ids::{BlockId, GroupId};
+use quorate_ledger::encoding::ids::{BlockId, GroupId};
 
 use self::parts::Parts;
 use self::place::ArchiveStore;

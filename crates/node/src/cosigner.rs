@@ -10,8 +10,8 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use quorate_client::answers::own::{CosignedHead, WitnessedLog};
-use quorate_ledger::limits::MAX_NOTE_NAME;
-use quorate_ledger::tlog::{
+use quorate_ledger::encoding::limits::MAX_NOTE_NAME;
+use quorate_ledger::proofs::tlog::{
     KeyError, KeyKind, NoteSigner, Refusal, SignatureLine, Submission, TreeHead, VerifierKey,
 };
 use serde::{Deserialize, Serialize};

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_storage::disk::RealDisk;
 use quorate_storage::private_file;
 use quorate_storage::vault::has_other_key;
@@ -305,7 +305,7 @@ impl Files {
 mod tests {
     use std::path::Path;
 
-    use quorate_ledger::ids::GroupId;
+    use quorate_ledger::encoding::ids::GroupId;
 
     use super::{DataDirError, Files, GroupRecord, claim};
     use crate::config::Secret;

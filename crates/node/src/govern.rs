@@ -12,9 +12,8 @@ use std::collections::BTreeMap;
 use quorate_client::answers::consortium::{NamedKey, Owners as ShownOwners, Ownership};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
-use quorate_ledger::govern::{self, Owners, Record};
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::keyring;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::governance::{self, Owners, Record, keys};
 use quorate_ledger::state::State;
 use quorate_replica::blocks::api::Reply;
 use quorate_replica::blocks::govern::Request;
@@ -69,16 +68,16 @@ impl Governance {
         Ok(Self { waiting, ..Self::new(group, state, Some(&view)) })
     }
 
-    fn new(group: &Hosted, state: State, view: Option<&quorate_ledger::view::View>) -> Self {
+    fn new(group: &Hosted, state: State, view: Option<&quorate_ledger::chain::view::View>) -> Self {
         let founder = group.descriptor().owner;
         let producers = view.into_iter().flat_map(|view| &view.producers);
         Self {
             group: group.id(),
             founder,
             own: group.keys().member.public(),
-            owners: govern::owners_or(&state, &founder),
+            owners: governance::owners_or(&state, &founder),
             producers: producers.map(|producer| producer.member).collect(),
-            has_proposals: view.is_some_and(|view| view.format.has_history()),
+            has_proposals: view.is_some_and(|view| view.format.has_governance()),
             state,
             waiting: BTreeMap::new(),
         }
@@ -104,14 +103,14 @@ impl Governance {
 
     /// The producers of the view in force that were removed, or are no partners of a closed group.
     pub fn barred_producers(&self) -> impl Iterator<Item = &MemberPublicKey> {
-        self.producers.iter().filter(|key| !govern::may_order(&self.state, key))
+        self.producers.iter().filter(|key| !governance::may_order(&self.state, key))
     }
 
     /// The generation of the group's key that is not in force yet, and the producers for which it waits.
     #[must_use]
     pub fn waiting_key(&self) -> Option<(u32, Vec<MemberPublicKey>)> {
-        let generation = keyring::waiting_generation(&self.state)?;
-        Some((generation, keyring::awaited(&self.state, &self.producers)))
+        let generation = keys::waiting_generation(&self.state)?;
+        Some((generation, keys::awaited(&self.state, &self.producers)))
     }
 
     /// The key for answers that have room for one owner: the founder as long as it is an owner.

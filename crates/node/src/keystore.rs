@@ -25,7 +25,7 @@ use quorate_crypto::member::MemberKey;
 use quorate_crypto::recipient::{
     EncryptKey, RecipientError, open_with_password, seal_with_password,
 };
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_storage::private_file;
 use serde::{Deserialize, Serialize};
 

@@ -18,11 +18,11 @@ use std::time::Instant;
 use arc_swap::ArcSwapOption;
 use futures::future::LocalBoxFuture;
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::format::Format;
-use quorate_ledger::group::Encryption;
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::seed::{ChainUrl, Seed, SeedError};
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::group::Encryption;
+use quorate_ledger::chain::seed::{ChainUrl, Seed, SeedError};
+use quorate_ledger::chain::view::Protocol;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_p2p::{Network, NetworkError, Settings};
 use tokio::sync::{SetOnce, broadcast};
 

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use quorate_client::answers::operations::{CreatedToken, ListedToken};
 use quorate_crypto::mac::MacKey;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 

@@ -12,8 +12,8 @@ use std::thread::JoinHandle;
 use std::time::Instant;
 
 use parking_lot::{Condvar, Mutex};
-use quorate_ledger::audience::{Audience, Credential};
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::governance::audience::{Audience, Credential};
 use quorate_p2p::{Incoming, Network, PacketSource, Verdict};
 use quorate_replica::api::PeerRef;
 use quorate_replica::blocks::api::Input;

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use libp2p::{Multiaddr, PeerId};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -268,7 +268,7 @@ mod tests {
     use std::fs;
 
     use libp2p::{Multiaddr, PeerId};
-    use quorate_ledger::ids::GroupId;
+    use quorate_ledger::encoding::ids::GroupId;
 
     use super::{Book, MAX_BOOK_PEERS, PeerKind, write};
 

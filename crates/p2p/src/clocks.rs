@@ -11,8 +11,8 @@ use std::thread::JoinHandle;
 
 use libp2p::PeerId;
 use parking_lot::Mutex;
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::trx::MAX_CLOCK_ERROR_NS;
+use quorate_ledger::chain::trx::MAX_CLOCK_ERROR_NS;
+use quorate_ledger::encoding::ids::GroupId;
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use libp2p::PeerId;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::sha256;
-use quorate_ledger::audience::{Audience, Credential, key_proof};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::governance::audience::{Audience, Credential, key_proof};
 
 use crate::presence::Presence;
 use crate::swarm::SwarmCommand;

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use libp2p::PeerId;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 
 use crate::frame::{Frame, FrameKind};
 use crate::links::Class;

@@ -16,7 +16,7 @@
 use std::sync::Arc;
 
 use futures::{AsyncRead, AsyncReadExt as _};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use uuid::Uuid;
 
 pub use crate::limits::MAX_PAYLOAD;
@@ -142,7 +142,7 @@ mod tests {
     use super::{Frame, FrameError, FrameKind, MAX_PAYLOAD, PART, read_head, read_part};
     use futures::executor::block_on;
     use futures::io::Cursor;
-    use quorate_ledger::ids::GroupId;
+    use quorate_ledger::encoding::ids::GroupId;
     use uuid::Uuid;
 
     async fn read_payload(

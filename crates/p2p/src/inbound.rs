@@ -19,7 +19,7 @@ use libp2p::{PeerId, Stream};
 use libp2p_stream::IncomingStreams;
 use metrics::Counter;
 use parking_lot::Mutex;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 

@@ -73,7 +73,7 @@ use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, PeerId};
 use parking_lot::{Mutex, RwLock};
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use book::Book;

@@ -383,7 +383,7 @@ fn dropped(why: &'static str) {
 
 #[cfg(test)]
 mod tests {
-    use quorate_ledger::ids::GroupId;
+    use quorate_ledger::encoding::ids::GroupId;
 
     use super::*;
     use crate::limits::{MAX_BUFFERED_BYTES, RESERVE_OF_PEERS};

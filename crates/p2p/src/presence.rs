@@ -14,7 +14,7 @@ use libp2p::{Multiaddr, PeerId};
 use prost::Message as _;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 
 use crate::Report;
 pub use crate::limits::MAX_ITEM;
@@ -41,7 +41,7 @@ struct Wire {
     /// The sender's [`Report`]. Like the clock, it counts only if the peer sends its own item.
     #[prost(message, optional, tag = "8")]
     report: Option<Report>,
-    /// The sender's [proof of the key](quorate_ledger::audience::key_proof). It counts only with its own item, too.
+    /// The sender's [proof of the key](quorate_ledger::governance::audience::key_proof). It counts only with its own item, too.
     #[prost(bytes = "vec", optional, tag = "9")]
     key_proof: Option<Vec<u8>>,
 }
@@ -264,7 +264,7 @@ mod tests {
     use super::{MAX_PRESENT_MEMBERS, Presence, PresenceTable, PresenceUpdate};
     use libp2p::{Multiaddr, PeerId};
     use quorate_crypto::member::MemberKey;
-    use quorate_ledger::ids::GroupId;
+    use quorate_ledger::encoding::ids::GroupId;
     use uuid::Uuid;
 
     fn key(n: u16) -> MemberKey {

@@ -9,7 +9,7 @@ use std::io::ErrorKind;
 use libp2p::swarm::DialError;
 use libp2p::{Multiaddr, PeerId, TransportError};
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 
 use crate::limits::{MAX_CONTACTS, MAX_ERROR_TEXT};
 use crate::transport::UNRESOLVED;

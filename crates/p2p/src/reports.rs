@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 
 use crate::limits::MAX_REPORTED_CHAINS;
 use crate::swarm::SwarmCommand;

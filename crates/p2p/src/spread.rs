@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
 use quorate_crypto::hash::{Digest, sha256};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 
 use crate::Shared;
 use crate::behaviour::MAX_GOSSIP;

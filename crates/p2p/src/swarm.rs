@@ -25,7 +25,7 @@ use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::swarm::{ConnectionId, DialError, SwarmEvent};
 use libp2p::{Multiaddr, PeerId, Swarm, TransportError, identify, kad, mdns, relay, swarm};
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::arrivals::Arrivals;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use libp2p::Multiaddr;
 use parking_lot::Mutex;
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use uuid::Uuid;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::format::Format;
+use quorate_ledger::encoding::format::Format;
 
 /// The first bytes of every packet.
 pub const MAGIC: [u8; 3] = *b"QRM";

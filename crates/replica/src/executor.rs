@@ -46,14 +46,15 @@ use quorate_consensus::evidence::{Evidence, Fault};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::block::{Block, BlockHeader, Salting, with_places};
-use quorate_ledger::changes::WriteLog;
-use quorate_ledger::ids::{BlockId, Epoch, TrxId};
-use quorate_ledger::proto::{MapWriteBatch, Trx, TrxType};
-use quorate_ledger::result::TrxResult;
+use quorate_ledger::chain::block::{Block, Salting, with_places};
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::chain::trx::peek_id;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::{BlockId, Epoch, TrxId};
+use quorate_ledger::encoding::proto::{MapWriteBatch, Trx, TrxType};
+use quorate_ledger::state::write_log::WriteLog;
 use quorate_ledger::state::{Maps, WriteSet};
-use quorate_ledger::trx::peek_id;
-use quorate_ledger::view::View;
 
 pub use change::{admit_result, is_candidate, next_view};
 pub use checked::{CheckedTrx, DecodedTrx};
@@ -318,7 +319,7 @@ fn admit_payload_in(
 ) -> Result<(), Refusal> {
     let sender = &admitted.sender;
     entries::admit_operations(view.format, &admitted.payload)?;
-    if view.format.has_history() {
+    if view.format.has_governance() {
         gate::admit(ground, state, sender, &admitted.payload)?;
     }
     let decides = || gate::owners(ground, state).acts_alone(sender);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_ledger::codec::{CodecError, Reader};
+use quorate_ledger::encoding::codec::{CodecError, Reader};
 
 /// A list of at most `max` pairs whose keys ascend.
 pub(crate) fn read_ascending<'a, K: Ord, V>(

@@ -9,10 +9,11 @@ pub mod limits;
 use std::sync::Arc;
 
 use quorate_consensus::image::Image;
-use quorate_ledger::ccf::TxId;
-pub use quorate_ledger::cft::request::version_of;
-use quorate_ledger::result::Breach;
-use quorate_ledger::state::{Value, WriteError};
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::chain::result::Breach;
+use quorate_ledger::service::ccf::TxId;
+pub use quorate_ledger::service::request::version_of;
+use quorate_ledger::state::Value;
 
 pub(crate) use self::execute::{ExecutionResult, execute};
 pub use self::execute::{check_ops, read_state};
@@ -70,7 +71,7 @@ pub enum Op {
     },
     /// Writes what a signed PARALLEL or GOVERN trx changes. The trx is in its canonical encoding.
     Signed(Value),
-    /// Adds to the [number](quorate_ledger::number) that a key has, or to 0. If the value is no number or the sum
+    /// Adds to the [number](quorate_ledger::state::number) that a key has, or to 0. If the value is no number or the sum
     /// overflows, the whole request does nothing.
     Add {
         /// Map.

@@ -135,7 +135,8 @@ pub const WINDOW_TRXS: usize = 4_096;
 pub const WINDOW_BYTES: usize = 880 * 1024;
 
 /// The bytes of these trxs if all are batches of posts.
-pub const LONGEST_WINDOW: usize = WINDOW_BYTES * quorate_ledger::limits::POST_BYTES_PER_CONTENT;
+pub const LONGEST_WINDOW: usize =
+    WINDOW_BYTES * quorate_ledger::encoding::limits::POST_BYTES_PER_CONTENT;
 
 /// A node cuts its member's items into batches of at most so many bytes, so that four of them fit any block. A longer
 /// item is alone in its batch. The ids of a request with an idempotency key depend on the cuts, so the value must stay.

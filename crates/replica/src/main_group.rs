@@ -4,10 +4,10 @@ use std::fmt::Display;
 
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::parallel::Title;
 use quorate_ledger::parallel::derive::MainBlock;
+use quorate_ledger::service::ccf::TxId;
 use quorate_ledger::state::Maps;
 
 use crate::api::QueryError;

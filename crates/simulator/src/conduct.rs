@@ -14,8 +14,8 @@ use quorate_consensus::modsmart::message::Body;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::threshold::{Joint, NodeIndex};
-use quorate_ledger::ids::{Epoch, GroupId, ViewNumber};
-use quorate_ledger::view::View;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::{Epoch, GroupId, ViewNumber};
 
 use crate::properties::Violation;
 

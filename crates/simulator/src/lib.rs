@@ -34,7 +34,7 @@ use std::panic::AssertUnwindSafe;
 
 use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::hash::{Digest, Hasher};
-use quorate_ledger::format::Format;
+use quorate_ledger::encoding::format::Format;
 use quorate_testbed::keyed::KeyedGeneration;
 use quorate_testbed::signatures;
 use rand::{RngExt, SeedableRng};
@@ -210,8 +210,8 @@ pub fn plan(options: &Options, seed: u64) -> Plan {
         Protocol::Bft => plan_bft(options, seed),
         Protocol::Cft => return plan_cft(options, seed),
     };
-    let has_history = options.consortium || options.rules || options.audit;
-    let plan = Plan { batches: has_history && seed >= BATCHES_FROM, ..plan };
+    let proves_history = options.consortium || options.rules || options.audit;
+    let plan = Plan { batches: proves_history && seed >= BATCHES_FROM, ..plan };
     if options.consortium || options.rules {
         return Plan {
             intrigues: options.consortium,
@@ -231,8 +231,10 @@ pub fn plan(options: &Options, seed: u64) -> Plan {
 /// have names.
 fn plan_batches(seed: u64, mut plan: Plan) -> Plan {
     let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x6e61_6d65);
-    if rng.random_ratio(1, if plan.protocol == quorate_ledger::view::Protocol::Poa { 2 } else { 4 })
-    {
+    if rng.random_ratio(
+        1,
+        if plan.protocol == quorate_ledger::chain::view::Protocol::Poa { 2 } else { 4 },
+    ) {
         plan.traitors.fill_with(|| Attack::ON_NAMES[rng.random_range(0..Attack::ON_NAMES.len())]);
     }
     plan.with_batches()
@@ -283,7 +285,7 @@ fn plan_audit(options: &Options, seed: u64, plan: &Plan) -> AuditPlan {
     let oldest = if options.chains { Format::WITH_REFUSALS } else { plan.protocol.first_format() };
     let formats = u64::from(Format::WITH_HISTORY.0 - oldest.0 + 1);
     let founded = Format(oldest.0 + (seed.wrapping_sub(1) % formats) as u8);
-    if founded.has_history() {
+    if founded.proves_history() {
         return AuditPlan::FOUNDED;
     }
     let upgrade_at_ms = (options.faulty == 0).then(|| rng.random_range(0..plan.faulty_ms * 2 / 3));
@@ -311,7 +313,7 @@ fn plan_cft(options: &Options, seed: u64) -> Plan {
             rng.random_range(30..300)
         },
         interval_ms: 0,
-        protocol: quorate_ledger::view::Protocol::Cft,
+        protocol: quorate_ledger::chain::view::Protocol::Cft,
         rules: options.rules,
         trace: options.trace,
         ..Plan::quiet(options.nodes)
@@ -352,7 +354,7 @@ fn plan_poa(options: &Options, seed: u64) -> Plan {
 fn plan_bft(options: &Options, seed: u64) -> Plan {
     let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x6266_7400);
     Plan {
-        protocol: quorate_ledger::view::Protocol::Bft,
+        protocol: quorate_ledger::chain::view::Protocol::Bft,
         changes: rng.random_range(0..5),
         conflicts: seed % 2 == 1 || seed >= ALL_CLIENTS_FROM,
         // A leader may have had the longest timeout when the faults ended.

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Journal as _, Recovered, Topic};
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::block::Block;
-use quorate_ledger::codec::Canonical;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::encoding::codec::Canonical;
+use quorate_ledger::encoding::ids::BlockId;
 use quorate_storage::check;
 use quorate_storage::error::OpenError;
 use quorate_storage::states::{Cache, StateFolder};

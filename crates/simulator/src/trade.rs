@@ -20,7 +20,7 @@ mod model;
 #[cfg(test)]
 mod tests;
 
-use quorate_ledger::govern::Coverage;
+use quorate_ledger::governance::Coverage;
 
 pub use self::books::{Books, Change, Stamp, Verdict, Write};
 pub use self::deals::{Desk, Move};

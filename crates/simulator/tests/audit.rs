@@ -102,7 +102,7 @@ fn take_over(producers: usize, is_led: bool, seed: u64) -> SeedResult {
     let plan = AuditPlan::FOUNDED.of(plan);
     guarded(|| match is_led {
         true => {
-            let plan = Plan { protocol: quorate_ledger::view::Protocol::Bft, ..plan };
+            let plan = Plan { protocol: quorate_ledger::chain::view::Protocol::Bft, ..plan };
             PoaWorld::<BlockTraitor<KeyedGeneration>>::new(seed, plan).run_takeover()
         }
         false => PoaWorld::<PoaTraitor<KeyedGeneration>>::new(seed, plan).run_takeover(),

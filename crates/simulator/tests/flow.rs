@@ -1,7 +1,7 @@
 //! Groups on links with a bandwidth, whose clients offer more than these carry.
 
+use quorate_ledger::chain::view::Protocol;
 use quorate_ledger::mutants::{Mutant, activate};
-use quorate_ledger::view::Protocol;
 use quorate_simulator::faults::{Fault, ScheduledFault};
 use quorate_simulator::traitor::{Attack, BlockTraitor};
 use quorate_simulator::world::{Lines, Plan, PoaWorld, SeedResult};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::{Digest, hashed_blocks};
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::state::{KeptState, State, StateTree, WriteSet};
 use quorate_simulator::disk::{DiskFaults, FaultyDisk};
 use quorate_storage::disk::Disk as _;

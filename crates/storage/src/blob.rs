@@ -3,7 +3,8 @@
 use std::ops::Range;
 
 use parking_lot::Mutex;
-use quorate_ledger::blob::{BlobError, BlobFile, Source};
+use quorate_ledger::state::blob::Source;
+use quorate_ledger::state::file::{BlobError, BlobFile};
 
 use crate::disk::{Disk, DiskError};
 

@@ -17,7 +17,7 @@ mod states;
 use std::fmt;
 
 use quorate_crypto::hash::sha256;
-use quorate_ledger::ccf::files::ChunkName;
+use quorate_ledger::service::ccf::files::ChunkName;
 
 pub use self::states::{StoredStates, put_state_aside};
 use crate::cft::Archive;

@@ -21,7 +21,7 @@
 
 use std::sync::Arc;
 
-use quorate_ledger::ccf::files::ChunkName;
+use quorate_ledger::service::ccf::files::ChunkName;
 
 use crate::disk::{Disk, DiskError};
 use crate::entry::{self, Parsed};

@@ -19,8 +19,8 @@
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use quorate_ledger::ccf::files::ChunkName;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::service::ccf::files::ChunkName;
 
 use crate::chunk::{CHUNK_HEADER, closed_table, list_chunks, read_all, read_closed, read_entry};
 use crate::disk::{Disk, DiskError};

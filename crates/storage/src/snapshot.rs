@@ -12,8 +12,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_ledger::checkpoint::{SEGMENT, Segments};
-use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::state::checkpoint::{SEGMENT, Segments};
 use quorate_ledger::state::file::StateFiles;
 use quorate_ledger::state::{State, StateDecoder};
 

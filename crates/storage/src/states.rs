@@ -21,8 +21,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::blob::{BlobError, BlobFile};
-use quorate_ledger::state::file::{Committed, Put, StateFile, StateFiles, StoredRange};
+use quorate_ledger::state::file::{
+    BlobError, BlobFile, Committed, Put, StateFile, StateFiles, StoredRange,
+};
 use quorate_ledger::state::{KeptState, Value};
 use rand_core::CryptoRng;
 use redb::{Database, Durability, ReadOnlyTable, ReadableDatabase as _, TableDefinition};

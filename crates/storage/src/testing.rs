@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use quorate_consensus::core::{Journal as _, Record, Recovered, Topic};
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::state::{State, WriteSet};
 use rand_chacha::ChaCha20Rng;
 use rand_core::{Rng, SeedableRng};

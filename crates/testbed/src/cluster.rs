@@ -12,9 +12,9 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::{BlockId, Epoch, GroupId, ViewNumber};
-use quorate_ledger::view::{Producer, Protocol, View};
+use quorate_ledger::chain::view::{Producer, Protocol, View};
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, Epoch, GroupId, ViewNumber};
 use rand_chacha::ChaCha20Rng;
 
 use crate::journal::{MemoryDisk, Note};

@@ -8,9 +8,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use quorate_consensus::core::{BlockTrxIds, Durable, Journal, Record, Recovered, TileId, Topic};
-use quorate_ledger::checkpoint::{SEGMENT, Segments};
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::state::checkpoint::{SEGMENT, Segments};
 
 /// The key and the value of a note.
 pub type Note = (Vec<u8>, Arc<[u8]>);

@@ -4,9 +4,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::{Digest, Hasher, sha256, sha256_concat};
-use quorate_ledger::ccf::receipt::{ProofStep, Receipt};
-use quorate_ledger::ccf::signature::{Identities, NotaryError, ServiceSecrets};
-use quorate_ledger::ccf::{Notary, Signed, TxId};
+use quorate_ledger::service::ccf::receipt::{ProofStep, Receipt};
+use quorate_ledger::service::ccf::signature::{Identities, NotaryError, ServiceSecrets};
+use quorate_ledger::service::ccf::{Notary, Signed, TxId};
 
 /// What a receipt proves: the digest of the entry, unless it is a signature, and of the claims.
 pub type Proven = (Option<Digest>, Digest);

@@ -53,7 +53,7 @@ async fn two_of_three_owners_replace_a_node_and_the_ledger_has_their_approvals()
     let Consortium { mut net, .. } = firms;
     net.stop().await;
     let file = std::fs::read(net.file("approvals.json")).expect("the file");
-    let file = quorate_ledger::govern::ProposalFile::read(&file).expect("its votes are signed");
+    let file = quorate_ledger::governance::ProposalFile::read(&file).expect("its votes are signed");
     assert_eq!(file.record.votes.len(), 2);
     let dir = net.node("p2").dir().join("groups").join(&group.id);
     let dir = dir.to_str().expect("a path");

@@ -1,8 +1,8 @@
 //! Who is no member reads nothing: neither a removed one, nor a holder of the seed, nor a peer without it.
 
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::seed::Seed;
-use quorate_ledger::trx::decrypt_payload;
+use quorate_ledger::chain::seed::Seed;
+use quorate_ledger::chain::trx::decrypt_payload;
 use quorate_tests::prelude::*;
 
 use super::firms::{Consortium, field};

@@ -4,9 +4,9 @@ use std::sync::{Arc, Mutex};
 
 use quorate_cli::cluster::NodeSpec;
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::audience::Audience;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::seed::Seed;
+use quorate_ledger::chain::seed::Seed;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::governance::audience::Audience;
 use quorate_p2p::{Delivery, Network, Settings};
 use quorate_replica::blocks::admission::Admission;
 use quorate_replica::blocks::wire::{self, Inbound, VerifyContext};

@@ -3,9 +3,9 @@
 use quorate_client::calls::ledger::{Claimed, ProofRequest};
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::anchor::Anchor;
-use quorate_ledger::proofs::proof::Claim;
-use quorate_ledger::seed::Seed;
+use quorate_ledger::chain::anchor::Anchor;
+use quorate_ledger::chain::seed::Seed;
+use quorate_ledger::proofs::anchored::Claim;
 use quorate_ledger::state::entry::ShownEntry;
 use quorate_tests::prelude::*;
 use tempfile::TempDir;

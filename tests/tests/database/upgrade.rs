@@ -2,8 +2,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_ledger::block::Block;
-use quorate_ledger::codec::Canonical;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::encoding::codec::Canonical;
 use quorate_ledger::state::WriteSet;
 use quorate_ledger::state::entry::Opened;
 

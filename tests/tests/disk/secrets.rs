@@ -5,7 +5,7 @@ use std::fs;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use quorate_cli::output::text;
-use quorate_ledger::seed::Seed;
+use quorate_ledger::chain::seed::Seed;
 use quorate_node::config::Secret;
 use quorate_node::keystore::Keystore;
 use quorate_tests::prelude::*;

@@ -106,7 +106,7 @@ async fn an_edited_seed_does_not_end_the_privacy_of_a_group() {
         net.at("p1", &words("group create --name bids --consensus bft --private --block-format 5"));
     let (id, mut seed) =
         (text(&made, "group_id"), Seed::parse(text(&made, "seed")).expect("a seed"));
-    seed.group.encryption = quorate_ledger::group::Encryption::Public;
+    seed.group.encryption = quorate_ledger::chain::group::Encryption::Public;
     let api = net.api("p2");
     let join = async |seed: &Seed| api.join_group(&seed.to_url().expect("a seed"), false).await;
     assert!(join(&seed).await.is_err());

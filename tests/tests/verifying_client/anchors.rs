@@ -2,8 +2,8 @@
 
 use quorate_client::group::{Anchor, Error, Group, Level, Options, Position};
 use quorate_client::stream::{EventKind, FollowError, Follower, Selection};
+use quorate_ledger::chain::seed::Seed;
 use quorate_ledger::proofs::{ProofFile, Reliance, Trust};
-use quorate_ledger::seed::Seed;
 use quorate_tests::prelude::*;
 
 use super::{Lie, MAP, World, changed};

@@ -2,9 +2,9 @@
 
 use quorate_client::answers::ledger::CertifiedBlock;
 use quorate_client::group::{Error, Write};
-use quorate_ledger::block::{Block, Run};
+use quorate_ledger::chain::block::{Block, Run};
+use quorate_ledger::chain::result::TrxResult;
 use quorate_ledger::proofs::Encoded;
-use quorate_ledger::result::TrxResult;
 use quorate_tests::prelude::*;
 
 use super::{Lie, MAP, World};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use futures::future::join_all;
 use quorate_client::group::{Error, Options, Signer, Write};
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::encoding::ids::TrxId;
 use quorate_tests::prelude::*;
 
 use super::{Lie, MAP, World};

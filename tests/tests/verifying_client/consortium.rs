@@ -5,8 +5,8 @@ use quorate_client::calls::consortium::ProposalOptions;
 use quorate_client::group::{Anchor, Error, Options, Signer, Write};
 use quorate_client::stream::{EventKind, Follower, Selection};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::govern::Status;
-use quorate_ledger::seed::Seed;
+use quorate_ledger::chain::seed::Seed;
+use quorate_ledger::governance::Status;
 use quorate_tests::prelude::*;
 
 use super::{Lie, World};

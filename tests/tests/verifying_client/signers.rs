@@ -5,10 +5,10 @@ use base64::engine::general_purpose::STANDARD;
 use quorate_client::group::{Error, Options, Signer, Write};
 use quorate_crypto::hash::Hasher;
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::{Trx, TrxType};
-use quorate_ledger::seed::Seed;
-use quorate_ledger::trx;
+use quorate_ledger::chain::seed::Seed;
+use quorate_ledger::chain::trx;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{Trx, TrxType};
 use quorate_tests::prelude::*;
 
 use super::{MAP, World};

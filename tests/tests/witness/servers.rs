@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use quorate_cli::output::text;
 use quorate_client::group::{self, Options, WitnessPolicy};
 use quorate_crypto::ed25519::SecretKey;
-use quorate_ledger::tlog::{KeyKind, NoteSigner, Submission};
+use quorate_ledger::proofs::tlog::{KeyKind, NoteSigner, Submission};
 use quorate_tests::prelude::*;
 
 use super::{judged, metric_shows, post, recorded};

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
-use quorate_ledger::format::Format;
+use quorate_ledger::encoding::format::Format;
 
 use super::{MembersCommand, OwnerFlags, ProofFlags};
 use crate::input::time;

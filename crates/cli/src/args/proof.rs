@@ -3,7 +3,7 @@
 use clap::Args;
 use quorate_client::At;
 use quorate_client::calls::ledger::Cosignatures;
-use quorate_ledger::anchor::Anchor;
+use quorate_ledger::chain::anchor::Anchor;
 
 use crate::input::anchor_flag;
 

@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::GroupFlag;
 use crate::input::anchor_flag;
-use quorate_ledger::anchor::Anchor;
+use quorate_ledger::chain::anchor::Anchor;
 
 /// `quorate stream`.
 #[derive(Args, Clone, Debug)]

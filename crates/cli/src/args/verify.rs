@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Subcommand, value_parser};
-use quorate_ledger::tlog::VerifierKey;
+use quorate_ledger::proofs::tlog::VerifierKey;
 
 use super::VerifyHistoryArgs;
 use super::witness::witness_key;

@@ -10,7 +10,7 @@ use std::ffi::OsString;
 
 use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches, Command, CommandFactory as _, FromArgMatches as _};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 
 use super::{Cli, help};
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
-use quorate_ledger::tlog::{KeyError, KeyKind, VerifierKey};
+use quorate_ledger::proofs::tlog::{KeyError, KeyKind, VerifierKey};
 
 use crate::input::time;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_client::KvApi;
 use quorate_client::answers::cft::{MemberChange, MemberInfo, Members};
-use quorate_ledger::ccf::maps::ServiceStatus;
+use quorate_ledger::service::ccf::maps::ServiceStatus;
 
 use super::NodeProcess;
 use crate::error::{CliError, Result};

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use quorate_client::Api;
 use quorate_client::answers::quorum::{ChangeProof, ConsensusInfo, CreatedGroup, ShownBlock};
 use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
-use quorate_ledger::change::ChangeResult;
+use quorate_ledger::chain::consensus_change::ChangeResult;
 use quorate_replica::blocks::change::limits::MAX_ATTEMPT_TICKS;
 
 use super::NodeProcess;

@@ -2,8 +2,8 @@
 
 use quorate_client::Api;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::govern::{Application, Name};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::governance::{Application, Name};
 
 use super::keys;
 use crate::args::{ApplicationCommand, WaitFlags};

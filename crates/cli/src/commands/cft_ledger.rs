@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use quorate_crypto::hash::{Digest, sha256};
-use quorate_ledger::anchor::Anchor;
-use quorate_ledger::ccf::files::ChunkName;
-use quorate_ledger::ccf::maps::{SERVICE_INFO, SINGLE, ServiceInfo, read_row};
-use quorate_ledger::ccf::snapshot::{self, Snapshot};
-use quorate_ledger::ccf::{Transaction, TxId};
+use quorate_ledger::chain::anchor::Anchor;
 use quorate_ledger::proofs::{LedgerCheck, LedgerSummary, Reliance, Trust};
+use quorate_ledger::service::ccf::files::ChunkName;
+use quorate_ledger::service::ccf::maps::{SERVICE_INFO, SINGLE, ServiceInfo, read_row};
+use quorate_ledger::service::ccf::snapshot::{self, Snapshot};
+use quorate_ledger::service::ccf::{Transaction, TxId};
 use quorate_storage::blob::FileSource;
 use quorate_storage::disk::RealDisk;
 use serde::Serialize;

@@ -8,10 +8,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::Api;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::checkpoint::{SEGMENT, StateError, StateProof};
-use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::proofs::checkpoint::{StateError, StateProof};
 use quorate_ledger::proofs::{ProofError, Trust};
 use quorate_ledger::state::StateDecoder;
+use quorate_ledger::state::checkpoint::SEGMENT;
 use quorate_node::memory::Scratch;
 use serde::Serialize;
 

@@ -11,10 +11,10 @@ use quorate_client::answers::own::{Committee, Standstill};
 use quorate_client::answers::quorum::{ChangeProof, ConsensusInfo, StartedChange};
 use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
 use quorate_client::{Api, ApiError, KvApi};
-use quorate_ledger::change::ChangeResult;
-use quorate_ledger::format::Format;
-use quorate_ledger::proto::Admission;
-use quorate_ledger::trx::MARKERS;
+use quorate_ledger::chain::consensus_change::ChangeResult;
+use quorate_ledger::chain::map_write::MARKERS;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::proto::Admission;
 use quorate_replica::blocks::change::limits::MAX_ATTEMPT_TICKS;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -227,7 +227,7 @@ pub async fn upgrade(
             keep_committee(api, group, (wanted, blank_up_to), 1000, OwnerFlags::default()).await;
         changed.map_err(|error| {
             let is_late = Detail::Result(ChangeResult::Timeout.as_str()).is_in(&error);
-            if !is_late || !Format(wanted).has_history() {
+            if !is_late || !Format(wanted).proves_history() {
                 return error;
             }
             error.hint(
@@ -257,7 +257,7 @@ pub async fn upgrade(
     }
     let when = if now == before { "already" } else { "from now on" };
     let mut human = format!("the blocks of group {group} have format {now} {when}");
-    if Format(now).has_history() && !Format(before).has_history() {
+    if Format(now).proves_history() && !Format(before).proves_history() {
         human += &format!(
             "\n  nodes before release 0.4 get no further blocks, and clients that verify need that release, too\n  \
              proof files from before stay valid with the seeds from before, and still contain the group's key\n  \
@@ -293,7 +293,7 @@ async fn change(api: &Api, args: ChangeArgs, blank_up_to: Option<u64>) -> Result
     let roster = api.committee(&args.group).await.ok();
     let format = block_format(api, &args.group).await.unwrap_or_default();
     let stays_bft = terms.protocol.as_deref().is_none_or(|protocol| protocol == "bft");
-    let keeps = stays_bft && format >= Format::WITH_REFUSALS.0;
+    let keeps = stays_bft && Format(format).has_bft_extensions();
     let reset = roster.filter(|_| !keeps).map(|now| voted_settings(&now)).unwrap_or_default();
     let start = async || api.change_consensus(&args.group, &change, &terms).await;
     let announced = until("the announcements", ANNOUNCED_WITHIN, async || match start().await {
@@ -426,7 +426,7 @@ fn advice(result: &str, proof: &ChangeProof, tick: u64) -> String {
         format!(
             "all participants have answered the owner, but they are slow or do not reach each other: repeat the \
              change with `--agreement-tick {}`, and look at `quorate peer list` on their nodes",
-            (4 * tick).min(quorate_ledger::change::MAX_TICK_MS)
+            (4 * tick).min(quorate_ledger::chain::consensus_change::MAX_TICK_MS)
         )
     } else {
         "all listed producers must be running and reachable: start them, or leave them out"

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use quorate_crypto::bls::BlsGeneration;
-use quorate_ledger::checkpoint::StateError;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::proofs::checkpoint::StateError;
 use quorate_node::data_dir::{StoredGroup, lock, stored_groups};
 use quorate_node::keystore::{KeystoreError, password_of};
 use quorate_node::memory::Scratch;

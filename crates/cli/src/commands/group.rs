@@ -6,7 +6,7 @@ use quorate_client::answers::operations::KnownMember;
 use quorate_client::answers::own::{AdmissionState, GroupStatus, Health};
 use quorate_client::answers::quorum::{CreatedGroup, GroupInfo, UnopenedGroup};
 use quorate_client::calls::quorum::NewGroup;
-use quorate_ledger::format::Format;
+use quorate_ledger::encoding::format::Format;
 use serde::Serialize;
 
 use crate::args::{self, GroupCommand};
@@ -117,7 +117,7 @@ async fn anchor(api: &Api, group: &str) -> Result<Report> {
         Some(_) if found.producers == 1 => print_note(
             "warning: the group has one producer, which alone can sign any later history for this anchor",
         ),
-        Some(format) if !format.has_history() && found.producers < 4 => print_note(&format!(
+        Some(format) if !format.has_full_quorum() && found.producers < 4 => print_note(&format!(
             "warning: in block format {format} one of the {} producers alone can sign a block. After `quorate group \
              upgrade {group}` all of them must",
             found.producers

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use quorate_client::Api;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::service::ccf::TxId;
 use quorate_node::clock::{now_ms, utc};
 use quorate_node::config::Secret;
 use quorate_node::incident::{Incident, IncidentError, Recording, Subject, recorded};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_client::Api;
 use quorate_client::answers::operations::{AskedSeed, KnownMember};
 use quorate_client::answers::quorum::JoinedGroup;
-use quorate_ledger::invitation::InvitationTicket;
+use quorate_ledger::chain::invitation::InvitationTicket;
 use serde::Serialize;
 
 use crate::commands::peer;

@@ -10,7 +10,7 @@ use console::Term;
 use quorate_client::calls::tokens::Resumption;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::recipient::EncryptPublicKey;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_node::audit;
 use quorate_node::config::{NodeConfig, Overrides, Secret};
 use quorate_node::keystore::{GroupKeys, Keystore, KeystoreError, password_in, password_of};

@@ -9,11 +9,11 @@ use quorate_client::calls::kv::{Consistency, KeyRange};
 use quorate_client::calls::ledger::Claimed;
 use quorate_client::group::{self, Anchor, Group, Options, Standing};
 use quorate_client::{Api, ApiError, At, KvApi};
-use quorate_ledger::anchor::AnchorKind;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proofs::proof::{Facts, KeyFact, WriteFact};
+use quorate_ledger::chain::anchor::AnchorKind;
+use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::proofs::anchored::{Facts, KeyFact, WriteFact};
 use quorate_ledger::proofs::{Content, TakenOver};
-use quorate_ledger::state::entry::Version;
 use serde::Serialize;
 use serde_json::Value;
 

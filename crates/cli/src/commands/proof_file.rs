@@ -10,7 +10,7 @@ use quorate_client::answers::kv::{Listed, ProvedValue};
 use quorate_client::answers::ledger::ServedProof;
 use quorate_client::calls::ledger::{Claimed, ProofRequest};
 use quorate_client::{Api, ApiError};
-use quorate_ledger::proofs::proof::{Claim, Proof};
+use quorate_ledger::proofs::anchored::{Claim, Proof};
 use quorate_ledger::state::entry::Opened;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_ledger::ccf::TxId;
+use quorate_ledger::service::ccf::TxId;
 use quorate_node::config::NodeConfig;
 use quorate_node::data_dir::lock;
 use quorate_node::groups::cft::{self, CftError, Recovered, Recovery};

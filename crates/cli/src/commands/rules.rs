@@ -4,7 +4,7 @@ use quorate_cel::{Budget, Error, Rule, Scope, Sender, Transaction, Write};
 use quorate_client::answers::rules::{RefusedEntry, RuleCheck, ValueRule};
 use quorate_client::calls::rules::TestedWrite;
 use quorate_client::{Api, ApiError};
-use quorate_ledger::govern::Coverage;
+use quorate_ledger::governance::Coverage;
 use quorate_replica::limits::MAX_TRX_UNITS;
 use serde::Serialize;
 use serde_json::value::RawValue;

@@ -7,7 +7,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::Api;
 use quorate_crypto::cipher;
-use quorate_ledger::block::{Block, BlockHeader};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::header::BlockHeader;
 use quorate_ledger::proofs::{BlockFile, Trust};
 use serde_json::Value;
 

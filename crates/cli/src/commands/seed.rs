@@ -1,7 +1,7 @@
 //! `quorate seed`: inspects seed URLs offline.
 
+use quorate_ledger::chain::seed::{Seed, SeedError};
 use quorate_ledger::proofs::Trust;
-use quorate_ledger::seed::{Seed, SeedError};
 use serde::Serialize;
 
 use crate::args::SeedCommand;

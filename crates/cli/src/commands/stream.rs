@@ -6,7 +6,7 @@ use quorate_client::at::format_time;
 use quorate_client::stream::data::{BlockEnd, Gap, Origin, Post, Write};
 use quorate_client::stream::{self, Event, EventKind, FollowError, Follower};
 use quorate_client::{Api, KvApi};
-use quorate_ledger::ccf::TxId;
+use quorate_ledger::service::ccf::TxId;
 
 use super::seed::verified;
 use super::trx::{UNREADABLE, describe};

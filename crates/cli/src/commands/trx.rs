@@ -9,9 +9,10 @@ use quorate_client::answers::quorum::{Outcome, ShownTrx};
 use quorate_client::answers::rules::RefusedWrite;
 use quorate_client::calls::ledger::Claimed;
 use quorate_client::{Api, ApiError, KvApi};
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::encoding::proto::TrxType;
+use quorate_ledger::governance::RuleRefusal;
 use quorate_ledger::proofs::ReceiptFile;
-use quorate_ledger::proto::TrxType;
-use quorate_ledger::result::{RuleRefusal, TrxResult};
 use quorate_node::limits::MAX_TEXT;
 use serde::{Deserialize as _, Serialize};
 use serde_json::Value;
@@ -256,7 +257,7 @@ impl Post {
             return (Self { trx, content: None }, UNREADABLE.to_owned());
         }
         let text = str::from_utf8(&post.trx.data).unwrap_or_default();
-        let content = quorate_ledger::post::json(text.as_bytes()).map(RawValue::to_owned);
+        let content = quorate_ledger::chain::post::json(text.as_bytes()).map(RawValue::to_owned);
         let shown = if content.is_some() { one_line(text) } else { text.to_owned() };
         (Self { trx, content }, shown)
     }

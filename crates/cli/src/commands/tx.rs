@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use quorate_client::answers::kv::{TransactionStatus, TxStatus};
 use quorate_client::{Api, ApiError, KvApi};
-use quorate_ledger::cft::root::Lineage;
+use quorate_ledger::governance::RuleRefusal;
 use quorate_ledger::proofs::CftReceiptFile;
-use quorate_ledger::result::RuleRefusal;
+use quorate_ledger::service::root::Lineage;
 use serde::Serialize;
 use serde_json::Value;
 

@@ -2,7 +2,7 @@
 
 use quorate_client::Api;
 use quorate_client::answers::own::Users;
-use quorate_ledger::proto::UserItem;
+use quorate_ledger::encoding::proto::UserItem;
 use serde::Serialize;
 
 use super::{names, proposal};

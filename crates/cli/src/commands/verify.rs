@@ -23,16 +23,16 @@ use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::block::Block;
-use quorate_ledger::change::Answers;
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::{BlockId, Epoch, GroupId, ViewNumber};
-use quorate_ledger::proofs::proof::{Facts, ProvedClaim};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::consensus_change::Answers;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, Epoch, GroupId, ViewNumber};
+use quorate_ledger::proofs::anchored::{Facts, ProvedClaim};
 use quorate_ledger::proofs::{
     BlockFile, CftFinalFile, ChangeFile, FinalFile, FinalHeight, ProofFile, ProvedBlock,
     ProvedChange, ProvedFinal, ProvedItem, Reliance, Trust, ViewsFile,
 };
-use quorate_ledger::view::View;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

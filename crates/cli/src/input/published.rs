@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal as _};
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-use quorate_ledger::anchor::{Anchor, AnchorError};
+use quorate_ledger::chain::anchor::{Anchor, AnchorError};
 use serde_json::Value;
 
 use super::{is_file, is_stdin, name, text_or_file, unreadable};

@@ -2,7 +2,7 @@
 
 #![allow(missing_docs, reason = "a field has a comment where its name and type do not say it all")]
 
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::encoding::ids::TrxId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

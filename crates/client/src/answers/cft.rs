@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_ledger::ccf::maps::ServiceStatus;
+use quorate_ledger::service::ccf::maps::ServiceStatus;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;

@@ -236,7 +236,7 @@ pub struct ValueProof {
 
 /// Proves that a transaction is committed. That of a signature has `leaf`, all others `leaf_components`. Digests are
 /// in hex, certificates in PEM.
-// This and the next two types only describe `quorate_ledger::ccf::receipt`, whose crate knows no OpenAPI.
+// This and the next two types only describe `quorate_ledger::service::ccf::receipt`, whose crate knows no OpenAPI.
 #[derive(ToSchema)]
 pub struct ServiceReceipt {
     pub cert: String,

@@ -3,18 +3,19 @@
 #![allow(missing_docs, reason = "a field has a comment where its name and type do not say it all")]
 
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::anchor::Anchor;
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::keyring::{Generation, KeyRing};
+use quorate_ledger::chain::anchor::Anchor;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::generation::Generation;
+use quorate_ledger::chain::group::GenesisDocuments;
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::chain::receipt::Receipt;
+use quorate_ledger::chain::view_chain::ViewChain;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::encoding::proto::{AnnounceItem, ChangeConsensusResultBundle, ProtoBlock};
 use quorate_ledger::proofs::Encoded;
-use quorate_ledger::proofs::proof::ProofFile;
-use quorate_ledger::proto::{AnnounceItem, ChangeConsensusResultBundle, ProtoBlock};
-use quorate_ledger::receipt::Receipt;
-use quorate_ledger::view::ViewChain;
-use quorate_ledger::written::Written;
+use quorate_ledger::proofs::anchored::ProofFile;
+use quorate_ledger::proofs::write_set::Written;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

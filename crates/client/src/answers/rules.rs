@@ -1,7 +1,7 @@
 //! Answers about the rules for the values of maps.
 
-use quorate_ledger::govern::Coverage;
-use quorate_ledger::result::{BreachCause, RuleRefusal};
+use quorate_ledger::chain::result::BreachCause;
+use quorate_ledger::governance::{Coverage, RuleRefusal};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -8,10 +8,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::anchor::Anchor;
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::proto::{Trx, TrxType};
-use quorate_ledger::state::entry::Version;
+use quorate_ledger::chain::anchor::Anchor;
+use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::proto::{Trx, TrxType};
 use serde_json::json;
 
 use super::kv::escape;

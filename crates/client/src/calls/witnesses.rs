@@ -1,6 +1,6 @@
 //! Calls about witnesses and forks. A `witness` is the id of a group, or the key of a server.
 
-use quorate_ledger::tlog::VerifierKey;
+use quorate_ledger::proofs::tlog::VerifierKey;
 use serde_json::json;
 
 use crate::answers::Received;

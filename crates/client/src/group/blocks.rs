@@ -1,15 +1,16 @@
 //! Verified blocks of `poa` and `bft` groups. Before format 5 the view chain proves them.
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::anchor::{Anchor, AnchorKind};
-use quorate_ledger::block::BlockHeader;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::chain::anchor::{Anchor, AnchorKind};
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::chain::view_chain::ViewChain;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::encoding::proto::Trx;
+use quorate_ledger::proofs::link::KnownView;
 use quorate_ledger::proofs::{ProofError, Standing, VerifiedViews};
-use quorate_ledger::proto::Trx;
-use quorate_ledger::summary::KnownView;
-use quorate_ledger::view::{View, ViewChain};
 
 use super::{Error, Group, OTHER_HISTORY, Position, if_found, require};
 use crate::ApiError;
@@ -22,14 +23,14 @@ pub(super) struct Known {
     /// The newest block that has ended a view.
     end: Option<Position>,
     /// Whether the node has said that the group has format 5. It only chooses the kind of proof.
-    pub(super) has_history: Option<bool>,
+    pub(super) proves_history: Option<bool>,
 }
 
 /// The anchor of a block before format 5, in whose place `view` is in force.
 fn anchor_of(header: &BlockHeader, view: &View) -> Anchor {
-    let has_history = view.format.has_history();
+    let proves_history = view.format.proves_history();
     Anchor {
-        kind: if has_history { AnchorKind::BeforeHistory } else { AnchorKind::WholeView },
+        kind: if proves_history { AnchorKind::BeforeHistory } else { AnchorKind::WholeView },
         group: header.group,
         view: view.number,
         view_digest: KnownView::from(view.clone()).digest(),
@@ -41,18 +42,19 @@ fn anchor_of(header: &BlockHeader, view: &View) -> Anchor {
 impl Group {
     /// Whether the client asks for proofs of format 5. Without a seed it has no other choice, and with witnesses it
     /// would refuse all others.
-    pub(super) async fn has_history(&mut self) -> bool {
+    pub(super) async fn proves_history(&mut self) -> bool {
         let trust = self.trail.trust();
-        if self.trail.has_history() || trust.group.is_none() || trust.witnesses.is_some() {
+        if self.trail.proves_history() || trust.group.is_none() || trust.witnesses.is_some() {
             return true;
         }
-        if self.blocks.has_history.is_none() {
+        if self.blocks.proves_history.is_none() {
             // A node of an earlier release does not know the path.
             let format =
                 self.api.anchor(&self.id.to_string()).await.ok().and_then(|its| its.format);
-            self.blocks.has_history = Some(format >= Some(Format::WITH_HISTORY.0));
+            self.blocks.proves_history =
+                Some(format.map(Format).is_some_and(Format::proves_history));
         }
-        self.blocks.has_history == Some(true)
+        self.blocks.proves_history == Some(true)
     }
 
     /// The verified views. It asks the node for them unless those that it knows are `enough`.
@@ -132,12 +134,12 @@ impl Group {
 
     /// The node's block with this id, if it has one.
     pub(super) async fn block_at(&mut self, id: u64) -> Result<Option<Position>, Error> {
-        if !self.has_history().await {
+        if !self.proves_history().await {
             let answer = if_found(self.ask::<CertifiedBlock>(&format!("certified/{id}")).await)?;
             let Some(answer) = answer else { return Ok(None) };
             let block = answer.block.decode("block")?;
             let certificate = answer.certificate.decode("certificate")?;
-            if !block.header.format().has_history() {
+            if !block.header.format().proves_history() {
                 let found =
                     self.certified((&block.header, &certificate, block.trxs.last()), |views| {
                         let verified = block.verify_among(&certificate, &views.all);
@@ -147,7 +149,7 @@ impl Group {
                     });
                 return Ok(Some(found.await?.0));
             }
-            self.blocks.has_history = Some(true);
+            self.blocks.proves_history = Some(true);
         }
         match self.trail.header(&self.api, BlockId(id)).await {
             Err(Error::Node(ApiError::Refused { code, .. })) if code == "not_found" => Ok(None),

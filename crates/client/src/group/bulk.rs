@@ -6,10 +6,10 @@ use std::time::Duration;
 use prost::Message as _;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Hasher;
-use quorate_ledger::batch::BatchTag;
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::chain::trx::batch::BatchTag;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{MapWriteBatch, TrxType};
 use quorate_ledger::proofs::ProvedItem;
-use quorate_ledger::proto::{MapWriteBatch, TrxType};
 use serde_json::Value;
 
 use super::rules::{self, RefusedByRule};
@@ -146,7 +146,7 @@ impl Group {
         // The tag of a batch follows from the group's key.
         if self.keys.is_keyless()
             || self.keys.is_private()
-            || (self.signer.is_some() && !self.has_history().await)
+            || (self.signer.is_some() && !self.proves_history().await)
         {
             return Ok(None);
         }

@@ -6,20 +6,20 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::hash::{Digest, sha256};
-use quorate_ledger::anchor::Anchor;
-use quorate_ledger::ccf::entry::leaf_of;
-use quorate_ledger::ccf::maps::{
+use quorate_ledger::chain::anchor::Anchor;
+use quorate_ledger::encoding::codec::Writer;
+use quorate_ledger::proofs::{Level, ProofError, ProvedEntry, Standing, Trust, WriteFile};
+use quorate_ledger::service::ccf::entry::leaf_of;
+use quorate_ledger::service::ccf::maps::{
     GENESIS, IDEMPOTENCY, SERVICE_HANDOVERS, SERVICE_INFO, ServiceInfo, is_reserved, read_row,
 };
-use quorate_ledger::ccf::notary::hands_over;
-use quorate_ledger::ccf::receipt::ProofStep;
-use quorate_ledger::ccf::tree::parent;
-use quorate_ledger::ccf::{Receipt, Transaction, TxId};
-use quorate_ledger::cft::request::version_of;
-use quorate_ledger::cft::root::Lineage;
-use quorate_ledger::cft::stamp::Stamp;
-use quorate_ledger::codec::Writer;
-use quorate_ledger::proofs::{Level, ProofError, ProvedEntry, Standing, Trust, WriteFile};
+use quorate_ledger::service::ccf::notary::hands_over;
+use quorate_ledger::service::ccf::receipt::ProofStep;
+use quorate_ledger::service::ccf::tree::parent;
+use quorate_ledger::service::ccf::{Receipt, Transaction, TxId};
+use quorate_ledger::service::request::version_of;
+use quorate_ledger::service::root::Lineage;
+use quorate_ledger::service::stamp::Stamp;
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -1,8 +1,8 @@
 //! Why a verifying call has failed.
 
+use quorate_ledger::chain::result::{Reason, TrxResult};
+use quorate_ledger::chain::seed::SeedError;
 use quorate_ledger::proofs::ProofError;
-use quorate_ledger::result::{Reason, TrxResult};
-use quorate_ledger::seed::SeedError;
 
 use super::RefusedByRule;
 use crate::ApiError;

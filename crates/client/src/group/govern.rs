@@ -1,15 +1,15 @@
 //! Verified owners, members and proposals of a group of block format 5.
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::codec::{Canonical, Reader};
-use quorate_ledger::govern::maps::PROPOSALS;
-use quorate_ledger::govern::{
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::codec::{Canonical, Reader};
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::TrxType;
+use quorate_ledger::governance::maps::PROPOSALS;
+use quorate_ledger::governance::{
     self, Application, Member, Message, Name, Names, Owners, Record, address_of,
 };
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::TrxType;
 use quorate_ledger::state::entry::{GROUP, OWNERS};
-use quorate_ledger::trx::Sender;
 
 use super::roll::Roll;
 use super::trxs::{PATIENCE, outcome};
@@ -58,17 +58,17 @@ impl Group {
         let mut roll = Roll::default();
         roll.complete(&self.api, &mut self.trail).await?;
         self.roll = roll;
-        Ok(govern::members(self.roll.state()).collect())
+        Ok(governance::members(self.roll.state()).collect())
     }
 
     /// The name of a sender, if it is a member. That of an application is `sponsor/name`.
     pub async fn name_of(&mut self, sender: &str) -> Result<Option<String>, Error> {
         self.require_blocks()?;
         let Some(address) = Sender::parse(sender).as_ref().map(address_of) else { return Ok(None) };
-        if govern::name_of(self.roll.state(), &address).is_none() {
+        if governance::name_of(self.roll.state(), &address).is_none() {
             self.roll.complete(&self.api, &mut self.trail).await?;
         }
-        Ok(govern::name_of(self.roll.state(), &address))
+        Ok(governance::name_of(self.roll.state(), &address))
     }
 
     /// The proposal with this id, from its first block until its expiry. [`Api::proposals`](crate::Api::proposals) lists the ids.
@@ -77,7 +77,7 @@ impl Group {
             return Ok(None);
         };
         self.roll.complete(&self.api, &mut self.trail).await?;
-        let words = govern::words(&record.proposal, &Names::State(self.roll.state()));
+        let words = governance::words(&record.proposal, &Names::State(self.roll.state()));
         Ok(Some(ProvedProposal { record, words }))
     }
 
@@ -91,7 +91,7 @@ impl Group {
             Message::Vote { vote, .. } => std::slice::from_ref(vote),
             _ => &[],
         };
-        let is_cast = |vote: &govern::Vote| {
+        let is_cast = |vote: &governance::Vote| {
             Verdict::from(vote.verdict) == verdict && Some(vote.key.to_string()) == committed.sender
         };
         require(message.proposal_id() == Some(id) && votes.iter().any(is_cast), OTHER_REQUEST)?;

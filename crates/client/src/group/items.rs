@@ -4,13 +4,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_ledger::block::{Block, BlockHeader};
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::keyring::{Generation, Generations as _};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::generation::{Generation, Generations as _};
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::chain::trx;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::TrxType;
 use quorate_ledger::proofs::{ProofError, ProvedItem};
-use quorate_ledger::proto::TrxType;
-use quorate_ledger::state::entry::Version;
-use quorate_ledger::trx;
 use tokio::time::Instant;
 
 use super::{Committed, Error, Group, require};
@@ -86,7 +87,7 @@ impl Group {
             if keys.in_force() != Generation::SEED {
                 opened.plaintext = item.open(&keys);
             }
-            let writes = item.kind() == Some(TrxType::MapWrite) && header.format().has_history();
+            let writes = item.kind() == Some(TrxType::MapWrite) && header.format().has_entries();
             let committed = Committed {
                 transaction_id: opened.trx.trx_id.clone(),
                 sender: Some(opened.trx.sender_pubkey.clone()),

@@ -2,15 +2,16 @@
 
 use quorate_crypto::cipher::{SymmetricKey, commit};
 use quorate_crypto::hash::Hasher;
-use quorate_ledger::block::{Block, BlockSecret};
-use quorate_ledger::codec::{Canonical as _, Reader};
-use quorate_ledger::group::Encryption;
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::keyring::{Generation, Generations as _, KEYS, KeyRing};
+use quorate_ledger::chain::block::{Block, BlockSecret};
+use quorate_ledger::chain::generation::{Generation, Generations as _};
+use quorate_ledger::chain::group::{Charter, Encryption};
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::encoding::codec::{Canonical as _, Reader};
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::proto::Trx;
+use quorate_ledger::governance::maps::KEYS;
 use quorate_ledger::proofs::Trust;
-use quorate_ledger::proto::Trx;
 use quorate_ledger::state::entry::{CHARTER, GROUP};
-use quorate_ledger::summary::Charter;
 
 use super::{Error, Signer, Trail, require};
 use crate::answers::ledger::GroupKeys;
@@ -95,7 +96,7 @@ impl Keys {
         if self.is_keyless || self.first().is_ok() {
             return Ok(());
         }
-        if !trail.has_history() {
+        if !trail.proves_history() {
             return Err(Error::Unverifiable(ONLY_READS));
         }
         match self.refresh(api, trail).await {
@@ -118,7 +119,7 @@ impl Keys {
         trail: &mut Trail,
         once: bool,
     ) -> Result<(), Error> {
-        if !trail.has_history() || (once && self.in_force.is_some()) {
+        if !trail.proves_history() || (once && self.in_force.is_some()) {
             return Ok(());
         }
         match self.refresh(api, trail).await {

@@ -1,7 +1,7 @@
 //! Verified answers about the past. They need block format 5.
 
-use quorate_ledger::proofs::proof::{Facts, HistoryFacts, PastFacts, ProvedClaim, WriteFact};
-use quorate_ledger::state::entry::Version;
+use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::proofs::anchored::{Facts, HistoryFacts, PastFacts, ProvedClaim, WriteFact};
 use serde_json::{Value, json};
 
 use super::values::{plain, values_of};

@@ -5,8 +5,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::anchor::{Anchor, AnchorKind};
-use quorate_ledger::block::BlockHeader;
+use quorate_ledger::chain::anchor::{Anchor, AnchorKind};
+use quorate_ledger::chain::header::BlockHeader;
 
 /// A verified block, or an entry of a `cft` group. Its text is `VIEW.BLOCK@HASH~ANCHOR`, as in the other clients. The
 /// parts before and after `~` are also read alone. Positions are equal if their places are, whatever their anchors.

@@ -1,11 +1,11 @@
 //! The members of a group, as proofs show them.
 
-use quorate_ledger::govern::maps::MEMBERS;
-use quorate_ledger::govern::{Address, address_of};
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::ids::{Address, BlockId};
+use quorate_ledger::governance::address_of;
+use quorate_ledger::governance::maps::MEMBERS;
 use quorate_ledger::state::entry::MAPS;
 use quorate_ledger::state::{State, WriteSet};
-use quorate_ledger::trx::Sender;
 
 use super::{Error, Trail};
 use crate::Api;
@@ -22,7 +22,7 @@ pub(crate) struct Roll {
 }
 
 impl Roll {
-    /// A state with only the members, for the readers of [`quorate_ledger::govern`].
+    /// A state with only the members, for the readers of [`quorate_ledger::governance`].
     pub(crate) const fn state(&self) -> &State {
         &self.state
     }

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::govern::maps::RULES;
-use quorate_ledger::govern::{Act, Coverage, Message, rule_expression};
-use quorate_ledger::result::RuleRefusal;
+use quorate_ledger::governance::maps::RULES;
+use quorate_ledger::governance::{Act, Coverage, Message, RuleRefusal, rule_expression};
 use quorate_ledger::state::entry::MAPS;
 use serde::Deserialize as _;
 use serde_json::Value;

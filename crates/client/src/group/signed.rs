@@ -1,10 +1,10 @@
 //! Transactions that the application encrypts and signs itself. No node can seal them again when the group's key changes.
 
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::keyring::Generation;
+use quorate_ledger::chain::generation::Generation;
+use quorate_ledger::chain::trx::{self, encrypt_payload};
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::TrxType;
 use quorate_ledger::proofs::ProvedItem;
-use quorate_ledger::proto::TrxType;
-use quorate_ledger::trx::{self, encrypt_payload};
 
 use super::trail::now_ns;
 use super::{Error, Group, Keys, Signer, require};

@@ -1,11 +1,11 @@
 //! Batches that the application seals and signs itself.
 
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::batch::{BatchDraft, BatchTag};
-use quorate_ledger::ids::Day;
-use quorate_ledger::keyring::{Generation, Generations};
+use quorate_ledger::chain::generation::{Generation, Generations};
+use quorate_ledger::chain::trx::batch::{BatchDraft, BatchTag};
+use quorate_ledger::encoding::ids::Day;
+use quorate_ledger::encoding::proto::TrxType;
 use quorate_ledger::proofs::ProvedItem;
-use quorate_ledger::proto::TrxType;
 
 use super::trail::now_ns;
 use super::trxs::PATIENCE;

@@ -3,15 +3,16 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::anchor::{Anchor, AnchorKind};
-use quorate_ledger::block::BlockHeader;
-use quorate_ledger::certificate::{BareCertificate, Certificate, Takeovers};
-use quorate_ledger::ids::{BlockId, GroupId};
-use quorate_ledger::proofs::proof::{Basis, Facts, KeyFact, Proof, ProvedClaim, Start};
+use quorate_ledger::chain::anchor::{Anchor, AnchorKind};
+use quorate_ledger::chain::certificate::{BareCertificate, Certificate, Takeovers};
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::summary::Summary;
+use quorate_ledger::encoding::ids::{BlockId, GroupId};
+use quorate_ledger::proofs::anchored::{Basis, Facts, KeyFact, Proof, ProvedClaim, Start};
+use quorate_ledger::proofs::link::Link;
 use quorate_ledger::proofs::{
     Content, Encoded, Level, MaxAge, ProofError, ProofFile, Reliance, Standing, TakenOver, Trust,
 };
-use quorate_ledger::summary::{Link, Summary};
 
 use super::error::{Error, require};
 use super::{OTHER_HISTORY, OTHER_KEY};
@@ -89,7 +90,7 @@ impl Trail {
     }
 
     /// Whether the anchor's view has format 5.
-    pub(crate) fn has_history(&self) -> bool {
+    pub(crate) fn proves_history(&self) -> bool {
         let kind = self.anchor().map(|anchor| anchor.kind);
         matches!(kind, Some(AnchorKind::BeforeHistory | AnchorKind::History))
     }

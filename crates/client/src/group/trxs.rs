@@ -6,15 +6,13 @@ use prost::Message as _;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Hasher;
 use quorate_crypto::recipient::{EncryptPublicKey, encrypt_to};
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proofs::proof::{Facts, ProvedClaim};
+use quorate_ledger::chain::map_write::{Version, read_map_writes};
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, TrxType};
+use quorate_ledger::proofs::anchored::{Facts, ProvedClaim};
 use quorate_ledger::proofs::{Content, ProvedItem, VerifiedViews};
-use quorate_ledger::proto::{MapWrite, MapWriteBatch, TrxType};
-use quorate_ledger::result::TrxResult;
-use quorate_ledger::sealed;
-use quorate_ledger::state::entry::Version;
-use quorate_ledger::trx::read_map_writes;
+use quorate_ledger::state::sealed;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
@@ -142,11 +140,11 @@ impl Group {
         outcome(item.result, has_condition, committed)
     }
 
-    /// Whether the producers seal the values, as from block format 5 on. [`Self::has_history`] only presumes that format
+    /// Whether the producers seal the values, as from block format 5 on. [`Self::proves_history`] only presumes that format
     /// if the caller demands witnesses.
     async fn nodes_seal(&mut self) -> bool {
-        self.trail.has_history()
-            || (self.trail.trust().witnesses.is_none() && self.has_history().await)
+        self.trail.proves_history()
+            || (self.trail.trust().witnesses.is_none() && self.proves_history().await)
     }
 
     /// The keys of a private group's readers, as the node names them; `None` in other groups. Only a signer needs them.
@@ -154,7 +152,7 @@ impl Group {
         if !self.keys.is_private() {
             return Ok(None);
         }
-        if !self.has_history().await {
+        if !self.proves_history().await {
             return Err(Error::Unverifiable(
                 "before block format 5 no receipt opens the posts and encrypted maps of a private group",
             ));
@@ -173,9 +171,9 @@ impl Group {
     /// Checks that a receipt will prove the trx with this idempotency key, and returns its id.
     pub(super) async fn prepare(&mut self, key: &str, has_condition: bool) -> Result<TrxId, Error> {
         let shows_result = |views: &VerifiedViews| {
-            !has_condition || views.all.last().is_some_and(|view| view.format > Format::FIRST)
+            !has_condition || views.all.last().is_some_and(|view| view.format.has_results())
         };
-        if !self.has_history().await && !shows_result(&self.views(shows_result).await?.1) {
+        if !self.proves_history().await && !shows_result(&self.views(shows_result).await?.1) {
             return Err(Error::Unverifiable(
                 "blocks of format 1 do not prove whether a condition has held",
             ));
@@ -228,10 +226,10 @@ impl Group {
 
     async fn item(&mut self, id: TrxId) -> Result<(ProvedItem, Committed), Error> {
         let transaction_id = id.to_string();
-        if !self.has_history().await {
+        if !self.proves_history().await {
             let receipt = self.ask::<EncodedReceipt>(&format!("receipt/{id}")).await?;
             let receipt = receipt.encoded.decode("encoded")?;
-            if !receipt.header.format().has_history() {
+            if !receipt.header.format().proves_history() {
                 let verify = |views: &VerifiedViews| Ok(receipt.verify_among(&views.all)?);
                 let (position, standing) =
                     self.certified((&receipt.header, &receipt.certificate, None), verify).await?;
@@ -244,14 +242,14 @@ impl Group {
                     Committed { transaction_id, sender, version: None, position, standing },
                 ));
             }
-            self.blocks.has_history = Some(true);
+            self.blocks.proves_history = Some(true);
         }
         let (ProvedClaim { block, facts, standing, .. }, _) =
             self.trail.prove(&self.api, Claimed::Trx(&transaction_id), None).await?;
         let Facts::Item(item) = facts else { return Err(Error::False(OTHER_REQUEST)) };
         let (sender, position) =
             (Some(item.trx.sender_pubkey.clone()), self.note_proved(&block).await?);
-        let writes = item.trx.trx_type() == Some(TrxType::MapWrite) && block.format().has_history();
+        let writes = item.trx.trx_type() == Some(TrxType::MapWrite) && block.format().has_entries();
         let version = writes.then(|| Version { block: block.id, place: item.place }.to_string());
         Ok((*item, Committed { transaction_id, sender, version, position, standing }))
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_ledger::proofs::proof::{Facts, KeyFact, ProvedClaim};
+use quorate_ledger::proofs::anchored::{Facts, KeyFact, ProvedClaim};
 use quorate_ledger::proofs::{Content, ProofFile, ValueFile, VerifiedViews};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
@@ -69,7 +69,7 @@ impl Group {
     }
 
     pub(super) async fn value_in_state(&mut self, map: &str, key: &[u8]) -> Result<Proved, Error> {
-        if !self.has_history().await
+        if !self.proves_history().await
             && let Some(proved) = self.value_before_history(map, key).await?
         {
             return Ok(proved);
@@ -102,7 +102,7 @@ impl Group {
             file => file?,
         };
         if file["kind"] == ProofFile::KIND {
-            self.blocks.has_history = Some(true);
+            self.blocks.proves_history = Some(true);
             return Ok(None);
         }
         let file =

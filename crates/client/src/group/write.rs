@@ -2,12 +2,12 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_ledger::cft::request::{encode_add, encode_set_if_version, encode_write};
-use quorate_ledger::codec::Writer;
-use quorate_ledger::number;
-use quorate_ledger::proofs::proof::Facts;
-use quorate_ledger::proto::{MapWrite, MapWriteOp};
-use quorate_ledger::state::entry::Version;
+use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::encoding::codec::Writer;
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteOp};
+use quorate_ledger::proofs::anchored::Facts;
+use quorate_ledger::service::request::{encode_add, encode_set_if_version, encode_write};
+use quorate_ledger::state::number;
 use serde_json::{Value, json};
 
 use super::{Committed, Error, Group, OTHER_KEY, require};

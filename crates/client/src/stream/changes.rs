@@ -8,15 +8,14 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::recipient::EncryptKey;
-use quorate_ledger::block::{Block, Item};
-use quorate_ledger::ccf::Transaction;
-use quorate_ledger::cft::stamp::Stamp;
-use quorate_ledger::changes::{Author, Before, BlockWrites, KeyChange};
-use quorate_ledger::keyring::KeyRing;
-use quorate_ledger::post::{self, Opener};
-use quorate_ledger::proto::{Trx, TrxType};
-use quorate_ledger::sealed;
-use quorate_ledger::state::{Key, MapName, Maps, Value};
+use quorate_ledger::chain::block::{Block, Item};
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::chain::post::{self, Opener};
+use quorate_ledger::encoding::proto::{Trx, TrxType};
+use quorate_ledger::service::ccf::Transaction;
+use quorate_ledger::service::stamp::Stamp;
+use quorate_ledger::state::write_log::{Author, Before, BlockWrites, KeyChange};
+use quorate_ledger::state::{Key, MapName, Maps, Value, entry};
 
 use super::data::{Origin, Post, Write};
 use super::{Event, EventKind, Filter, Offset, is_hidden};
@@ -123,7 +122,7 @@ impl ValueOpener {
 
     fn show(&self, map: &str, key: &[u8], stored: &[u8]) -> Shown {
         let plain = match &self.0 {
-            Some((keys, own)) => sealed::open_stored(keys, own.as_ref(), map, key, stored),
+            Some((keys, own)) => entry::open_stored(keys, own.as_ref(), map, key, stored),
             None => Some(Cow::Borrowed(stored)),
         };
         let closed =

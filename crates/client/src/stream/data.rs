@@ -2,8 +2,8 @@
 
 use std::ops::Not;
 
-use quorate_ledger::block::Block;
-use quorate_ledger::result::TrxResult;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::result::TrxResult;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};

@@ -1,6 +1,6 @@
 //! Why a follower cannot go on.
 
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::proofs::ProofError;
 
 use super::OffsetError;

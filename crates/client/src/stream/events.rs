@@ -4,9 +4,9 @@ use std::fmt;
 use std::str::FromStr;
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::govern::maps::PROPOSALS;
+use quorate_ledger::chain::map_write::MARKERS;
+use quorate_ledger::governance::maps::PROPOSALS;
 use quorate_ledger::state::entry::MAPS;
-use quorate_ledger::trx::MARKERS;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::anchor::Anchor;
+use quorate_ledger::chain::anchor::Anchor;
+use quorate_ledger::chain::seed::Seed;
 use quorate_ledger::proofs::{Reliance, Trust};
-use quorate_ledger::seed::Seed;
 
 use super::data::{End, Failure};
 use super::error::{FollowError, Result};

@@ -1,8 +1,8 @@
 //! Events with the names of members, and the event of a proposal.
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::codec::{Canonical as _, Reader};
-use quorate_ledger::govern::{self, Names, Record, maps};
+use quorate_ledger::encoding::codec::{Canonical as _, Reader};
+use quorate_ledger::governance::{self, Names, Record, maps};
 use quorate_ledger::state::Maps;
 
 use super::changes::{Change, ValueOpener};
@@ -41,7 +41,7 @@ impl Change {
             status,
             reason,
             proposer: NamedKey::of(names, &proposal.proposer),
-            words: govern::words(proposal, &Names::State(names)),
+            words: governance::words(proposal, &Names::State(names)),
             memo: proposal.memo.clone(),
             expiry: proposal.expiry.to_string(),
             votes: votes.iter().map(|vote| ProposalVote::of(names, vote, true)).collect(),

@@ -12,18 +12,20 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::anchor::{Anchor, AnchorKind};
-use quorate_ledger::block::{Block, BlockHeader};
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::changes::{Before, BlockWrites, infer_log, log_of_records};
-use quorate_ledger::codec::Canonical;
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::{BlockId, GroupId, ViewNumber};
-use quorate_ledger::post::Opener;
+use quorate_ledger::chain::anchor::{Anchor, AnchorKind};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::post::Opener;
+use quorate_ledger::chain::receipt::certified_among;
+use quorate_ledger::chain::trx;
+use quorate_ledger::encoding::codec::Canonical;
+use quorate_ledger::encoding::ids::{BlockId, GroupId, ViewNumber};
+use quorate_ledger::proofs::legacy::infer_log;
 use quorate_ledger::proofs::{Encoded, Reliance, Trust, VerifiedViews};
-use quorate_ledger::receipt::certified_among;
+use quorate_ledger::state::write_log::{Before, BlockWrites, log_of_records};
 use quorate_ledger::state::{Key, MapName, SYSTEM, WriteSet};
-use quorate_ledger::trx;
 use serde_json::Value;
 
 use super::changes::{self, ValueOpener};
@@ -157,7 +159,7 @@ impl BlockVerifier {
         let (mut keys, mut trail) = (Keys::of(&trust), Trail::new(id, trust, &[]));
         keys.unlock(api, &mut trail).await?;
         // A node of another group or history is refused at once, also if no block ever comes.
-        let views = if trail.has_history() {
+        let views = if trail.proves_history() {
             match trail.prove(api, Claimed::Head, None).await {
                 Ok(_) | Err(group::Error::Unverifiable(_)) => None,
                 Err(error) => return Err(error.into()),
@@ -281,7 +283,7 @@ impl BlockVerifier {
         if let Some(given) = self.given {
             Trust::anchor(given).check_header(header).map_err(|error| wrong(header.id, error))?;
         }
-        if header.format().has_history() {
+        if header.format().has_governance() {
             if let Err(error) = self.keys.require_for(api, &mut self.trail, &whole.block).await {
                 // No key fits a block of another ledger, and that is the better explanation.
                 prove(&mut self.trail, api, header).await?;
@@ -291,7 +293,8 @@ impl BlockVerifier {
         } else if self.trail.trust().group.is_none() {
             return Err(FollowError::NeedsSeed(header.id));
         }
-        if self.views.is_some() && !header.format().has_history() && !self.trail.has_history() {
+        if self.views.is_some() && !header.format().proves_history() && !self.trail.proves_history()
+        {
             self.certify(api, &whole).await?;
         } else if !self.trail.step(header, &whole.certificate) {
             let bytes: usize = self.held.iter().map(|held| held.bytes).sum();
@@ -341,7 +344,7 @@ impl BlockVerifier {
             .trust()
             .group
             .as_ref()
-            .filter(|_| !block.header.format().has_history())
+            .filter(|_| !block.header.format().has_entries())
         {
             Some(seed) => infer_log(seed, &block),
             None => log_of_records(&block, &writes),
@@ -397,7 +400,7 @@ fn decode<T: Canonical>(key: &str, base64: Option<&str>) -> Result<T> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_ledger::seed::Seed;
+    use quorate_ledger::chain::seed::Seed;
     use serde_json::Value;
 
     use super::*;

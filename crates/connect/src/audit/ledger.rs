@@ -7,8 +7,8 @@ use quorate_client::KvApi;
 use quorate_client::group::{self, Group, Options};
 use quorate_client::stream::data::{self, Write};
 use quorate_client::stream::{EventKind, FollowError, Follower, Selection};
-use quorate_ledger::anchor::AnchorKind;
-use quorate_ledger::seed::Seed;
+use quorate_ledger::chain::anchor::AnchorKind;
+use quorate_ledger::chain::seed::Seed;
 use tokio::time::{Instant, timeout_at};
 use tokio_postgres::types::PgLsn;
 

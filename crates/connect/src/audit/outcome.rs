@@ -3,7 +3,7 @@
 use std::fmt;
 
 use quorate_client::at::format_time;
-use quorate_ledger::anchor::Anchor;
+use quorate_ledger::chain::anchor::Anchor;
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 

@@ -50,7 +50,7 @@ impl Charset {
     /// The nearest JSON that the operators of `json` and `jsonb` accept; `None` if the post is not
     /// JSON.
     pub fn json(&mut self, post: &str) -> Option<String> {
-        let mut rest = quorate_ledger::post::json(post.as_bytes())?.get();
+        let mut rest = quorate_ledger::chain::post::json(post.as_bytes())?.get();
         let (mut stored, mut in_string) = (String::with_capacity(rest.len()), false);
         while let Some(first) = rest.chars().next() {
             let mut length = first.len_utf8();

@@ -1,5 +1,7 @@
 //! What the kind of a group means for a source.
 
+use quorate_ledger::encoding::format::Format;
+
 use super::Job;
 use super::ledger::sort;
 use crate::error::{Result, lasting};
@@ -32,7 +34,7 @@ pub async fn examine(job: &Job<'_>) -> Result<(Terms, Vec<String>)> {
     };
     let (mut terms, mut warnings) = (Terms::default(), Vec::new());
     let change = format!("quorate consensus change {id} --protocol bft");
-    if let Some(format) = blocks.block_format.filter(|format| *format < BATCH_FORMAT) {
+    if let Some(format) = blocks.block_format.filter(|format| !Format(*format).takes_batches()) {
         terms.lacks_batches = true;
         warnings.push(format!(
             "warning: the group has block format {format}, so the source is many times slower. For a new record, make a \

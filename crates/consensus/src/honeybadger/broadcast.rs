@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::codec::{Reader, Writer};
-use quorate_ledger::merkle::leaf_hash;
+use quorate_ledger::encoding::codec::{Reader, Writer};
+use quorate_ledger::encoding::merkle::leaf_hash;
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::SlotContext;

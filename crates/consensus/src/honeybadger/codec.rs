@@ -1,4 +1,4 @@
-//! Bytes of the messages: the canonical encoding of [`quorate_ledger::codec`] (version byte, then
+//! Bytes of the messages: the canonical encoding of [`quorate_ledger::encoding::codec`] (version byte, then
 //! the fields in order), each union behind a byte that names its variant. A shard, path, share or
 //! signature over its limit is refused before it is copied.
 
@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::{MAX_SHARE, NodeIndex};
-use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::Epoch;
 
 use super::message::{
     AgreementMessage, BroadcastMessage, EpochMessage, Fragment, HoneyBadgerMessage, ProofMessage,

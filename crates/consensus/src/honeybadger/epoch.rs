@@ -8,7 +8,7 @@ use quorate_crypto::hash::Hasher;
 use quorate_crypto::threshold::{
     CombineError, Joint, NodeIndex, Purpose, SEAL_OVERHEAD, Share, Threshold,
 };
-use quorate_ledger::ids::{Epoch, GroupId, ViewNumber};
+use quorate_ledger::encoding::ids::{Epoch, GroupId, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
 use rand_chacha::ChaCha20Rng;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 
 use super::message::{AgreementMessage, BroadcastMessage, EpochMessage, SlotMessage};
 use crate::footprint::Footprint;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::{Joint, NodeIndex, Share};
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 
 use crate::image::Image;
 

@@ -178,7 +178,7 @@ use std::sync::Arc;
 
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::{NodeIndex, Threshold};
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 
 pub use self::message::{HoneyBadgerMessage, ProofMessage};
 pub use self::proofs::{ProofAgreement, ProofOutcome};
@@ -462,7 +462,7 @@ where
         let committee = Committee::new(view.producers.len());
         assert!(committee.contains(me), "a member is one of its committee");
         let keys = keys.expect("a committee of HoneyBadgerBFT has made a joint key");
-        let publishes = view.format.has_history();
+        let publishes = view.format.has_poa_extensions();
         let place =
             ViewContext { group: view.group, view: view.number, committee, me, keys, publishes };
         let mut step = Step::new();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quorate_crypto::erasure;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::merkle::{self, MerkleTree};
+use quorate_ledger::encoding::merkle::{self, MerkleTree};
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::message::Fragment;

@@ -3,13 +3,13 @@
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::ec::EcKey;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::blob::{Blob, Source as _};
-use quorate_ledger::ccf::maps::{NodeInfo, ServiceInfo, read_row, row};
-use quorate_ledger::ccf::notary::NodeNotary;
-use quorate_ledger::ccf::signature::{NotaryError, ServiceSecrets, Signed};
-use quorate_ledger::ccf::tree::Tree;
-use quorate_ledger::ccf::{LedgerSecret, Notary as _, TxId};
-use quorate_ledger::cft::stamp::Caller;
+use quorate_ledger::service::ccf::maps::{NodeInfo, ServiceInfo, read_row, row};
+use quorate_ledger::service::ccf::notary::NodeNotary;
+use quorate_ledger::service::ccf::signature::{NotaryError, ServiceSecrets, Signed};
+use quorate_ledger::service::ccf::tree::Tree;
+use quorate_ledger::service::ccf::{LedgerSecret, Notary as _, TxId};
+use quorate_ledger::service::stamp::Caller;
+use quorate_ledger::state::blob::{Blob, Source as _};
 
 use super::foreign::{encoded, fields};
 use super::{Image, ImageError, Loader, Saver, Shared};

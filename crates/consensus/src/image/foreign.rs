@@ -7,29 +7,31 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::{EncryptKey, EncryptPublicKey};
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::{ViewKey, ViewPublicKey, ViewSignature};
-use quorate_ledger::audience::Credential;
-use quorate_ledger::block::{Block, BlockHeader};
-use quorate_ledger::certificate::{BlockVote, Certificate, Takeover};
-use quorate_ledger::change::{Contract, VerifiedRequest};
-use quorate_ledger::checkpoint::{CertifiedCheckpoint, Checkpoint, Segments};
-use quorate_ledger::codec::Canonical;
-use quorate_ledger::format::Format;
-use quorate_ledger::govern::{Message, Name, Role, Verdict};
-use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
-use quorate_ledger::heads::{Heads, SignedHead};
-use quorate_ledger::history::Frontier;
-use quorate_ledger::ids::{BlockId, Day, Epoch, GroupId, TrxId, ViewNumber};
-use quorate_ledger::keyring::Generation;
-use quorate_ledger::parallel::derive::{ChainTrx, MainBlock, MainTrx, Moved, Rules, Terms, Tip};
-use quorate_ledger::parallel::{Outcome, Point, Results, Title};
-use quorate_ledger::proto::{
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::{BlockVote, Certificate, Takeover};
+use quorate_ledger::chain::consensus_change::{Contract, VerifiedRequest};
+use quorate_ledger::chain::generation::Generation;
+use quorate_ledger::chain::group::{Charter, GenesisDocuments, GroupDescriptor};
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::heads::{Heads, SignedHead};
+use quorate_ledger::chain::history::Frontier;
+use quorate_ledger::chain::result::{Breach, TrxResult};
+use quorate_ledger::chain::summary::Summary;
+use quorate_ledger::chain::view::{Protocol, View};
+use quorate_ledger::encoding::codec::Canonical;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, Day, Epoch, GroupId, TrxId, ViewNumber};
+use quorate_ledger::encoding::proto::{
     ActionType, AnnounceType, ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResultBundle,
     MapWriteBatch, ParallelPart, Trx, TrxType,
 };
-use quorate_ledger::result::{Breach, TrxResult};
+use quorate_ledger::governance::audience::Credential;
+use quorate_ledger::governance::{Message, Name, Role, Verdict};
+use quorate_ledger::parallel::derive::{ChainTrx, MainBlock, MainTrx, Moved, Rules, Terms, Tip};
+use quorate_ledger::parallel::{Outcome, Point, Results, Title};
+use quorate_ledger::proofs::checkpoint::CertifiedCheckpoint;
+use quorate_ledger::state::checkpoint::{Checkpoint, Segments};
 use quorate_ledger::state::{DecoderPosition, Key, MapName, State, StateDecoder, WriteSet};
-use quorate_ledger::summary::{Charter, Summary};
-use quorate_ledger::view::{Protocol, View};
 use uuid::Uuid;
 
 use super::{Image, ImageError, Loader, Saver, Shared};

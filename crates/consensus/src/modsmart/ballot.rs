@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewSignature;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 
 use super::message::{Proof, Regency, Report, Value};
 use super::notes::Remembered;

@@ -1,5 +1,5 @@
 //! Bytes of the messages: a version byte, then the fields in order, as in
-//! [`quorate_ledger::codec`]. Sets and maps are written in ascending order, so a message has one
+//! [`quorate_ledger::encoding::codec`]. Sets and maps are written in ascending order, so a message has one
 //! encoding.
 
 use std::collections::BTreeMap;
@@ -8,9 +8,9 @@ use std::sync::Arc;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewSignature;
-use quorate_ledger::codec::{self, Canonical, CodecError, Reader, Writer};
-use quorate_ledger::ids::Epoch;
-use quorate_ledger::view::View;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::codec::{self, Canonical, CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::Epoch;
 
 use super::message::{Body, Collect, ModSmartMessage, Proof, Regency, Report, Signatures, Value};
 use super::notes::NoteKind;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 
 use super::message::{Body, ModSmartMessage, Proof, Value};
 use super::predicates::Choice;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewSignature;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 
 use crate::committee::Committee;
 use crate::image::Image;

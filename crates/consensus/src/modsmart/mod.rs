@@ -179,8 +179,8 @@ use std::sync::Arc;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::ids::Epoch;
-use quorate_ledger::view::View;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::Epoch;
 
 pub(crate) use self::codec::VERSION;
 pub use self::message::{ModSmartMessage, Regency};

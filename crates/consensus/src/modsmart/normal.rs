@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 
 use super::message::{Body, Proof, Regency, Value};
 use super::notes::{EpochEnd, Note};

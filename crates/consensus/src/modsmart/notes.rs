@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
-use quorate_ledger::ids::{Epoch, ViewNumber};
+use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::{Epoch, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::message::{Proof, Regency, Value};

@@ -2,7 +2,7 @@
 //! and SYN-6 of the protocol text.
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::message::{Collect, Regency, Report};

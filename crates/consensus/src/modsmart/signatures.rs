@@ -6,11 +6,10 @@ use std::collections::BTreeMap;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::{ViewKey, ViewPublicKey, ViewSignature, verify_batch};
-use quorate_ledger::codec::Writer;
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::codec::Writer;
+use quorate_ledger::encoding::ids::Epoch;
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::view::View;
 
 use super::message::{Body, Collect, ModSmartMessage, Proof, Regency, Report, Signatures};
 use super::predicates::{choose, normalised};
@@ -34,7 +33,7 @@ fn accept(view: &View, epoch: Epoch, regency: Regency, hash: Digest) -> Digest {
 /// The epoch that the signature of a STOP covers. Views before format 4 cover none, because releases that do not
 /// know that format check their signatures.
 pub(super) fn stop_epoch(view: &View, epoch: Epoch) -> Option<Epoch> {
-    (view.format >= Format::WITH_REFUSALS).then_some(epoch)
+    view.format.has_bft_extensions().then_some(epoch)
 }
 
 fn stop(view: &View, epoch: Epoch, regency: Regency) -> Digest {

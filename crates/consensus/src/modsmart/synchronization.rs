@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewSignature;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::message::{Body, Collect, ModSmartMessage, Proof, Regency, Signatures};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use quorate_ledger::blob::Blob;
 use quorate_ledger::state::KeptState;
+use quorate_ledger::state::blob::Blob;
 use quorate_ledger::state::file::StateFiles;
 
 use super::{LogRecord, NodeId, Seqno, View};

@@ -1,7 +1,7 @@
 //! The messages between nodes, and the entries of the log. The text of [`crate::raft`] says what
 //! each message means.
 //!
-//! Bytes: the canonical encoding of [`quorate_ledger::codec`] (version byte, then the tag of the
+//! Bytes: the canonical encoding of [`quorate_ledger::encoding::codec`] (version byte, then the tag of the
 //! message, then its fields in order). Whatever is over a limit of [`crate::limits`] does not
 //! decode.
 
@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
+use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer};
 
 use super::{Seqno, View};
 use crate::core::Message;

@@ -11,8 +11,8 @@ use quorate_consensus::honeybadger::message::{
 use quorate_consensus::honeybadger::shards;
 use quorate_consensus::limits::MAX_CLEAR;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::Epoch;
-use quorate_ledger::merkle::MerkleTree;
+use quorate_ledger::encoding::ids::Epoch;
+use quorate_ledger::encoding::merkle::MerkleTree;
 use quorate_testbed::cluster::Mangle;
 use rand::RngExt;
 use rand_chacha::ChaCha20Rng;

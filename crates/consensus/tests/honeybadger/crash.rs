@@ -5,7 +5,7 @@ use quorate_consensus::core::{Core, Event, Verified};
 use quorate_consensus::honeybadger::message::{EpochMessage, HoneyBadgerMessage};
 use quorate_consensus::limits::REPEAT_INTERVAL_MS;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 use quorate_testbed::network::Flight;
 use rand::RngExt;
 
@@ -144,9 +144,11 @@ fn votes_of_an_earlier_view_are_removed() {
     net.run();
     let me = NodeIndex(1);
     net.crash(me);
-    let view = quorate_ledger::ids::ViewNumber(4);
-    net.view =
-        std::sync::Arc::new(quorate_ledger::view::View { number: view, ..(*net.view).clone() });
+    let view = quorate_ledger::encoding::ids::ViewNumber(4);
+    net.view = std::sync::Arc::new(quorate_ledger::chain::view::View {
+        number: view,
+        ..(*net.view).clone()
+    });
     assert!(!net.members[1].disk.notes().is_empty());
     net.members[me.get()].outputs.clear();
     net.start(me);

@@ -8,7 +8,7 @@ use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 use quorate_testbed::network::{Flight, Order};
 
 use super::net::Net;

@@ -13,8 +13,8 @@ use quorate_consensus::honeybadger::message::{
 };
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::{NodeIndex, Threshold};
-use quorate_ledger::ids::Epoch;
-use quorate_ledger::view::{Protocol, View};
+use quorate_ledger::chain::view::{Protocol, View};
+use quorate_ledger::encoding::ids::Epoch;
 use quorate_testbed::cluster::{Cluster, START, Sent, key, view};
 use quorate_testbed::keyed::{KeyedGeneration, KeyedKeys};
 use quorate_testbed::network::Flight;
@@ -170,13 +170,13 @@ impl<G: KeyGeneration<Keys: Threshold>> Net<G> {
 
     /// In block format 5 the members publish two of three batches.
     fn is_public(&self, batch: &[u8]) -> bool {
-        self.view.format.has_history() && !batch.len().is_multiple_of(3)
+        self.view.format.has_poa_extensions() && !batch.len().is_multiple_of(3)
     }
 
     /// The same members in a view of block format 5.
     pub fn publishing(mut self) -> Self {
         self.crash_all();
-        let format = quorate_ledger::format::Format::WITH_HISTORY;
+        let format = quorate_ledger::encoding::format::Format::WITH_HISTORY;
         self.view = Arc::new(View { format, ..View::clone(&self.view) });
         self.start_all();
         self

@@ -195,7 +195,7 @@ fn a_proof_that_is_no_value_is_missing() {
     let tree = {
         let shard = |i: u8| vec![i; 10];
         let shards: Vec<Vec<u8>> = (0..4).map(shard).collect();
-        (quorate_ledger::merkle::MerkleTree::from_leaves(&shards), shards)
+        (quorate_ledger::encoding::merkle::MerkleTree::from_leaves(&shards), shards)
     };
     table.traitors.insert(
         liar,

@@ -13,7 +13,7 @@ use quorate_consensus::modsmart::{ModSmartMessage, Regency};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewSignature;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 
 use super::net::view;
 

@@ -11,9 +11,9 @@ use quorate_consensus::modsmart::signatures::{sign_accept, sign_collect, sign_st
 use quorate_consensus::modsmart::{ModSmartMessage, Regency};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::Epoch;
-use quorate_ledger::view::View;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::Epoch;
 use quorate_testbed::cluster::{START, key};
 
 use super::net::{Net, view};

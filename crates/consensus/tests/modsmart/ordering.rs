@@ -4,7 +4,7 @@ use quorate_consensus::core::{Core, Event, ProposalDemand};
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::modsmart::pacemaker::MAX_TIMEOUT_MS;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 use quorate_testbed::cluster::START;
 
 use super::net::{Net, trxs};

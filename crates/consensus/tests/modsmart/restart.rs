@@ -7,7 +7,7 @@ use quorate_consensus::modsmart::message::Body;
 use quorate_consensus::modsmart::signatures::sign_stop;
 use quorate_consensus::modsmart::{ModSmartMessage, Regency};
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 use quorate_testbed::cluster::{START, key};
 use rand::RngExt;
 

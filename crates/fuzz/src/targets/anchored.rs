@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::anchor::Anchor;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::heads::Heads;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::proofs::proof::{Facts, Proof, ProvedClaim, Relation};
+use quorate_ledger::chain::anchor::Anchor;
+use quorate_ledger::chain::heads::Heads;
+use quorate_ledger::chain::seed::Seed;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::proofs::anchored::{Facts, Proof, ProvedClaim, Relation};
 use quorate_ledger::proofs::{Content, Encoded, Level, ProofFile, ProvedItem, Trust};
-use quorate_ledger::seed::Seed;
 use serde_json::Value;
 
 use crate::fixtures::golden;

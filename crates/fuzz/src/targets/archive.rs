@@ -2,7 +2,7 @@
 //! `codec`, and its ledger files those of `signed-log`.
 
 use quorate_crypto::hash::sha256;
-use quorate_ledger::codec::Writer;
+use quorate_ledger::encoding::codec::Writer;
 use quorate_node::archive::blocks::blocks;
 use quorate_node::archive::parts::Parts;
 use quorate_node::archive::place::ArchiveStore;

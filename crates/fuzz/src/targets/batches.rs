@@ -4,14 +4,14 @@ use std::sync::LazyLock;
 
 use prost::Message as _;
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::batch::Batch;
-use quorate_ledger::block::{Block, ItemPaths};
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::proto::Trx;
-use quorate_ledger::receipt::Receipt;
-use quorate_ledger::{stored, trx};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::receipt::{ItemPaths, Receipt};
+use quorate_ledger::chain::trx::batch::Batch;
+use quorate_ledger::chain::{stored, trx};
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::proto::Trx;
 
 use super::codec;
 use crate::fixtures::golden;

@@ -3,17 +3,16 @@
 use std::sync::LazyLock;
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::receipt::{self, Proven};
-use quorate_ledger::ccf::signature::{self, Signature};
-use quorate_ledger::ccf::validate::EcVerifier;
-use quorate_ledger::ccf::{
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::service::ccf::receipt::{self, Proven};
+use quorate_ledger::service::ccf::signature::{self, Signature};
+use quorate_ledger::service::ccf::validate::EcVerifier;
+use quorate_ledger::service::ccf::{
     Covering, Flags, Head, Notary as _, Receipt, Snapshot, Transaction, Tree, TxId, Validator,
     entry, files, maps, snapshot,
 };
-use quorate_ledger::cft::stamp::Stamp;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::state::State;
-use quorate_ledger::state::WriteSet;
+use quorate_ledger::service::stamp::Stamp;
+use quorate_ledger::state::{State, WriteSet};
 
 use crate::fixtures::START_MS;
 use crate::fixtures::service::{HISTORY, NOTARY, secret};
@@ -67,7 +66,7 @@ fn tree(bytes: &[u8]) {
     for seqno in [first, size - 1] {
         let (leaf, path) =
             (tree.leaf(seqno).expect("a leaf"), tree.path(seqno, size).expect("a path"));
-        assert_eq!(quorate_ledger::ccf::tree::fold(leaf, &path), tree.root());
+        assert_eq!(quorate_ledger::service::ccf::tree::fold(leaf, &path), tree.root());
     }
     let again = Tree::deserialise(&tree.serialise(first, size).expect("its own range"));
     assert!(again.is_err() || again.is_ok_and(|again| again.root() == tree.root()));

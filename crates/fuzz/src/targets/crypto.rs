@@ -13,8 +13,8 @@ use quorate_crypto::recipient::{self, EncryptKey};
 use quorate_crypto::threshold::{NodeIndex, Purpose, Threshold as _};
 use quorate_crypto::view::{ViewKey, ViewPublicKey};
 use quorate_crypto::x509::Certificate;
-use quorate_ledger::ccf::Notary as _;
-use quorate_ledger::sealed;
+use quorate_ledger::service::ccf::Notary as _;
+use quorate_ledger::state::sealed;
 
 use crate::fixtures::service::NOTARY;
 use crate::fixtures::{golden, rng};

@@ -3,16 +3,16 @@
 use prost::Message as _;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::recipient::EncryptKey;
-use quorate_ledger::codec::Canonical;
-use quorate_ledger::format::Format;
-use quorate_ledger::govern::{
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::codec::Canonical;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::proto::{ParallelItem, TrxType};
+use quorate_ledger::governance::keys::next_key;
+use quorate_ledger::governance::{
     self, Act, Application, Draft, Head, Invitation, Join, Member, Message, Names, Owners,
     Proposal, ProposalFile, Record, Role, Status,
 };
-use quorate_ledger::keyring::next_key;
-use quorate_ledger::proto::{ParallelItem, TrxType};
 use quorate_ledger::state::State;
-use quorate_ledger::trx::Sender;
 use quorate_replica::executor::{self, Payload, RuleContext};
 use quorate_testbed::signatures;
 
@@ -66,7 +66,7 @@ fn approved(bytes: &[u8]) {
     for (mut view, state) in STARTS.with(Clone::clone) {
         view.format = Format::WITH_HISTORY;
         let Some(proposal) = draft(&state, acts.clone()) else { return };
-        let words = govern::words(&proposal, &Names::State(&state));
+        let words = governance::words(&proposal, &Names::State(&state));
         assert_printable(&words);
         let message = Message::propose(&owner, proposal);
         let ground =
@@ -81,13 +81,13 @@ fn approved(bytes: &[u8]) {
 
 /// The act that sets a rule, or removes it.
 pub(super) fn rule(map: &str, prefix: &str, expression: Option<&str>) -> Act {
-    let coverage = govern::Coverage { map: map.to_owned(), prefix: prefix.to_owned() };
+    let coverage = governance::Coverage { map: map.to_owned(), prefix: prefix.to_owned() };
     Act::Rule { coverage, expression: expression.map(str::to_owned) }
 }
 
 pub(super) fn draft(state: &State, acts: Vec<Act>) -> Option<Proposal> {
     let (proposer, memo) = (member_key(0).public(), "memo".to_owned());
-    let expiry = NOW_NS + govern::DEFAULT_LIFETIME_NS;
+    let expiry = NOW_NS + governance::DEFAULT_LIFETIME_NS;
     let draft = Draft { group: GROUP, nonce: [0; 16], proposer, expiry, acts, memo };
     draft.into_proposal(state, Owners::founder(proposer)).ok()
 }
@@ -123,7 +123,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let items = parallel_items().iter().map(|one| vec![item(one)]).collect::<Vec<_>>();
     let join = Join::sign(GROUP, &member_key(5), &member_key(6), encrypt_key);
     let application = Application::sign(GROUP, &[0; 20], &member_key(6), name("till"));
-    let vote = govern::Vote::sign(&member_key(0), &Digest::default(), govern::Verdict::Reject);
+    let vote =
+        governance::Vote::sign(&member_key(0), &Digest::default(), governance::Verdict::Reject);
     let mut seeds = vec![
         tagged(0, Message::Join(Box::new(join)).to_bytes()),
         tagged(0, Message::Register(Box::new(application)).to_bytes()),
@@ -133,7 +134,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     for acts in [closing, others, rules, nodes].into_iter().chain(items) {
         let proposal = draft(&state, acts).expect("a proposal");
         let mut file = ProposalFile::new(proposal.clone(), &[], &state);
-        file.sign(&member_key(0), govern::Verdict::Approve).expect("the owner signs");
+        file.sign(&member_key(0), governance::Verdict::Approve).expect("the owner signs");
         seeds.extend([
             tagged(1, file.record.to_bytes()),
             tagged(2, file.to_json().to_string()),

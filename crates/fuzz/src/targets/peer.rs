@@ -3,8 +3,8 @@
 use futures::executor::block_on;
 use quorate_consensus::core::TileId;
 use quorate_consensus::ordering::OrderingMessage;
-use quorate_ledger::ids::{BlockId, ViewNumber};
-use quorate_ledger::keyring::Generation;
+use quorate_ledger::chain::generation::Generation;
+use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
 use quorate_p2p::frame::{self, Frame, FrameKind};
 use quorate_p2p::presence::{self, Presence};
 use quorate_replica::blocks::admission::Admission;

@@ -5,16 +5,17 @@ use std::sync::LazyLock;
 
 use prost::Message as _;
 use quorate_crypto::bls::BlsGeneration;
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::change;
-use quorate_ledger::codec::Canonical;
-use quorate_ledger::proto::{ChangeConsensusReq, ChangeConsensusResultBundle, Trx};
-use quorate_ledger::receipt::{Receipt, certified_among};
-use quorate_ledger::seed::Seed;
-use quorate_ledger::value_proof::ValueProof;
-use quorate_ledger::view::{GenesisLink, Link, Protocol, View, ViewChain};
-use quorate_ledger::written::Written;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::consensus_change;
+use quorate_ledger::chain::receipt::{Receipt, certified_among};
+use quorate_ledger::chain::seed::Seed;
+use quorate_ledger::chain::view::{Protocol, View};
+use quorate_ledger::chain::view_chain::{GenesisLink, Link, ViewChain};
+use quorate_ledger::encoding::codec::Canonical;
+use quorate_ledger::encoding::proto::{ChangeConsensusReq, ChangeConsensusResultBundle, Trx};
+use quorate_ledger::proofs::legacy::ValueProof;
+use quorate_ledger::proofs::write_set::Written;
 use serde_json::Value;
 
 use crate::fixtures::golden;
@@ -115,13 +116,13 @@ static BATCH: LazyLock<Vec<Trx>> = LazyLock::new(|| {
     let owner = group::member_key(0);
     let unsigned = |number| {
         let (id, kind) = (
-            quorate_ledger::ids::TrxId::from_random([number; 16]),
-            quorate_ledger::trx::TrxType::Post,
+            quorate_ledger::encoding::ids::TrxId::from_random([number; 16]),
+            quorate_ledger::chain::trx::TrxType::Post,
         );
-        quorate_ledger::trx::unsigned(&owner.public(), GROUP, kind, vec![number], id, (1, 2))
+        quorate_ledger::chain::trx::unsigned(&owner.public(), GROUP, kind, vec![number], id, (1, 2))
     };
     let mut trxs: Vec<_> = (0..5).map(unsigned).collect();
-    quorate_ledger::shared_signature::sign(&owner, &mut trxs);
+    quorate_ledger::chain::trx::shared_signature::sign(&owner, &mut trxs);
     trxs
 });
 
@@ -138,7 +139,7 @@ fn request(bytes: &[u8]) {
     let Ok(mut request) = ChangeConsensusReq::decode(bytes) else { return };
     let (owner, digest) = (group::member_key(0), request.digest());
     (request.msg_hash, request.sender_sign) = (digest.0.to_vec(), owner.sign(&digest).0.to_vec());
-    if let Ok(verified) = change::verify_request(&request, &owner.public(), GROUP) {
+    if let Ok(verified) = consensus_change::verify_request(&request, &owner.public(), GROUP) {
         assert!(verified.participants().contains(&owner.public()));
     }
 }
@@ -146,7 +147,8 @@ fn request(bytes: &[u8]) {
 pub fn proof_seeds() -> Vec<Vec<u8>> {
     let part = |golden: &Golden, field: &str| golden::decoded(&golden.file[field]);
     let id = GROUP.0;
-    let request = change::genesis_request(&group::member_key(0), GROUP, id, Protocol::Bft, None);
+    let request =
+        consensus_change::genesis_request(&group::member_key(0), GROUP, id, Protocol::Bft, None);
     let mut seeds = vec![
         tagged(0, part(&RECEIPT, "receipt")),
         tagged(1, join(&[part(&BLOCK, "block"), part(&BLOCK, "certificate")])),
@@ -174,7 +176,7 @@ pub fn views(input: &[u8]) {
         // A transaction may carry the proof of a change in a second form.
         _ => {
             if let Ok(bundle) = ChangeConsensusResultBundle::read(bytes) {
-                let _ = change::verify_bundle(&bundle, owner, views[0].group);
+                let _ = consensus_change::verify_bundle(&bundle, owner, views[0].group);
             }
             None
         }

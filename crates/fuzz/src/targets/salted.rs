@@ -2,17 +2,20 @@
 
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberSignature;
-use quorate_ledger::block::{Block, BlockHeader, BlockSecret, Draft, Salting};
-use quorate_ledger::certificate::{BareCertificate, Certificate};
-use quorate_ledger::codec::{Canonical, VERSION_WITH_HISTORY, Writer};
-use quorate_ledger::heads::Heads;
-use quorate_ledger::history::Frontier;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::proofs::proof::{Basis, Claim, Proof, Start};
-use quorate_ledger::receipt::Receipt;
-use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::{Recorder, State, StateTree, WriteSet};
-use quorate_ledger::summary::{Charter, Link};
+use quorate_ledger::chain::block::{Block, BlockSecret, Draft, Salting};
+use quorate_ledger::chain::certificate::{BareCertificate, Certificate};
+use quorate_ledger::chain::group::Charter;
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::heads::Heads;
+use quorate_ledger::chain::history::Frontier;
+use quorate_ledger::chain::receipt::Receipt;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::encoding::codec::{Canonical, VERSION_WITH_HISTORY, Writer};
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::governance::billing::Recorder;
+use quorate_ledger::proofs::anchored::{Basis, Claim, Proof, Start};
+use quorate_ledger::proofs::link::Link;
+use quorate_ledger::state::{State, StateTree, WriteSet};
 use quorate_replica::blocks::history::{Edge, Tile};
 
 use super::anchored::cases;

@@ -6,12 +6,12 @@ use quorate_consensus::raft::message::{
 };
 use quorate_consensus::raft::{Entry, EntryKind, NodeId, RaftMessage};
 use quorate_crypto::recipient::EncryptKey;
-use quorate_ledger::ccf::validate::EcVerifier;
-use quorate_ledger::ccf::{Notary as _, TxId, Validator};
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::govern::Message;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::TrxType;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::TrxType;
+use quorate_ledger::governance::Message;
+use quorate_ledger::service::ccf::validate::EcVerifier;
+use quorate_ledger::service::ccf::{Notary as _, TxId, Validator};
 use quorate_ledger::state::State;
 use quorate_replica::cft::api::{Command, Input, MemberChange, PeerRef, Reply, Ticket, TxStatus};
 use quorate_replica::cft::wire::{Introduction, JoinAnswer, JoinRequest, Packet};
@@ -123,7 +123,7 @@ fn commands() -> Vec<Command> {
     ];
     for (number, item) in (1..).zip(super::transactions::parallel_items()) {
         let (id, now) = (TrxId::from_random([number; 16]), START_MS as i64 * 1_000_000);
-        let trx = quorate_ledger::trx::build(
+        let trx = quorate_ledger::chain::trx::build(
             &group::member_key(0),
             GROUP,
             TrxType::Parallel,
@@ -201,7 +201,8 @@ fn ruled() -> Vec<u8> {
     let proposal = super::govern::draft(&State::new(), vec![rule]).expect("a proposal");
     let (payload, id) =
         (Message::propose(&founder, proposal).to_bytes(), TrxId::from_random([1; 16]));
-    let trx = quorate_ledger::trx::build(&founder, GROUP, TrxType::Govern, payload, id, 0, 0);
+    let trx =
+        quorate_ledger::chain::trx::build(&founder, GROUP, TrxType::Govern, payload, id, 0, 0);
     let add = |amount| Op::Add { map: "map".into(), key: vec![2], amount };
     let (version, value) = (version_of(b"5").into(), Some(b"7".as_slice().into()));
     let ops = [

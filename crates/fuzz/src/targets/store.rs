@@ -9,7 +9,7 @@ use std::sync::{Arc, LazyLock};
 
 use quorate_consensus::core::{Durable as _, Journal as _, Record, Topic};
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::state::{State, WriteSet};
 use quorate_simulator::disk::FaultyDisk;
 use quorate_storage::cft::{self, CftLog};

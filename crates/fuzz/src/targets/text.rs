@@ -13,13 +13,13 @@ use quorate_crypto::ethereum::Address;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::recipient::{EncryptKey, EncryptPublicKey};
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ccf::files::{ChunkName, SnapshotName};
-use quorate_ledger::json::from_slice_insensitive;
+use quorate_ledger::chain::post;
+use quorate_ledger::chain::seed::Seed;
+use quorate_ledger::encoding::json::from_slice_insensitive;
+use quorate_ledger::encoding::proto::Trx;
 use quorate_ledger::parallel::Title;
-use quorate_ledger::post;
-use quorate_ledger::proto::Trx;
-use quorate_ledger::seed::Seed;
+use quorate_ledger::service::ccf::TxId;
+use quorate_ledger::service::ccf::files::{ChunkName, SnapshotName};
 use quorate_node::config::text;
 use quorate_node::tokens;
 use quorate_simulator::scenario::{self, Options};
@@ -67,8 +67,8 @@ fn names(bytes: &[u8]) {
     printed::<Title>(text);
     printed::<Offset>(text);
     printed::<Reduction>(text);
-    printed::<quorate_ledger::anchor::Anchor>(text);
-    printed::<quorate_ledger::state::entry::Version>(text);
+    printed::<quorate_ledger::chain::anchor::Anchor>(text);
+    printed::<quorate_ledger::chain::map_write::Version>(text);
     let _ = (text.parse::<Address>(), EncryptKey::from_secret_text(text));
     let _ = tokens::seconds_of(text).map(tokens::text_of);
 }
@@ -76,7 +76,7 @@ fn names(bytes: &[u8]) {
 fn seed(bytes: &[u8]) {
     let Ok(seed) = Seed::parse(&String::from_utf8_lossy(bytes)) else { return };
     if let Ok(url) = seed.to_url()
-        && url.len() <= quorate_ledger::seed::MAX_SEED
+        && url.len() <= quorate_ledger::chain::seed::MAX_SEED
     {
         assert_eq!(Seed::parse(&url).map(|again| again.group), Ok(seed.group));
     }
@@ -169,8 +169,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let scenarios = golden::all_in("vectors/raft").into_iter().filter(|file| file.len() < 700);
     seeds.extend(scenarios.map(|file| tagged(5, file)));
     let receipt = golden::decoded(&golden::proof("poa/receipt")["receipt"]);
-    let receipt: quorate_ledger::receipt::Receipt =
-        quorate_ledger::codec::Canonical::from_bytes(&receipt).expect("a receipt");
+    let receipt: quorate_ledger::chain::receipt::Receipt =
+        quorate_ledger::encoding::codec::Canonical::from_bytes(&receipt).expect("a receipt");
     let trx: Value = serde_json::to_value(receipt.trx).expect("a transaction is JSON");
     seeds.extend([
         tagged(1, golden::proof_text("bft/seed.txt").trim().to_owned() + "&u=http%3A%2F%2Flocalhost%3Fjwt%3Da|b"),

@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::tlog::{
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::proofs::tlog::{
     Checkpoint, Cosigned, Note, SignatureLine, Submission, TreeHead, VerifierKey, WitnessPolicy,
     size_in_conflict,
 };

@@ -7,23 +7,23 @@ use prost::Message as _;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::announce::{self, Announcement};
-use quorate_ledger::batch::{BatchDraft, BatchTag};
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::format::Format;
-use quorate_ledger::govern::{self, Message};
-use quorate_ledger::group::{Encryption, GroupDescriptor};
-use quorate_ledger::ids::{BlockId, Day, Epoch, TrxId};
-use quorate_ledger::proto::{
+use quorate_ledger::chain::announce::{self, Announcement};
+use quorate_ledger::chain::group::{Encryption, GroupDescriptor};
+use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::chain::trx;
+use quorate_ledger::chain::trx::batch::{BatchDraft, BatchTag};
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, Day, Epoch, TrxId};
+use quorate_ledger::encoding::proto::{
     ActionType, AnnounceItem, AnnounceType, AppConfigItem, ChainConfigItem, ChainConfigType,
     ChainSendTrxRuleListItem, CommitteeAction, CommitteeItem, MapWrite, MapWriteBatch, MapWriteOp,
     ParallelAction, ParallelItem, ParallelOutcome, ParallelPart, SetTrxAuthModeItem, TrxType,
     UpdGroupUserItem, WritersItem,
 };
+use quorate_ledger::governance::{self, Message};
 use quorate_ledger::state::State;
-use quorate_ledger::state::entry::Version;
-use quorate_ledger::trx;
-use quorate_ledger::view::View;
 use quorate_replica::blocks::block_maker::{self, Head, Lineage};
 use quorate_replica::executor::parallel::{self, Founded};
 use quorate_replica::executor::proposal::Proposal;
@@ -151,7 +151,7 @@ fn signed(key: &MemberKey, kind: TrxType, payload: &[u8]) -> Option<Vec<u8>> {
             Some(item.encode_to_vec())
         }
         TrxType::Govern => {
-            Some(Message::propose(key, govern::Proposal::from_bytes(payload).ok()?).to_bytes())
+            Some(Message::propose(key, governance::Proposal::from_bytes(payload).ok()?).to_bytes())
         }
         _ => None,
     }

@@ -6,8 +6,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::ids::{GroupId, TrxId};
-use quorate_ledger::trx::{self, TrxType};
+use quorate_ledger::chain::trx::{self, TrxType};
+use quorate_ledger::encoding::ids::{GroupId, TrxId};
 use serde_json::{Value, json};
 use uuid::Uuid;
 

@@ -11,7 +11,7 @@ use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::spinner;
 use quorate_crypto::hash::sha256;
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_p2p::{Delivery, Network, Settings, Verdict};
 use quorate_simulator::whatif::costs::Costs;
 use quorate_simulator::whatif::operations;

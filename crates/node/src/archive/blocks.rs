@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_ledger::block::Block;
-use quorate_ledger::codec::{Canonical as _, Reader, Writer};
-use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::ids::{BlockId, GroupId};
-use quorate_ledger::keyring::Generations as _;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::generation::Generations as _;
+use quorate_ledger::chain::group::GenesisDocuments;
+use quorate_ledger::encoding::codec::{Canonical as _, Reader, Writer};
+use quorate_ledger::encoding::ids::{BlockId, GroupId};
 use quorate_replica::api::PeerRef;
 use quorate_replica::blocks::admission::Admission;
 use quorate_replica::blocks::api::Input;

@@ -5,7 +5,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 
 use super::ArchiveError;
 use super::parts::Parts;

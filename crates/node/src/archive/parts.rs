@@ -10,7 +10,7 @@
 //! several nodes write to it.
 
 use quorate_crypto::hash::sha256;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use serde::{Deserialize, Serialize};
 
 use super::ArchiveError;
@@ -187,7 +187,7 @@ impl<'a> Parts<'a> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_ledger::ids::GroupId;
+    use quorate_ledger::encoding::ids::GroupId;
 
     use super::{ArchiveError, ArchiveStore, Parts};
 

@@ -1,7 +1,7 @@
 //! Reads the blocks of a group from an archive, without a node.
 
-use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::chain::group::GenesisDocuments;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_replica::blocks::wire::CertifiedBytes;
 
 use super::parts::Parts;

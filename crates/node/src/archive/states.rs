@@ -15,11 +15,11 @@
 use std::path::Path;
 
 use quorate_crypto::hash::{Digest, Hasher};
-use quorate_ledger::block::Block;
-use quorate_ledger::checkpoint::{Checkpoint, SEGMENT};
-use quorate_ledger::codec::{Canonical as _, Writer};
-use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::group::GenesisDocuments;
+use quorate_ledger::encoding::codec::{Canonical as _, Writer};
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::state::checkpoint::{Checkpoint, SEGMENT};
 use quorate_ledger::state::{NotWritten, StateDecoder};
 
 use super::blocks::{blocks, genesis};

@@ -11,9 +11,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use quorate_consensus::core::{Journal as _, Recovered};
-use quorate_ledger::codec::{Canonical as _, Writer};
-use quorate_ledger::ids::{BlockId, GroupId};
-use quorate_ledger::seed::Seed;
+use quorate_ledger::chain::seed::Seed;
+use quorate_ledger::encoding::codec::{Canonical as _, Writer};
+use quorate_ledger::encoding::ids::{BlockId, GroupId};
 use quorate_replica::blocks::genesis_of;
 use quorate_storage::disk::RealDisk;
 use quorate_storage::error::StoreError;

@@ -2,8 +2,8 @@ use std::sync::Barrier;
 
 use quorate_crypto::ed25519::SecretKey;
 use quorate_crypto::hash::{Digest, sha256};
-use quorate_ledger::merkle::{MerkleTree, leaf_hash};
-use quorate_ledger::tlog::Checkpoint;
+use quorate_ledger::encoding::merkle::{MerkleTree, leaf_hash};
+use quorate_ledger::proofs::tlog::Checkpoint;
 
 use super::*;
 

@@ -5,11 +5,11 @@
 //! of earlier releases have the seed in clear.
 
 use quorate_crypto::cipher::{self, SymmetricKey};
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::format::Format;
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::seed::Seed;
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::chain::seed::Seed;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::GroupId;
 use serde::{Deserialize, Serialize};
 
 /// [`GroupRecord::place`] of a group that was never open on this node.

@@ -2,13 +2,13 @@
 
 use quorate_consensus::raft::NodeId;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::maps::SINGLE;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::govern::{
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::TrxType;
+use quorate_ledger::governance::{
     self, Act, Coverage, Listed, Message, Proposal, ProposalFile, Record, Status, Verdict,
 };
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::TrxType;
+use quorate_ledger::service::ccf::maps::SINGLE;
 use quorate_ledger::state::State;
 use quorate_replica::blocks::api::{CommandError, Reply};
 use quorate_replica::blocks::govern::{Intent, Manner, Request, Terms, Voice, owners_act};
@@ -22,7 +22,7 @@ use crate::groups::AskError;
 use crate::groups::cft::{CftGroup, RequestedChange};
 
 fn voice<'a>(group: &'a CftGroup, state: &'a State) -> Voice<'a> {
-    let owners = govern::owners_or(state, &group.descriptor().owner);
+    let owners = governance::owners_or(state, &group.descriptor().owner);
     Voice { key: &group.keys().member, group: group.id(), state, owners }
 }
 
@@ -54,7 +54,9 @@ pub(super) async fn request(group: &CftGroup, request: Request) -> Result<Reply,
         Request::Act(..) => {
             return Err(invalid("a cft group has nodes and owners, but no members"));
         }
-        Request::Vote(id, verdict) => voice.vote((&id, govern::proposal(&state, &id)), verdict)?,
+        Request::Vote(id, verdict) => {
+            voice.vote((&id, governance::proposal(&state, &id)), verdict)?
+        }
         Request::Send(message) => message,
     };
     Ok(Reply::Accepted { trx_id: send(group, &voice, &message).await? })
@@ -110,7 +112,7 @@ async fn send(group: &CftGroup, voice: &Voice<'_>, message: &Message) -> Result<
         Message::Vote { proposal, vote }
             if matches!(vote.verdict, Verdict::Approve | Verdict::Accept) =>
         {
-            govern::proposal(voice.state, proposal).map(|record| record.proposal)
+            governance::proposal(voice.state, proposal).map(|record| record.proposal)
         }
         _ => None,
     };
@@ -120,7 +122,7 @@ async fn send(group: &CftGroup, voice: &Voice<'_>, message: &Message) -> Result<
     let id = TrxId(Uuid::new_v4());
     let tx = group.order_signed(TrxType::Govern, id, message.to_bytes()).await?;
     let state = group.governance_after(tx).await?;
-    let record = message.proposal_id().and_then(|id| govern::proposal(&state, &id));
+    let record = message.proposal_id().and_then(|id| governance::proposal(&state, &id));
     if let Some(Record { status: Status::Done, proposal, .. }) = record
         && let [Act::Nodes { trust, retire }] = &proposal.acts[..]
         && !(trust.is_empty() && retire.is_empty())

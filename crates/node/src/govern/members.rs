@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_client::answers::consortium::{Member, Members, Membership, OpenInvitation};
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::govern;
+use quorate_ledger::governance;
 
 use super::Governance;
 use super::proposals::utc;
@@ -13,8 +13,8 @@ use crate::clock::now_ns;
 impl Governance {
     /// The bytes of the state for which the account of a key pays, and its quota.
     fn account_of(&self, key: &MemberPublicKey) -> (u64, Option<u64>) {
-        let account = govern::account(&self.state, &key.address());
-        (govern::usage(&self.state, &account), govern::quota(&self.state, &account))
+        let account = governance::account(&self.state, &key.address());
+        (governance::usage(&self.state, &account), governance::quota(&self.state, &account))
     }
 
     /// The bytes of the state for which this node's member pays, and its quota.
@@ -25,8 +25,9 @@ impl Governance {
 
     fn member(&self, key: &MemberPublicKey) -> Member {
         let (named, (usage, quota)) = (self.named(key), self.account_of(key));
-        let standing = govern::standing(&self.state, &key.address());
-        let sponsor = standing.and_then(|standing| govern::member(&self.state, &standing.sponsor?));
+        let standing = governance::standing(&self.state, &key.address());
+        let sponsor =
+            standing.and_then(|standing| governance::member(&self.state, &standing.sponsor?));
         Member {
             key: named.key,
             address: key.eth_address(),
@@ -45,12 +46,13 @@ impl Governance {
     /// All members, owners and producers, and the open invitations.
     #[must_use]
     pub fn members(&self) -> Members {
-        let mut keys: BTreeSet<_> = govern::members(&self.state).map(|member| member.key).collect();
+        let mut keys: BTreeSet<_> =
+            governance::members(&self.state).map(|member| member.key).collect();
         keys.extend(self.owners.keys().iter().chain(&self.producers));
         let mut members: Vec<_> = keys.iter().map(|key| self.member(key)).collect();
         members.sort_by_key(|member| (member.name.is_none(), member.name.clone()));
         let now = now_ns();
-        let open = govern::invitations(&self.state).filter(|(_, open)| open.expiry >= now);
+        let open = governance::invitations(&self.state).filter(|(_, open)| open.expiry >= now);
         let open = open.map(|(_, invitation)| OpenInvitation {
             name: invitation.name.to_string(),
             role: invitation.role.into(),
@@ -59,11 +61,12 @@ impl Governance {
         });
         let mut invitations: Vec<_> = open.collect();
         invitations.sort_by(|one, next| one.name.cmp(&next.name));
-        let default = govern::quotas(&self.state).next().filter(|(account, _)| account.is_none());
+        let default =
+            governance::quotas(&self.state).next().filter(|(account, _)| account.is_none());
         Members {
             group_id: self.group.to_string(),
-            closed: govern::is_closed(&self.state),
-            generation: govern::generation(&self.state),
+            closed: governance::is_closed(&self.state),
+            generation: governance::generation(&self.state),
             default_quota: default.map(|(_, bytes)| bytes),
             members,
             invitations,
@@ -82,7 +85,7 @@ impl Governance {
             name,
             role,
             removed: removed.is_some(),
-            closed: govern::is_closed(&self.state),
+            closed: governance::is_closed(&self.state),
             usage,
             quota,
             proposals_open,

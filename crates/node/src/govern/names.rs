@@ -2,7 +2,7 @@
 
 use quorate_client::answers::consortium::{Names, name_in};
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::govern::{self, maps};
+use quorate_ledger::governance::{self, maps};
 
 use super::Governance;
 
@@ -16,13 +16,13 @@ impl Governance {
     /// The key of the member, also a removed one, whose name looks like this.
     #[must_use]
     pub fn key_of(&self, name: &str) -> Option<MemberPublicKey> {
-        govern::member_by_name(&self.state, name).map(|member| member.key)
+        governance::member_by_name(&self.state, name).map(|member| member.key)
     }
 
     /// The names of all members.
     #[must_use]
     pub fn all_names(&self) -> Names {
-        let named = govern::members(&self.state).map(|member| self.named(&member.key));
+        let named = governance::members(&self.state).map(|member| self.named(&member.key));
         named.filter_map(|named| Some((named.key, named.name?))).collect()
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_client::answers::consortium::{Proposal, ProposalStatus, ProposalVote, Proposals};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::govern::{self, Head, Names, ProposalFile, Record, Status, Verdict, maps};
+use quorate_ledger::governance::{self, Head, Names, ProposalFile, Record, Status, Verdict, maps};
 use tokio::time::{Instant, sleep_until};
 
 use super::Governance;
@@ -80,7 +80,8 @@ impl Governance {
     #[must_use]
     pub fn count_open(&self) -> (usize, usize) {
         let open = self.heads().filter(|(_, is_open, _)| *is_open);
-        let open: Vec<_> = open.filter_map(|(id, ..)| govern::proposal(&self.state, &id)).collect();
+        let open: Vec<_> =
+            open.filter_map(|(id, ..)| governance::proposal(&self.state, &id)).collect();
         let waits = |record: &&Record| {
             record.proposal.consent(&self.own).is_some() && !has_voted(record, &self.own)
         };
@@ -114,7 +115,7 @@ impl Governance {
 
     /// A proposal as the API shows it, and with all known votes.
     fn find(&self, id: &Digest) -> Option<(Proposal, Record)> {
-        let stored = govern::proposal(&self.state, id);
+        let stored = governance::proposal(&self.state, id);
         let record = self.waiting.get(id).or(stored.as_ref())?;
         let proposal = &record.proposal;
         let (status, reason) = match record.status_in(&self.state, &self.owners) {
@@ -139,7 +140,7 @@ impl Governance {
             reason,
             stored: stored.is_some(),
             proposer: self.named(&proposal.proposer),
-            words: govern::words(proposal, &Names::State(&self.state)),
+            words: governance::words(proposal, &Names::State(&self.state)),
             memo: proposal.memo.clone(),
             expires_at: utc(proposal.expiry),
             votes: votes.map(|vote| ProposalVote::of(&self.state, vote, is_stored(vote))).collect(),

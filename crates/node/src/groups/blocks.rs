@@ -30,18 +30,17 @@ use quorate_consensus::core::Core;
 use quorate_consensus::ordering;
 use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::certificate::TakeoverDraft;
-use quorate_ledger::format::Format;
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::heads::{Heads, Nonce};
-use quorate_ledger::ids::{GroupId, TrxId, ViewNumber};
-use quorate_ledger::invitation::InvitationTicket;
-use quorate_ledger::keyring::KeyRing;
-use quorate_ledger::proto::{ActionType, AnnounceItem, AnnounceType, Trx};
-use quorate_ledger::stored;
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::{Certificate, TakeoverDraft};
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::chain::heads::{Heads, Nonce};
+use quorate_ledger::chain::invitation::InvitationTicket;
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::chain::stored;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{GroupId, TrxId, ViewNumber};
+use quorate_ledger::encoding::proto::{ActionType, AnnounceItem, AnnounceType, Trx};
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::BlockDriver;
 use quorate_replica::blocks::api::{Command, CommandError, Decided, GroupStatus, Reply};
@@ -296,7 +295,7 @@ impl Group {
     /// Signs and orders a trx of this node's member. With `may_batch` it shares its signature with the
     /// others that wait, if the format of the blocks allows that.
     async fn order_draft(&self, draft: Draft, may_batch: bool) -> Result<TrxId, AskError> {
-        if !may_batch || self.format() < Some(Format::WITH_REFUSALS) {
+        if !may_batch || !self.format().is_some_and(Format::shares_signatures) {
             return self.order(Command::SubmitChecked(self.author.sign(draft))).await;
         }
         self.ask(|answer| self.signer.submit(draft, answer), |reply| reply.trx_id()).await

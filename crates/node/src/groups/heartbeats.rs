@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use libp2p::PeerId;
-use quorate_ledger::codec::{Canonical as _, CodecError, Reader, Writer};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::codec::{Canonical as _, CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_p2p::Network;
 use quorate_p2p::limits::MAX_HEARTBEAT;
 use quorate_replica::blocks::rest::Mark;

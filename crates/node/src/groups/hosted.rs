@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::keyring::KeyRing;
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_storage::disk::RealDisk;
 use quorate_storage::keys::KeyIndex;
 use tokio::sync::Mutex;

@@ -29,7 +29,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use libp2p::PeerId;
-use quorate_ledger::ids::{BlockId, GroupId};
+use quorate_ledger::encoding::ids::{BlockId, GroupId};
 use quorate_p2p::{Network, UnderWay};
 use quorate_replica::api::{Address, PeerRef, QueryError, Ticket};
 use quorate_replica::blocks::api::CommandError;

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::encoding::ids::GroupId;
 
 use super::Hosted;
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_replica::api::{Awaited, WaitingFor};
 
 use crate::clock::utc;
@@ -77,7 +77,7 @@ pub fn tell<M: Display>(
 #[cfg(test)]
 mod tests {
     use quorate_consensus::core::Time;
-    use quorate_ledger::ids::GroupId;
+    use quorate_ledger::encoding::ids::GroupId;
     use quorate_replica::api::{Awaited, MissingMember, WaitingFor};
 
     #[test]

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_ledger::parallel::Title;
 use quorate_replica::incident::{Entry, Filed, Kind, SegmentLimits, Sink};
 use quorate_replica::limits::TURNS_PER_MEMORY;

@@ -1,8 +1,8 @@
 //! The generations of a group's key that its seed does not have.
 
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::keyring::{KeyRing, Recipient};
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::chain::keyring::{KeyRing, Recipient};
+use quorate_ledger::encoding::ids::GroupId;
 
 use super::{Keystore, KeystoreError};
 

@@ -1,7 +1,7 @@
 //! Stores keys that another program has made. An import never replaces a key.
 
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 
 use super::{GroupKeys, Keystore, KeystoreError, NODE, group_file};
 

@@ -2,8 +2,8 @@
 
 use quorate_crypto::ed25519::SecretKey;
 use quorate_crypto::hash::Hasher;
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::tlog::{KeyKind, NoteSigner, origin_of};
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::proofs::tlog::{KeyKind, NoteSigner, origin_of};
 
 use super::Keystore;
 

@@ -8,7 +8,7 @@
 //! keys as long as the view lasts.
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ids::{BlockId, GroupId, ViewNumber};
+use quorate_ledger::encoding::ids::{BlockId, GroupId, ViewNumber};
 use quorate_replica::blocks::LastWord;
 use serde::{Deserialize, Serialize};
 

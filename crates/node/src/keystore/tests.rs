@@ -1,4 +1,4 @@
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 
 use super::{CftKeys, Keystore, KeystoreError, Membership, open_backup_key, password_of};
 use crate::config::{NodeConfig, Secret};

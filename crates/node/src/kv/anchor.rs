@@ -1,7 +1,7 @@
 //! The anchor of a group of any kind.
 
 use quorate_client::answers::ledger::GroupAnchor;
-use quorate_ledger::anchor::Anchor;
+use quorate_ledger::chain::anchor::Anchor;
 use quorate_replica::cft::api::NodeStatus;
 
 use super::{COMMIT_WAIT_MS, Caller, Code, Store, await_commit, blocks, deadline};

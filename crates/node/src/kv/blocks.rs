@@ -9,12 +9,12 @@ mod values;
 use std::sync::Arc;
 
 use prost::Message as _;
-use quorate_ledger::block::{Block, Item};
-use quorate_ledger::ccf::maps::is_reserved;
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
+use quorate_ledger::chain::block::{Block, Item};
+use quorate_ledger::chain::map_write::MARKERS;
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
+use quorate_ledger::service::ccf::maps::is_reserved;
 use quorate_ledger::state::SYSTEM;
-use quorate_ledger::trx::MARKERS;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::query::progress::Progress;
 use quorate_replica::kv::check_ops;

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::service::ccf::TxId;
 use quorate_ledger::state::Value;
 use quorate_replica::cft::api::{self, Reply};
 use quorate_replica::kv::{Code, Consistency, Op, OpResult, Wait, version_of};

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::result::Reason;
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::service::ccf::TxId;
 use quorate_replica::blocks::dropped::Dropped;
 use quorate_replica::kv::{self, Code};
 

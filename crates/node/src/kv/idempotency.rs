@@ -1,7 +1,7 @@
 //! Idempotency keys. In a `poa` or `bft` group a key determines the id of a trx, and a ledger has each id
 //! once. Posts and writes to maps share these ids, and the clients compute them, too.
 
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::encoding::ids::TrxId;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::query::progress::Progress;
 use quorate_replica::kv::{Code, Error};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 pub use quorate_client::At;
 use quorate_client::stream::is_hidden;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::state::{SYSTEM, State};
 use quorate_replica::api::QueryError;
 use quorate_replica::kv::check_ops;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_ledger::anchor::Anchor;
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ccf::entry::PUBLIC;
-use quorate_ledger::proofs::proof::ProofFile;
+use quorate_ledger::chain::anchor::Anchor;
+use quorate_ledger::proofs::anchored::ProofFile;
 use quorate_ledger::proofs::{Encoded, ValueFile, ViewsFile, WriteFile};
+use quorate_ledger::service::ccf::TxId;
+use quorate_ledger::service::ccf::entry::PUBLIC;
 use quorate_ledger::state::Maps as _;
 use quorate_replica::kv::check_ops;
 use serde::Serialize;
@@ -116,7 +116,7 @@ impl<C: Caller> Store<C> {
         let (map, key) = (map.to_owned(), key.to_vec());
         let read = group.read(move |ledger| {
             let view = ledger.view()?;
-            if view.format.has_history() {
+            if view.format.proves_history() {
                 return Ok(None);
             }
             let is_known = known_views == Some(view.number.0 + 1);

@@ -5,7 +5,7 @@ mod past;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_ledger::heads::Heads;
+use quorate_ledger::chain::heads::Heads;
 use quorate_replica::blocks::api::CommandError;
 pub use quorate_replica::blocks::query::prover::{ProveError, Proven, Question, Subject};
 use tokio::sync::Semaphore;

@@ -8,19 +8,18 @@ use quorate_cel::{Budget, Rule, Write};
 use quorate_client::answers::rules::{RefusedEntry, RefusedWrite, RuleCheck, RuleTest, ValueRule};
 use quorate_consensus::core::Time;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::cft::stamp;
-use quorate_ledger::govern::maps::RULES;
-use quorate_ledger::govern::{self, Act, Coverage, Status, rule_value};
-use quorate_ledger::group::Encryption;
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::keyring::KeyRing;
-use quorate_ledger::number;
+use quorate_ledger::chain::group::Encryption;
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::chain::result::{Breach, Reason, TrxResult};
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::proto::MapWrite;
+use quorate_ledger::governance::maps::RULES;
+use quorate_ledger::governance::{self, Act, Coverage, RuleRefusal, Status, rule_value};
 use quorate_ledger::parallel::Title;
 use quorate_ledger::proofs::ProvedItem;
-use quorate_ledger::proto::MapWrite;
-use quorate_ledger::result::{Breach, Reason, RuleRefusal, TrxResult};
-use quorate_ledger::state::{Maps, State, StateView, WriteSet};
-use quorate_ledger::trx::Sender;
+use quorate_ledger::service::stamp;
+use quorate_ledger::state::{Maps, State, StateView, WriteSet, number};
 use quorate_replica::cft::rules::{self as cft, Stated};
 use quorate_replica::executor::values::{self, Asker, Case, Judge, Objection, located};
 use quorate_replica::kv::BrokenRule;
@@ -287,7 +286,7 @@ impl Present {
 pub async fn list(group: &Hosted) -> Result<Vec<ValueRule>, AskError> {
     let shown = |(Coverage { map, prefix }, source)| ValueRule { map, prefix, expression: source };
     let present = Present::of(group, Writer::Own(stamp::Caller::Unknown)).await?;
-    let mut rules = present.view(|state| Vec::from_iter(govern::rules(&state).map(shown)));
+    let mut rules = present.view(|state| Vec::from_iter(governance::rules(&state).map(shown)));
     rules.sort_by(|a, b| a.map.cmp(&b.map));
     Ok(rules)
 }
@@ -378,6 +377,6 @@ fn certain_objection(
 
 /// Whether an open proposal sets or deletes a rule.
 fn may_change(state: &dyn Maps) -> bool {
-    let open = govern::proposals(state).filter(|(_, record)| record.status == Status::Open);
+    let open = governance::proposals(state).filter(|(_, record)| record.status == Status::Open);
     open.flat_map(|(_, record)| record.proposal.acts).any(|act| matches!(act, Act::Rule { .. }))
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_ledger::state::file::StateFiles;
 use quorate_storage::disk::{DiskError, RealDisk};
 use quorate_storage::states::{self, Cache, LOST, StateFolder};

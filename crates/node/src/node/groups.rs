@@ -8,13 +8,13 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::format::Format;
-use quorate_ledger::genesis::GenesisBlock;
-use quorate_ledger::group::{Encryption, GroupDescriptor};
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::invitation::InvitationTicket;
-use quorate_ledger::seed::{Seed, SeedError};
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::genesis::GenesisBlock;
+use quorate_ledger::chain::group::{Encryption, GroupDescriptor};
+use quorate_ledger::chain::invitation::InvitationTicket;
+use quorate_ledger::chain::seed::{Seed, SeedError};
+use quorate_ledger::chain::view::Protocol;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::GroupId;
 use uuid::Uuid;
 
 use super::invitation::Use;

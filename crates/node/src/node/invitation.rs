@@ -2,8 +2,8 @@
 
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::invitation::InvitationTicket;
-use quorate_ledger::seed::Seed;
+use quorate_ledger::chain::invitation::InvitationTicket;
+use quorate_ledger::chain::seed::Seed;
 
 use super::{Node, NodeError};
 use crate::groups::Hosted;

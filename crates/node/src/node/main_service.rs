@@ -8,8 +8,8 @@
 
 use std::sync::Arc;
 
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::seed::Seed;
+use quorate_ledger::chain::seed::Seed;
+use quorate_ledger::encoding::ids::GroupId;
 
 use super::Node;
 use crate::data_dir::NEVER_OPEN;

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::invitation::InvitationTicket;
-use quorate_ledger::seed::Seed;
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::chain::invitation::InvitationTicket;
+use quorate_ledger::chain::seed::Seed;
+use quorate_ledger::chain::view::Protocol;
 use quorate_p2p::{Delivery, Sink};
 
 use super::groups::{stop_group, unsupported};

@@ -8,8 +8,8 @@ use std::error::Error;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_replica::cft::OpenError as MemberError;
 use quorate_storage::disk::DiskError;
 use quorate_storage::error::{OpenError, StoreError};
@@ -128,7 +128,7 @@ impl NodeError {
 
 #[cfg(test)]
 mod tests {
-    use quorate_ledger::ids::GroupId;
+    use quorate_ledger::encoding::ids::GroupId;
     use quorate_storage::disk::DiskError;
     use quorate_storage::error::{Corruption, OpenError};
     use uuid::Uuid;

@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 
 use quorate_client::stream::changes::Change;
 use quorate_client::stream::{Filter, Offset, is_hidden};
-use quorate_ledger::changes::Before;
-use quorate_ledger::state::{SYSTEM, check_write};
+use quorate_ledger::chain::map_write::check_write;
+use quorate_ledger::state::SYSTEM;
+use quorate_ledger::state::write_log::Before;
 use quorate_replica::kv::{Code, Error};
 use tokio::time::Instant;
 

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use quorate_client::stream::{Filter, Offset};
-use quorate_ledger::changes::Before;
+use quorate_ledger::state::write_log::Before;
 use quorate_ledger::state::{State, Value, WriteSet};
 use quorate_storage::error::StoreError;
 use tokio::time::Instant;

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use quorate_client::stream::Filter;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_p2p::budget::{ByteBudget, Purpose};
 use quorate_replica::limits::STREAMED_BYTES;
 use tokio::sync::{broadcast, watch};

@@ -1,7 +1,7 @@
 //! Why a witness lacks a group's head, for the API, the log and the metrics.
 
 use quorate_client::answers::own::WitnessFailure;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 
 /// The kinds of failure.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -10,7 +10,7 @@ use std::{fs, io};
 
 use parking_lot::Mutex;
 use quorate_client::answers::own::FoundFork;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_ledger::proofs::{Finding, Fork};
 use quorate_storage::private_file;
 

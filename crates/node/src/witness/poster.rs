@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::{Block, Item};
-use quorate_ledger::ccf::maps::IDEMPOTENCY;
-use quorate_ledger::ids::{BlockId, GroupId, TrxId};
-use quorate_ledger::keyring::KeyRing;
-use quorate_ledger::proto::TrxType;
-use quorate_ledger::witness::{Head, RECORDS, Record, record_key};
+use quorate_ledger::chain::block::{Block, Item};
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::encoding::ids::{BlockId, GroupId, TrxId};
+use quorate_ledger::encoding::proto::TrxType;
+use quorate_ledger::proofs::witness::{Head, RECORDS, Record, record_key};
+use quorate_ledger::service::ccf::maps::IDEMPOTENCY;
 use quorate_replica::blocks::query::progress::Progress;
 use quorate_replica::cft::api::{Caller, Command, TxStatus};
 use quorate_replica::kv::{Op, Wait};

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use quorate_crypto::hash::{Digest, sha256};
-use quorate_ledger::group::Encryption;
-use quorate_ledger::ids::{BlockId, GroupId};
-use quorate_ledger::keyring::KeyRing;
-use quorate_ledger::stored;
-use quorate_ledger::witness::{RECORDS, Record};
+use quorate_ledger::chain::group::Encryption;
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::chain::stored;
+use quorate_ledger::encoding::ids::{BlockId, GroupId};
+use quorate_ledger::proofs::witness::{RECORDS, Record};
 
 use super::height;
 use crate::groups::blocks::Group;

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use libp2p::core::ConnectedPoint;
 use libp2p::swarm::ConnectionId;
 use libp2p::{PeerId, ping};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 
 use super::{Task, topic};
 use crate::limits::MAX_TRIES;
@@ -278,7 +278,7 @@ impl Task {
 mod tests {
     use std::time::Instant;
 
-    use quorate_ledger::ids::GroupId;
+    use quorate_ledger::encoding::ids::GroupId;
     use uuid::Uuid;
 
     use super::{MAX_TRIES, Remedy, SETTLED, SubscriptionCheck};

@@ -9,7 +9,7 @@ use libp2p::swarm::{ConnectionId, DialError};
 use libp2p::{Multiaddr, PeerId, StreamProtocol, identify};
 use quorate_crypto::hash::Hasher;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 
 use super::{REDIAL, Task, split_peer};
 use crate::book::PeerKind;

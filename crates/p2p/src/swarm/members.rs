@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use libp2p::swarm::DialError;
 use libp2p::{Multiaddr, PeerId};
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use rand::RngExt as _;
 
 use super::discovery::ENOUGH_PEERS;

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use libp2p::{Multiaddr, PeerId};
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 
 use super::{PRESENCE_WAIT, Task};
 use crate::frame::{Frame, FrameKind};

@@ -1,7 +1,7 @@
 //! Groups whose audience is limited.
 
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::audience::Audience;
+use quorate_ledger::governance::audience::Audience;
 
 use super::*;
 

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use quorate_consensus::image::Image;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
 
 /// What a member answers to a peer that it does not serve, and what the status of that peer then says.
 #[derive(Clone, PartialEq, Eq, Debug, Image)]

@@ -8,19 +8,19 @@ use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::EncryptKey;
-use quorate_ledger::audience::{Audience, Credential};
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::{Certificate, Takeover};
-use quorate_ledger::change::Contract;
-use quorate_ledger::format::Format;
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::heads::{Heads, Nonce};
-use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
-use quorate_ledger::keyring::{Generation, KeyRing, Recipient};
-use quorate_ledger::proto;
-use quorate_ledger::result::Reason;
-use quorate_ledger::summary::CharterError;
-use quorate_ledger::view::{Protocol, View};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::{Certificate, Takeover};
+use quorate_ledger::chain::consensus_change::Contract;
+use quorate_ledger::chain::generation::Generation;
+use quorate_ledger::chain::group::{CharterError, GroupDescriptor};
+use quorate_ledger::chain::heads::{Heads, Nonce};
+use quorate_ledger::chain::keyring::{KeyRing, Recipient};
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::view::{Protocol, View};
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, Epoch, TrxId, ViewNumber};
+use quorate_ledger::encoding::proto;
+use quorate_ledger::governance::audience::{Audience, Credential};
 
 use crate::api::{Address, PeerRef, Ticket, WaitingFor};
 use crate::blocks::admission::Admission;
@@ -117,7 +117,7 @@ pub enum Command {
     /// Make, sign and order a trx of this node's member.
     Submit {
         /// Its type.
-        kind: quorate_ledger::trx::TrxType,
+        kind: quorate_ledger::chain::trx::TrxType,
         /// Plain payload; the replica encrypts it with the group's cipher.
         payload: Vec<u8>,
     },
@@ -218,7 +218,7 @@ pub enum Reply {
         expiry: i64,
     },
     /// Nothing was sent. Owners can sign this file.
-    Drafted(Box<quorate_ledger::govern::ProposalFile>),
+    Drafted(Box<quorate_ledger::governance::ProposalFile>),
     /// The blocks before this one are removed.
     Pruned {
         /// The first block that this node still has.

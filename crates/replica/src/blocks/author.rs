@@ -13,12 +13,12 @@ use std::sync::{PoisonError, RwLock};
 use quorate_consensus::image::Image;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::recipient::{self, EncryptPublicKey, RecipientError};
-use quorate_ledger::group::{Encryption, GroupDescriptor};
-use quorate_ledger::ids::{Day, TrxId};
-use quorate_ledger::keyring::{Generations as _, KeyRing};
-use quorate_ledger::proto::Trx;
-use quorate_ledger::shared_signature;
-use quorate_ledger::trx::{self, MAX_TRX_DATA, TrxError, TrxType};
+use quorate_ledger::chain::generation::Generations as _;
+use quorate_ledger::chain::group::{Encryption, GroupDescriptor};
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::chain::trx::{self, MAX_TRX_DATA, TrxError, TrxType, shared_signature};
+use quorate_ledger::encoding::ids::{Day, TrxId};
+use quorate_ledger::encoding::proto::Trx;
 use rand_core::CryptoRng;
 
 use crate::blocks::api::{CommandError, GroupConfig};

@@ -17,14 +17,15 @@ use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::block::{Block, BlockHeader, Draft, Roots};
-use quorate_ledger::certificate::{BlockVote, Certificate};
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::{BlockId, Epoch, GroupId, ViewNumber};
-use quorate_ledger::merkle::MerkleTree;
+use quorate_ledger::chain::block::{Block, Draft};
+use quorate_ledger::chain::certificate::{BlockVote, Certificate};
+use quorate_ledger::chain::header::{BlockHeader, Roots};
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, Epoch, GroupId, ViewNumber};
+use quorate_ledger::encoding::merkle::MerkleTree;
 use quorate_ledger::state::{StateTree, WriteSet};
-use quorate_ledger::view::View;
 
 use crate::executor::{Parent, Planned};
 use crate::limits::VOTE_WINDOW;
@@ -145,7 +146,7 @@ pub fn build(
     let Planned { trxs, checked, results, writes, timestamp, draw, next_view, salting, .. } =
         planned;
     assert!(view.format <= Format::NEWEST, "a producer knows the format of its view");
-    let results = if view.format == Format::FIRST { Vec::new() } else { results };
+    let results = if !view.format.has_results() { Vec::new() } else { results };
     let checkpoint_root = tree.as_ref().map(StateTree::root).unwrap_or_default();
     let block = if let Some(salting) = salting {
         let draft = Draft {

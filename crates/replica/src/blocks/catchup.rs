@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use quorate_consensus::core::Time;
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
 
 use crate::api::{Address, PeerRef};
 use crate::blocks::asker::Asker;

@@ -18,9 +18,9 @@ use quorate_consensus::image::Image;
 use quorate_consensus::limits::MAX_LEADER_BATCH;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::codec::{Canonical as _, CodecError, Reader, Writer};
-use quorate_ledger::ids::{Epoch, TrxId};
-use quorate_ledger::trx::MAX_TRX;
+use quorate_ledger::chain::trx::MAX_TRX;
+use quorate_ledger::encoding::codec::{Canonical as _, CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::{Epoch, TrxId};
 
 use crate::blocks::flow::Flow;
 use crate::blocks::pool::Pool;

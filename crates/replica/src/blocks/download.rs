@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
-use quorate_ledger::checkpoint::{SEGMENT, Segments};
+use quorate_ledger::state::checkpoint::{SEGMENT, Segments};
 
 use crate::api::PeerRef;
 use crate::limits::{SEGMENT_MS, SEGMENTS_ASKED, SEGMENTS_LATE};

@@ -8,9 +8,9 @@ use prost::Message as _;
 use quorate_consensus::core::{Record, Time, Topic};
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
-use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::proto::Trx;
+use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::proto::Trx;
 
 use crate::limits::{DROPPED_BYTES, DROPPED_TRXS, MAX_DROP_REASON};
 

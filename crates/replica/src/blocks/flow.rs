@@ -16,8 +16,8 @@ use quorate_consensus::committee::Committee;
 use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
 use quorate_crypto::threshold::NodeIndex;
+use quorate_ledger::chain::view::View;
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::view::View;
 
 use crate::api::{Address, PeerRef};
 use crate::limits::{

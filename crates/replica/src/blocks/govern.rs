@@ -9,8 +9,8 @@ mod voice;
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::govern::{DEFAULT_LIFETIME_NS, Message, Name, Role, Verdict};
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::governance::{DEFAULT_LIFETIME_NS, Message, Name, Role, Verdict};
 
 pub use self::voice::{Voice, owners_act};
 use crate::blocks::change::Wish;

@@ -1,4 +1,4 @@
-//! The tree over the hashes of all blocks ([`quorate_ledger::history`]), as a node keeps it.
+//! The tree over the hashes of all blocks ([`quorate_ledger::chain::history`]), as a node keeps it.
 //!
 //! The tree is cut into [`Tile`]s. One of level 0 has the hashes of 256 blocks, and one of a higher level has the
 //! roots of 256 tiles below it. Full tiles never change, and lie on the disk. Memory has only the [`Edge`]: the last,
@@ -15,11 +15,11 @@ use std::ops::Range;
 use quorate_consensus::core::{Record, TILE_BYTES, TileId};
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::block_hash;
-use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
-use quorate_ledger::history::Frontier;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::merkle::{MerkleTree, leaf_hash};
+use quorate_ledger::chain::header::block_hash;
+use quorate_ledger::chain::history::Frontier;
+use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::encoding::merkle::{MerkleTree, leaf_hash};
 
 pub use self::edge::Edge;
 pub use self::tree::Tree;

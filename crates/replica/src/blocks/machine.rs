@@ -10,7 +10,7 @@ use quorate_consensus::core::{Core, Env, Journal, Record, Recovered, Step, Time}
 use quorate_consensus::evidence::Evidence;
 use quorate_consensus::footprint::Footprint;
 use quorate_crypto::keygen::KeyGeneration;
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::encoding::ids::TrxId;
 
 use crate::api::Ticket;
 use crate::blocks::api::{Command, CommandError, GroupConfig, GroupStatus, Input, Notice, Output};

@@ -23,9 +23,9 @@ use quorate_consensus::committee::Committee;
 use quorate_consensus::core::Decision;
 use quorate_consensus::image::Image;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::{Epoch, ViewNumber};
+use quorate_ledger::chain::view::{Protocol, View};
+use quorate_ledger::encoding::ids::{Epoch, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::view::{Protocol, View};
 
 pub(crate) use self::stored::StoredTrxs;
 pub(crate) use self::wanted::Wanted;
@@ -40,7 +40,7 @@ pub(crate) type Instance = (ViewNumber, Epoch);
 #[must_use]
 pub fn names_trxs(view: &View) -> bool {
     match view.protocol {
-        Protocol::Poa => view.format.has_history(),
+        Protocol::Poa => view.format.has_poa_extensions(),
         Protocol::Bft | Protocol::Cft | Protocol::Para => false,
     }
 }

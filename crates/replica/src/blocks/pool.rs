@@ -23,10 +23,10 @@ use std::sync::Arc;
 use quorate_consensus::core::Time;
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
-use quorate_ledger::block::MAX_ITEMS;
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::chain::block::MAX_ITEMS;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::encoding::ids::TrxId;
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::trx::TrxType;
 use rand::RngExt;
 use rand_chacha::ChaCha20Rng;
 

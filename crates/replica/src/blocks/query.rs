@@ -19,29 +19,31 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Core, Journal};
 use quorate_crypto::view::ViewPublicKey;
-use quorate_ledger::announce::OWNER_PRODUCER_MEMO;
-use quorate_ledger::block::{Block, ItemForm};
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::change::GENESIS_TICK_MS;
-use quorate_ledger::changes::BlockWrites;
-use quorate_ledger::checkpoint::{Checkpoint, StateProof};
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::format::Format;
-use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
-use quorate_ledger::keyring::KeyRing;
-use quorate_ledger::proto::{
+use quorate_ledger::chain::announce::OWNER_PRODUCER_MEMO;
+use quorate_ledger::chain::block::{Block, ItemForm};
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::consensus_change::GENESIS_TICK_MS;
+use quorate_ledger::chain::group::{GenesisDocuments, GroupDescriptor};
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::chain::map_write::check_write;
+use quorate_ledger::chain::receipt::Receipt;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::chain::stored;
+use quorate_ledger::chain::view::{Producer, View};
+use quorate_ledger::chain::view_chain::{Link, Succession, ViewChain, ViewLink};
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, Epoch, TrxId, ViewNumber};
+use quorate_ledger::encoding::proto::{
     AnnounceItem, AnnounceType, AppConfigItem, ChangeConsensusResultBundle, ProducerItem, Trx,
     UserItem,
 };
-use quorate_ledger::receipt::Receipt;
-use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::{State, check_write};
-use quorate_ledger::stored;
-use quorate_ledger::value_proof::ValueProof;
-use quorate_ledger::view::{Link, Producer, Succession, View, ViewChain, ViewLink};
-use quorate_ledger::written::Written;
+use quorate_ledger::proofs::checkpoint::StateProof;
+use quorate_ledger::proofs::legacy::ValueProof;
+use quorate_ledger::proofs::write_set::Written;
+use quorate_ledger::state::State;
+use quorate_ledger::state::checkpoint::Checkpoint;
+use quorate_ledger::state::write_log::BlockWrites;
 
 use crate::api::QueryError;
 use crate::blocks::api::{ConsensusInfo, GroupStatus};
@@ -168,7 +170,7 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     /// Whether the group was founded in block format 5 or later.
     pub fn began_with_history(&self) -> Result<bool, QueryError> {
         let first = self.chain()?.views.first();
-        Ok(first.is_some_and(|view| view.number == ViewNumber(0) && view.format.has_history()))
+        Ok(first.is_some_and(|view| view.number == ViewNumber(0) && view.format.proves_history()))
     }
 
     /// The last block that is certified and durable.
@@ -238,7 +240,7 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
                 _ => 0,
             };
             // In earlier formats an id that looks like a batch's is that of a single trx.
-            if index == 0 || chain.view_of(block).format.has_history() {
+            if index == 0 || chain.view_of(block).format.takes_batches() {
                 return Ok(Location { block, trx: trx as usize, index });
             }
         }

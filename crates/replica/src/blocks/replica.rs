@@ -29,12 +29,12 @@ use quorate_consensus::core::Core;
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::audience::Audience;
-use quorate_ledger::govern;
-use quorate_ledger::ids::{BlockId, GroupId, TrxId, ViewNumber};
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::{BlockId, GroupId, TrxId, ViewNumber};
+use quorate_ledger::governance;
+use quorate_ledger::governance::audience::Audience;
 use quorate_ledger::state::State;
-use quorate_ledger::trx::Sender;
-use quorate_ledger::view::View;
 
 use crate::api::WaitingFor;
 use crate::blocks::admission::Admission;
@@ -201,7 +201,7 @@ impl<C: Core> Replica<C> {
         self.fetching.sync.footprint(into);
         self.ordering.footprint(committee, into);
         self.changing.footprint(into);
-        if self.local.view().is_some_and(|view| view.format.has_history()) {
+        if self.local.view().is_some_and(|view| view.format.has_full_quorum()) {
             self.fetching.heads.footprint(into);
             self.head_signer.footprint(into);
             self.ordering.names_footprint(into);
@@ -238,7 +238,7 @@ impl<C: Core> Replica<C> {
     }
 
     /// The proposals that wait in the pool or have votes there, with these and the stored ones.
-    pub(super) fn waiting_proposals(&self, chain: &Chain) -> BTreeMap<Digest, govern::Record> {
+    pub(super) fn waiting_proposals(&self, chain: &Chain) -> BTreeMap<Digest, governance::Record> {
         self.context().waiting_proposals(chain)
     }
 

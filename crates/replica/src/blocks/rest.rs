@@ -30,9 +30,9 @@ use std::sync::Arc;
 use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::codec::{CodecError, Reader, Writer};
-use quorate_ledger::ids::{Epoch, ViewNumber};
-use quorate_ledger::view::{Protocol, View};
+use quorate_ledger::chain::view::{Protocol, View};
+use quorate_ledger::encoding::codec::{CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::{Epoch, ViewNumber};
 
 pub use heartbeat::Heartbeat;
 

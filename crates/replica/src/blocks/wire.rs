@@ -25,7 +25,7 @@
 //! knock     = join proposal(32)                            of a node that has an invitation
 //! admission = opt(invitation(33)) state(1) detail          why the sender does not serve the receiver
 //! ```
-//! Numbers are big-endian, lists and strings follow their length ([`quorate_ledger::codec`]). All
+//! Numbers are big-endian, lists and strings follow their length ([`quorate_ledger::encoding::codec`]). All
 //! committee messages of one turn for one receiver travel in one frame, so they are signed once.
 //!
 //! [`verify`] needs no state but the public keys of the current views, so it can run outside the
@@ -45,8 +45,8 @@ mod packet;
 mod status;
 
 use quorate_crypto::hash::{Digest, Hasher};
-use quorate_ledger::codec::{Canonical as _, Reader, Writer};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::codec::{Canonical as _, Reader, Writer};
+use quorate_ledger::encoding::ids::GroupId;
 
 pub use self::admission::{Knock, encode_admission, encode_knock};
 pub use self::check::{VerifiedLookup, VerifyContext, verify, verify_held};

@@ -8,9 +8,9 @@ use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::Seqno;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::entry::{EntryError, leaf_of};
-use quorate_ledger::ccf::signature::{self, SignatureError};
-use quorate_ledger::ccf::{Flags, Head, LedgerSecret, Notary, Transaction, Tree, TxId};
+use quorate_ledger::service::ccf::entry::{EntryError, leaf_of};
+use quorate_ledger::service::ccf::signature::{self, SignatureError};
+use quorate_ledger::service::ccf::{Flags, Head, LedgerSecret, Notary, Transaction, Tree, TxId};
 use quorate_ledger::state::WriteSet;
 
 /// The Merkle tree, the signatures and the open chunk of one log.

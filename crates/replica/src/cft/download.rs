@@ -4,8 +4,8 @@
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::Seqno;
 use quorate_consensus::raft::durable::SnapshotFile;
-use quorate_ledger::blob::{Blob, Source as _};
-use quorate_ledger::ccf::snapshot::MAX_SNAPSHOT;
+use quorate_ledger::service::ccf::snapshot::MAX_SNAPSHOT;
+use quorate_ledger::state::blob::{Blob, Source as _};
 
 use super::api::PeerRef;
 use super::wire::Packet;

@@ -12,17 +12,17 @@
 
 use quorate_consensus::core::Time;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ccf::maps::SINGLE;
-use quorate_ledger::codec::Canonical as _;
-pub use quorate_ledger::govern::maps::MEMBER_CHANGE;
-use quorate_ledger::govern::maps::{self, GROUP, PROPOSALS, RULES};
-use quorate_ledger::govern::{
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::proto::ParallelItem;
+pub use quorate_ledger::governance::maps::MEMBER_CHANGE;
+use quorate_ledger::governance::maps::{self, GROUP, PROPOSALS, RULES};
+use quorate_ledger::governance::{
     self, Act, Failure, Message, OwnerItem, Proposal, Record, Status, Tally,
 };
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::proto::ParallelItem;
-use quorate_ledger::result::Reason;
+use quorate_ledger::service::ccf::TxId;
+use quorate_ledger::service::ccf::maps::SINGLE;
 use quorate_ledger::state::{Maps, State, StateView, WriteSet};
 
 use super::api::{MemberChange, NodeId};
@@ -116,7 +116,7 @@ pub(super) fn execute(
     let invalid = |why: &str| Error::new(Code::InvalidInput, why);
     let message =
         Message::from_bytes(&trx.trx.data).map_err(|error| invalid(&error.to_string()))?;
-    message.verify(group, &govern::address_of(&trx.sender)).map_err(invalid)?;
+    message.verify(group, &governance::address_of(&trx.sender)).map_err(invalid)?;
     let (id, offered, votes) = match &message {
         Message::Propose { proposal, votes } => (proposal.digest(), Some(&**proposal), &votes[..]),
         Message::Vote { proposal, vote } => (*proposal, None, std::slice::from_ref(vote)),
@@ -125,7 +125,7 @@ pub(super) fn execute(
     let named = Named(ReadState::Head(store));
     let founder = parallel::founder(&named)?;
     let now = time(&named, nanoseconds(now));
-    let owners = govern::owners_or(&named, &founder);
+    let owners = governance::owners_or(&named, &founder);
     let mut record = Record::after(&named, &owners, now, (&id, offered), votes)
         .map_err(|reason| Error::new(Code::PreconditionFailed, reason.to_string()))?;
     let (mut state, is_new) = (StateView::new(&named), named.get(PROPOSALS, &id.0).is_none());
@@ -148,7 +148,7 @@ pub(super) fn execute(
     }
     state.put(PROPOSALS, id.0, record.to_bare_bytes())?;
     state.put(GROUP, TIME, now.to_be_bytes())?;
-    let owners = govern::owners_or(&state, &founder);
+    let owners = governance::owners_or(&state, &founder);
     executor::govern::tidy(&mut state, &owners, now)?;
     parallel::add_named(&mut done.writes, state.writes())?;
     Ok(done)

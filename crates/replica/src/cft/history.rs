@@ -15,10 +15,10 @@ use quorate_consensus::image::Image;
 use quorate_consensus::raft::durable::SnapshotFile;
 use quorate_consensus::raft::{EntryKind, Seqno};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::entry::leaf_of;
-use quorate_ledger::ccf::maps::NODES_INFO;
-use quorate_ledger::ccf::snapshot::{self, Snapshot, SnapshotError};
-use quorate_ledger::ccf::{Head, Transaction, Tree};
+use quorate_ledger::service::ccf::entry::leaf_of;
+use quorate_ledger::service::ccf::maps::NODES_INFO;
+use quorate_ledger::service::ccf::snapshot::{self, Snapshot, SnapshotError};
+use quorate_ledger::service::ccf::{Head, Transaction, Tree};
 
 use super::kv::Store;
 use super::nodes::Nodes;

@@ -8,7 +8,7 @@ use quorate_consensus::image::Image;
 use quorate_consensus::raft::{NodeId, Seqno};
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::recipient::{EncryptKey, open_sealed};
-use quorate_ledger::blob::Blob;
+use quorate_ledger::state::blob::Blob;
 use quorate_ledger::state::file::StateFiles;
 
 use super::api::{

@@ -2,9 +2,9 @@
 
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::blob::Blob;
-use quorate_ledger::ccf::Notary;
-use quorate_ledger::ccf::snapshot::{self, SnapshotError};
+use quorate_ledger::service::ccf::Notary;
+use quorate_ledger::service::ccf::snapshot::{self, SnapshotError};
+use quorate_ledger::state::blob::Blob;
 
 /// The keys of a node: a [`Notary`], which can also prove that it has the key with which the node
 /// joins. Nodes use real keys. The simulator uses keyed hashes in most of its seeds.

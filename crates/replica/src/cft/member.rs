@@ -52,8 +52,8 @@ use quorate_consensus::image::Image;
 use quorate_consensus::raft::{
     EntryKind, Event, LogRecord, NewEntry, NodeId, Phase, Raft, RaftMessage, Refusal, Role, Seqno,
 };
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ccf::maps::{SERVICE_ENDORSEMENTS, node_key};
+use quorate_ledger::service::ccf::TxId;
+use quorate_ledger::service::ccf::maps::{SERVICE_ENDORSEMENTS, node_key};
 
 use super::api::{Address, Command, Config, Input, Notice, Output, PeerRef, Reply, TxStatus};
 use super::chain::Chain;

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::{EntryKind, NodeId, Seqno};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::maps::{
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::service::ccf::maps::{
     NODES_INFO, NodeInfo, NodeStatus, RELEASE, RowError, nodes_in, nodes_written, put_release,
     read_row,
 };
-use quorate_ledger::state::{WriteError, WriteSet};
+use quorate_ledger::state::WriteSet;
 use serde::{Deserialize, Serialize};
 
 use super::api::PeerRef;

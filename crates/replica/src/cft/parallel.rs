@@ -14,19 +14,20 @@ use prost::Message as _;
 use quorate_consensus::core::Time;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ccf::maps::{GENESIS, GENESIS_BLOCK, SINGLE, is_reserved};
-use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer, decode_message};
-use quorate_ledger::format::Format;
-use quorate_ledger::genesis::GenesisBlock;
-use quorate_ledger::govern::{self, Proposal};
-use quorate_ledger::ids::{BlockId, GroupId, TrxId};
+use quorate_ledger::chain::genesis::GenesisBlock;
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::chain::trx::{self, MAX_TRX, Sender};
+use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer, decode_message};
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, GroupId, TrxId};
+use quorate_ledger::encoding::proto::{MapWriteOp, ParallelItem, Trx, TrxType};
+use quorate_ledger::governance::{self, Proposal};
 use quorate_ledger::parallel::derive::{MainBlock, MainTrx};
 use quorate_ledger::parallel::{Item, Point, Title, read_item};
-use quorate_ledger::proto::{MapWriteOp, ParallelItem, Trx, TrxType};
-use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::{Key, Maps, SYSTEM, StateView, Value, WriteError, WriteSet};
-use quorate_ledger::trx::{self, MAX_TRX, Sender};
+use quorate_ledger::service::ccf::TxId;
+use quorate_ledger::service::ccf::maps::{GENESIS, GENESIS_BLOCK, SINGLE, is_reserved};
+use quorate_ledger::state::{Key, Maps, SYSTEM, StateView, Value, WriteSet};
 
 use super::execute::ReadState;
 use super::kv::Store;
@@ -211,7 +212,7 @@ pub(super) fn execute(
     let item = read(&trx.data, group)?;
     check_own(&item)?;
     let maps = Named(ReadState::Head(store));
-    let owners = govern::owners_or(&maps, &founder(&maps)?);
+    let owners = governance::owners_or(&maps, &founder(&maps)?);
     parallel::admit(|| owners.acts_alone(sender), RULES, &maps, sender, &item)
         .and_then(|()| parallel::check_main_blocks(&item, |id| hash_of(&maps, id)))
         .map_err(refused)?;

@@ -8,12 +8,12 @@
 //! | RUL-4 | Each request has a budget of its own. It is that of a trx, and more for more writes, up to that of a block. |
 
 use quorate_consensus::core::Time;
-use quorate_ledger::ccf::maps::{SINGLE, is_reserved};
-use quorate_ledger::govern::Coverage;
-use quorate_ledger::proto::MapWrite;
-use quorate_ledger::result::{Breach, BreachCause};
+use quorate_ledger::chain::result::{Breach, BreachCause};
+use quorate_ledger::chain::trx::MAX_MAP_WRITES;
+use quorate_ledger::encoding::proto::MapWrite;
+use quorate_ledger::governance::Coverage;
+use quorate_ledger::service::ccf::maps::{SINGLE, is_reserved};
 use quorate_ledger::state::{Maps, SYSTEM, State, StateView, WriteSet};
-use quorate_ledger::trx::MAX_MAP_WRITES;
 
 use super::api::{Caller, NodeId};
 use super::execute::{ReadState, set};

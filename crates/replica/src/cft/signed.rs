@@ -1,10 +1,10 @@
 //! The signed trxs that a `cft` group takes: those about parallel chains, and those of its owners.
 
 use quorate_consensus::core::Time;
-use quorate_ledger::codec::decode_message;
-use quorate_ledger::ids::{GroupId, TrxId};
-use quorate_ledger::proto::{Trx, TrxType};
-use quorate_ledger::trx::{self, MAX_TRX, Sender};
+use quorate_ledger::chain::trx::{self, MAX_TRX, Sender};
+use quorate_ledger::encoding::codec::decode_message;
+use quorate_ledger::encoding::ids::{GroupId, TrxId};
+use quorate_ledger::encoding::proto::{Trx, TrxType};
 
 use crate::kv::{Code, Error};
 

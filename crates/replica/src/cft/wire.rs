@@ -17,8 +17,8 @@ use std::sync::Arc;
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::{RaftMessage, Seqno};
 use quorate_crypto::hash::{Digest, Hasher};
-use quorate_ledger::codec::{Canonical, CodecError, Reader, VERSION, Writer};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, VERSION, Writer};
+use quorate_ledger::encoding::ids::GroupId;
 
 use super::api::{Command, NodeId, PeerRef, Reply, TxId, TxStatus};
 use crate::api::{MAGIC, WIRE_VERSION};

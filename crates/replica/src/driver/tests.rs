@@ -2,9 +2,9 @@
 
 use prost::Message as _;
 use quorate_crypto::bls::BlsGeneration;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::{MapWrite, MapWriteBatch};
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch};
 
 use super::*;
 use crate::api::{QueryError, Ticket};
@@ -84,7 +84,7 @@ fn accepted(net: &mut Net, command: Command) -> TrxId {
 
 #[test]
 fn a_stalled_node_shows_the_state_before_the_block_that_its_disk_refuses() {
-    let mut net = Net::with_format(quorate_ledger::format::Format::WITH_REFUSALS, 1, 1);
+    let mut net = Net::with_format(quorate_ledger::encoding::format::Format::WITH_REFUSALS, 1, 1);
     let old = accepted(&mut net, put("old"));
     net.run_until("ordered", |net| net.everywhere(&old));
     let new = accepted(&mut net, put("new"));

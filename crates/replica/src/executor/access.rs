@@ -7,13 +7,14 @@
 //! | ACC-3 | It checks writes that have waited for a chain (PAR-9) again at the place that releases them. If the sender may no longer write one of them, it discards all. The chain keeps its part, which was allowed at its own place. |
 //! | ACC-4 | Blocks of format 4 check only WRT-1, and only for the group's own maps. In all formats a node accepts no trx from its clients that breaks ACC-1; but before format 5 a write to chains alone needs only the right to send PARALLEL. |
 
-use quorate_ledger::format::Format;
+use quorate_ledger::chain::map_write::MARKERS;
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteOp, TrxType};
 use quorate_ledger::parallel::Item;
-use quorate_ledger::proto::{MapWrite, MapWriteOp, TrxType};
-use quorate_ledger::result::Reason;
 use quorate_ledger::state::Maps;
-use quorate_ledger::trx::{MARKERS, Sender};
-use quorate_ledger::view::View;
 
 use super::rules::{Payload, Refusal, RuleContext};
 use super::writers::{self, Excluded};
@@ -129,7 +130,7 @@ pub fn may_submit<'a, T: Iterator<Item = Target<'a>>>(
 ) -> Result<(), Denial> {
     let is_for_chains = || targets().all(|target| !target.ledger.is_empty());
     match may_write(state, sender, targets()) {
-        Err(Denial::Listed) if !format.has_history() && is_for_chains() => {
+        Err(Denial::Listed) if !format.has_governance() && is_for_chains() => {
             writers::permit(state, sender, targets()).map_err(Denial::Rule)
         }
         allowed => allowed,
@@ -156,7 +157,7 @@ pub(super) fn admit_in_block(
     sender: &Sender,
     payload: &Payload,
 ) -> Result<(), Refusal> {
-    if view.format.has_history() {
+    if view.format.has_governance() {
         return admit_writes(ground, view, state, sender, payload);
     }
     let own = Target::of(payload).filter(|target| target.ledger.is_empty());

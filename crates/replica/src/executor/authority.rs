@@ -11,16 +11,17 @@
 use std::ops::RangeInclusive;
 
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::change::{signer_in, verify_request};
-use quorate_ledger::format::Format;
-use quorate_ledger::govern::maps::{CHANGE, GROUP};
-use quorate_ledger::govern::{self, ApprovedChange};
+use quorate_ledger::chain::consensus_change::{signer_in, verify_request};
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::proto::{ChangeConsensusReq, TrxType};
+use quorate_ledger::governance::maps::{CHANGE, GROUP};
+use quorate_ledger::governance::{self, ApprovedChange};
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::proto::{ChangeConsensusReq, TrxType};
-use quorate_ledger::result::Reason;
-use quorate_ledger::state::{Maps, StateView, WriteError};
-use quorate_ledger::trx::Sender;
-use quorate_ledger::view::View;
+use quorate_ledger::state::{Maps, StateView};
 
 use super::rules::{Admitted, Payload, RuleContext};
 use super::{Candidate, Planned, Position, layout};
@@ -70,14 +71,14 @@ impl<'a> Authority<'a> {
     /// Whether this key needs no proposal.
     #[must_use]
     pub fn acts_alone(&self, key: &MemberPublicKey) -> bool {
-        govern::owners_or(self.state, self.founder).acts_alone(&Sender::Key(*key))
+        governance::owners_or(self.state, self.founder).acts_alone(&Sender::Key(*key))
             || (mutated(Mutant::ChangeByFounder) && key == self.founder)
     }
 
     /// AUT-2: the request that the owners stand behind at this block time, in nanoseconds.
     #[must_use]
     pub fn approved(&self, time: i64) -> Option<ChangeConsensusReq> {
-        let approved = govern::approved_change(self.state);
+        let approved = governance::approved_change(self.state);
         approved.filter(|approved| time <= approved.expiry).map(|approved| approved.request)
     }
 
@@ -94,7 +95,7 @@ impl<'a> Authority<'a> {
 
     fn may_order(&self, request: &ChangeConsensusReq) -> bool {
         let mut listed = request.producer_pubkey_list.iter();
-        listed.all(|key| key.parse().is_ok_and(|key| govern::may_order(self.state, &key)))
+        listed.all(|key| key.parse().is_ok_and(|key| governance::may_order(self.state, &key)))
     }
 }
 
@@ -115,7 +116,7 @@ pub(super) fn approve(
     if verify_request(request, &signer, ground.group()).is_err()
         || !authority.approvable().contains(&request.nonce)
         || layout::known_request(ground.state, &request.req_id)
-        || govern::is_removed(state, &signer.address())
+        || governance::is_removed(state, &signer.address())
     {
         return Err(Reason::ChangeRefused);
     }
@@ -140,7 +141,7 @@ pub(super) fn lapse(state: &mut StateView<'_>) -> Result<(), WriteError> {
 
 /// AUT-2: ends the approval, if a result with this nonce settles its request.
 pub(super) fn settle(state: &mut StateView<'_>, nonce: u64) -> Result<(), WriteError> {
-    match govern::approved_change(state) {
+    match governance::approved_change(state) {
         Some(approved) if approved.request.nonce <= nonce => state.delete(GROUP, CHANGE),
         _ => Ok(()),
     }
@@ -163,7 +164,7 @@ pub(super) fn refuses(
     position: &Position<'_>,
     admitted: &Admitted,
 ) -> bool {
-    position.view.format.has_history()
+    position.view.format.has_governance()
         && matches!(admitted.payload, Payload::Consensus(_))
         && request_of(ground, admitted).is_none_or(|request| {
             !Authority { state, ..Authority::of(ground) }.allows(request, position.timestamp)
@@ -173,7 +174,7 @@ pub(super) fn refuses(
 /// AUT-5: whether a trx may not stand in the block of `view` that makes the view `next`.
 pub(super) fn outruns_upgrade(view: &View, next: &View, admitted: &Admitted) -> bool {
     let Payload::Consensus(bundle) = &admitted.payload else { return false };
-    let is_upgrade = next.format.has_history() && !view.format.has_history();
+    let is_upgrade = next.format.has_governance() && !view.format.has_governance();
     is_upgrade && bundle.req.as_ref().is_some_and(|request| request.nonce > next.nonce)
 }
 
@@ -190,7 +191,7 @@ pub(super) fn assemble_with_allowed(
     if candidates.len() != 2 || !has(&candidates, TrxType::Govern) {
         candidates.retain(|c| !refuses(ground, ground.state, position, &c.admitted));
     }
-    while position.view.format.has_history() && has(&candidates, TrxType::Consensus) {
+    while position.view.format.has_governance() && has(&candidates, TrxType::Consensus) {
         let planned = assemble(candidates.clone());
         let refused = super::refused_results(&planned.trxs, &planned.results);
         let refused: Vec<_> = refused.filter_map(|trx| trx.id()).collect();

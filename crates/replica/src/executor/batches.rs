@@ -8,10 +8,10 @@
 //! | BAT-4 | A node accepts no batch that the state refuses in all its items. One of its own member it refuses for any item that breaks ACC-1. |
 
 use quorate_crypto::recipient::is_age_file;
-use quorate_ledger::format::Format;
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::proto::{MapWriteBatch, Trx, TrxType};
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::proto::{MapWriteBatch, Trx, TrxType};
-use quorate_ledger::trx::Sender;
 
 use super::rules::{Admitted, NO_AGE, Payload, Refusal, RuleContext, decode_payload, wrong};
 use crate::limits::MAX_BATCH_WRITES;

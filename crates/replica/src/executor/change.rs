@@ -9,12 +9,12 @@
 use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::change::{self, ChangeResult};
-use quorate_ledger::govern::{self, Role};
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::proto::{ChangeConsensusResultBundle, TrxType};
+use quorate_ledger::chain::consensus_change::{self, ChangeResult};
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::encoding::proto::{ChangeConsensusResultBundle, TrxType};
+use quorate_ledger::governance::{self, Role};
 use quorate_ledger::state::State;
-use quorate_ledger::view::View;
 
 use super::layout;
 use super::rules::{Refusal, RuleContext};
@@ -71,14 +71,15 @@ pub fn next_view<G>(
 where
     G: KeyGeneration,
 {
-    let signer = change::signer_in(view.format, &ground.descriptor.owner, bundle.req.as_ref());
-    let change = change::verify_bundle(bundle, &signer, ground.group())
+    let signer =
+        consensus_change::signer_in(view.format, &ground.descriptor.owner, bundle.req.as_ref());
+    let change = consensus_change::verify_bundle(bundle, &signer, ground.group())
         .map_err(|error| wrong(&error.to_string()))?;
     if change.result != ChangeResult::Success {
         return Ok(None);
     }
     let unknown = (BlockId(0), Digest::default());
-    let next = change::next_view::<G>(&change, Some(view), unknown, trx_id)
+    let next = consensus_change::next_view::<G>(&change, Some(view), unknown, trx_id)
         .map_err(|error| wrong(&error.to_string()))?;
     Ok(Some(next))
 }
@@ -88,7 +89,7 @@ where
 pub fn is_candidate(state: &State, founder: &MemberPublicKey, key: &MemberPublicKey) -> bool {
     key == founder
         || layout::announced_producer(state, key).is_some()
-        || govern::standing(state, &key.address()).is_some_and(|it| it.role == Role::Partner)
+        || governance::standing(state, &key.address()).is_some_and(|it| it.role == Role::Partner)
 }
 
 fn wrong(why: &str) -> Refusal {

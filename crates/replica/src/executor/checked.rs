@@ -9,15 +9,15 @@ use std::sync::{Arc, OnceLock};
 use prost::Message as _;
 use quorate_consensus::image::{Image, ImageError, Loader, Saver};
 use quorate_crypto::hash::{Digest, Hasher};
-use quorate_ledger::batch::signed_batch;
-use quorate_ledger::codec::decode_message;
-use quorate_ledger::format::Format;
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::{GroupId, TrxId};
-use quorate_ledger::keyring::{Generation, Generations};
-use quorate_ledger::merkle::leaf_hash;
-use quorate_ledger::proto::Trx;
-use quorate_ledger::trx::{self, MAX_TRX, Sender, TrxError, TrxType};
+use quorate_ledger::chain::generation::{Generation, Generations};
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::chain::trx::batch::signed_batch;
+use quorate_ledger::chain::trx::{self, MAX_TRX, Sender, TrxError, TrxType};
+use quorate_ledger::encoding::codec::decode_message;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{GroupId, TrxId};
+use quorate_ledger::encoding::merkle::leaf_hash;
+use quorate_ledger::encoding::proto::Trx;
 
 use crate::executor::{self, Admitted, Refusal};
 

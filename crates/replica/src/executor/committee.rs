@@ -26,19 +26,19 @@ use quorate_consensus::committee::Committee;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::view::ViewPublicKey;
-use quorate_ledger::change::{signer_in, verify_bundle};
-use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
-use quorate_ledger::format::Format;
-use quorate_ledger::govern::{self, Role};
-use quorate_ledger::ids::{BlockId, Epoch};
-use quorate_ledger::proto::{
+use quorate_ledger::chain::consensus_change::{signer_in, verify_bundle};
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::chain::view::{MAX_COMMITTEE, Producer, View};
+use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::{BlockId, Epoch};
+use quorate_ledger::encoding::proto::{
     Admission, ChangeConsensusResultBundle, CommitteeAction, CommitteeItem, TrxType,
 };
-use quorate_ledger::result::Reason;
-use quorate_ledger::rings::{self, Candidate, MAX_WEIGHT};
-use quorate_ledger::state::{Maps, State, StateView, Value, WriteError};
-use quorate_ledger::trx::Sender;
-use quorate_ledger::view::{MAX_COMMITTEE, Producer, View};
+use quorate_ledger::governance::committee::{self, Candidate, MAX_WEIGHT};
+use quorate_ledger::governance::{self, Role};
+use quorate_ledger::state::{Maps, State, StateView, Value};
 
 pub(super) use self::decree::{decree, follow_members};
 use super::gate;
@@ -234,7 +234,7 @@ impl Roster {
             .field(&position.previous.0)
             .finish();
         let seats = self.seats(self.members.len());
-        let chosen = rings::choose(position.view.group, &seed, &candidates, seats);
+        let chosen = committee::choose(position.view.group, &seed, &candidates, seats);
         let deadline = position.timestamp.saturating_add(KEY_PATIENCE_NS);
         match chosen {
             Ok(committee) if !committee.is_empty() => {
@@ -357,10 +357,11 @@ fn check_possible(
     match action(item)? {
         CommitteeAction::Add => {
             let subject = subject(item)?;
-            if !govern::may_order(state, &subject) {
+            if !governance::may_order(state, &subject) {
                 return Err(Refusal::Committee(Reason::NotAPartner));
             }
-            let role = govern::standing(state, &subject.address()).map(|standing| standing.role);
+            let role =
+                governance::standing(state, &subject.address()).map(|standing| standing.role);
             if layout::announced_producer(ground.state, &subject).is_none()
                 && role != Some(Role::Partner)
                 && !gate::owners(ground, state).contains(&subject)
@@ -390,7 +391,7 @@ fn check_possible(
         },
         CommitteeAction::Settings | CommitteeAction::Key => {}
         CommitteeAction::Cancel => {
-            if view.format < Format::WITH_REFUSALS {
+            if !view.format.has_bft_extensions() {
                 return Err(Refusal::Committee(Reason::OldFormat));
             }
             if roster.elected.is_none() {
@@ -528,8 +529,8 @@ fn keeps_roster(
     let stays = change.request.contract.protocol.is_none_or(|next| next == view.protocol);
     // The present producers certify this block. Only their answers show that they know this rule.
     let answered = |producer: &Producer| change.responders.contains(&producer.member);
-    let known = view.format >= Format::WITH_REFUSALS
-        || (change.format(view.format).ok()? >= Format::WITH_REFUSALS
+    let known = view.format.has_bft_extensions()
+        || (change.format(view.format).ok()?.has_bft_extensions()
             && view.producers.iter().all(answered));
     (stays && known).then_some(change.request.producers)
 }
@@ -610,7 +611,10 @@ pub(super) fn close(
 /// If the state has something that the executor cannot have written. That would be a mistake in
 /// this program.
 #[must_use]
-pub fn succession(state: &State, number: quorate_ledger::ids::ViewNumber) -> Option<View> {
+pub fn succession(
+    state: &State,
+    number: quorate_ledger::encoding::ids::ViewNumber,
+) -> Option<View> {
     let view = state.get(layout::SUCCESSIONS, &number.0.to_be_bytes())?;
     Some(View::from_bytes(&view).expect("the executor writes what it can read"))
 }

@@ -9,20 +9,20 @@
 //! | ENT-5 | No block of an earlier format takes a trx with ADD or SET_IF_VERSION, not even with a refusal: to a release without format 5 it is malformed. The states of parallel chains have no entries, so no block takes a SET_IF_VERSION for them. |
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::Salting;
-use quorate_ledger::certificate::Owners;
-use quorate_ledger::change::Contract;
-use quorate_ledger::changes::WriteLog;
-use quorate_ledger::codec::{Canonical, VERSION_WITH_HISTORY};
-use quorate_ledger::format::Format;
-use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx};
-use quorate_ledger::result::Reason;
-use quorate_ledger::sealed::{is_encrypted, is_for_readers};
+use quorate_ledger::chain::block::Salting;
+use quorate_ledger::chain::certificate::Owners;
+use quorate_ledger::chain::consensus_change::Contract;
+use quorate_ledger::chain::group::Charter;
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::view::{Protocol, View};
+use quorate_ledger::encoding::codec::{Canonical, VERSION_WITH_HISTORY};
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx};
+use quorate_ledger::governance::billing::{Meter, Recorder};
 use quorate_ledger::state::entry::{CHARTER, GROUP, OWNERS};
-use quorate_ledger::state::usage::Meter;
-use quorate_ledger::state::{Recorder, State, StateView, WriteSet};
-use quorate_ledger::summary::Charter;
-use quorate_ledger::view::{Protocol, View};
+use quorate_ledger::state::sealed::{is_encrypted, is_for_readers};
+use quorate_ledger::state::write_log::WriteLog;
+use quorate_ledger::state::{State, StateView, WriteSet};
 
 use super::committee::Position;
 use super::layout;
@@ -41,7 +41,7 @@ pub fn charter(state: &State) -> Option<Charter> {
 /// The owners' record; `None` before the first block of format 5.
 #[must_use]
 pub fn owners(state: &State) -> Option<Owners> {
-    quorate_ledger::govern::owners(state)
+    quorate_ledger::governance::owners(state)
 }
 
 /// The owners that decide in the next block of format 5.
@@ -71,7 +71,7 @@ fn charter_of_upgraded(ground: &RuleContext<'_>) -> Charter {
 pub(super) fn admit_operations(format: Format, payload: &Payload) -> Result<(), Refusal> {
     let check = |batch: &MapWriteBatch, is_own: bool| {
         let is_versioned = |write: &MapWrite| write.op() == MapWriteOp::SetIfVersion;
-        let why = if !format.has_history() && batch.entries.iter().any(MapWrite::needs_entries) {
+        let why = if !format.has_entries() && batch.entries.iter().any(MapWrite::needs_entries) {
             "`add` and versions need block format 5: the owner can run `quorate group upgrade GROUP`"
         } else if !is_own && batch.entries.iter().any(is_versioned) {
             "the values of a parallel chain have no versions: compare the value"
@@ -95,7 +95,7 @@ pub(super) fn admit(
     view: &View,
     batch: &MapWriteBatch,
 ) -> Result<(), Refusal> {
-    if !view.format.has_history() || !ground.private() {
+    if !view.format.has_entries() || !ground.private() {
         return Ok(());
     }
     let mut values = batch.entries.iter().filter(|write| write.op() != MapWriteOp::Delete);
@@ -121,7 +121,7 @@ impl<'a> Entering<'a> {
         position: &Position<'_>,
         trxs: &[Trx],
     ) -> Option<Self> {
-        position.view.format.has_history().then(|| {
+        position.view.format.has_entries().then(|| {
             let (keys, private) = (ground.keys, ground.private());
             let salting =
                 Salting::derive(keys, private, (&position.previous, position.timestamp), trxs);

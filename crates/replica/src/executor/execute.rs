@@ -3,24 +3,23 @@
 use std::borrow::Cow;
 
 use prost::Message as _;
-use quorate_ledger::block::Salting;
-use quorate_ledger::changes::{Author, WriteLog};
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::format::Format;
-use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::ids::{BlockId, ViewNumber};
-use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::number;
-use quorate_ledger::proto::{
+use quorate_ledger::chain::block::Salting;
+use quorate_ledger::chain::group::GenesisDocuments;
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::chain::result::{Reason, TrxResult};
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
+use quorate_ledger::encoding::proto::{
     ActionType, AnnounceItem, AnnounceType, ChangeConsensusResultBundle, MapWrite, MapWriteBatch,
     MapWriteOp, Trx, TrxType,
 };
-use quorate_ledger::result::{Reason, TrxResult};
+use quorate_ledger::governance::billing::Meter;
+use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::entry::{CHARTER, GROUP};
-use quorate_ledger::state::usage::Meter;
-use quorate_ledger::state::{Maps, State, StateView, Value, WriteError, WriteSet};
-use quorate_ledger::trx::Sender;
-use quorate_ledger::view::View;
+use quorate_ledger::state::write_log::{Author, WriteLog};
+use quorate_ledger::state::{Maps, State, StateView, Value, WriteSet, number};
 
 use super::committee::{self, Position};
 use super::entries::Entering;
@@ -220,7 +219,7 @@ fn refusal(
     admitted: &Admitted,
 ) -> Option<Reason> {
     let Position { view, timestamp, .. } = *position;
-    if view.format < Format::WITH_REFUSALS {
+    if !view.format.records_refusals() {
         return None;
     }
     if authority::refuses(ground, state, position, admitted) {

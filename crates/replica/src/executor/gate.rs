@@ -9,12 +9,13 @@
 //! | GAT-5 | These rules hold at the parent, and again at the place of the trx. A trx that the parent refuses is in no block. |
 
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::govern::{self, Owners, Role, Standing, maps};
+use quorate_ledger::chain::map_write::MARKERS;
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::proto::{CommitteeAction, CommitteeItem, MapWriteOp, TrxType};
+use quorate_ledger::governance::{self, Owners, Role, Standing, maps};
 use quorate_ledger::parallel::Item;
-use quorate_ledger::proto::{CommitteeAction, CommitteeItem, MapWriteOp, TrxType};
-use quorate_ledger::result::Reason;
 use quorate_ledger::state::Maps;
-use quorate_ledger::trx::{MARKERS, Sender};
 
 use super::rules::{Payload, Refusal, RuleContext};
 
@@ -79,13 +80,13 @@ fn leaves(item: &CommitteeItem, sender: &Sender) -> bool {
 /// GAT-1: the owners in `state`, which is that at the parent or a later one of the same block.
 #[must_use]
 pub fn owners(ground: &RuleContext<'_>, state: &dyn Maps) -> Owners {
-    govern::owners_or(state, &ground.descriptor.owner)
+    governance::owners_or(state, &ground.descriptor.owner)
 }
 
 /// The founder of a group, while it is an owner. It then reads a private group without being a user.
 #[must_use]
 pub fn owning_founder(founder: &MemberPublicKey, state: &dyn Maps) -> Option<MemberPublicKey> {
-    govern::owners_or(state, founder).contains(founder).then_some(*founder)
+    governance::owners_or(state, founder).contains(founder).then_some(*founder)
 }
 
 /// GAT-2.
@@ -116,11 +117,11 @@ fn role(state: &dyn Maps, sender: &Sender) -> Result<Option<Role>, Reason> {
     if state.range(maps::MEMBERS, &[]).next().is_none() {
         return Ok(None);
     }
-    match govern::standing(state, &govern::address_of(sender)) {
-        None if !govern::is_closed(state) => Ok(None),
+    match governance::standing(state, &governance::address_of(sender)) {
+        None if !governance::is_closed(state) => Ok(None),
         None | Some(Standing { removed: Some(_), .. }) => Err(Reason::NotAMember),
         Some(Standing { role, sponsor, .. }) => {
-            let sponsor = sponsor.and_then(|sponsor| govern::standing(state, &sponsor));
+            let sponsor = sponsor.and_then(|sponsor| governance::standing(state, &sponsor));
             Ok(Some(sponsor.filter(|it| !it.role.sponsors()).map_or(role, |_| Role::Reader)))
         }
     }
@@ -180,7 +181,7 @@ pub(super) fn admit(
     match Need::of(payload, sender) {
         Need::Owners => admit_owner(ground, state, sender),
         Need::OwnersOrProducers if is_shared() => admit_owner(ground, state, sender),
-        Need::Roster if govern::is_closed(state) && is_shared() => {
+        Need::Roster if governance::is_closed(state) && is_shared() => {
             admit_owner(ground, state, sender)
         }
         Need::Sender | Need::OwnersOrProducers | Need::Roster | Need::Approvals => Ok(()),

@@ -2,21 +2,23 @@
 //!
 //! | line | rule |
 //! |---|---|
-//! | GEN-1 | The newest generation is in force from the first block after its making in whose view all producers are members, and enough of them hold it ([`keyring::awaited`]). Any other view might order nothing with it. |
+//! | GEN-1 | The newest generation is in force from the first block after its making in whose view all producers are members, and enough of them hold it ([`quorate_ledger::governance::keys::awaited`]). Any other view might order nothing with it. |
 //! | GEN-2 | The block before that one notes it. So the state at a block's parent names the key of its trxs, its secret and its values. |
 //! | GEN-3 | A member holds the newest generation if it has approved or accepted its proposal (KEY-5), or has said so since (KEY-8). |
 
 use std::collections::BTreeSet;
 
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::govern::maps::GROUP;
-use quorate_ledger::govern::{self, Act, Address, Record, Verdict};
-use quorate_ledger::keyring::{self, GENERATIONS, HOLDERS};
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::Address;
+use quorate_ledger::encoding::proto::ChangeConsensusResultBundle;
+use quorate_ledger::governance::keys::{self, HOLDERS};
+use quorate_ledger::governance::maps::{GENERATIONS, GROUP};
+use quorate_ledger::governance::{self, Act, Record, Verdict};
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::proto::ChangeConsensusResultBundle;
-use quorate_ledger::result::Reason;
-use quorate_ledger::state::{StateView, WriteError};
-use quorate_ledger::view::View;
+use quorate_ledger::state::StateView;
 
 use super::committee::Position;
 
@@ -31,7 +33,7 @@ pub(super) fn close(
     change: Option<&ChangeConsensusResultBundle>,
     elected: Option<&View>,
 ) -> Result<(), WriteError> {
-    let newest = keyring::waiting_generation(state);
+    let newest = keys::waiting_generation(state);
     let Some(newest) = newest.filter(|_| !mutated(Mutant::GovernOldKeyStays)) else {
         return Ok(());
     };
@@ -39,7 +41,7 @@ pub(super) fn close(
         Some(req) => req.producer_pubkey_list.iter().filter_map(|key| key.parse().ok()).collect(),
         None => elected.unwrap_or(position.view).producers.iter().map(|it| it.member).collect(),
     };
-    if !keyring::awaited(state, &producers).is_empty() {
+    if !keys::awaited(state, &producers).is_empty() {
         return Ok(());
     }
     state.put(GENERATIONS, newest.to_be_bytes(), position.block.next().0.to_be_bytes())
@@ -64,13 +66,13 @@ pub(super) fn holders_with(
     member: Address,
     generation: u32,
 ) -> Result<BTreeSet<Address>, Reason> {
-    if govern::standing(state, &member).is_none() {
+    if governance::standing(state, &member).is_none() {
         return Err(Reason::NotAMember);
     }
-    if generation == 0 || generation != govern::newest_generation(state) {
+    if generation == 0 || generation != governance::newest_generation(state) {
         return Err(Reason::WrongKey);
     }
-    let mut holders = keyring::holders(state);
+    let mut holders = keys::holders(state);
     if holders.insert(member) { Ok(holders) } else { Err(Reason::AlreadyVoted) }
 }
 

@@ -1,4 +1,4 @@
-//! GOVERN trxs, from block format 5 on. [`quorate_ledger::govern::Record`] counts the votes (VOT-1 to VOT-5).
+//! GOVERN trxs, from block format 5 on. [`quorate_ledger::governance::Record`] counts the votes (VOT-1 to VOT-5).
 //!
 //! | line | rule |
 //! |---|---|
@@ -11,18 +11,19 @@ mod acts;
 mod members;
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::format::Format;
-use quorate_ledger::govern::maps::{self, GROUP, INVITATIONS, PROPOSALS};
-use quorate_ledger::govern::{
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::governance::maps::{self, GROUP, INVITATIONS, PROPOSALS};
+use quorate_ledger::governance::{
     self, Failure, Head, Invitation, MAX_EXPIRED_AT_ONCE, MAX_OPEN_PROPOSALS, Message, Owners,
     Proposal, Record, Status, Tally, Vote,
 };
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::result::Reason;
-use quorate_ledger::state::{Maps, StateView, WriteError, WriteSet};
-use quorate_ledger::trx::Sender;
-use quorate_ledger::view::View;
+use quorate_ledger::state::{Maps, StateView, WriteSet};
 
 use super::committee::Position;
 use super::parallel::terms::Place;
@@ -141,7 +142,7 @@ pub(super) fn execute(
     (trx, index, sender): (&TrxId, u32, &Sender),
     message: &Message,
 ) -> Result<(), Refusal> {
-    if !position.view.format.has_history() {
+    if !position.view.format.has_governance() {
         let text = "it needs block format 5: `quorate group upgrade` raises the format";
         return Err(Refusal::Govern(Reason::OldFormat, text.to_owned()));
     }
@@ -155,7 +156,8 @@ pub(super) fn execute(
         Message::Register(application) => members::register(scene, state, sender, application),
         Message::Unregister(address) => members::unregister(scene, state, sender, address),
         Message::Holds(generation) => {
-            let holders = generations::holders_with(state, govern::address_of(sender), *generation);
+            let holders =
+                generations::holders_with(state, governance::address_of(sender), *generation);
             generations::set_holders(state, holders?).map_err(Denied::from)
         }
     };
@@ -201,7 +203,7 @@ pub(super) fn close(
     state: &mut StateView<'_>,
     position: &Position<'_>,
 ) -> Result<(), WriteError> {
-    if !position.view.format.has_history() {
+    if !position.view.format.has_governance() {
         return Ok(());
     }
     if state.get(GROUP, maps::OWNERS).is_none() {
@@ -229,7 +231,7 @@ fn expire(state: &mut StateView<'_>, now: i64) -> Result<(), WriteError> {
     for (_, map, key) in due.into_iter().take(MAX_EXPIRED_AT_ONCE) {
         state.delete(map, key)?;
     }
-    if govern::approved_change(state).is_some_and(|change| change.expiry < now) {
+    if governance::approved_change(state).is_some_and(|change| change.expiry < now) {
         state.delete(GROUP, maps::CHANGE)?;
     }
     Ok(())
@@ -240,7 +242,7 @@ fn fail_overtaken(state: &mut StateView<'_>, owners: &Owners) -> Result<(), Writ
     let overtaken = state.iter(PROPOSALS).filter_map(|(id, value)| {
         let status = Status::Failed(Head::of(&value)?.overtaken(state, owners)?);
         let id = Digest::from_slice(&id)?;
-        Some((id, Record { status, ..govern::proposal(state, &id)? }))
+        Some((id, Record { status, ..governance::proposal(state, &id)? }))
     });
     let overtaken: Vec<_> = overtaken.take(MAX_OPEN_PROPOSALS).collect();
     overtaken.iter().try_for_each(|(id, record)| state.put(PROPOSALS, id.0, record.to_bare_bytes()))

@@ -11,7 +11,7 @@
 //! | `quorate.proofs` | nonce (8) | id text of the CONSENSUS trx, then the [`ChangeConsensusResultBundle`], protobuf |
 //! | `quorate.requests` | request id text | nonce (8) |
 //! | `quorate.committee` | `roster` | who can be chosen to order, and the next committee ([`super::committee::Roster`]) |
-//! | `quorate.successions` | view number (8) | the view that the committee before it chose ([`quorate_ledger::view::View`]) |
+//! | `quorate.successions` | view number (8) | the view that the committee before it chose ([`quorate_ledger::chain::view::View`]) |
 //! | `quorate.parallel` | title | a parallel chain ([`super::parallel::Founded`]) |
 //! | `quorate.parallel.commits` | title, 0, height (8), member (33) | what a member has committed for a height ([`quorate_ledger::parallel::Outcome`]) |
 //! | `quorate.parallel.final` | title, 0, height (8) | a final outcome ([`super::parallel::Final`]) |
@@ -24,15 +24,15 @@
 
 use prost::Message as _;
 use quorate_crypto::member::MemberPublicKey;
-pub use quorate_ledger::govern::maps::{ALLOW, APP, DENY, MODES, USERS, list_key};
-use quorate_ledger::govern::{self, maps};
-use quorate_ledger::ids::{BlockId, ViewNumber};
-use quorate_ledger::proto::{
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
+use quorate_ledger::encoding::proto::{
     AnnounceItem, AnnounceType, AppConfigItem, ChainConfigItem, ChainSendTrxRuleListItem,
     ChangeConsensusResultBundle, TrxAuthMode, TrxType, UserItem,
 };
+pub use quorate_ledger::governance::maps::{ALLOW, APP, DENY, MODES, USERS, list_key};
+use quorate_ledger::governance::{self, maps};
 use quorate_ledger::state::{Maps, State, Value};
-use quorate_ledger::trx::Sender;
 
 /// Announced producers.
 pub const ANNOUNCED_PRODUCERS: &str = "quorate.announced.producers";
@@ -281,7 +281,7 @@ fn listed(state: &dyn Maps, map: &str, sender: &Sender, kind: TrxType) -> bool {
 pub fn permitted(state: &dyn Maps, sender: &Sender, kind: TrxType) -> bool {
     let sponsor = || {
         state.range(maps::MEMBERS, &[]).next()?;
-        let sponsor = govern::standing(state, &govern::address_of(sender))?.sponsor?;
+        let sponsor = governance::standing(state, &governance::address_of(sender))?.sponsor?;
         Some(Sender::Address(format!("0x{}", hex::encode(sponsor))))
     };
     lists_permit(state, sender, kind) && sponsor().is_none_or(|it| lists_permit(state, &it, kind))

@@ -10,15 +10,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::block::{MAX_CONTENT, MAX_ITEMS, MAX_TRXS};
-use quorate_ledger::format::Format;
-use quorate_ledger::govern;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::Trx;
-use quorate_ledger::state::entry::Address;
+use quorate_ledger::chain::block::{MAX_CONTENT, MAX_ITEMS, MAX_TRXS};
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{Address, TrxId};
+use quorate_ledger::encoding::proto::Trx;
+use quorate_ledger::governance;
 use quorate_ledger::state::{MAX_WRITES, Maps};
-use quorate_ledger::trx::Sender;
-use quorate_ledger::view::View;
 
 use super::rules::{Admitted, Payload, RuleContext};
 use super::{Candidate, committee, generations, proposal};
@@ -29,7 +28,7 @@ pub(super) fn draw(
     previous: &Digest,
     batches: &BTreeMap<NodeIndex, Vec<u8>>,
 ) -> Digest {
-    if !format.has_history() {
+    if !format.orders_fairly() {
         return Digest::default();
     }
     let entropies = batches.values().filter_map(|batch| proposal::entropy(batch));
@@ -55,7 +54,7 @@ impl<'a> Accounts<'a> {
         if let Some(account) = self.known.get(sender) {
             return *account;
         }
-        let account = govern::account(self.state, &govern::address_of(sender));
+        let account = governance::account(self.state, &governance::address_of(sender));
         self.known.insert(sender.clone(), account);
         account
     }
@@ -107,7 +106,7 @@ impl<'a> Order<'a> {
 
     /// EXE-7 and ORD-2.
     pub(super) fn place(&mut self, trx: &Trx, admitted: &Admitted) -> Place {
-        let rank = if self.view.format.has_history() {
+        let rank = if self.view.format.orders_fairly() {
             let account = self.accounts.of(&admitted.sender);
             let rank =
                 || Hasher::new("quorate.rank.v5").field(&self.draw.0).field(&account).finish();
@@ -123,7 +122,7 @@ impl<'a> Order<'a> {
     /// The candidates that the block takes, in their order.
     pub(super) fn arrange(&mut self, mut candidates: Vec<Candidate>) -> Vec<Candidate> {
         let mut load = BlockUsage::new(self.view);
-        if !self.view.format.has_history() {
+        if !self.view.format.orders_fairly() {
             candidates.sort_by_key(|c| (!is_result(c), c.trx.trx.time_stamp, c.admitted.id));
             candidates.retain(|c| load.fits(c.trx.content, &c.admitted.payload));
         } else if !candidates.iter().all(|c| load.fits(c.trx.content, &c.admitted.payload)) {
@@ -169,9 +168,9 @@ pub(super) struct BlockUsage {
 impl BlockUsage {
     pub(super) fn new(view: &View) -> Self {
         let writes = if view.protocol.elects_committees() { committee::CLOSING_WRITES } else { 0 };
-        let writes = writes + usize::from(view.format.has_history()) * generations::WRITES;
+        let writes = writes + usize::from(view.format.has_governance()) * generations::WRITES;
         let writes =
-            writes + if view.format.has_history() { super::govern::CLOSING_WRITES } else { 0 };
+            writes + if view.format.has_governance() { super::govern::CLOSING_WRITES } else { 0 };
         Self { format: view.format, content: 0, count: 0, items: 0, writes }
     }
 

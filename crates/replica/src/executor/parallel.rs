@@ -27,18 +27,19 @@ use std::collections::BTreeMap;
 
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::chain::result::{Reason, TrxResult};
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::proto::{MapWriteBatch, ParallelPart, TrxType};
 use quorate_ledger::mutants::{Mutant, mutated};
 pub use quorate_ledger::parallel::Final;
 use quorate_ledger::parallel::derive::Moved;
 use quorate_ledger::parallel::{
     Item, MAX_MEMBERS, Outcome, Payment, Title, agreement, deciding_chain,
 };
-use quorate_ledger::proto::{MapWriteBatch, ParallelPart, TrxType};
-use quorate_ledger::result::{Reason, TrxResult};
-use quorate_ledger::state::{Maps, SYSTEM, StateView, WriteError};
-use quorate_ledger::trx::Sender;
+use quorate_ledger::state::{Maps, SYSTEM, StateView};
 
 use self::assets::{MAX_TRANSFERS, Transfers};
 use self::discarded::Discarded;
@@ -79,9 +80,9 @@ fn late(reason: Reason, why: impl Into<String>) -> Refusal {
 /// Largest number of writes that an item can cause in a block of this format. From format 4 on it also
 /// covers the writes in a chain, so that no part fails there because the chain's block is full.
 pub(super) fn writes(item: &Item, format: Format) -> usize {
-    let atomic = format >= Format::WITH_REFUSALS;
+    let atomic = format.has_atomic_writes();
     let heights = if atomic { SHARED_WRITES } else { AT_ONCE * HEIGHT_WRITES };
-    let discarded = if format.has_history() { 2 * AT_ONCE } else { 0 };
+    let discarded = if format.has_governance() { 2 * AT_ONCE } else { 0 };
     let settling = heights + discarded + 1 + 2 * MAX_TRANSFERS;
     match item {
         Item::Write(parts) => {
@@ -113,7 +114,7 @@ pub fn admit(
     sender: &Sender,
     item: &Item,
 ) -> Result<(), Refusal> {
-    if format < Format::WITH_NEXT_VIEW {
+    if !format.has_parallel_chains() {
         let needed = Format::WITH_NEXT_VIEW;
         return Err(late(
             Reason::OldFormat,
@@ -240,7 +241,7 @@ pub(super) fn own_writes(item: &Item) -> Option<&MapWriteBatch> {
 /// PAR-9, PAR-10.
 fn check_atomic(format: Format, state: &dyn Maps, parts: &[ParallelPart]) -> Result<(), Refusal> {
     let chains = parts.iter().filter(|part| !part.title.is_empty()).count();
-    let can_wait = format >= Format::WITH_REFUSALS;
+    let can_wait = format.has_atomic_writes();
     if (chains > 1 || (parts.len() > 1 && !can_wait))
         && let Some(title) = terms::ruled_chain(state, parts)
     {

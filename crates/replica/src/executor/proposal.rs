@@ -18,10 +18,10 @@
 use std::sync::Arc;
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::codec::{Canonical as _, CodecError, Reader, VERSION, Writer};
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::trx::MAX_TRX;
+use quorate_ledger::chain::trx::MAX_TRX;
+use quorate_ledger::encoding::codec::{Canonical as _, CodecError, Reader, VERSION, Writer};
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::TrxId;
 use uuid::Uuid;
 
 use crate::limits::MAX_PROPOSAL_TRXS;
@@ -123,7 +123,7 @@ impl<'a> Proposal<&'a [u8]> {
     /// # Errors
     /// [`CodecError`] if the proposer has sent a malformed batch.
     pub fn decode_in(format: Format, batch: &'a [u8]) -> Result<Self, CodecError> {
-        if !format.has_history() && entropy(batch).is_some() {
+        if !format.orders_fairly() && entropy(batch).is_some() {
             return Err(CodecError::Invalid("proposal kind"));
         }
         Self::decode(batch)

@@ -1,16 +1,16 @@
-//! Holds each account to its quota, from block format 5 on. [`quorate_ledger::state::usage`] says what an entry costs.
+//! Holds each account to its quota, from block format 5 on. [`quorate_ledger::governance::billing`] says what an entry costs.
 //!
 //! | line | rule |
 //! |---|---|
 //! | QUO-1 | A sender pays for its values, its announcements, its writes that wait for a chain, the balances and transfers that its payments write, and the applications that it registers. All else that a trx writes has a limit of its own. |
 //! | QUO-2 | Such a trx is refused as a whole if it raises its account's usage and leaves it above the quota at its place. So a member at its quota can still delete, and replace a value by one that is no longer. |
 
-use quorate_ledger::govern::Message;
-use quorate_ledger::govern::maps::QUOTAS;
+use quorate_ledger::governance::Message;
+use quorate_ledger::governance::billing::Meter;
+use quorate_ledger::governance::maps::QUOTAS;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::parallel::Item;
 use quorate_ledger::state::StateView;
-use quorate_ledger::state::usage::Meter;
 
 use super::parallel::OpenBlock;
 use super::rules::Payload;

@@ -19,21 +19,22 @@ use std::sync::Arc;
 use quorate_crypto::hash::{Digest, sha256_concat};
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::is_age_file;
-use quorate_ledger::codec::{Canonical as _, decode_message};
-use quorate_ledger::format::Format;
-use quorate_ledger::govern::{self, Message};
-use quorate_ledger::group::{Encryption, GroupDescriptor};
-use quorate_ledger::ids::{Day, GroupId, TrxId};
-use quorate_ledger::keyring::{Generation, Generations};
-use quorate_ledger::proto::{
+use quorate_ledger::chain::generation::{Generation, Generations};
+use quorate_ledger::chain::group::{Encryption, GroupDescriptor};
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::trx::{self, Sender, TrxError};
+use quorate_ledger::chain::{announce, map_write};
+use quorate_ledger::encoding::codec::{Canonical as _, decode_message};
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{Day, GroupId, TrxId};
+use quorate_ledger::encoding::proto::{
     ActionType, AnnounceItem, AppConfigItem, AppConfigType, ChainConfigItem, ChainConfigType,
     ChainSendTrxRuleListItem, ChangeConsensusResultBundle, CommitteeItem, MapWriteBatch,
     SetTrxAuthModeItem, Trx, TrxAuthMode, TrxType, UpdGroupUserItem, WritersItem,
 };
-use quorate_ledger::result::Reason;
+use quorate_ledger::governance::{self, Message};
+use quorate_ledger::parallel;
 use quorate_ledger::state::{MAX_KEY, SYSTEM, State};
-use quorate_ledger::trx::{self, Sender, TrxError};
-use quorate_ledger::{announce, parallel};
 
 use super::{batches, gate, layout, users, writers};
 use crate::executor::CheckedTrx;
@@ -121,7 +122,7 @@ impl Refusal {
     pub fn recorded_in(&self, format: Format) -> Option<Reason> {
         match self {
             Self::Committee(reason) | Self::Parallel(reason, _) | Self::Writers(reason, _) => {
-                (format >= Format::WITH_REFUSALS).then_some(*reason)
+                format.records_refusals().then_some(*reason)
             }
             _ => None,
         }
@@ -132,7 +133,9 @@ impl Refusal {
     pub(super) fn recorded_at_its_place(&self, format: Format) -> Option<Reason> {
         match self {
             Self::Govern(reason, _) => Some(*reason),
-            Self::NotOwner | Self::Forbidden(_) if format.has_history() => Some(Reason::NotAnOwner),
+            Self::NotOwner | Self::Forbidden(_) if format.has_governance() => {
+                Some(Reason::NotAnOwner)
+            }
             _ => self.recorded_in(format),
         }
     }
@@ -236,13 +239,13 @@ impl Payload {
         match self {
             Self::Post | Self::Posts(_) => 0,
             Self::Writes(items) => items.iter().map(|item| item.payload.writes(format)).sum(),
-            Self::Consensus(_) => 3 + usize::from(format.has_history()),
+            Self::Consensus(_) => 3 + usize::from(format.has_governance()),
             // Each write may also supersede pending ones (PAR-9).
-            Self::Maps(batch) if format >= Format::WITH_REFUSALS => 2 * batch.entries.len(),
+            Self::Maps(batch) if format.has_atomic_writes() => 2 * batch.entries.len(),
             Self::Maps(batch) => batch.entries.len(),
             Self::Parallel(item) => super::parallel::writes(item, format),
             Self::Writers(_) => writers::WRITES,
-            Self::Govern(message) if format.has_history() => super::govern::writes(message),
+            Self::Govern(message) if format.has_governance() => super::govern::writes(message),
             _ => 1,
         }
     }
@@ -301,7 +304,7 @@ pub fn admit(
         && let Err(error) = users::member(ground, ground.state, &item.user_pubkey)
     {
         // The founder can have become an owner again since the trx was made.
-        return Err(match govern::owners(ground.state) {
+        return Err(match governance::owners(ground.state) {
             Some(_) => Refusal::Govern(Reason::InvalidAct, error.to_string()),
             None => wrong(TrxType::User, error.to_string()),
         });
@@ -323,7 +326,7 @@ pub(crate) fn open(
 
 /// The part of TRX-1 that depends on the format of the block.
 pub(crate) fn admit_format(trx: &CheckedTrx, format: Format) -> Result<(), Refusal> {
-    if trx.trx.shares_signature() && format < Format::WITH_REFUSALS {
+    if trx.trx.shares_signature() && !format.shares_signatures() {
         Err(TrxError::Signature.into())
     } else if trx.id.is_reserved() {
         trx.trx.fits(format).map_err(Refusal::Format)
@@ -408,7 +411,8 @@ pub(super) fn decode_payload(
             Payload::App(Box::new(decode_message("item", plain, max).map_err(bad)?))
         }
         TrxType::MapWrite => {
-            let batch = trx::read_map_writes(plain).map_err(|e| wrong(kind, e.to_string()))?;
+            let batch =
+                map_write::read_map_writes(plain).map_err(|e| wrong(kind, e.to_string()))?;
             if batch.entries.iter().any(|write| write.map.starts_with(SYSTEM)) {
                 return Err(wrong(kind, "maps of the system are not written directly"));
             }
@@ -521,7 +525,7 @@ fn verify_payload(
                 .ok_or_else(unsigned)
         }
         Payload::Govern(message) => message
-            .verify(ground.group(), &govern::address_of(sender))
+            .verify(ground.group(), &governance::address_of(sender))
             .map_err(|why| wrong(kind, why)),
     }
 }

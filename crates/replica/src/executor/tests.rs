@@ -9,17 +9,19 @@ use quorate_consensus::core::Env;
 use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::announce::{self, Announcement};
-use quorate_ledger::change::{self as ledger_change, ChangeParams, ChangeResult, Contract};
-use quorate_ledger::format::Format;
-use quorate_ledger::group::{Encryption, GroupDescriptor};
-use quorate_ledger::proto::{
+use quorate_ledger::chain::announce::{self, Announcement};
+use quorate_ledger::chain::consensus_change::{
+    self as ledger_change, ChangeParams, ChangeResult, Contract,
+};
+use quorate_ledger::chain::group::{Encryption, GroupDescriptor};
+use quorate_ledger::chain::trx::{self, TrxError};
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::proto::{
     ActionType, AnnounceType, AppConfigItem, ChainConfigItem, ChainConfigType,
     ChainSendTrxRuleListItem, ChangeConsensusResultBundle, KeyMaterial, MapWrite, MapWriteBatch,
     SetTrxAuthModeItem, TrxAuthMode, TrxType, UpdGroupUserItem,
 };
 use quorate_ledger::state::State;
-use quorate_ledger::trx::{self, TrxError};
 use uuid::Uuid;
 
 use super::*;
@@ -41,7 +43,7 @@ mod writers;
 /// The encryption key that all members announce.
 const AGE_KEY: &str = "age1zd7ehw55e780ll8m2nuyz9275k5hzpu6h0mr2vl5dxt6ymsdsutqnusd0w";
 const NOW: i64 = 1_700_000_000_000_000_000;
-const EPOCH: quorate_ledger::ids::Epoch = quorate_ledger::ids::Epoch(4);
+const EPOCH: quorate_ledger::encoding::ids::Epoch = quorate_ledger::encoding::ids::Epoch(4);
 const PARENT: Parent =
     Parent { id: BlockId(7), timestamp: NOW, hash: quorate_crypto::hash::Digest([0; 32]) };
 
@@ -157,7 +159,7 @@ impl Fixture {
             hash: quorate_crypto::hash::Digest::default(),
             timestamp: PARENT.timestamp,
             view: self.view.number,
-            epoch: quorate_ledger::ids::Epoch(3),
+            epoch: quorate_ledger::encoding::ids::Epoch(3),
             last_view_change: BlockId(0),
         };
         Arc::unwrap_or_clone(

@@ -12,12 +12,13 @@
 use prost::Message as _;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::recipient::{EncryptPublicKey, MAX_RECIPIENTS};
-use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::{ActionType, AnnounceItem, UpdGroupUserItem, UserItem};
-use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::{Maps, State, StateView, Value, WriteError};
-use quorate_ledger::trx::Sender;
+use quorate_ledger::chain::group::GenesisDocuments;
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{ActionType, AnnounceItem, UpdGroupUserItem, UserItem};
+use quorate_ledger::state::{Maps, State, StateView, Value};
 
 pub use super::layout::users as approved;
 use super::rules::RuleContext;

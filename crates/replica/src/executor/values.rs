@@ -15,11 +15,11 @@ mod search;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use quorate_ledger::govern::maps::RULES;
-use quorate_ledger::proto::MapWriteBatch;
-use quorate_ledger::result::TrxResult;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::chain::trx::{MAX_MAP_WRITES, Sender};
+use quorate_ledger::encoding::proto::MapWriteBatch;
+use quorate_ledger::governance::maps::RULES;
 use quorate_ledger::state::{StateView, WriteSet};
-use quorate_ledger::trx::{MAX_MAP_WRITES, Sender};
 
 pub(crate) use self::act::set;
 pub use self::act::{check, located};

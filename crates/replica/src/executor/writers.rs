@@ -18,14 +18,14 @@ use std::fmt;
 use prost::Message as _;
 use quorate_consensus::committee::Committee;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::format::Format;
-use quorate_ledger::govern::maps::{WRITERS as RULES, rule_key as row};
-use quorate_ledger::govern::{self, Names};
-use quorate_ledger::proto::{TrxType, WritersItem};
-use quorate_ledger::result::Reason;
-use quorate_ledger::state::{MAX_MAP_NAME, Maps, StateView, Value, WriteError};
-use quorate_ledger::trx::Sender;
-use quorate_ledger::view::{MAX_COMMITTEE, View};
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::chain::view::{MAX_COMMITTEE, View};
+use quorate_ledger::encoding::proto::{TrxType, WritersItem};
+use quorate_ledger::governance::maps::{WRITERS as RULES, rule_key as row};
+use quorate_ledger::governance::{self, Names};
+use quorate_ledger::state::{MAX_MAP_NAME, Maps, StateView, Value};
 
 use super::access::Target;
 use super::rules::Refusal;
@@ -71,10 +71,10 @@ pub fn votes_needed(view: &View) -> Option<usize> {
 /// Names the members that can change rules, as the subject of a sentence.
 #[must_use]
 pub fn authority(founder: &MemberPublicKey, state: &dyn Maps, view: &View) -> String {
-    let (owners, names) = (govern::owners_or(state, founder), Names::State(state));
+    let (owners, names) = (governance::owners_or(state, founder), Names::State(state));
     let who = match owners.keys() {
         _ if owners.needed() > 1 => return format!("{} of the owners", owners.needed()),
-        [owner] if govern::name_of(state, &owner.address()).is_none() => {
+        [owner] if governance::name_of(state, &owner.address()).is_none() => {
             format!("the owner {owner}")
         }
         [owner] => format!("the owner {}", names.key(owner)),
@@ -185,7 +185,7 @@ pub(super) fn admit(
     item: &WritersItem,
 ) -> Result<(), Refusal> {
     let refused = |reason: Reason| Err(Refusal::Writers(reason, reason.to_string()));
-    if view.format < Format::WITH_REFUSALS {
+    if !view.format.has_writer_rules() {
         return refused(Reason::OldFormat);
     }
     let produces = matches!(sender, Sender::Key(key) if view.index_of(key).is_some());

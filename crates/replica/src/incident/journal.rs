@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{BlockTrxIds, Durable, Journal, Record, TileId};
 use quorate_consensus::image::Image;
-use quorate_ledger::checkpoint::Segments;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::state::checkpoint::Segments;
 
 use super::outline::count;
 use super::tape::{Question, answer_unless, with_tape};

@@ -6,8 +6,8 @@ use std::str::FromStr;
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::{NodeId, Role};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ids::{BlockId, Epoch, ViewNumber};
+use quorate_ledger::encoding::ids::{BlockId, Epoch, ViewNumber};
+use quorate_ledger::service::ccf::TxId;
 
 use super::Outline;
 

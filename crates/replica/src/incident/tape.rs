@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use quorate_consensus::core::TileId;
 use quorate_consensus::image::{Image, Loader, Saver};
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
 
 use super::outline::Tally;
 

@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex};
 
 use quorate_consensus::core::Recovered;
 use quorate_consensus::image::{Loader, Saver};
-use quorate_ledger::proto::AnnounceType;
-use quorate_ledger::trx::TrxType;
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::chain::view::Protocol;
+use quorate_ledger::encoding::proto::AnnounceType;
 use quorate_testbed::notary::HashKeys;
 
 use super::journal::EmptyDisk;
@@ -80,7 +80,7 @@ fn order(net: &mut Net, node: usize, text: &str) {
 
 /// A sole producer that has ordered three posts.
 fn alone(age_ms: u64) -> (Net, Arc<TestSink>) {
-    let mut net = Net::with_format(quorate_ledger::format::Format::WITH_REFUSALS, 1, 1);
+    let mut net = Net::with_format(quorate_ledger::encoding::format::Format::WITH_REFUSALS, 1, 1);
     let sink = TestSink::of(&mut net, 0, age_ms);
     (0..3).for_each(|n| order(&mut net, 0, &format!("{{\"n\":{n}}}")));
     (net, sink)
@@ -147,7 +147,7 @@ fn a_replay_is_identical_through_key_generations_and_both_protocols() {
 fn a_replay_is_identical_through_an_upgrade_signed_heads_and_a_takeover() {
     let mut net = Net::with_committee(2, 2, 2);
     let sink = TestSink::of(&mut net, 0, 300);
-    net.format = Some(quorate_ledger::format::Format::WITH_HISTORY);
+    net.format = Some(quorate_ledger::encoding::format::Format::WITH_HISTORY);
     let upgrade = net.change(vec![0, 1], 1);
     net.run_until("upgraded", |net| net.everywhere(&upgrade));
     order(&mut net, 1, "{}");
@@ -295,7 +295,7 @@ fn a_turn_that_panics_is_recorded() {
 fn an_outline_has_no_keys_no_contents_and_no_checksums_of_them() {
     let (mut net, sink) = alone(700);
     let memo = "a memo that the state holds";
-    let (action, kind) = (quorate_ledger::proto::ActionType::Add, AnnounceType::AsUser);
+    let (action, kind) = (quorate_ledger::encoding::proto::ActionType::Add, AnnounceType::AsUser);
     net.command(0, Command::Announce { action, kind, memo: memo.to_owned() });
     net.run_for(2_000);
     let node = &net.nodes[0];

@@ -1,10 +1,11 @@
 //! Checks the operations of a request, and executes them on any state.
 
-use quorate_ledger::ccf::maps::is_reserved;
-use quorate_ledger::number;
-use quorate_ledger::result::Reason;
-use quorate_ledger::state::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, Maps, StateView, Value, WriteSet};
-use quorate_ledger::trx::MAX_TRX;
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::trx::MAX_TRX;
+use quorate_ledger::service::ccf::maps::is_reserved;
+use quorate_ledger::state::{
+    MAX_KEY, MAX_MAP_NAME, MAX_VALUE, Maps, StateView, Value, WriteSet, number,
+};
 
 use super::limits::{MAX_IDEMPOTENCY_KEY, MAX_OPS, MAX_RANGE, MAX_REQUEST, MAX_RESULTS};
 use super::{Code, Error, Op, OpResult, version_of};

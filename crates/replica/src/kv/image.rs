@@ -1,9 +1,9 @@
 //! The encodings of an error's details, and its image.
 
 use quorate_consensus::image::{Image, ImageError, Loader, Saver};
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
-use quorate_ledger::result::TrxResult;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use quorate_ledger::service::ccf::TxId;
 use quorate_ledger::state::{MAX_KEY, MAX_MAP_NAME};
 
 use super::{BrokenRule, Code};

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::changes::BlockWrites;
-use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::parallel::Point;
 use quorate_ledger::parallel::derive::{Derived, MainBlock, MainChange, Rules, Tip, derive};
 use quorate_ledger::state::file::StateFiles;
+use quorate_ledger::state::write_log::BlockWrites;
 use quorate_ledger::state::{State, WriteSet};
 
 use super::block::{Block, root, undoes};

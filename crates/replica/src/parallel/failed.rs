@@ -9,7 +9,7 @@ use std::sync::Arc;
 use quorate_consensus::core::{Record, Topic};
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::encoding::ids::TrxId;
 
 use crate::limits::MAX_FAILED;
 

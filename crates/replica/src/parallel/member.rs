@@ -16,13 +16,13 @@ use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::changes::BlockWrites;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::parallel::derive::{Draft, Rules, Tip};
 use quorate_ledger::parallel::{Outcome, Point, agreement};
 use quorate_ledger::state::file::StateFiles;
+use quorate_ledger::state::write_log::BlockWrites;
 
 pub use self::ledger::{ChainLedger, Located};
 use super::block::{Block, root, undoes};

@@ -8,11 +8,11 @@
 use std::collections::BTreeMap;
 
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::chain::result::Breach;
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::ids::TrxId;
 use quorate_ledger::parallel::derive::{ChainTrx, Terms};
-use quorate_ledger::result::Breach;
 use quorate_ledger::state::{Key, Maps, SYSTEM, State, StateView, Value, WriteSet};
-use quorate_ledger::trx::Sender;
 
 use crate::executor::values::{Case, Judge};
 use crate::limits::{MAX_BLOCK_UNITS, MAX_TRX_UNITS};

@@ -12,7 +12,7 @@ use quorate_client::answers::cft::{
 use quorate_client::answers::consortium::Proposed;
 use quorate_client::answers::error::Cause;
 use quorate_consensus::raft::NodeId;
-use quorate_ledger::ccf::maps::SINGLE;
+use quorate_ledger::service::ccf::maps::SINGLE;
 use quorate_node::govern::propose_nodes;
 use quorate_node::groups::AskError;
 use quorate_node::groups::cft::{CftGroup, RequestedChange, member_change};

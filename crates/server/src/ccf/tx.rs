@@ -9,7 +9,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::IntoResponse as _;
 use quorate_client::answers::error::Cause;
 use quorate_client::answers::kv::{Commit, TransactionStatus};
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::encoding::ids::TrxId;
 use quorate_node::groups::Hosted;
 use quorate_node::groups::cft::Ledger;
 use quorate_node::kv::{self, Code, Local, Position, TxStatus, Wait};

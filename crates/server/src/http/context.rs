@@ -5,7 +5,7 @@ pub mod feed;
 
 use std::sync::{Arc, OnceLock};
 
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_node::groups::blocks::Group;
 use quorate_node::groups::{Hosted, Unopened};
 use quorate_node::node::{Node, NodeError, NodeKind};

@@ -8,8 +8,8 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use quorate_client::answers::error::{Cause, ErrorBody, see};
 use quorate_client::answers::rules::RefusedWrite;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::result::RuleRefusal;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::governance::RuleRefusal;
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::dropped::Dropped;
@@ -501,7 +501,7 @@ impl From<TokenError> for ApiError {
 
 impl From<NodeError> for ApiError {
     fn from(error: NodeError) -> Self {
-        use quorate_ledger::seed::SeedError;
+        use quorate_ledger::chain::seed::SeedError;
         let message = error.to_string();
         match error {
             NodeError::Seed(SeedError::GenesisSignature) => Self::new(

@@ -17,7 +17,7 @@ use axum::response::{IntoResponse as _, Response};
 use percent_encoding::percent_decode_str;
 use quorate_client::answers::error::Cause;
 use quorate_client::answers::kv::ProvedValue;
-use quorate_ledger::ccf::maps::is_reserved;
+use quorate_ledger::service::ccf::maps::is_reserved;
 use quorate_ledger::state;
 use quorate_node::kv::past::Past;
 use quorate_node::kv::{Answer, Content, Known, Op, Proved, TxStatus};
@@ -254,7 +254,7 @@ fn value(parts: &Parts, answer: Answer, earlier: Option<u64>) -> Served {
 #[cfg(test)]
 mod tests {
     use quorate_client::answers::kv::Written;
-    use quorate_ledger::ids::BlockId;
+    use quorate_ledger::encoding::ids::BlockId;
     use quorate_node::kv::Position;
 
     use super::*;

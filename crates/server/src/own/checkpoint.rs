@@ -5,8 +5,8 @@ use axum::extract::{Path, State};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::answers::own::{StateSegment, StoredState};
-use quorate_ledger::checkpoint::MAX_SEGMENTS;
 use quorate_ledger::proofs::Encoded;
+use quorate_ledger::state::checkpoint::MAX_SEGMENTS;
 
 use crate::http::group::PathGroup;
 use crate::http::input::{Params, block_id_of};

@@ -4,8 +4,8 @@ use axum::extract::{Path, State};
 use axum::{Extension, Json};
 use quorate_client::answers::own::{Committee, CommitteeMember, CommitteeVote};
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::proto::{Admission, CommitteeAction, CommitteeItem};
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::encoding::proto::{Admission, CommitteeAction, CommitteeItem};
 use quorate_node::govern::Governance;
 use quorate_node::groups::Hosted;
 

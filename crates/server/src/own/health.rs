@@ -12,7 +12,7 @@ use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use quorate_client::answers::own::{Finding, Health, Level};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 
 use crate::Context;
 use crate::http::access::{Access, allowed};

@@ -5,7 +5,7 @@ use std::io::BufWriter;
 
 use axum::extract::{Path, State};
 use axum::response::Response;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_node::incident::{Recording, Subject};
 
 use super::backup::{BodyWriter, download};

@@ -4,10 +4,11 @@ use axum::{Extension, Json};
 use quorate_client::answers::ledger::{GroupKey, GroupKeys};
 use quorate_client::calls::ledger::keys_request;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::govern;
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::keyring::{Generation, Generations as _, KeyRing};
-use quorate_ledger::trx::Sender;
+use quorate_ledger::chain::generation::{Generation, Generations as _};
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::governance;
 use quorate_node::groups::blocks::Group;
 
 use crate::ApiError;
@@ -58,7 +59,7 @@ async fn ring_for(group: &Group, sender: Option<Sender>) -> Result<(KeyRing, boo
     let read = group.read(move |ledger| {
         let state = ledger.state()?;
         let standing =
-            sender.and_then(|sender| govern::standing(state, &govern::address_of(&sender)));
+            sender.and_then(|sender| governance::standing(state, &governance::address_of(&sender)));
         Ok((
             ledger.key_ring()?.clone(),
             standing.is_some_and(|standing| standing.removed.is_none()),

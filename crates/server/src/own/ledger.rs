@@ -8,7 +8,7 @@ use quorate_client::answers::consortium::name_in;
 use quorate_client::answers::ledger::{
     BlockWrites, CertifiedBlock, EncodedReceipt, Genesis, Producer, ShownView, Views,
 };
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::proofs::{Encoded, ProvedItem};
 use quorate_ledger::state::entry::Discloser;
 use quorate_node::groups::AskError;

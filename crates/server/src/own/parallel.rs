@@ -18,14 +18,13 @@ use quorate_client::answers::own::{
 use quorate_client::answers::quorum::{AcceptedTrx, CreatedGroup};
 use quorate_client::answers::schemas::ChainWrite;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::ccf::maps::is_reserved;
-use quorate_ledger::format::Format;
-use quorate_ledger::group::Encryption;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::parallel::{Outcome, Title, key};
-use quorate_ledger::proto::{
+use quorate_ledger::chain::group::Encryption;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{
     MapWrite, MapWriteBatch, MapWriteOp, ParallelAction, ParallelItem, ParallelPart, TrxType,
 };
+use quorate_ledger::parallel::{Outcome, Title, key};
+use quorate_ledger::service::ccf::maps::is_reserved;
 use quorate_ledger::state::Value as Bytes;
 use quorate_node::groups::parallel::{self, FollowError, Follower, chains_of, read_main};
 use quorate_node::groups::{AskError, Hosted};
@@ -255,7 +254,7 @@ fn refusal(group: &Hosted, error: AskError, id: Option<TrxId>, reserved: bool) -
     let cause = match (group, &error) {
         (Hosted::Group(group), AskError::Command(CommandError::Invalid(_))) => {
             let format = group.port().context().views.last().map(|view| view.format);
-            let is_old = format.is_some_and(|format| format < Format::WITH_NEXT_VIEW);
+            let is_old = format.is_some_and(|format| !format.has_parallel_chains());
             is_old.then_some(Cause::OldBlockFormat)
         }
         (_, AskError::Cft(error)) if reserved && error.code == Code::InvalidInput => {

@@ -9,8 +9,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::answers::own::{SignedCheckpoint, WitnessedLog};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::tlog::{Checkpoint, Refusal, Submission, TreeHead, VerifierKey, origin_of};
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::proofs::tlog::{
+    Checkpoint, Refusal, Submission, TreeHead, VerifierKey, origin_of,
+};
 use quorate_node::cosigner::CosignerError;
 use quorate_node::groups::blocks::Group;
 use quorate_node::kv::prover::Unproved;

@@ -8,7 +8,7 @@ use axum::{Extension, Json};
 use quorate_client::answers::operations::{
     AuditLog, ChangedTokens, CreatedToken, NamedToken, RefreshedToken, TokenList, TokensByState,
 };
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_node::audit;
 use quorate_node::govern::Governance;
 use quorate_node::tokens::{

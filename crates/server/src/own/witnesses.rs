@@ -3,8 +3,8 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use quorate_client::answers::own::{ForkProof, Witness, WitnessList};
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::tlog::VerifierKey;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::proofs::tlog::VerifierKey;
 use quorate_node::witness::{DEFAULT_INTERVAL_MS, Pair, WitnessError};
 
 use crate::http::blocking;

@@ -9,8 +9,7 @@ use prost::Message as _;
 use quorate_client::answers::error::Cause;
 use quorate_client::answers::own::{Writers, WritersChange, WritersRule, WritersVote};
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::format::Format;
-use quorate_ledger::proto::{TrxType, WritersItem};
+use quorate_ledger::encoding::proto::{TrxType, WritersItem};
 use quorate_node::govern::Governance;
 use quorate_node::groups::{AskError, Hosted};
 use quorate_replica::blocks::api::CommandError;
@@ -107,7 +106,7 @@ async fn change(
     let (item, terms) = (item_of(&Directory::of(&hosted), &input)?, govern::terms(&pass, &input)?);
     let (state, view) =
         group.read(|ledger| Ok((ledger.state()?.clone(), Arc::clone(ledger.view()?)))).await?;
-    if view.format < Format::WITH_REFUSALS {
+    if !view.format.has_writer_rules() {
         let message = format!("rules about writers need block format 4, not {}", view.format);
         return Err(ApiError::invalid(message).cause(Cause::OldBlockFormat).hint(UPGRADE));
     }

@@ -3,8 +3,8 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use quorate_client::answers::quorum::{Announced, Announcement};
-use quorate_ledger::announce::MAX_MEMO;
-use quorate_ledger::proto::{ActionType, AnnounceItem, AnnounceType};
+use quorate_ledger::chain::announce::MAX_MEMO;
+use quorate_ledger::encoding::proto::{ActionType, AnnounceItem, AnnounceType};
 use quorate_node::groups::blocks::Group;
 
 use crate::http::group::PathGroup;

@@ -7,11 +7,11 @@ use quorate_client::answers::consortium::Proposed;
 use quorate_client::answers::quorum::{
     AppSetting, AppSettingName, AuthMode, ListedSender, SignedSetting,
 };
-use quorate_ledger::proto::{
+use quorate_ledger::chain::trx::{Sender, TrxType};
+use quorate_ledger::encoding::proto::{
     ActionType, AppConfigItem, AppConfigType, ChainConfigItem, ChainConfigType,
     ChainSendTrxRuleListItem, SetTrxAuthModeItem, TrxAuthMode,
 };
-use quorate_ledger::trx::{Sender, TrxType};
 use quorate_node::clock::now_ns;
 use quorate_node::config::text;
 use quorate_node::groups::Hosted;

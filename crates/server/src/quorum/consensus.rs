@@ -7,10 +7,12 @@ use axum::{Extension, Json};
 use quorate_client::answers::error::Cause;
 use quorate_client::answers::quorum::{ChangeProof, ChangeProofs, ConsensusInfo, StartedChange};
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::change::{ChangeResult, Contract, MAX_NUMBER, MAX_TICK_COUNT, MAX_TICK_MS};
-use quorate_ledger::format::Format;
-use quorate_ledger::proto::{ChangeConsensusResult, ChangeConsensusResultBundle};
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::consensus_change::{
+    ChangeResult, Contract, MAX_NUMBER, MAX_TICK_COUNT, MAX_TICK_MS,
+};
+use quorate_ledger::chain::view::Protocol;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::proto::{ChangeConsensusResult, ChangeConsensusResultBundle};
 use quorate_node::govern::Governance;
 use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;

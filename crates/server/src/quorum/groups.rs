@@ -7,10 +7,10 @@ use axum::{Extension, Json};
 use quorate_client::answers::quorum::{
     CreatedGroup, GroupInfo, Groups, JoinedGroup, LeftGroup, PrunedGroup, SeedUrl, UnopenedGroup,
 };
-use quorate_ledger::format::Format;
-use quorate_ledger::govern::Name;
-use quorate_ledger::group::{Encryption, GroupDescriptor};
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::group::{Encryption, GroupDescriptor};
+use quorate_ledger::chain::view::Protocol;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::governance::Name;
 use quorate_node::govern::Governance;
 use quorate_node::groups::parallel::PruneError;
 use quorate_node::groups::{Hosted, Unopened};

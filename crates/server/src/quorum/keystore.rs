@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use quorate_client::answers::quorum::SignedEthereumTx;
 use quorate_crypto::ethereum::{Address, Transaction};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 
 use crate::http::input::JsonInput;
 use crate::http::route::{Endpoint, endpoint, may, must};

@@ -13,8 +13,8 @@ use quorate_client::answers::quorum::{
     AcceptedTrx, Announcement, EncryptionKeys, ShownTrx, SignedGroupInfo,
 };
 use quorate_crypto::hash::Hasher;
-use quorate_ledger::proto::{AnnounceItem, AnnounceType, Trx};
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::encoding::proto::{AnnounceItem, AnnounceType, Trx};
 use quorate_node::govern::Governance;
 use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;

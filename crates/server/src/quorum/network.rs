@@ -16,7 +16,7 @@ use quorate_client::answers::operations::{
 };
 use quorate_client::answers::quorum::Done;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::seed::Seed;
+use quorate_ledger::chain::seed::Seed;
 use quorate_node::node::NodeError;
 use quorate_node::{health, release, resources, telemetry};
 use quorate_p2p::relay_of;

@@ -11,8 +11,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use prost::Message as _;
 use quorate_client::answers::quorum::{AcceptedTrx, ShownTrx};
-use quorate_ledger::proto::Trx;
-use quorate_ledger::trx::{TrxType, decrypt_payload};
+use quorate_ledger::chain::trx::{TrxType, decrypt_payload};
+use quorate_ledger::encoding::proto::Trx;
 use quorate_node::groups::blocks::Group;
 use serde_json::{Value, json};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::http::{HeaderName, HeaderValue};
 use axum::response::Response;
-use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_node::groups::blocks::Group;
 use quorate_replica::blocks::dropped::Dropped;
 use quorate_replica::blocks::query::progress::Progress;

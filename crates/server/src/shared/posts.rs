@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use quorate_client::answers::error::Cause;
-use quorate_ledger::batch::MAX_ITEM_PAYLOAD;
-use quorate_ledger::limits::MAX_POST_DEPTH;
-use quorate_ledger::post;
-use quorate_ledger::proto::TrxType;
+use quorate_ledger::chain::post;
+use quorate_ledger::chain::trx::batch::MAX_ITEM_PAYLOAD;
+use quorate_ledger::encoding::limits::MAX_POST_DEPTH;
+use quorate_ledger::encoding::proto::TrxType;
 use quorate_node::groups::blocks::{Accepted, Group, PostError};
 use serde_json::Value;
 use serde_json::value::RawValue;

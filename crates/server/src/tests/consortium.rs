@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::http::Request;
 use quorate_client::answers::consortium::ProposalFile;
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::govern::{Application, Verdict};
+use quorate_ledger::governance::{Application, Verdict};
 use quorate_node::node::NodeKind;
 use serde_json::{Value, json};
 

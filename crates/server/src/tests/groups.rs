@@ -1,8 +1,8 @@
 //! Groups are created, left and cleared completely or not at all.
 
 use futures::FutureExt as _;
-use quorate_ledger::group::Encryption;
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::group::Encryption;
+use quorate_ledger::chain::view::Protocol;
 use quorate_node::keystore::CftKeys;
 use quorate_node::node::{NewGroup, NodeError};
 use serde_json::json;

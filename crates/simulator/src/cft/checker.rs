@@ -10,7 +10,7 @@ use quorate_consensus::raft::{
     Configuration, LogRecord, NodeId, Raft, RaftMessage, Role, Seqno, View,
 };
 use quorate_crypto::hash::{Digest, Hasher};
-use quorate_ledger::ccf::{LedgerSecret, TxId};
+use quorate_ledger::service::ccf::{LedgerSecret, TxId};
 use quorate_ledger::state::State;
 
 use super::kv::Kv;

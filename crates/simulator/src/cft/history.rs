@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_consensus::raft::Seqno;
-use quorate_ledger::cft::stamp::Caller;
+use quorate_ledger::service::stamp::Caller;
 use quorate_ledger::state::Value;
 use quorate_replica::cft::api::{Command, Reply, TxId, TxStatus};
 use quorate_replica::kv::{Code, Consistency, Error, Op, OpResult, Wait};

@@ -6,12 +6,12 @@
 use quorate_consensus::image::Image;
 use quorate_crypto::ec::{EcKey, EcPublic};
 use quorate_crypto::hash::{Digest, sha256, sha256_concat};
-use quorate_ledger::blob::Blob;
-use quorate_ledger::ccf::notary::NodeNotary;
-use quorate_ledger::ccf::receipt::Receipt;
-use quorate_ledger::ccf::signature::{Identities, NotaryError, ServiceSecrets};
-use quorate_ledger::ccf::snapshot::SnapshotError;
-use quorate_ledger::ccf::{Notary, Signed, TxId, snapshot};
+use quorate_ledger::service::ccf::notary::NodeNotary;
+use quorate_ledger::service::ccf::receipt::Receipt;
+use quorate_ledger::service::ccf::signature::{Identities, NotaryError, ServiceSecrets};
+use quorate_ledger::service::ccf::snapshot::{self, SnapshotError};
+use quorate_ledger::service::ccf::{Notary, Signed, TxId};
+use quorate_ledger::state::blob::Blob;
 use quorate_replica::cft::keys::Keys;
 use quorate_testbed::notary::{self, HashKeys, Proven};
 
@@ -200,8 +200,8 @@ impl Keys for NodeKeys {
 #[cfg(test)]
 mod tests {
     use quorate_crypto::hash::sha256;
-    use quorate_ledger::ccf::signature::Identities;
-    use quorate_ledger::ccf::{Notary as _, TxId};
+    use quorate_ledger::service::ccf::signature::Identities;
+    use quorate_ledger::service::ccf::{Notary as _, TxId};
     use quorate_replica::cft::keys::Keys as _;
     use quorate_testbed::signatures;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_consensus::raft::Seqno;
-use quorate_ledger::ccf::maps::is_reserved;
+use quorate_ledger::service::ccf::maps::is_reserved;
 use quorate_ledger::state::{State, Value, WriteSet};
 
 /// The writes to one key, by seqno.

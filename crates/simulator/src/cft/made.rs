@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use quorate_consensus::raft::{NodeId, Seqno, View};
 use quorate_crypto::hash::{Digest, sha256};
-use quorate_ledger::ccf::maps::{self, NodeStatus, SERVICE_ENDORSEMENTS};
-use quorate_ledger::ccf::{Head, LedgerSecret, Transaction, signature};
+use quorate_ledger::service::ccf::maps::{self, NodeStatus, SERVICE_ENDORSEMENTS};
+use quorate_ledger::service::ccf::{Head, LedgerSecret, Transaction, signature};
 use quorate_ledger::state::WriteSet;
 
 /// A decoded entry.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use quorate_consensus::raft::{Configuration, EntryKind, NodeId, Phase, Seqno, View};
-use quorate_ledger::ccf::maps::NodeStatus;
+use quorate_ledger::service::ccf::maps::NodeStatus;
 
 use super::made::{DecodedEntry, Members};
 

@@ -11,9 +11,9 @@ use quorate_consensus::raft::{
 };
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::entry::Flags;
-use quorate_ledger::ccf::maps::{self, NodeInfo, NodeStatus, SIGNATURES, SINGLE};
-use quorate_ledger::ccf::{LedgerSecret, Transaction};
+use quorate_ledger::service::ccf::entry::Flags;
+use quorate_ledger::service::ccf::maps::{self, NodeInfo, NodeStatus, SIGNATURES, SINGLE};
+use quorate_ledger::service::ccf::{LedgerSecret, Transaction};
 use quorate_ledger::state::{Value, WriteSet};
 use quorate_replica::cft::api::{Command, Reply, TxId, TxStatus};
 use quorate_replica::kv::{Code, Consistency, Error, Op, OpResult, Wait};

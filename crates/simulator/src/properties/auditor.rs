@@ -1,8 +1,8 @@
 //! An auditor: it has anchors and no secret, and checks files with the production verifier. What that accepts must
 //! be [true](Truth::confirms).
 
-use quorate_ledger::anchor::Anchor;
-use quorate_ledger::proofs::proof::{Basis, Facts, Proof, ProofFile, ProvedClaim};
+use quorate_ledger::chain::anchor::Anchor;
+use quorate_ledger::proofs::anchored::{Basis, Facts, Proof, ProofFile, ProvedClaim};
 use quorate_ledger::proofs::{Level, Trust};
 use quorate_replica::blocks::query::prover::Subject;
 
@@ -72,7 +72,7 @@ fn due_level(anchor: Option<Anchor>, proved: &ProvedClaim, truth: &Truth) -> Lev
     match anchor {
         None => Level::Owner,
         Some(anchor) if truth.is_blanked(anchor.head) => Level::Signed,
-        Some(anchor) if truth.has_history(anchor.head) && proved.block.id <= anchor.head => {
+        Some(anchor) if truth.proves_history(anchor.head) && proved.block.id <= anchor.head => {
             Level::Fixed
         }
         Some(_) => Level::Extends,

@@ -1,9 +1,9 @@
 //! Checks the batches of a block by docs/spec/ledger.md, apart from the checks that nodes run.
 
 use prost::Message as _;
-use quorate_ledger::block::Block;
-use quorate_ledger::keyring::Generations;
-use quorate_ledger::proto::{MapWriteBatch, Trx, TrxType};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::generation::Generations;
+use quorate_ledger::encoding::proto::{MapWriteBatch, Trx, TrxType};
 use quorate_ledger::state::WriteSet;
 use quorate_ledger::state::records::WriteRecord;
 
@@ -19,7 +19,7 @@ pub fn whole(block: &Block, keys: &dyn Generations) -> Result<(), Violation> {
         let decodes = |plain: Vec<u8>| MapWriteBatch::decode(plain.as_slice()).is_ok();
         let opens = || batch.payloads(keys).all(|plain| plain.is_some_and(decodes));
         let demands = [
-            (block.header.format().has_history(), "the block has an earlier format"),
+            (block.header.format().takes_batches(), "the block has an earlier format"),
             (trx.id() == Some(batch.id()), "it has another id"),
             (
                 batch.tree().root() == batch.head.root,

@@ -9,16 +9,17 @@ use std::sync::Arc;
 use quorate_consensus::core::{Core, Journal};
 use quorate_crypto::hash::{Digest, Hasher, sha256};
 use quorate_crypto::keygen::KeyGeneration;
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::change;
-use quorate_ledger::codec::Canonical;
-use quorate_ledger::format::Format;
-use quorate_ledger::genesis::GenesisBlock;
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::proto::ChangeConsensusResultBundle;
-use quorate_ledger::receipt::Receipt;
-use quorate_ledger::view::{View, ViewChain};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::consensus_change;
+use quorate_ledger::chain::genesis::GenesisBlock;
+use quorate_ledger::chain::receipt::Receipt;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::chain::view_chain::ViewChain;
+use quorate_ledger::encoding::codec::Canonical;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::proto::ChangeConsensusResultBundle;
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::BlockDriver;
 use quorate_replica::blocks::api::GroupStatus;
@@ -179,8 +180,9 @@ impl ChainVerifier {
         let mut nonces = Vec::with_capacity(proofs.len());
         for bundle in &proofs {
             let format = views.last().map_or(Format::FIRST, |view| view.format);
-            let signer = change::signer_in(format, &self.genesis.owner, bundle.req.as_ref());
-            let change = change::verify_bundle(bundle, &signer, self.genesis.group)
+            let signer =
+                consensus_change::signer_in(format, &self.genesis.owner, bundle.req.as_ref());
+            let change = consensus_change::verify_bundle(bundle, &signer, self.genesis.group)
                 .or_else(|error| wrong(format!("proof {}: {error}", nonces.len())))?;
             nonces.push(change.request.nonce);
         }

@@ -9,19 +9,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use prost::Message as _;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::govern::maps::{APP, KEYS, WRITERS};
-use quorate_ledger::govern::{
-    self, Act, Address, Message, OwnerItem, Owners, Proposal, Role, Status, Verdict, Vote,
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::generation::Generations as _;
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::chain::result::{Reason, TrxResult};
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{Address, BlockId};
+use quorate_ledger::encoding::proto::{
+    ChangeConsensusReq, ChangeConsensusResultBundle, Trx, TrxType,
 };
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::keyring::{Generations as _, KeyRing};
-use quorate_ledger::proto::{ChangeConsensusReq, ChangeConsensusResultBundle, Trx, TrxType};
-use quorate_ledger::result::{Reason, TrxResult};
+use quorate_ledger::governance::maps::{APP, KEYS, WRITERS};
+use quorate_ledger::governance::{
+    self, Act, Message, OwnerItem, Owners, Proposal, Role, Status, Verdict, Vote,
+};
 use quorate_ledger::state::State;
-use quorate_ledger::view::View;
 
 pub use self::secrecy::Secrecy;
 use super::{Property, Violation};
@@ -410,7 +413,7 @@ impl ConsortiumModel {
         let is_off = is_withdrawn || refuses(&self.board) || refuses(&next);
         let is_approved = !is_off && agrees(&self.board) && agrees(&next);
         motion.has_ended = is_off || is_approved;
-        match govern::proposal(state, &id).map(|record| record.status) {
+        match governance::proposal(state, &id).map(|record| record.status) {
             Some(Status::Open) | None if motion.has_ended => {
                 Err(Violation::new("proposals_end", format!("proposal {id} is decided, and open")))
             }
@@ -474,9 +477,9 @@ impl ConsortiumModel {
     }
 
     fn owners_remain(&self, state: &State) -> Result<(), Violation> {
-        let Some(board) = govern::owners(state).as_ref().map(Board::of) else { return Ok(()) };
+        let Some(board) = governance::owners(state).as_ref().map(Board::of) else { return Ok(()) };
         let can_sign = |key: &&MemberPublicKey| {
-            self.held.contains(key) && !govern::is_removed(state, &key.address())
+            self.held.contains(key) && !governance::is_removed(state, &key.address())
         };
         let (count, needed) = (board.keys.iter().filter(can_sign).count(), board.needed());
         if count >= needed {
@@ -488,9 +491,11 @@ impl ConsortiumModel {
     /// Compares all that only the owners change, and notes the proposals that the group has failed or forgotten.
     fn compare(&mut self, state: &State) -> Result<(), Violation> {
         for (id, motion) in self.motions.iter_mut().filter(|(_, motion)| !motion.has_ended) {
-            match govern::proposal(state, id).map(|record| record.status) {
+            match governance::proposal(state, id).map(|record| record.status) {
                 Some(Status::Open) => {}
-                Some(Status::Failed(govern::Failure::Owners | govern::Failure::Listed(_)))
+                Some(Status::Failed(
+                    governance::Failure::Owners | governance::Failure::Listed(_),
+                ))
                 | None => motion.has_ended = true,
                 Some(status) => {
                     let (count, status) =
@@ -501,21 +506,29 @@ impl ConsortiumModel {
                 }
             }
         }
-        let seat =
-            |it: govern::Standing| Seat { role: it.role, sponsor: it.sponsor, removed: it.removed };
-        let seats = govern::maps::standings(state).map(|(address, it)| (address, seat(it)));
+        let seat = |it: governance::Standing| Seat {
+            role: it.role,
+            sponsor: it.sponsor,
+            removed: it.removed,
+        };
+        let seats = governance::standings(state).map(|(address, it)| (address, seat(it)));
         let settings = state.iter(APP).map(|(name, item)| {
             (
                 name.to_vec(),
-                quorate_ledger::proto::AppConfigItem::decode(&*item).unwrap_or_default().value,
+                quorate_ledger::encoding::proto::AppConfigItem::decode(&*item)
+                    .unwrap_or_default()
+                    .value,
             )
         });
-        let invitations = govern::invitations(state).map(|(key, it)| (key, it.role));
+        let invitations = governance::invitations(state).map(|(key, it)| (key, it.role));
         let same = [
-            ("owners", govern::owners(state).as_ref().map(Board::of).as_ref() == Some(&self.board)),
+            (
+                "owners",
+                governance::owners(state).as_ref().map(Board::of).as_ref() == Some(&self.board),
+            ),
             ("members", seats.eq(self.seats.clone())),
             ("invitations", invitations.eq(self.invitations.clone())),
-            ("quotas", govern::quotas(state).eq(self.quotas.clone())),
+            ("quotas", governance::quotas(state).eq(self.quotas.clone())),
             ("settings", settings.eq(self.settings.clone())),
             ("generations", state.len(KEYS) == self.generations),
             ("rules", state.len(WRITERS) == 0),

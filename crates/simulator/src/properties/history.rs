@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::Block;
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::proto::TrxType;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::proto::TrxType;
 
 use super::Violation;
 use super::linearizability::{Call, LogCall, check_log};

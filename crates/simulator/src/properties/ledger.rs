@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_crypto::hash::{Digest, Hasher};
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::ids::{BlockId, GroupId, TrxId, ViewNumber};
-use quorate_ledger::trx;
-use quorate_ledger::view::View;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::trx;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::{BlockId, GroupId, TrxId, ViewNumber};
 
 use super::{Violation, limits};
 

@@ -1,8 +1,8 @@
 //! Checks the sizes of buffers, packets and blocks against their limits.
 
 use quorate_consensus::footprint::Footprint;
-use quorate_ledger::block::{Block, MAX_CONTENT, MAX_ITEMS, MAX_TRXS};
-use quorate_ledger::certificate::Certificate;
+use quorate_ledger::chain::block::{Block, MAX_CONTENT, MAX_ITEMS, MAX_TRXS};
+use quorate_ledger::chain::certificate::Certificate;
 use quorate_replica::limits::MAX_PACKET;
 
 use super::Violation;

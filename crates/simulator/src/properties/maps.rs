@@ -6,15 +6,16 @@ use std::collections::BTreeMap;
 use prost::Message as _;
 use quorate_crypto::hash::{Digest, sha256};
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::block::Block;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType, WritersItem};
-use quorate_ledger::result::{Reason, TrxResult};
-use quorate_ledger::state::{Leaf, PathEnd, State};
-use quorate_ledger::value_proof::ValueProof;
-use quorate_ledger::view::View;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::chain::result::{Reason, TrxResult};
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType, WritersItem};
+use quorate_ledger::proofs::legacy::ValueProof;
+use quorate_ledger::state::legacy::PathEnd;
+use quorate_ledger::state::{Leaf, State};
 
 use super::Violation;
 

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::block::{Block, Item};
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::keyring::{Generation, Generations};
-use quorate_ledger::proto::TrxType;
-use quorate_ledger::trx::{self, Sender};
+use quorate_ledger::chain::block::{Block, Item};
+use quorate_ledger::chain::generation::{Generation, Generations};
+use quorate_ledger::chain::trx::{self, Sender};
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::TrxType;
 use quorate_replica::blocks::api::Command;
 use quorate_replica::blocks::govern::{Intent, Request};
 

@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::Block;
-use quorate_ledger::govern;
-use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::keyring::{Generation, Generations as _, KEYS, KeyRing, Recipient};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::generation::{Generation, Generations as _};
+use quorate_ledger::chain::group::{GenesisDocuments, GroupDescriptor};
+use quorate_ledger::chain::keyring::{KeyRing, Recipient};
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::governance;
+use quorate_ledger::governance::maps::KEYS;
 use quorate_ledger::state::State;
-use quorate_ledger::view::View;
 use quorate_replica::executor::{self, RuleContext};
 
 use super::Violation;
@@ -65,7 +67,7 @@ impl States {
             let generation =
                 Generation(u32::from_be_bytes(number[..].try_into().expect("a generation")));
             if self.keys.key(generation).is_none()
-                && let Some(wrapped) = govern::wrapped_key(&self.state, generation.0)
+                && let Some(wrapped) = governance::wrapped_key(&self.state, generation.0)
                 && let Some(key) =
                     self.members.iter().find_map(|it| wrapped.open(generation, it).ok())
             {

@@ -5,18 +5,18 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::announce;
-use quorate_ledger::block::{Block, BlockHeader, trx_tree};
-use quorate_ledger::certificate::{BlockVote, Certificate};
-use quorate_ledger::change;
-use quorate_ledger::format::Format;
-use quorate_ledger::genesis::GenesisBlock;
-use quorate_ledger::group::{Encryption, GenesisDocuments, GroupDescriptor};
-use quorate_ledger::ids::{BlockId, Epoch, GroupId, TrxId, ViewNumber};
-use quorate_ledger::proto::{KeyMaterial, Trx, TrxType};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::{BlockVote, Certificate};
+use quorate_ledger::chain::genesis::GenesisBlock;
+use quorate_ledger::chain::group::{Encryption, GenesisDocuments, GroupDescriptor};
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::legacy::trx_tree;
+use quorate_ledger::chain::view::{Producer, Protocol, View};
+use quorate_ledger::chain::{announce, consensus_change, trx};
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, Epoch, GroupId, TrxId, ViewNumber};
+use quorate_ledger::encoding::proto::{KeyMaterial, Trx, TrxType};
 use quorate_ledger::state::WriteSet;
-use quorate_ledger::trx;
-use quorate_ledger::view::{Producer, Protocol, View};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha20Rng;
 use uuid::Builder;
@@ -96,10 +96,15 @@ impl TestGroup {
 
     pub(super) fn documents(&self) -> GenesisDocuments {
         let id = |byte| Builder::from_random_bytes([byte; 16]).into_uuid();
-        let request =
-            change::genesis_request(&self.owner, self.view.group, id(1), Protocol::Poa, None);
+        let request = consensus_change::genesis_request(
+            &self.owner,
+            self.view.group,
+            id(1),
+            Protocol::Poa,
+            None,
+        );
         let material = KeyMaterial { view_key: vec![1; 32], dealer_log: Vec::new() };
-        let bundle = change::genesis_bundle(&self.owner, &request, id(2), material);
+        let bundle = consensus_change::genesis_bundle(&self.owner, &request, id(2), material);
         let announce = announce::build_owner(&self.owner, self.view.group, "age1owner");
         GenesisDocuments { genesis: self.genesis.clone(), announce, bundle, charter: None }
     }

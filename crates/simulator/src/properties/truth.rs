@@ -5,18 +5,19 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use quorate_crypto::hash::{Digest, sha256};
-use quorate_ledger::anchor::{Anchor, AnchorKind};
-use quorate_ledger::block::{Block, BlockHeader, Item};
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::proofs::proof::{Facts, KeyFact, ProvedClaim, WriteFact};
+use quorate_ledger::chain::anchor::{Anchor, AnchorKind};
+use quorate_ledger::chain::block::{Block, Item};
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::chain::summary::Summary;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
+use quorate_ledger::proofs::anchored::{Facts, KeyFact, ProvedClaim, WriteFact};
 use quorate_ledger::proofs::{Content, ProvedItem};
-use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
-use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::entry::Version;
-use quorate_ledger::summary::Summary;
-use quorate_ledger::view::View;
 
 use super::Violation;
 
@@ -142,7 +143,10 @@ impl Truth {
             return (None, None);
         };
         let converted = value.is_some().then_some(Version::CONVERTED);
-        (value.as_deref(), if self.has_history(version.block) { Some(*version) } else { converted })
+        (
+            value.as_deref(),
+            if self.proves_history(version.block) { Some(*version) } else { converted },
+        )
     }
 
     /// The writes to [`AUDITED`], in order.
@@ -177,7 +181,7 @@ impl Truth {
 
     /// Whether a block has format 5.
     #[must_use]
-    pub fn has_history(&self, id: BlockId) -> bool {
+    pub fn proves_history(&self, id: BlockId) -> bool {
         self.header(id).is_some_and(|header| header.commitments().is_some())
     }
 
@@ -211,7 +215,7 @@ impl Truth {
     #[must_use]
     pub fn anchor(&self, head: BlockId) -> Anchor {
         let view = self.view_after(head);
-        let (kind, view_digest) = match (view.format.has_history(), self.has_history(head)) {
+        let (kind, view_digest) = match (view.format.proves_history(), self.proves_history(head)) {
             (false, _) => (AnchorKind::WholeView, view.digest()),
             (true, false) => (AnchorKind::BeforeHistory, Summary::of(view).digest()),
             (true, true) => (AnchorKind::History, Summary::of(view).digest()),
@@ -227,7 +231,7 @@ impl Truth {
         let end = Version { block: id.next(), place: 0 };
         let is_true = |fact: &KeyFact| {
             let (value, version) = self.before(&fact.map, &fact.key, end);
-            let version = version.filter(|_| self.has_history(id));
+            let version = version.filter(|_| self.proves_history(id));
             !AUDITED.contains(&fact.map.as_str()) || (has(fact, value) && fact.version == version)
         };
         [&proved.block, &proved.header].into_iter().all(|its| self.header(its.id) == Some(its))
@@ -290,7 +294,7 @@ impl Truth {
 
     fn has_item(&self, id: BlockId, item: &ProvedItem) -> bool {
         // An item of an older format stays closed for a verifier without the seed.
-        let may_be_closed = item.plaintext.is_none() && !self.has_history(id);
+        let may_be_closed = item.plaintext.is_none() && !self.proves_history(id);
         self.block(id).and_then(|(block, _)| block.item_at(item.place)).is_some_and(|its| {
             *its.stored_trx() == item.trx
                 && its.result == item.result

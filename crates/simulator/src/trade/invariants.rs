@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_ledger::govern::rule_expression;
+use quorate_ledger::governance::rule_expression;
 
 use super::books::{Books, Order, Step, number};
 use super::{ACCOUNTS, AUDIT, BOOK, GRANT, MAPS, PAYMENTS, PRICE, STOCK};

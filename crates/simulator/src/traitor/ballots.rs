@@ -3,8 +3,8 @@
 
 use quorate_consensus::core::Message;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::certificate::{BlockVote, VOTE_DOMAIN};
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::chain::certificate::{BlockVote, VOTE_DOMAIN};
+use quorate_ledger::encoding::ids::BlockId;
 use quorate_replica::api::Address;
 use quorate_replica::blocks::wire::{self, CommitteeMessage, Inbound, Packet};
 use quorate_replica::limits::VOTE_WINDOW;

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 
 use prost::Message as _;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
-use quorate_ledger::batch::{BatchDraft, BatchHead, BatchTag};
-use quorate_ledger::ids::{Day, GroupId};
-use quorate_ledger::keyring::{Generation, Generations as _, KeyRing};
-use quorate_ledger::proto::{Trx, TrxType};
-use quorate_ledger::trx::SIGNATURE;
+use quorate_ledger::chain::generation::{Generation, Generations as _};
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::chain::trx::SIGNATURE;
+use quorate_ledger::chain::trx::batch::{BatchDraft, BatchHead, BatchTag};
+use quorate_ledger::encoding::ids::{Day, GroupId};
+use quorate_ledger::encoding::proto::{Trx, TrxType};
 use quorate_replica::executor::proposal::{Proposal, entropy};
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;

@@ -10,8 +10,8 @@ use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::ids::{Epoch, GroupId};
-use quorate_ledger::view::View;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::{Epoch, GroupId};
 use quorate_replica::blocks::names::names_trxs;
 use quorate_replica::incident::Recordable;
 

@@ -2,7 +2,7 @@
 //! of its views.
 
 use quorate_consensus::core::Message;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_replica::api::{Address, MAGIC};
 use quorate_replica::blocks::wire::{self, CommitteeMessage, Inbound, Packet};
 use rand::{Rng, RngExt};

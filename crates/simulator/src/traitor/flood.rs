@@ -11,8 +11,8 @@ use quorate_consensus::honeybadger::message::{
 };
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::{MAX_SHARE, NodeIndex};
-use quorate_ledger::ids::{BlockId, Epoch, TrxId};
-use quorate_ledger::trx::{self, TrxType};
+use quorate_ledger::chain::trx::{self, TrxType};
+use quorate_ledger::encoding::ids::{BlockId, Epoch, TrxId};
 use quorate_replica::api::Address;
 use quorate_replica::blocks::change::ChangeMessage;
 use quorate_replica::blocks::wire::{self, CommitteeMessage, Packet, Status};
@@ -198,7 +198,7 @@ fn change(from: &AttackContext<'_>, rng: &mut ChaCha8Rng, seat: &ViewCredentials
 mod tests {
     use quorate_consensus::committee::Committee;
     use quorate_consensus::core::{Env, Step, Time};
-    use quorate_ledger::ids::Epoch;
+    use quorate_ledger::encoding::ids::Epoch;
     use rand::SeedableRng;
     use rand_chacha::ChaCha20Rng;
 

@@ -14,9 +14,10 @@ use std::collections::BTreeMap;
 use quorate_crypto::hash::sha256;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::ids::ViewNumber;
+use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::encoding::ids::ViewNumber;
 use quorate_ledger::state::Leaf;
-use quorate_ledger::state::entry::{Entry, Kind, ShownEntry, Version};
+use quorate_ledger::state::entry::{Entry, Kind, ShownEntry};
 
 /// The view keys of all producers. Correct members erase them when their view ends; traitors have backups.
 pub type Backups = BTreeMap<ViewNumber, BTreeMap<NodeIndex, ViewKey>>;

@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use quorate_consensus::core::Message;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::{Block, Run};
-use quorate_ledger::certificate::{BlockVote, Certificate, Grounds};
-use quorate_ledger::checkpoint::Segments;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::ids::{BlockId, Epoch};
-use quorate_ledger::result::{TrxResult, result_tree};
+use quorate_ledger::chain::block::{Block, Run};
+use quorate_ledger::chain::certificate::{BlockVote, Certificate, Grounds};
+use quorate_ledger::chain::group::GenesisDocuments;
+use quorate_ledger::chain::legacy::result_tree;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{BlockId, Epoch};
+use quorate_ledger::state::checkpoint::Segments;
 use quorate_replica::api::Address;
 use quorate_replica::blocks::api::GroupStatus;
 use quorate_replica::blocks::wire::{

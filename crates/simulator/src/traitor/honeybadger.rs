@@ -9,8 +9,8 @@ use quorate_consensus::honeybadger::message::HoneyBadgerMessage;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::{NodeIndex, Threshold};
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::ids::{Epoch, GroupId};
-use quorate_ledger::view::View;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::{Epoch, GroupId};
 
 use super::core::{Adversary, Traitor};
 use super::flood::Flood;

@@ -1,7 +1,7 @@
 //! Every traitor also lies about the epochs of a resting group, whatever else it does.
 
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 use quorate_replica::blocks::rest::{Mark, Report};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;

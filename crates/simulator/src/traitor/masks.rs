@@ -6,9 +6,9 @@ use std::sync::Arc;
 use quorate_consensus::core::Message;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::certificate::{BlockVote, VOTE_DOMAIN};
-use quorate_ledger::ids::{BlockId, Epoch, TrxId};
-use quorate_ledger::trx::{self, TrxType};
+use quorate_ledger::chain::certificate::{BlockVote, VOTE_DOMAIN};
+use quorate_ledger::chain::trx::{self, TrxType};
+use quorate_ledger::encoding::ids::{BlockId, Epoch, TrxId};
 use quorate_replica::api::{Address, MAGIC};
 use quorate_replica::blocks::change::ChangeMessage;
 use quorate_replica::blocks::wire::{self, CommitteeMessage, Inbound, Packet, Status};
@@ -86,8 +86,8 @@ fn another_members(
     // The sender's key follows the magic, version, kind and group id.
     let start = MAGIC.len() + 2 + 16;
     let mut bytes = own.bytes().to_vec();
-    let mut writer = quorate_ledger::codec::Writer::new();
-    quorate_ledger::codec::Canonical::write(&victim, &mut writer);
+    let mut writer = quorate_ledger::encoding::codec::Writer::new();
+    quorate_ledger::encoding::codec::Canonical::write(&victim, &mut writer);
     let key = writer.finish();
     bytes[start..start + key.len()].copy_from_slice(&key);
     bytes.into()

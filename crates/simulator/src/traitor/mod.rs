@@ -51,7 +51,7 @@ use quorate_consensus::core::Target;
 use quorate_consensus::honeybadger::message::{EpochMessage, HoneyBadgerMessage, SlotMessage};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 use rand::Rng;
 
 pub use self::core::{Adversary, ObservedCore, Traitor};

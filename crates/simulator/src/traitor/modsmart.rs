@@ -23,8 +23,8 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::threshold::{NodeIndex, Threshold};
 use quorate_crypto::view::{ViewKey, ViewSignature};
-use quorate_ledger::ids::{Epoch, GroupId};
-use quorate_ledger::view::{Protocol, View};
+use quorate_ledger::chain::view::{Protocol, View};
+use quorate_ledger::encoding::ids::{Epoch, GroupId};
 use quorate_replica::executor::proposal::Proposal;
 use rand::{Rng, RngExt};
 

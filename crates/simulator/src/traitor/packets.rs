@@ -1,7 +1,7 @@
 //! Attacks on packets: a traitor rewrites those of its replica, and sends others on a timer.
 
 use quorate_consensus::core::Message;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_replica::api::Address;
 use quorate_replica::blocks::api::GroupStatus;
 use quorate_replica::blocks::wire::Packet;

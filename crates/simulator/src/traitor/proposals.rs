@@ -9,8 +9,8 @@ use quorate_consensus::honeybadger::message::{
 };
 use quorate_consensus::honeybadger::shards;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::Epoch;
-use quorate_ledger::merkle::MerkleTree;
+use quorate_ledger::encoding::ids::Epoch;
+use quorate_ledger::encoding::merkle::MerkleTree;
 use quorate_replica::executor::proposal::Proposal;
 use rand::Rng;
 

@@ -8,8 +8,8 @@ use quorate_consensus::core::Message;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::view::View;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_replica::blocks::wire::{self, Inbound, Packet, VerifyContext};
 
 /// A traitor's position and key in one view.

@@ -30,7 +30,7 @@ mod story;
 mod threads;
 
 use quorate_consensus::ordering::{Ordering, OrderingMessage};
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::view::Protocol;
 use quorate_testbed::keyed::KeyedGeneration;
 use quorate_testbed::signatures;
 use serde::Serialize;

@@ -10,7 +10,7 @@ use quorate_consensus::modsmart::message::{Collect, Report};
 use quorate_consensus::modsmart::predicates::{Choice, choose, normalised};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::view::ViewSignature;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 use quorate_ledger::mutants::{Mutant, activate};
 
 const VALUE: Digest = Digest([7; 32]);

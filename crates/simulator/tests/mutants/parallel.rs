@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{MapWriteBatch, ParallelPart};
 use quorate_ledger::mutants::{Mutant, activate};
 use quorate_ledger::parallel::derive::{MainTrx, taken};
 use quorate_ledger::parallel::{Outcome, Point, Results, agreement};
-use quorate_ledger::proto::{MapWriteBatch, ParallelPart};
 use quorate_simulator::{Protocol, run_seed};
 
 use crate::parallel as scenarios;

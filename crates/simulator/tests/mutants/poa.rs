@@ -97,7 +97,7 @@ impl MutantTest {
         plan.conflicts = matches!(self.story, Scenario::Conflicts | Scenario::Proofs);
         if matches!(self.story, Scenario::Conflicts) {
             // Nodes drop refused payments only where blocks cannot hold them.
-            plan.format = Some(quorate_ledger::format::Format::WITH_NEXT_VIEW);
+            plan.format = Some(quorate_ledger::encoding::format::Format::WITH_NEXT_VIEW);
         }
         plan.traitors.clone_from(&self.traitors);
         if let Some(faults) = &self.faults {

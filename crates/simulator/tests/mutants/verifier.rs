@@ -1,8 +1,8 @@
 //! Mutation tests of the verifier of format 5: the auditor, or a forger, must catch each bug of [`Mutant::VERIFIER`]
 //! and [`Mutant::PROVER`].
 
+use quorate_ledger::chain::view::Protocol;
 use quorate_ledger::mutants::Mutant;
-use quorate_ledger::view::Protocol;
 use quorate_simulator::faults::Faults;
 use quorate_simulator::guarded;
 use quorate_simulator::traitor::BlockTraitor;

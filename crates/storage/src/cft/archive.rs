@@ -15,10 +15,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use quorate_ledger::ccf::entry::leaf_of;
-use quorate_ledger::ccf::files::ChunkName;
-use quorate_ledger::ccf::signature::{Signature, is_signature, tree_of};
-use quorate_ledger::ccf::{Head, Transaction, Tree};
+use quorate_ledger::service::ccf::entry::leaf_of;
+use quorate_ledger::service::ccf::files::ChunkName;
+use quorate_ledger::service::ccf::signature::{Signature, is_signature, tree_of};
+use quorate_ledger::service::ccf::{Head, Transaction, Tree};
 
 use crate::disk::Disk;
 use crate::error::{Corruption, StoreError};

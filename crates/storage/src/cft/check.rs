@@ -3,9 +3,9 @@
 //! [`check`] looks at the structure only. [`check_entries`] reads what the entries say, and checks the
 //! signatures over them.
 
-use quorate_ledger::ccf::files::ChunkName;
-use quorate_ledger::ccf::snapshot::{self, Snapshot, SnapshotError};
-use quorate_ledger::ccf::validate::{EcVerifier, Validator};
+use quorate_ledger::service::ccf::files::ChunkName;
+use quorate_ledger::service::ccf::snapshot::{self, Snapshot, SnapshotError};
+use quorate_ledger::service::ccf::validate::{EcVerifier, Validator};
 
 use crate::blob::FileSource;
 use crate::check::{Problem, Report};

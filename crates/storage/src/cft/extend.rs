@@ -3,7 +3,7 @@
 
 use quorate_consensus::core::Durable as _;
 use quorate_consensus::raft::{Entry, EntryKind, LogRecord};
-use quorate_ledger::ccf::Head;
+use quorate_ledger::service::ccf::Head;
 
 use super::files::read_whole;
 use super::{CftLog, Recovered};

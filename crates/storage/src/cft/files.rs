@@ -16,7 +16,7 @@ mod survey;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use quorate_ledger::ccf::files::ChunkName;
+use quorate_ledger::service::ccf::files::ChunkName;
 
 use crate::chunk::read_all;
 use crate::disk::{Disk, DiskError};

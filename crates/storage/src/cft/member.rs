@@ -6,10 +6,10 @@ use parking_lot::Mutex;
 use quorate_consensus::core::Durable;
 use quorate_consensus::raft::durable::{self, Kept, Log, SnapshotFile};
 use quorate_consensus::raft::{LogRecord, Seqno};
-use quorate_ledger::blob::{Blob, BlobFile};
-use quorate_ledger::ccf::entry::leaf_of;
+use quorate_ledger::service::ccf::entry::leaf_of;
 use quorate_ledger::state::KeptState;
-use quorate_ledger::state::file::StateFiles;
+use quorate_ledger::state::blob::Blob;
+use quorate_ledger::state::file::{BlobFile, StateFiles};
 
 use super::names::FileName as _;
 use super::{CftLog, Options, Recovered, SnapshotName, snapshots};

@@ -64,9 +64,9 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use quorate_consensus::core::Durable;
 use quorate_consensus::raft::{LogRecord, NodeId};
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::blob::Source;
-use quorate_ledger::ccf::files::ChunkName;
 use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::service::ccf::files::ChunkName;
+use quorate_ledger::state::blob::Source;
 use rand_chacha::ChaCha20Rng;
 use rand_core::Rng;
 
@@ -83,7 +83,7 @@ pub use self::lookup::Lookup;
 pub use self::member::{LogObserver, MemberLog};
 use self::names::FileName as _;
 pub use self::reader::Reader;
-pub use quorate_ledger::ccf::files::SnapshotName;
+pub use quorate_ledger::service::ccf::files::SnapshotName;
 
 /// The log makes a checkpoint when the journal has this many bytes, or up to half of them less.
 pub const JOURNAL_SIZE: u64 = 4 << 20;

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
-use quorate_ledger::ccf::files::{ChunkName, SnapshotName};
+use quorate_ledger::service::ccf::files::{ChunkName, SnapshotName};
 
 use crate::disk::{Disk, DiskError};
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_ledger::ccf::files::ChunkName;
+use quorate_ledger::service::ccf::files::ChunkName;
 
 use super::archive::Archive;
 use super::files::{Chunk, read_whole, table_offset};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use quorate_consensus::raft::NodeId;
-use quorate_ledger::ccf::files::ChunkName;
+use quorate_ledger::service::ccf::files::ChunkName;
 
 use crate::disk::{Disk, DiskError};
 use crate::error::{Corruption, OpenError, StoreError};

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use quorate_ledger::blob::{self, PIECE, Source};
-use quorate_ledger::ccf::files::SnapshotName;
+use quorate_ledger::service::ccf::files::SnapshotName;
+use quorate_ledger::state::blob::{self, PIECE, Source};
 
 use super::names::FileName as _;
 use crate::background;

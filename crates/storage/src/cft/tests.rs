@@ -7,7 +7,7 @@ use quorate_consensus::core::Durable as _;
 use quorate_consensus::raft::durable::{Log as _, SnapshotFile};
 use quorate_consensus::raft::{Entry, EntryKind, LogRecord, NodeId};
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::ccf::files::ChunkName;
+use quorate_ledger::service::ccf::files::ChunkName;
 use rand_chacha::ChaCha20Rng;
 
 use super::names::FileName;

@@ -1,5 +1,5 @@
 use quorate_consensus::core::{Durable as _, Journal as _, Record, Recovered, Topic};
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
 
 use super::{DERIVED, check, repair};
 use crate::disk::Disk;

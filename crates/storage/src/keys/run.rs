@@ -7,7 +7,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
-use quorate_ledger::codec::{CodecError, Reader, Writer};
+use quorate_ledger::encoding::codec::{CodecError, Reader, Writer};
 
 use super::DIR;
 use crate::disk::Disk;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use quorate_consensus::core::{BlockTrxIds, Journal, TileId};
-use quorate_ledger::checkpoint::Segments;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::state::checkpoint::Segments;
 
 use super::GroupStore;
 use crate::disk::Disk;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use quorate_consensus::core::Recovered;
-use quorate_ledger::block::Block;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::state::KeptState;
 use quorate_ledger::state::file::StateFiles;
 

@@ -1,6 +1,6 @@
 use quorate_consensus::core::{Durable as _, Journal as _, Record, Recovered, Topic};
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
 use rand_chacha::ChaCha20Rng;
 
 use super::{AMNESIA, GroupStore};

@@ -10,10 +10,10 @@ use quorate_client::answers::bulk::AcceptedPosts;
 use quorate_client::limits::MAX_POSTS_AT_ONCE;
 use quorate_client::{Api, ApiError};
 use quorate_crypto::hash::{Digest, Hasher};
-use quorate_ledger::batch::MAX_ITEM_PAYLOAD;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::limits::MAX_POST_DEPTH;
-use quorate_ledger::post;
+use quorate_ledger::chain::post;
+use quorate_ledger::chain::trx::batch::MAX_ITEM_PAYLOAD;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::limits::MAX_POST_DEPTH;
 use serde::Serialize;
 use serde_json::value::RawValue;
 

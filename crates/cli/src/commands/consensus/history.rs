@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quorate_client::Api;
 use quorate_client::answers::quorum::ChangeProof;
 use quorate_client::at::format_time;
-use quorate_ledger::view::{Link, ViewChain};
+use quorate_ledger::chain::view_chain::{Link, ViewChain};
 use serde::Serialize;
 
 use super::unanswered;

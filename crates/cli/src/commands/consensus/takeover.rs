@@ -6,8 +6,8 @@ use std::path::Path;
 use quorate_client::Api;
 use quorate_client::answers::Received;
 use quorate_client::answers::consortium::{NamedKey, TakeoverFile, Takeovers};
-use quorate_ledger::certificate::TakeoverDraft;
-use quorate_ledger::govern::Names;
+use quorate_ledger::chain::certificate::TakeoverDraft;
+use quorate_ledger::governance::Names;
 use serde_json::Value;
 
 use crate::args::{SignArgs, TakeoverArgs};

@@ -2,7 +2,7 @@
 
 use quorate_client::answers::quorum::Groups;
 use quorate_client::{Api, ApiError};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_node::data_dir::stored_groups;
 
 use super::arguments::stored_groups_of;

@@ -13,7 +13,7 @@ use std::path::Path;
 use quorate_crypto::key_file::KeyFile;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::recipient::{EncryptKey, open_with_password};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_node::config::Secret;
 use quorate_node::keystore::{GroupKeys, Keystore, KeystoreError, password_in};
 use serde::Serialize;

@@ -8,8 +8,8 @@ use std::collections::HashSet;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_client::Api;
 use quorate_crypto::hash::sha256;
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::proto::Trx;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::proto::Trx;
 
 use crate::error::{CliError, Result};
 

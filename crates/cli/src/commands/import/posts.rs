@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use quorate_client::answers::quorum::AcceptedTrx;
 use quorate_client::{Api, ApiError};
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::proto::{Trx, TrxType};
-use quorate_ledger::trx;
+use quorate_ledger::chain::trx;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::proto::{Trx, TrxType};
 use serde::Serialize;
 
 use super::listing::Listing;

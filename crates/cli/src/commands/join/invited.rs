@@ -6,7 +6,7 @@ use quorate_client::Api;
 use quorate_client::answers::consortium::{Member, MemberRole, NamedKey, OpenInvitation};
 use quorate_client::answers::own::{AdmissionState, GroupStatus};
 use quorate_client::answers::quorum::JoinedGroup;
-use quorate_ledger::anchor::Anchor;
+use quorate_ledger::chain::anchor::Anchor;
 use serde::Serialize;
 use tokio::time::{Instant, sleep, timeout};
 

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use quorate_client::answers::consortium::{ProposalFile, Verdict};
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::govern::{self, FileError, Names};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::governance::{self, FileError, Names};
 use serde::Serialize;
 
 use crate::args::SignArgs;
@@ -33,7 +33,7 @@ pub struct Signed<'a> {
 #[derive(Serialize)]
 struct Voted {
     proposal_id: String,
-    verdict: govern::Verdict,
+    verdict: governance::Verdict,
 }
 
 /// Writes the file of a node's answer, and says what to do with it.
@@ -59,18 +59,18 @@ pub fn write_for_owners(path: &Path, file: &impl Serialize, group: &str) -> Resu
     Ok(())
 }
 
-fn read(path: &Path, text: &str) -> Result<govern::ProposalFile> {
-    govern::ProposalFile::read(text.as_bytes())
+fn read(path: &Path, text: &str) -> Result<governance::ProposalFile> {
+    governance::ProposalFile::read(text.as_bytes())
         .map_err(|error| CliError::usage(format!("{}: {error}", path.display())))
 }
 
 /// A file that the command for this verdict hands in. It must have such a vote.
 pub fn read_for(path: &Path, text: &str, verdict: Verdict) -> Result<ProposalFile> {
     let file = read(path, text)?;
-    let fits = |vote: &govern::Vote| match vote.verdict {
-        govern::Verdict::Approve | govern::Verdict::Accept => verdict == Verdict::Approve,
-        govern::Verdict::Reject => verdict == Verdict::Reject,
-        govern::Verdict::Withdraw => verdict == Verdict::Withdraw,
+    let fits = |vote: &governance::Vote| match vote.verdict {
+        governance::Verdict::Approve | governance::Verdict::Accept => verdict == Verdict::Approve,
+        governance::Verdict::Reject => verdict == Verdict::Reject,
+        governance::Verdict::Withdraw => verdict == Verdict::Withdraw,
     };
     if !file.record.votes.iter().any(fits) {
         let (path, verdict) = (path.display(), verdict.name());
@@ -81,7 +81,7 @@ pub fn read_for(path: &Path, text: &str, verdict: Verdict) -> Result<ProposalFil
 }
 
 /// What the proposal in a file does, and who has voted. All of it but the names follows from the signed bytes.
-fn words(file: &govern::ProposalFile) -> String {
+fn words(file: &governance::ProposalFile) -> String {
     let (proposal, names) = (&file.record.proposal, Names::Claimed(&file.names));
     let mut text = match file.record.votes[..] {
         [] => "a draft, which its first signer proposes".to_owned(),
@@ -111,9 +111,9 @@ pub fn sign(args: &SignArgs) -> Result<Report> {
     print_note(&words(&file));
     let key = keys::file::open(&args.key_file, args.password_file.as_deref())?;
     let (verdict, command) = match (args.reject, args.withdraw) {
-        (true, _) => (govern::Verdict::Reject, "reject"),
-        (_, true) => (govern::Verdict::Withdraw, "withdraw"),
-        _ => (govern::Verdict::Approve, "approve"),
+        (true, _) => (governance::Verdict::Reject, "reject"),
+        (_, true) => (governance::Verdict::Withdraw, "withdraw"),
+        _ => (governance::Verdict::Approve, "approve"),
     };
     let refused = |error: FileError| {
         CliError::failed(format!("key {} cannot {command} this proposal: {error}", key.public()))

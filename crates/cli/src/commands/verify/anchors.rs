@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use quorate_ledger::ids::{BlockId, GroupId};
+use quorate_ledger::encoding::ids::{BlockId, GroupId};
 use quorate_ledger::proofs::ProofFile;
-use quorate_ledger::proofs::proof::Relation;
+use quorate_ledger::proofs::anchored::Relation;
 use serde::Serialize;
 
 use super::{read, typed};

@@ -6,18 +6,18 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::recipient::recipient_count;
-use quorate_ledger::codec::{Canonical as _, decode_message};
-use quorate_ledger::genesis::GenesisBlock;
-use quorate_ledger::govern::{self, Verdict};
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proofs::ProvedItem;
-use quorate_ledger::proto::{
+use quorate_ledger::chain::genesis::GenesisBlock;
+use quorate_ledger::chain::map_write;
+use quorate_ledger::chain::result::{BreachCause, TrxResult};
+use quorate_ledger::encoding::codec::{Canonical as _, decode_message};
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{
     ActionType, AnnounceItem, AnnounceType, AppConfigItem, AppConfigType, ChainConfigItem,
     ChainConfigType, ChangeConsensusResultBundle, CommitteeAction, CommitteeItem, MapWrite,
     ParallelAction, ParallelItem, Trx, TrxType, UpdGroupUserItem, WritersItem,
 };
-use quorate_ledger::result::{BreachCause, TrxResult};
-use quorate_ledger::trx;
+use quorate_ledger::governance::{self, Verdict};
+use quorate_ledger::proofs::ProvedItem;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -145,7 +145,7 @@ pub fn describe(proved: &ProvedItem, genesis: Option<&GenesisBlock>) -> (ShownTr
     let body = match (proved.plaintext.as_deref(), kind) {
         (Some(post), Some(TrxType::Post)) => {
             // Both forms take one line, so a post cannot imitate the lines of the report.
-            lines.push(match quorate_ledger::post::json(post) {
+            lines.push(match quorate_ledger::chain::post::json(post) {
                 Some(json) => format!("content: {}", one_line(json.get())),
                 None => format!("content: {:?}", name_of(post)),
             });
@@ -215,7 +215,7 @@ fn item(proved: &ProvedItem, kind: TrxType, payload: &[u8]) -> Option<Value> {
     }
     Some(match kind {
         TrxType::MapWrite => {
-            let writes = trx::read_map_writes(payload).ok()?.entries;
+            let writes = map_write::read_map_writes(payload).ok()?.entries;
             to_json(&Payload::Writes(writes.iter().map(|write| map_write(proved, write)).collect()))
         }
         TrxType::Consensus => {
@@ -253,29 +253,29 @@ fn item(proved: &ProvedItem, kind: TrxType, payload: &[u8]) -> Option<Value> {
                 remove,
             })
         }
-        TrxType::Govern => to_json(&act(&govern::Message::from_bytes(payload).ok()?)),
+        TrxType::Govern => to_json(&act(&governance::Message::from_bytes(payload).ok()?)),
         TrxType::Post | TrxType::ReqBlock | TrxType::ReqBlockResp => return None,
     })
 }
 
-fn act(message: &govern::Message) -> Payload<'_> {
+fn act(message: &governance::Message) -> Payload<'_> {
     match message {
-        govern::Message::Propose { proposal, votes } => Payload::Propose {
+        governance::Message::Propose { proposal, votes } => Payload::Propose {
             proposal_id: proposal.digest(),
-            acts: govern::words(proposal, &govern::Names::Claimed(&Default::default())),
+            acts: governance::words(proposal, &governance::Names::Claimed(&Default::default())),
             votes: votes.iter().map(|vote| (vote.key, vote.verdict)).collect(),
         },
-        govern::Message::Vote { proposal, vote } => {
+        governance::Message::Vote { proposal, vote } => {
             Payload::Vote { proposal_id: *proposal, votes: [(vote.key, vote.verdict)] }
         }
-        govern::Message::Join(join) => {
+        governance::Message::Join(join) => {
             Payload::Join { joins: join.key, invitation: join.invitation }
         }
-        govern::Message::Register(new) => {
+        governance::Message::Register(new) => {
             Payload::Register { registers: new.key, name: new.name.as_str() }
         }
-        govern::Message::Holds(generation) => Payload::Holds { holds_generation: *generation },
-        govern::Message::Unregister(address) => {
+        governance::Message::Holds(generation) => Payload::Holds { holds_generation: *generation },
+        governance::Message::Unregister(address) => {
             Payload::Unregister { removes: format!("0x{}", hex::encode(address)) }
         }
     }

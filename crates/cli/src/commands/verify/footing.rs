@@ -3,14 +3,14 @@
 use quorate_client::at::format_time;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::anchor::Anchor;
-use quorate_ledger::block::BlockHeader;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::genesis::GenesisBlock;
-use quorate_ledger::ids::{BlockId, GroupId, ViewNumber};
-use quorate_ledger::proofs::proof::ProvedClaim;
+use quorate_ledger::chain::anchor::Anchor;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::genesis::GenesisBlock;
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::encoding::ids::{BlockId, GroupId, ViewNumber};
+use quorate_ledger::proofs::anchored::ProvedClaim;
+use quorate_ledger::proofs::tlog::Cosigner;
 use quorate_ledger::proofs::{Level, Standing, TakenOver, Trust, VerifiedViews};
-use quorate_ledger::tlog::Cosigner;
 use serde::Serialize;
 
 use crate::output::{Report, utc};

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use quorate_ledger::cft::root::RootError;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_ledger::proofs::{Finding, Fork, ForkError, Side, Trust};
+use quorate_ledger::service::root::RootError;
 use serde::Serialize;
 
 use super::bytes_of;

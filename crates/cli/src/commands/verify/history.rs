@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 
 use quorate_client::answers::ledger::GroupKeys;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::signature::is_signature;
-use quorate_ledger::cft::stamp::Stamp;
-use quorate_ledger::group::Encryption;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::chain::group::Encryption;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::proto::TrxType;
+use quorate_ledger::proofs::witness::{RECORDS, Record};
 use quorate_ledger::proofs::{Finding, Fork};
-use quorate_ledger::proto::TrxType;
-use quorate_ledger::witness::{RECORDS, Record};
+use quorate_ledger::service::ccf::signature::is_signature;
+use quorate_ledger::service::stamp::Stamp;
 use serde::Serialize;
 
 use self::ledger::{Claim, Ledger, Verdict};

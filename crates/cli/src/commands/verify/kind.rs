@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::FromArgMatches as _;
 use quorate_connect::source::prove::RowFile;
 use quorate_ledger::parallel::FINAL_MAP;
-use quorate_ledger::proofs::proof::Claim;
+use quorate_ledger::proofs::anchored::Claim;
 use quorate_ledger::proofs::{CftReceiptFile, Fork, ProofFile};
 use serde::Deserialize;
 use serde::de::IgnoredAny;

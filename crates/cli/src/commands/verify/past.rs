@@ -4,8 +4,8 @@ use quorate_client::At;
 use quorate_client::at::Fit;
 use quorate_client::at::format_time;
 use quorate_client::group::older;
-use quorate_ledger::block::BlockHeader;
-use quorate_ledger::proofs::proof::{Facts, HistoryFacts};
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::proofs::anchored::{Facts, HistoryFacts};
 use serde::Serialize;
 
 use super::footing::Footing;

@@ -4,12 +4,13 @@ use std::path::Path;
 
 use quorate_client::at::format_time;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::NodeId;
-use quorate_ledger::ccf::entry::PUBLIC;
-use quorate_ledger::proofs::proof::Facts;
-use quorate_ledger::proofs::{CftReceiptFile, Content, ProvedEntry, ProvedItem, ReceiptFile};
-use quorate_ledger::receipt::NoWrites;
-use quorate_ledger::result::TrxResult;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::proofs::anchored::Facts;
+use quorate_ledger::proofs::{
+    CftReceiptFile, Content, NoWrites, ProvedEntry, ProvedItem, ReceiptFile,
+};
+use quorate_ledger::service::ccf::NodeId;
+use quorate_ledger::service::ccf::entry::PUBLIC;
 use serde::Serialize;
 
 use super::contents::{ShownTrx, describe};

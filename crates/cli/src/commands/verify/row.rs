@@ -9,7 +9,7 @@ use quorate_connect::source::database::Database;
 use quorate_connect::source::event::{Event, Op};
 use quorate_connect::source::prove::{self, ProvedRow, Request, Revision, RowFile};
 use quorate_connect::source::record::{Gap, TableState};
-use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::proofs::Trust;
 use serde::Serialize;
 

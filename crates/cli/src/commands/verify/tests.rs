@@ -333,7 +333,7 @@ fn two_anchors_are_one_history_only_if_a_file_shows_it() {
     let file = dir.path().join("file");
     std::fs::write(&file, case(with_block_2)["file"].to_string()).expect("room for a file");
     let (earlier, later) = (anchor("an anchor of the view before"), anchor(with_block_2));
-    let forked = quorate_ledger::anchor::Anchor { head_hash: later.head_hash, ..earlier };
+    let forked = quorate_ledger::chain::anchor::Anchor { head_hash: later.head_hash, ..earlier };
     for (one, proof, expected) in [
         (earlier, Some(&*file), None),
         (earlier, None, Some(ErrorKind::Usage)),

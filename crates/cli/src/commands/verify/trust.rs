@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use pem::{EncodeConfig, LineEnding};
+use quorate_ledger::proofs::tlog::WitnessPolicy;
 use quorate_ledger::proofs::{MaxAge, Trust};
-use quorate_ledger::tlog::WitnessPolicy;
 use quorate_node::clock::now_ns;
 
 use crate::args::{TrustArgs, VerifyArgs};

@@ -6,10 +6,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::At;
 use quorate_client::at::format_time;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proofs::proof::{Facts, KeyFact};
+use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::proofs::anchored::{Facts, KeyFact};
 use quorate_ledger::proofs::{Content, ProvedValue, ProvedWrite, ValueFile, WriteFile};
-use quorate_ledger::state::entry::Version;
 use serde::Serialize;
 
 use super::footing::Footing;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_ledger::govern::{self, FileError};
+use quorate_ledger::governance::{self, FileError};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -20,13 +20,13 @@ pub struct ProposalFile {
 
 impl ProposalFile {
     /// Decodes it, and checks its votes.
-    pub fn decode(&self) -> Result<govern::ProposalFile, FileError> {
-        govern::ProposalFile::read(&serde_json::to_vec(self).map_err(|_| FileError::Kind)?)
+    pub fn decode(&self) -> Result<governance::ProposalFile, FileError> {
+        governance::ProposalFile::read(&serde_json::to_vec(self).map_err(|_| FileError::Kind)?)
     }
 }
 
-impl From<&govern::ProposalFile> for ProposalFile {
-    fn from(file: &govern::ProposalFile) -> Self {
+impl From<&governance::ProposalFile> for ProposalFile {
+    fn from(file: &governance::ProposalFile) -> Self {
         serde_json::from_value(file.to_json()).expect("both types have the same JSON")
     }
 }

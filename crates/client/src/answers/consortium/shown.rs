@@ -1,9 +1,9 @@
 //! Makes answers of what the ledger has. Names come from a state; an empty one has none.
 
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::govern::{self, Role, Status, Vote};
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::governance::{self, Role, Status, Vote};
 use quorate_ledger::state::Maps;
-use quorate_ledger::trx::Sender;
 
 use super::{MemberRole, NamedKey, ProposalStatus, ProposalVote, Verdict};
 
@@ -11,15 +11,15 @@ use super::{MemberRole, NamedKey, ProposalStatus, ProposalVote, Verdict};
 #[must_use]
 pub fn name_in(state: &dyn Maps, sender: &str) -> Option<String> {
     // Most groups have no names, and reading a key takes arithmetic on a curve.
-    state.range(govern::maps::MEMBERS, &[]).next()?;
-    govern::name_of(state, &govern::address_of(&Sender::parse(sender)?))
+    state.range(governance::maps::MEMBERS, &[]).next()?;
+    governance::name_of(state, &governance::address_of(&Sender::parse(sender)?))
 }
 
 impl NamedKey {
     /// A key with the name that it has in `state`.
     #[must_use]
     pub fn of(state: &dyn Maps, key: &MemberPublicKey) -> Self {
-        Self { key: key.to_string(), name: govern::name_of(state, &key.address()) }
+        Self { key: key.to_string(), name: governance::name_of(state, &key.address()) }
     }
 }
 
@@ -45,13 +45,13 @@ impl ProposalStatus {
     }
 }
 
-impl From<govern::Verdict> for Verdict {
-    fn from(verdict: govern::Verdict) -> Self {
+impl From<governance::Verdict> for Verdict {
+    fn from(verdict: governance::Verdict) -> Self {
         match verdict {
-            govern::Verdict::Approve => Self::Approve,
-            govern::Verdict::Reject => Self::Reject,
-            govern::Verdict::Withdraw => Self::Withdraw,
-            govern::Verdict::Accept => Self::Accept,
+            governance::Verdict::Approve => Self::Approve,
+            governance::Verdict::Reject => Self::Reject,
+            governance::Verdict::Withdraw => Self::Withdraw,
+            governance::Verdict::Accept => Self::Accept,
         }
     }
 }

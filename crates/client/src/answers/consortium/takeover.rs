@@ -1,6 +1,6 @@
 //! The takeover of a view that has lost one of its two or three producers.
 
-use quorate_ledger::certificate::TakeoverDraft;
+use quorate_ledger::chain::certificate::TakeoverDraft;
 use quorate_ledger::proofs::Encoded;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_ledger::proto::ProtoBlock;
+use quorate_ledger::encoding::proto::ProtoBlock;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

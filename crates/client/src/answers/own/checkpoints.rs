@@ -1,7 +1,7 @@
 //! Stored states of a group.
 
-use quorate_ledger::checkpoint::StateProof;
 use quorate_ledger::proofs::Encoded;
+use quorate_ledger::proofs::checkpoint::StateProof;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

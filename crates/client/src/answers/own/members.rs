@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::proto::UserItem;
+use quorate_ledger::encoding::proto::UserItem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_ledger::change::ChangeResult;
-use quorate_ledger::proto::{ChangeConsensusReq, ChangeConsensusResp, ProducerItem};
+use quorate_ledger::chain::consensus_change::ChangeResult;
+use quorate_ledger::encoding::proto::{ChangeConsensusReq, ChangeConsensusResp, ProducerItem};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

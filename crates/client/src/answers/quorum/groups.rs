@@ -1,6 +1,6 @@
 //! Groups and their members.
 
-use quorate_ledger::proto::AnnounceItem;
+use quorate_ledger::encoding::proto::AnnounceItem;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use quorate_ledger::block::BlockInfo;
-use quorate_ledger::proto::{ProtoBlock, Trx};
-use quorate_ledger::result::TrxResult;
+use quorate_ledger::chain::block::BlockInfo;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::encoding::proto::{ProtoBlock, Trx};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;

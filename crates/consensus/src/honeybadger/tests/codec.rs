@@ -5,7 +5,7 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::{MAX_SHARE, NodeIndex};
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 
 use crate::core::Message;
 use crate::honeybadger::message::{

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 
 use crate::honeybadger::future::Future;
 use crate::honeybadger::message::{BroadcastMessage, EpochMessage, Fragment, SlotMessage};

@@ -13,7 +13,7 @@ use quorate_cli::cluster::{Poster, Role};
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::{Report, progress, spinner};
 use quorate_client::Api;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_node::config::{NodeConfig, Overrides};
 use quorate_node::groups::blocks::Group as OpenGroup;
 use quorate_node::groups::{AskError, Hosted};

@@ -7,9 +7,9 @@ mod posts;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::TrxId;
 use quorate_replica::blocks::api::{Command, CommandError, Reply};
 use quorate_replica::blocks::author::Author;
 use quorate_replica::executor::CheckedTrx;
@@ -93,7 +93,7 @@ impl Group {
 
     /// Whether blocks take batches. Formats never go back, so that then holds from now on.
     pub(crate) fn takes_batches(&self) -> bool {
-        self.format().is_some_and(|format| format.has_history())
+        self.format().is_some_and(|format| format.takes_batches())
     }
 
     /// Seals payloads as batches. With a key the same payloads get the same ids at any time.
@@ -112,7 +112,7 @@ impl Group {
 
     /// Seals posts as single trxs with these ids. They share signatures if the format allows that.
     async fn seal_singly(&self, posts: &Payloads, ids: Vec<TrxId>) -> Result<Sealed, AskError> {
-        let shares = self.format() >= Some(Format::WITH_REFUSALS);
+        let shares = self.format().is_some_and(Format::shares_signatures);
         self.seal_with(TrxType::Post, posts, move |author, posts, readers| {
             let draft = |(post, id): (&Vec<u8>, TrxId)| {
                 let draft = author.draft(&mut rand::rng(), now_ns(), TrxType::Post, post, readers);

@@ -8,9 +8,9 @@ use arc_swap::ArcSwap;
 use libp2p::PeerId;
 use parking_lot::Mutex;
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::audience::{Audience, Credential};
-use quorate_ledger::govern::Join;
-use quorate_ledger::invitation::InvitationTicket;
+use quorate_ledger::chain::invitation::InvitationTicket;
+use quorate_ledger::governance::Join;
+use quorate_ledger::governance::audience::{Audience, Credential};
 use quorate_replica::api::Ticket;
 use quorate_replica::blocks::admission::Admission;
 use quorate_replica::blocks::api::{Command, Input};
@@ -112,7 +112,7 @@ impl BlockWorker {
 #[cfg(test)]
 mod tests {
     use quorate_crypto::member::MemberKey;
-    use quorate_ledger::ids::{BlockId, GroupId};
+    use quorate_ledger::encoding::ids::{BlockId, GroupId};
 
     use super::*;
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_consensus::core::Recovered;
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::keyring::KeyRing;
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_replica::blocks::KEYS_SECRET;
 
 use super::Group;

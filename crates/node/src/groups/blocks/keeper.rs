@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_consensus::core::{Core, Durable as _, Recovered};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_replica::blocks::api::Silence;
 use quorate_replica::blocks::{BlockDriver, returned};
 use quorate_storage::disk::Disk;

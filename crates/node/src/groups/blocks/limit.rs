@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use quorate_ledger::ids::{BlockId, GroupId};
+use quorate_ledger::encoding::ids::{BlockId, GroupId};
 use quorate_replica::blocks::api::{Command, Reply};
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
 use quorate_storage::disk::RealDisk;

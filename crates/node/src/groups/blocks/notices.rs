@@ -1,6 +1,6 @@
 //! Passes the notices of a replica on to watchers, metrics and the log.
 
-use quorate_ledger::proto::ChangeConsensusResultBundle;
+use quorate_ledger::encoding::proto::ChangeConsensusResultBundle;
 use quorate_replica::blocks::api::Notice;
 use quorate_replica::blocks::change::answers::answers;
 

@@ -4,12 +4,13 @@
 use std::sync::{Arc, OnceLock};
 
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::govern::{self, maps::RULES};
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::proto::{MapWrite, TrxAuthMode};
+use quorate_ledger::chain::trx::{Sender, TrxType};
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::encoding::proto::{MapWrite, TrxAuthMode};
+use quorate_ledger::governance;
+use quorate_ledger::governance::maps::RULES;
 use quorate_ledger::state::State;
-use quorate_ledger::trx::{Sender, TrxType};
-use quorate_ledger::view::View;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::executor::access::{Target, may_submit};
 use quorate_replica::executor::committee::Roster;
@@ -128,19 +129,19 @@ impl Permissions {
     /// Whether only members take part.
     #[must_use]
     pub fn is_closed(&self) -> bool {
-        govern::is_closed(&self.state)
+        governance::is_closed(&self.state)
     }
 
     /// The role of a member that the owners have admitted, and whether it is removed.
     #[must_use]
-    pub fn standing(&self, member: &MemberPublicKey) -> Option<govern::Standing> {
-        govern::standing(&self.state, &member.address())
+    pub fn standing(&self, member: &MemberPublicKey) -> Option<governance::Standing> {
+        governance::standing(&self.state, &member.address())
     }
 
     /// Whether a key is one of the owners'.
     #[must_use]
     pub fn is_owner(&self, founder: &MemberPublicKey, key: &MemberPublicKey) -> bool {
-        govern::owners_or(&self.state, founder).contains(key)
+        governance::owners_or(&self.state, founder).contains(key)
     }
 
     /// Whether the owner of a private group has approved a member.

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 
 use parking_lot::Mutex;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::result::TrxResult;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::encoding::ids::TrxId;
 use quorate_replica::blocks::api::{Command, Reply};
 use quorate_replica::blocks::govern::Request;
 use quorate_replica::blocks::query::progress::Progress;

@@ -6,7 +6,7 @@ use libp2p::PeerId;
 use metrics::{Counter, Gauge};
 use parking_lot::Mutex;
 use quorate_consensus::core::Time;
-use quorate_ledger::ids::{Epoch, GroupId, ViewNumber};
+use quorate_ledger::encoding::ids::{Epoch, GroupId, ViewNumber};
 use quorate_p2p::Network;
 use quorate_replica::blocks::api::{GroupStatus, Input};
 use quorate_replica::blocks::rest::{Heartbeat, Mark, Report, Stance};

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_ledger::anchor::{Anchor, AnchorKind};
+use quorate_ledger::chain::anchor::{Anchor, AnchorKind};
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::query::anchors::Passage;
 use tokio::time::Instant;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use quorate_ledger::block::{Block, with_places};
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::proto::Trx;
+use quorate_ledger::chain::block::{Block, with_places};
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::proto::Trx;
 use quorate_replica::blocks::dropped::Dropped;
 use quorate_replica::blocks::query::progress::Progress;
 use tokio::sync::watch;

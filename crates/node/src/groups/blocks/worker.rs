@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use arc_swap::ArcSwap;
 use quorate_client::answers::own::LeaderTerm;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_p2p::Network;
 use quorate_replica::api::Ticket;
 use quorate_replica::blocks::TurnOutput;

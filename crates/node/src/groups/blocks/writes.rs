@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quorate_ledger::changes::BlockWrites;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::state::write_log::BlockWrites;
 use quorate_replica::api::QueryError;
 use tokio::sync::Mutex;
 
@@ -47,7 +47,7 @@ impl Group {
     /// Whether the nodes seal values when they execute a write. Formats never go back, so that then holds for any
     /// block that takes a trx from now on.
     pub(crate) fn seals_in_execution(&self) -> bool {
-        self.port.context().views.last().is_some_and(|view| view.format.has_history())
+        self.port.context().views.last().is_some_and(|view| view.format.has_entries())
     }
 
     /// The first block that this node has.

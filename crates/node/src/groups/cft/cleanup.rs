@@ -10,7 +10,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_storage::cft::SnapshotName;
 use tokio::task::JoinHandle;
 
@@ -185,7 +185,7 @@ fn fill(file: &mut File, room: &mut [u8]) -> io::Result<usize> {
 mod tests {
     use std::path::Path;
 
-    use quorate_ledger::ids::GroupId;
+    use quorate_ledger::encoding::ids::GroupId;
 
     use super::{Cleanup, Removed};
 

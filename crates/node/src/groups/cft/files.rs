@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use quorate_ledger::ccf::files::ChunkName;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::service::ccf::files::ChunkName;
 
 /// Folder of ledger files in a member's directory.
 pub const LEDGER: &str = "ledger";

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_replica::cft::api::Admission;
 
 use super::keys::membership;

@@ -5,9 +5,9 @@ use quorate_consensus::raft::NodeId;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::ec::{EcKey, EcPublic};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::notary::NodeNotary;
-use quorate_ledger::ccf::signature::{Identities, NotaryError, ServiceSecrets, Signed};
-use quorate_ledger::ccf::{self, LedgerSecret, Notary, TxId};
+use quorate_ledger::service::ccf::notary::NodeNotary;
+use quorate_ledger::service::ccf::signature::{Identities, NotaryError, ServiceSecrets, Signed};
+use quorate_ledger::service::ccf::{self, LedgerSecret, Notary, TxId};
 use quorate_replica::cft::keys::Keys;
 use quorate_replica::incident::{Question, answer};
 
@@ -151,7 +151,7 @@ impl Keys for NodeKeys {
 #[cfg(test)]
 mod tests {
     use quorate_crypto::hash::sha256;
-    use quorate_ledger::ccf::Notary as _;
+    use quorate_ledger::service::ccf::Notary as _;
     use quorate_replica::cft::keys::Keys as _;
 
     use super::{NodeKeys, host_of};

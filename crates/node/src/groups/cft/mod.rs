@@ -34,8 +34,8 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use quorate_consensus::raft::{NodeId, Role};
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_ledger::state::State;
 use quorate_p2p::{Incoming, Network, Verdict};
 use quorate_replica::cft::api::{
@@ -73,7 +73,7 @@ pub struct Live {
     pub nodes: Arc<[NodeInfo]>,
     /// When something was last committed, in nanoseconds since the Unix epoch.
     pub updated_ns: i64,
-    /// The committed owners and proposals, for the readers of [`quorate_ledger::govern`].
+    /// The committed owners and proposals, for the readers of [`quorate_ledger::governance`].
     pub governance: State,
 }
 

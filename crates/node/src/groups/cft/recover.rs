@@ -18,8 +18,8 @@ use std::time::Duration;
 
 use quorate_consensus::core::Env;
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::ccf::maps::{SERVICE_INFO, SINGLE, ServiceInfo, read_row};
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::service::ccf::maps::{SERVICE_INFO, SINGLE, ServiceInfo, read_row};
 use quorate_replica::cft::api::{Begin, Config, Input, PeerRef, TxId};
 use quorate_replica::cft::{CftDriver, CftTurnOutput};
 use quorate_storage::cft::Options;

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use quorate_ledger::ccf::maps::{NODES_INFO, RELEASE};
+use quorate_ledger::service::ccf::maps::{NODES_INFO, RELEASE};
 use quorate_replica::cft::api::{NodeId, NodeStatus};
 use quorate_replica::kv::{Code, Error};
 use tokio::time::{Instant, sleep};

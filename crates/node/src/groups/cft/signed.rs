@@ -1,12 +1,12 @@
 //! Signed trxs of this node's member in a `cft` group, and the owners and proposals that some of them change.
 
 use prost::Message as _;
-use quorate_ledger::cft::stamp::Caller;
-use quorate_ledger::govern;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::TrxType;
+use quorate_ledger::chain::trx;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::TrxType;
+use quorate_ledger::governance;
+use quorate_ledger::service::stamp::Caller;
 use quorate_ledger::state::State;
-use quorate_ledger::trx;
 use quorate_replica::cft::api::{Command, Reply, TxId, TxStatus};
 use quorate_replica::cft::govern::PUBLIC_GROUP;
 use quorate_replica::kv::{Code, Consistency, Error, Op, Wait};
@@ -50,7 +50,7 @@ impl CftGroup {
     /// Whether this node knows that only proposals change the group's nodes.
     #[must_use]
     pub fn has_owners(&self) -> bool {
-        govern::owners(&self.live().governance).is_some()
+        governance::owners(&self.live().governance).is_some()
     }
 
     /// The owners and proposals with all that was committed before this call.

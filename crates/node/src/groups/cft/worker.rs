@@ -12,7 +12,7 @@ use arc_swap::ArcSwap;
 use metrics::{Counter, Gauge, Histogram};
 use quorate_consensus::core::Time;
 use quorate_consensus::raft::Role;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_ledger::state::State;
 use quorate_p2p::Network;
 use quorate_replica::cft::api::{Address, Admission, Command, Input, Notice, Output, Reply};

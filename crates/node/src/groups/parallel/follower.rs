@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use quorate_crypto::cipher::SymmetricKey;
+use quorate_ledger::encoding::proto::{ParallelAction, ParallelItem};
 use quorate_ledger::parallel::derive::Rules;
 use quorate_ledger::parallel::{Outcome, Title};
-use quorate_ledger::proto::{ParallelAction, ParallelItem};
 use quorate_replica::api::QueryError;
 use quorate_replica::executor::parallel::Founded;
 use quorate_replica::incident::Sink;

@@ -2,10 +2,10 @@
 
 use prost::Message as _;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{ParallelItem, TrxType};
 use quorate_ledger::parallel::Title;
 use quorate_ledger::parallel::derive::MainBlock;
-use quorate_ledger::proto::{ParallelItem, TrxType};
 use quorate_replica::api::QueryError;
 use quorate_replica::executor::parallel::final_height;
 use quorate_replica::limits::MAX_BLOCKS;

@@ -4,7 +4,7 @@
 //! one. The node keeps more: the main blocks from the chain's last final block on. So a chain whose
 //! members have never agreed, or on which this node differs, keeps all blocks for a recommit.
 
-use quorate_ledger::ids::{BlockId, GroupId};
+use quorate_ledger::encoding::ids::{BlockId, GroupId};
 use quorate_ledger::parallel::Title;
 use quorate_replica::blocks::api::CommandError;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use quorate_consensus::core::{Durable as _, Record};
 use quorate_consensus::image::Saver;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
 use quorate_replica::incident::{Form, copy_segment};
 use quorate_storage::disk::RealDisk;
 use quorate_storage::store::{GroupStore, Options};
@@ -250,7 +250,7 @@ fn the_ring_names_what_the_ledger_has_and_a_copy_has_it_again() {
 
 #[test]
 fn a_snapshot_does_not_wait_for_a_block() {
-    let snapshot = quorate_ledger::blob::Blob::from(&random(1)[..]);
+    let snapshot = quorate_ledger::state::blob::Blob::from(&random(1)[..]);
     let snapshot = Entry { kind: Kind::Causes, image: Saver::of(&snapshot) };
     let mut batch = Batch::default();
     batch.extend(vec![snapshot, causes(&random(2))], Some(Vec::new()));

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use quorate_client::answers::kv::{BlockRange, TransactionStatus};
-use quorate_ledger::block::{Block, Item};
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::chain::block::{Block, Item};
+use quorate_ledger::chain::map_write::read_map_writes;
+use quorate_ledger::chain::result::{Breach, Reason, TrxResult};
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::MapWriteOp;
 use quorate_ledger::proofs::ProvedItem;
-use quorate_ledger::proto::MapWriteOp;
-use quorate_ledger::result::{Breach, Reason, TrxResult};
-use quorate_ledger::trx::read_map_writes;
 use quorate_replica::blocks::query::progress::Progress;
 use quorate_replica::executor::writers::authority;
 use quorate_replica::kv::{Op, Wait};

@@ -4,13 +4,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_ledger::block::Block;
-use quorate_ledger::changes::{Before, BlockWrites};
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::number;
-use quorate_ledger::proto::{MapWrite, MapWriteOp};
-use quorate_ledger::state::Value;
-use quorate_ledger::state::entry::Version;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteOp};
+use quorate_ledger::state::write_log::{Before, BlockWrites};
+use quorate_ledger::state::{Value, number};
 use quorate_replica::kv::Op;
 use quorate_replica::kv::limits::MAX_RESULTS;
 
@@ -27,7 +26,7 @@ type Values<'a> = BTreeMap<Name<'a>, (Option<Value>, Option<Version>)>;
 
 /// The version of the values that the trx at a place of a block writes; `None` before block format 5.
 pub fn version(block: &Block, place: usize) -> Option<Version> {
-    let place = u32::try_from(place).ok().filter(|_| block.header.format().has_history())?;
+    let place = u32::try_from(place).ok().filter(|_| block.header.format().has_entries())?;
     Some(Version { block: block.header.id, place })
 }
 

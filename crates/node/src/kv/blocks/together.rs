@@ -3,11 +3,11 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use quorate_ledger::batch::MAX_ITEM_PAYLOAD;
-use quorate_ledger::govern::maps::RULES;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::{MapWrite, TrxType};
-use quorate_ledger::result::TrxResult;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::chain::trx::batch::MAX_ITEM_PAYLOAD;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{MapWrite, TrxType};
+use quorate_ledger::governance::maps::RULES;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::query::progress::Progress;
 use quorate_replica::kv::check_ops;

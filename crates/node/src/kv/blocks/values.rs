@@ -9,13 +9,13 @@ use std::sync::Arc;
 use prost::Message as _;
 use quorate_crypto::cipher::OVERHEAD;
 use quorate_crypto::recipient::{EncryptKey, EncryptPublicKey};
-use quorate_ledger::block::{Item, ItemForm};
-use quorate_ledger::group::Encryption;
-use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
-use quorate_ledger::sealed::{self, is_encrypted};
-use quorate_ledger::state::entry::Version;
-use quorate_ledger::state::{Maps as _, State, Value};
-use quorate_ledger::trx::{MAX_MAP_WRITES, MAX_TRX_DATA, read_map_writes};
+use quorate_ledger::chain::block::{Item, ItemForm};
+use quorate_ledger::chain::group::Encryption;
+use quorate_ledger::chain::map_write::{Version, read_map_writes};
+use quorate_ledger::chain::trx::{MAX_MAP_WRITES, MAX_TRX_DATA};
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
+use quorate_ledger::state::sealed::{self, is_encrypted};
+use quorate_ledger::state::{Maps as _, State, Value, entry};
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::kv::{Code, Op, read_state};
 
@@ -46,7 +46,7 @@ fn own_key(group: &Group) -> Option<&EncryptKey> {
 }
 
 fn plaintext<'a>(group: &Group, map: &str, key: &[u8], stored: &'a [u8]) -> Option<Cow<'a, [u8]>> {
-    sealed::open_stored(&group.key_ring(), own_key(group), map, key, stored)
+    entry::open_stored(&group.key_ring(), own_key(group), map, key, stored)
 }
 
 /// Decrypts a stored value with the keys of this node.

@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use quorate_ledger::ccf::maps::is_reserved;
-use quorate_ledger::cft::stamp::Stamp;
+use quorate_ledger::service::ccf::maps::is_reserved;
+use quorate_ledger::service::stamp::Stamp;
 use quorate_replica::api::QueryError;
 use quorate_replica::kv::{Code, Error};
 

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use quorate_ledger::block::BlockHeader;
-use quorate_ledger::heads::Heads;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::proofs::proof::{Claim, Goal};
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::heads::Heads;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::proofs::anchored::{Claim, Goal};
 use quorate_replica::blocks::query::prover::Draft;
 use tokio::time::Instant;
 
@@ -27,7 +27,7 @@ pub async fn prove_at(
     nonce: Option<[u8; 32]>,
 ) -> Result<(Proven, Option<Heads>), Unproved> {
     let format = group.read(|ledger| Ok(ledger.view()?.format)).await?;
-    if !format.has_history() {
+    if !format.proves_history() {
         return Err(ProveError::OldFormat(format).into());
     }
     for _ in 0..ATTEMPTS {

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use quorate_client::answers::own::MainPart;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::govern::maps::RULES;
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::chain::result::{Breach, TrxResult};
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{MapWrite, ParallelPart};
+use quorate_ledger::governance::maps::RULES;
 use quorate_ledger::parallel::Title;
 use quorate_ledger::parallel::derive::{MainBlock, Terms};
-use quorate_ledger::proto::{MapWrite, ParallelPart};
-use quorate_ledger::result::{Breach, TrxResult};
 use quorate_ledger::state::State;
-use quorate_ledger::trx::Sender;
 use quorate_replica::executor::parallel::terms::Past;
 use quorate_replica::executor::parallel::{discarded, final_height};
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::state::Value;
-use quorate_ledger::state::entry::Version;
 use quorate_replica::kv::limits::MAX_RESULTS;
 
 use crate::limits::MAX_PAST_CANDIDATES;

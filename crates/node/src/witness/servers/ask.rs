@@ -6,8 +6,10 @@
 use std::time::Duration;
 
 use quorate_client::http::{http_client, innermost};
-use quorate_ledger::limits::MAX_NOTE;
-use quorate_ledger::tlog::{Note, SignatureLine, Submission, VerifierKey, size_in_conflict};
+use quorate_ledger::encoding::limits::MAX_NOTE;
+use quorate_ledger::proofs::tlog::{
+    Note, SignatureLine, Submission, VerifierKey, size_in_conflict,
+};
 use reqwest::redirect::Policy;
 use reqwest::{StatusCode, Url};
 

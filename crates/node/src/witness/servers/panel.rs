@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use quorate_client::answers::own::{Witness, WitnessRecord};
 use quorate_client::calls::ledger::Cosignatures;
-use quorate_ledger::ids::{BlockId, GroupId};
-use quorate_ledger::tlog::{Note, SignatureLine, TreeHead, VerifierKey};
+use quorate_ledger::encoding::ids::{BlockId, GroupId};
+use quorate_ledger::proofs::tlog::{Note, SignatureLine, TreeHead, VerifierKey};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -175,7 +175,7 @@ impl Panel {
 mod tests {
     use quorate_crypto::ed25519::SecretKey;
     use quorate_crypto::hash::sha256;
-    use quorate_ledger::tlog::{Checkpoint, KeyKind, NoteSigner};
+    use quorate_ledger::proofs::tlog::{Checkpoint, KeyKind, NoteSigner};
 
     use super::*;
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::tlog::{Checkpoint, SignatureLine, VerifierKey, origin_of};
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::proofs::tlog::{Checkpoint, SignatureLine, VerifierKey, origin_of};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 

@@ -2,10 +2,10 @@
 
 use prost::Message as _;
 use quorate_crypto::cipher::COMMITTED_OVERHEAD;
-use quorate_ledger::batch::{BatchDraft, BatchError, BatchTag, MAX_BATCH_ITEMS};
-use quorate_ledger::ids::{Day, TrxId};
-use quorate_ledger::keyring::Generations as _;
-use quorate_ledger::trx::{self, TrxType};
+use quorate_ledger::chain::generation::Generations as _;
+use quorate_ledger::chain::trx::batch::{BatchDraft, BatchError, BatchTag, MAX_BATCH_ITEMS};
+use quorate_ledger::chain::trx::{self, TrxType};
+use quorate_ledger::encoding::ids::{Day, TrxId};
 use rand_core::CryptoRng;
 
 use super::Author;

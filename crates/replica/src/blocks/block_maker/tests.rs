@@ -2,8 +2,8 @@
 
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::proto::Trx;
-use quorate_ledger::view::{Producer, Protocol};
+use quorate_ledger::chain::view::{Producer, Protocol};
+use quorate_ledger::encoding::proto::Trx;
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;
 

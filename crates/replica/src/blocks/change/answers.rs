@@ -8,7 +8,7 @@
 use quorate_consensus::core::Time;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::proto::{ChangeConsensusResult, ChangeConsensusResultBundle};
+use quorate_ledger::encoding::proto::{ChangeConsensusResult, ChangeConsensusResultBundle};
 
 use super::Change;
 use super::round::Round;

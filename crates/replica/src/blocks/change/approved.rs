@@ -3,9 +3,9 @@
 use quorate_consensus::trace::Trace;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::change::signer_in;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::ChangeConsensusReq;
+use quorate_ledger::chain::consensus_change::signer_in;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::ChangeConsensusReq;
 use uuid::Uuid;
 
 use super::owner::{Wish, fresh_uuid};
@@ -31,7 +31,7 @@ impl<'a> ChangeContext<'a> {
     /// Whether the owners stand behind a request, if its [signer](Self::signer) has signed it.
     #[must_use]
     pub fn allows(&self, request: &ChangeConsensusReq) -> bool {
-        !self.format.has_history()
+        !self.format.has_governance()
             || self.pooled.contains(request)
             || self.authority().allows(request, self.time)
     }
@@ -67,7 +67,7 @@ impl<G: KeyGeneration> Change<G> {
     /// Begins the last approved change, if this member has signed its request.
     pub(super) fn begin_approved(&mut self, turn: &mut StepContext<'_, '_>) {
         let ctx = turn.ctx;
-        if !ctx.format.has_history() {
+        if !ctx.format.has_governance() {
             return;
         }
         let last = ctx.pooled.last().cloned().or_else(|| ctx.authority().approved(ctx.time));

@@ -1,6 +1,6 @@
 //! The messages between participants of a consensus change, and their encoding.
 //!
-//! The encoding is the canonical one of [`quorate_ledger::codec`]: a version byte, a byte for the
+//! The encoding is the canonical one of [`quorate_ledger::encoding::codec`]: a version byte, a byte for the
 //! variant, and the fields. A message travels in a frame signed by the sender's member key. It has
 //! no signatures of its own besides those inside the request.
 
@@ -9,8 +9,8 @@ use quorate_consensus::honeybadger::ProofMessage;
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::view::ViewPublicKey;
-use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
-use quorate_ledger::proto::ChangeConsensusReq;
+use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use quorate_ledger::encoding::proto::ChangeConsensusReq;
 
 use super::limits::{MAX_ACK, MAX_DEALING, MAX_REQUEST};
 use super::motion::Motion;

@@ -80,15 +80,15 @@ use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::EncryptKey;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::change::ChangeResult;
-use quorate_ledger::format::Format;
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::{GroupId, TrxId};
-use quorate_ledger::proto::{
+use quorate_ledger::chain::consensus_change::ChangeResult;
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{GroupId, TrxId};
+use quorate_ledger::encoding::proto::{
     ChangeConsensusReq, ChangeConsensusResult, ChangeConsensusResultBundle,
 };
 use quorate_ledger::state::State;
-use quorate_ledger::view::View;
 
 pub use message::ChangeMessage;
 pub use owner::Wish;
@@ -393,7 +393,7 @@ impl<G: KeyGeneration> Change<G> {
         let (_, round) = self.rounds.last_key_value()?;
         let contract = round.checked.contract;
         let waits = round.is_running() && !round.responded();
-        (waits && contract.format.is_some_and(Format::has_history)).then_some(contract.blanked)
+        (waits && contract.format.is_some_and(Format::proves_history)).then_some(contract.blanked)
     }
 
     /// Does what has become due with time, or with another state or other approvals.

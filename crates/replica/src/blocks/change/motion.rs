@@ -6,12 +6,12 @@ use std::sync::Arc;
 use quorate_consensus::image::{Image, ImageError, Loader, Saver};
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Takeover;
-use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
-use quorate_ledger::limits::MAX_COMMITTEE;
-use quorate_ledger::proto::ChangeConsensusReq;
-use quorate_ledger::view::View;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Takeover;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use quorate_ledger::encoding::limits::MAX_COMMITTEE;
+use quorate_ledger::encoding::proto::ChangeConsensusReq;
 
 use super::limits::MAX_REQUEST;
 use crate::fields::read_ascending;

@@ -21,9 +21,9 @@ use std::sync::Arc;
 use quorate_consensus::core::{Record, Step, Time, Topic};
 use quorate_consensus::image::Image;
 use quorate_crypto::keygen::Dealing;
-use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::{ChangeConsensusReq, ChangeConsensusResultBundle};
+use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{ChangeConsensusReq, ChangeConsensusResultBundle};
 
 use super::limits::{MAX_BUNDLE, MAX_DEALING, MAX_REQUEST};
 
@@ -166,7 +166,7 @@ pub(super) fn erase_strays<M, O>(
 /// The encoding of a dealing, in the vault and inside the sealed message.
 pub(super) fn write_dealing(dealing: &Dealing) -> Vec<u8> {
     let mut writer = Writer::new();
-    writer.u8(quorate_ledger::codec::VERSION);
+    writer.u8(quorate_ledger::encoding::codec::VERSION);
     writer.bytes(&dealing.commitment);
     writer.bytes(&dealing.evaluation);
     writer.finish()
@@ -175,7 +175,7 @@ pub(super) fn write_dealing(dealing: &Dealing) -> Vec<u8> {
 /// Reads what [`write_dealing`] has written.
 pub(super) fn read_dealing(bytes: &[u8]) -> Option<Dealing> {
     let mut reader = Reader::new(bytes);
-    if reader.u8().ok()? != quorate_ledger::codec::VERSION {
+    if reader.u8().ok()? != quorate_ledger::encoding::codec::VERSION {
         return None;
     }
     let commitment = reader.bytes("commitment", MAX_DEALING).ok()?.to_vec();

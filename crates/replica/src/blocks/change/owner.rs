@@ -6,13 +6,15 @@ use quorate_consensus::limits::MAX_COMMITTEE;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::change::{ChangeParams, ChangeResult, Contract, MAX_NUMBER, build_request};
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::format::Format;
-use quorate_ledger::govern;
-use quorate_ledger::ids::{Epoch, TrxId};
-use quorate_ledger::proto::{ChangeConsensusReq, ChangeConsensusResp};
-use quorate_ledger::view::{Protocol, View};
+use quorate_ledger::chain::consensus_change::{
+    ChangeParams, ChangeResult, Contract, MAX_NUMBER, build_request,
+};
+use quorate_ledger::chain::view::{Protocol, View};
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{Epoch, TrxId};
+use quorate_ledger::encoding::proto::{ChangeConsensusReq, ChangeConsensusResp};
+use quorate_ledger::governance;
 use rand_core::Rng as _;
 use uuid::Uuid;
 
@@ -96,7 +98,7 @@ impl<G: KeyGeneration> Change<G> {
         let unsettled = self.rounds.values().filter(|round| round.settled.is_none()).count();
         let newest = self.rounds.last_key_value().map_or(0, |(nonce, _)| *nonce);
         let last =
-            if ctx.format.has_history() { authority.floor() + NONCE_WINDOW } else { u64::MAX };
+            if ctx.format.has_governance() { authority.floor() + NONCE_WINDOW } else { u64::MAX };
         if unsettled >= MAX_OWNER_UNSETTLED || newest >= last {
             return Err(CommandError::ChangesWait(unsettled));
         }
@@ -122,7 +124,7 @@ impl<G: KeyGeneration> Change<G> {
         req_id: Uuid,
     ) -> Result<ChangeConsensusReq, CommandError> {
         // A participant that is behind does not know the format in force, and would name format 4.
-        let in_force = Some(self.format_to_come(ctx)).filter(|format| format.has_history());
+        let in_force = Some(self.format_to_come(ctx)).filter(|format| format.proves_history());
         let params = ChangeParams {
             req_id,
             group: ctx.group,
@@ -228,7 +230,7 @@ impl<G: KeyGeneration> Change<G> {
                 turn.step.output(ChangeOutput::Publish { trx_id: *trx_id, bundle: bundle.clone() });
             }
             let is_alone = || turn.ctx.authority().acts_alone(&turn.ctx.member.public());
-            if !turn.ctx.format.has_history() || (bundle.is_success() && is_alone()) {
+            if !turn.ctx.format.has_governance() || (bundle.is_success() && is_alone()) {
                 return;
             }
         }
@@ -248,8 +250,8 @@ fn check_producers(
         return invalid("producer pubkey should be unique".to_owned());
     }
     for producer in producers {
-        if !govern::may_order(ctx.state, producer) {
-            let name = govern::name_of(ctx.state, &producer.address());
+        if !governance::may_order(ctx.state, producer) {
+            let name = governance::name_of(ctx.state, &producer.address());
             let name = name.unwrap_or_else(|| producer.to_string());
             return invalid(format!(
                 "producer <{name}> was removed, or is no partner of this closed group"
@@ -269,7 +271,8 @@ fn check_contract(ctx: &ChangeContext<'_>, contract: Contract) -> Result<(), Com
     {
         return Err(CommandError::Protocol(protocol.name().to_owned()));
     }
-    let upgrades = contract.format.is_some_and(Format::has_history) && !ctx.format.has_history();
+    let upgrades =
+        contract.format.is_some_and(Format::proves_history) && !ctx.format.proves_history();
     if contract.blanked > 0 && !upgrades {
         let why = "only the upgrade to block format 5 can leave old blocks out of the history";
         return Err(CommandError::Invalid(why.to_owned()));

@@ -1,4 +1,4 @@
-//! What connects a change with the ledger. [`quorate_ledger::change`] checks requests, responses,
+//! What connects a change with the ledger. [`quorate_ledger::chain::consensus_change`] checks requests, responses,
 //! proofs and results; announcements and known results come from the state.
 
 use std::collections::BTreeMap;
@@ -10,18 +10,18 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::recipient::EncryptPublicKey;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewPublicKey;
-use quorate_ledger::change::{
+use quorate_ledger::chain::consensus_change::{
     self, ChangeError, ChangeResult, Contract, MAX_DEALER_LOG, VerifiedRequest,
 };
-use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
-use quorate_ledger::format::Format;
-use quorate_ledger::govern;
-use quorate_ledger::ids::ViewNumber;
-use quorate_ledger::proto::{
+use quorate_ledger::chain::trx::MAX_CONSENSUS_DATA;
+use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::ViewNumber;
+use quorate_ledger::encoding::proto::{
     ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResultBundle, KeyMaterial,
 };
+use quorate_ledger::governance;
 use quorate_ledger::state::State;
-use quorate_ledger::trx::MAX_CONSENSUS_DATA;
 
 use super::limits::{MAX_REQUEST, MIN_EPOCH_TICK, MIN_TICK_COUNT, MIN_TICK_LENGTH};
 use super::owner::fresh_uuid;
@@ -43,7 +43,7 @@ pub(super) fn check_request(
     ctx: &ChangeContext<'_>,
     request: &ChangeConsensusReq,
 ) -> Result<VerifiedRequest, String> {
-    let checked = change::verify_request(request, &ctx.signer(request), ctx.group)
+    let checked = consensus_change::verify_request(request, &ctx.signer(request), ctx.group)
         .map_err(|error| error.to_string())?;
     let long_enough = checked.agreement_tick_length_ms >= MIN_TICK_LENGTH
         && checked.agreement_tick_count >= MIN_TICK_COUNT
@@ -67,7 +67,7 @@ pub(super) fn respond(
     let id = claim.response_id(fresh_uuid(turn.env));
     let material =
         material.map(|(key, dealer_log)| KeyMaterial { view_key: key.0.to_vec(), dealer_log });
-    change::build_response(turn.ctx.member, id, request, material)
+    consensus_change::build_response(turn.ctx.member, id, request, material)
 }
 
 /// A proof: the request and a participant's response to it.
@@ -108,7 +108,7 @@ fn read(
     if proof.request != *request {
         return Err(ChangeError::OtherRequest(*participant).to_string());
     }
-    let answer = change::verify_response(&proof.response, request, checked);
+    let answer = consensus_change::verify_response(&proof.response, request, checked);
     if answer.map_err(|error| error.to_string())? != *participant {
         return Err("the response of somebody else".to_owned());
     }
@@ -146,11 +146,11 @@ fn makes_view<G: KeyGeneration>(
     request: &ChangeConsensusReq,
     responses: &[ChangeConsensusResp],
 ) -> Result<(), String> {
-    let bundle = change::build_bundle(ChangeResult::Success, request, responses.to_vec());
+    let bundle = consensus_change::build_bundle(ChangeResult::Success, request, responses.to_vec());
     if !fits(&bundle) {
         return Err("the responses are too large for a block".to_owned());
     }
-    let verified = change::verify_bundle(&bundle, &ctx.signer(request), ctx.group)
+    let verified = consensus_change::verify_bundle(&bundle, &ctx.signer(request), ctx.group)
         .map_err(|error| error.to_string())?;
     verified.format(ctx.format).map_err(|error| error.to_string())?;
     let context = verified.request.keygen_context();
@@ -168,7 +168,7 @@ pub(super) fn format_after(
     if !bundle.is_success() {
         return format;
     }
-    let change = change::verify_bundle(bundle, &ctx.member.public(), ctx.group);
+    let change = consensus_change::verify_bundle(bundle, &ctx.member.public(), ctx.group);
     change.and_then(|change| change.format(format)).unwrap_or(format)
 }
 
@@ -184,7 +184,7 @@ pub(super) fn bundle(
     mut responses: Vec<ChangeConsensusResp>,
 ) -> ChangeConsensusResultBundle {
     loop {
-        let bundle = change::build_bundle(result, request, responses.clone());
+        let bundle = consensus_change::build_bundle(result, request, responses.clone());
         if fits(&bundle) || responses.pop().is_none() {
             return bundle;
         }
@@ -212,7 +212,7 @@ pub(super) fn encrypt_key(
     ctx: &ChangeContext<'_>,
     member: &MemberPublicKey,
 ) -> Option<EncryptPublicKey> {
-    if let Some(admitted) = govern::member_by_key(ctx.state, member) {
+    if let Some(admitted) = governance::member_by_key(ctx.state, member) {
         return admitted.encrypt_key;
     }
     let item = executor::announced_producer(ctx.state, member)

@@ -17,10 +17,12 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::recipient;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewPublicKey;
-use quorate_ledger::change::VerifiedRequest;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::{ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResultBundle};
+use quorate_ledger::chain::consensus_change::VerifiedRequest;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{
+    ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResultBundle,
+};
 use rand_core::Rng as _;
 
 use super::attempt::Attempt;
@@ -406,7 +408,7 @@ impl<G: KeyGeneration> Round<G> {
     fn respond(&mut self, turn: &mut StepContext<'_, '_>) {
         let (ctx, contract) = (turn.ctx, self.checked.contract);
         let upgrades =
-            contract.claim(ctx.knows, ctx.format).has_history() && !ctx.format.has_history();
+            contract.claim(ctx.knows, ctx.format).proves_history() && !ctx.format.proves_history();
         if self.response.is_some() || (upgrades && ctx.history != Some(contract.blanked)) {
             return;
         }

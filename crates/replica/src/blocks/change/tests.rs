@@ -10,11 +10,15 @@ use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::view::{ViewKey, ViewPublicKey};
-use quorate_ledger::change::{ChangeParams, ChangeResult, Contract, build_request};
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::{ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResult};
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::consensus_change::{
+    ChangeParams, ChangeResult, Contract, build_request,
+};
+use quorate_ledger::chain::view::Protocol;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{
+    ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResult,
+};
 use quorate_testbed::keyed::StrictGeneration as Hashed;
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;

@@ -2,11 +2,10 @@
 
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::recipient::EncryptPublicKey;
-use quorate_ledger::govern::{self, Act, Coverage, Invitation, Member, Owners, Role};
-use quorate_ledger::keyring;
-use quorate_ledger::result::Reason;
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::governance::{self, Act, Coverage, Invitation, Member, Owners, Role, keys};
 use quorate_ledger::state::State;
-use quorate_ledger::view::View;
 
 use super::{Admission, Intent, owners_act};
 use crate::blocks::api::CommandError;
@@ -82,8 +81,8 @@ impl Planner<'_> {
             }
             // The removal is not complete while its key waits, so the owners can repeat it with another one.
             Intent::Remove(key)
-                if govern::is_removed(self.state, &key.address())
-                    && keyring::waiting_generation(self.state).is_some() =>
+                if governance::is_removed(self.state, &key.address())
+                    && keys::waiting_generation(self.state).is_some() =>
             {
                 Plan { needs_key: true, ..Plan::default() }
             }
@@ -96,7 +95,7 @@ impl Planner<'_> {
                 }
                 let mut producers = self.view.producers.iter().map(|one| one.member);
                 if let Some(other) =
-                    producers.find(|it| govern::standing(self.state, &it.address()).is_none())
+                    producers.find(|it| governance::standing(self.state, &it.address()).is_none())
                 {
                     let why = format!(
                         "the producer {other} is no member, so it could not get the new group key, and the removed \
@@ -109,7 +108,7 @@ impl Planner<'_> {
             Intent::Close(admissions) => self.close(admissions)?,
             Intent::Quota { member, bytes } => {
                 let account = member.map(|key| key.address());
-                if account.is_some_and(|own| govern::account(self.state, &own) != own) {
+                if account.is_some_and(|own| governance::account(self.state, &own) != own) {
                     let why = "an application has no quota of its own: its sponsor pays";
                     return Err(impossible(Reason::InvalidAct, why));
                 }
@@ -127,7 +126,7 @@ impl Planner<'_> {
 
     /// A member that was not removed.
     fn member(&self, key: &MemberPublicKey) -> Result<Member, CommandError> {
-        let member = govern::member_by_key(self.state, key).filter(|one| one.removed.is_none());
+        let member = governance::member_by_key(self.state, key).filter(|one| one.removed.is_none());
         member.ok_or_else(|| impossible(Reason::NoSuchMember, format!("{key} is no member")))
     }
 
@@ -136,7 +135,8 @@ impl Planner<'_> {
             let item = announced_user(self.state, &key).or(announced_producer(self.state, &key));
             item?.content?.encrypt_pubkey.parse().ok()
         };
-        let known = govern::member_by_key(self.state, &key).and_then(|member| member.encrypt_key);
+        let known =
+            governance::member_by_key(self.state, &key).and_then(|member| member.encrypt_key);
         let encrypt_key = (key == self.own.0).then_some(self.own.1).or(known).or_else(announced);
         let encrypt_key = encrypt_key.ok_or_else(|| {
             impossible(Reason::NotAnnounced, format!("{key} has announced no encryption key"))
@@ -149,7 +149,7 @@ impl Planner<'_> {
         let (key, is_partner) = (member.key, member.role == Role::Partner);
         let was_partner = self.member(&key).is_ok_and(|before| before.role == Role::Partner);
         let mut plan = Plan::from(Act::Admit(member));
-        if !govern::is_closed(self.state) || is_partner == was_partner {
+        if !governance::is_closed(self.state) || is_partner == was_partner {
             return Ok(plan);
         }
         let next = if is_partner {
@@ -186,5 +186,8 @@ impl Planner<'_> {
 }
 
 fn too_many_owners() -> CommandError {
-    impossible(Reason::TooManyMembers, format!("a group has 1 to {} owners", govern::MAX_OWNERS))
+    impossible(
+        Reason::TooManyMembers,
+        format!("a group has 1 to {} owners", governance::MAX_OWNERS),
+    )
 }

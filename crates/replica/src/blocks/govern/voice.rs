@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
-use quorate_ledger::govern::{
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::governance::{
     Act, Draft, MAX_OWNERS, Message, Owners, Proposal, Record, Status, Verdict, Vote,
 };
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::result::Reason;
 use quorate_ledger::state::State;
 
 use super::{Manner, Terms};

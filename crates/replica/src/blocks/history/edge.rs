@@ -5,9 +5,9 @@ use std::sync::Arc;
 use quorate_consensus::core::{Record, TileId};
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
-use quorate_ledger::history::Frontier;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::chain::history::Frontier;
+use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::BlockId;
 
 use super::{LEVELS, Tile, WIDTH, edge_tiles};
 

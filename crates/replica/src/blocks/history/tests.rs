@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_consensus::core::Durable as _;
 use quorate_crypto::hash::sha256;
-use quorate_ledger::history::{History, Subtrees as _};
+use quorate_ledger::chain::history::{History, Subtrees as _};
 
 use super::*;
 use crate::testing::MemoryJournal;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Journal, TileId};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::codec::{Canonical as _, Reader};
-use quorate_ledger::history::Subtrees;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::chain::history::Subtrees;
+use quorate_ledger::encoding::codec::{Canonical as _, Reader};
+use quorate_ledger::encoding::ids::BlockId;
 
 use super::{Edge, HEIGHT, Tile, WIDTH, full_tiles};
 

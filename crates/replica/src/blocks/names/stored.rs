@@ -9,10 +9,10 @@ use quorate_consensus::image::Image;
 use quorate_consensus::limits::PAST_EPOCHS;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::codec::{CodecError, Reader, Writer};
-use quorate_ledger::ids::{Epoch, ViewNumber};
+use quorate_ledger::chain::trx::MAX_TRX;
+use quorate_ledger::encoding::codec::{CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::{Epoch, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::trx::MAX_TRX;
 
 use super::Instance;
 use crate::executor::CheckedTrx;

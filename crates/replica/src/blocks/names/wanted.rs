@@ -8,7 +8,7 @@ use quorate_consensus::evidence::{Evidence, Fault};
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 
 use super::Instance;
 use crate::executor::CheckedTrx;

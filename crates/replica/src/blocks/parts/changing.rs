@@ -16,11 +16,11 @@ use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::format::Format;
-use quorate_ledger::govern;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::{ChangeConsensusReq, ChangeConsensusResultBundle};
-use quorate_ledger::view::View;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{ChangeConsensusReq, ChangeConsensusResultBundle};
+use quorate_ledger::governance;
 
 use super::ledger::Chain;
 use super::local::Local;
@@ -201,7 +201,7 @@ impl<C: Core> Changing<C> {
         let elected = elected.into_iter().flat_map(|elected| elected.committee);
         let mut producers: Vec<_> = view.producers.iter().map(|producer| producer.member).collect();
         producers.extend(elected.filter(|member| view.index_of(member).is_none()));
-        producers.retain(|member| member != leaving && govern::may_order(&chain.state, member));
+        producers.retain(|member| member != leaving && governance::may_order(&chain.state, member));
         if producers.is_empty() {
             producers.push(cx.local.me());
         }

@@ -9,9 +9,9 @@ use quorate_crypto::keygen::{KeyGeneration, KeygenError};
 use quorate_crypto::member::recover_eth_address;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::proto::KeyMaterial;
-use quorate_ledger::{announce, change};
+use quorate_ledger::chain::group::GenesisDocuments;
+use quorate_ledger::chain::{announce, consensus_change};
+use quorate_ledger::encoding::proto::KeyMaterial;
 use rand_core::Rng as _;
 
 use super::fresh_uuid;
@@ -31,9 +31,14 @@ pub(crate) fn create<G: KeyGeneration>(
     let encrypt_pubkey = config.encrypt.public().to_string();
     let announce = announce::build_owner(owner, group, &encrypt_pubkey);
     let protocol = config.descriptor.consensus;
-    let request =
-        change::genesis_request(owner, group, fresh_uuid(env), protocol, config.genesis_format);
-    let verified = change::verify_request(&request, &owner.public(), group)
+    let request = consensus_change::genesis_request(
+        owner,
+        group,
+        fresh_uuid(env),
+        protocol,
+        config.genesis_format,
+    );
+    let verified = consensus_change::verify_request(&request, &owner.public(), group)
         .map_err(|error| OpenError::Documents(error.to_string()))?;
     let view_key = ViewKey::generate(&mut env.rng);
     let mut seed = [0; 32];
@@ -41,7 +46,7 @@ pub(crate) fn create<G: KeyGeneration>(
     let (log, keys) = deal_alone::<G>(&verified.keygen_context(), &view_key, seed)
         .map_err(|error| OpenError::Documents(error.to_string()))?;
     let material = KeyMaterial { view_key: view_key.public().0.to_vec(), dealer_log: log };
-    let bundle = change::genesis_bundle(owner, &request, fresh_uuid(env), material);
+    let bundle = consensus_change::genesis_bundle(owner, &request, fresh_uuid(env), material);
     let documents = GenesisDocuments::sign::<G>(owner, &config.descriptor, announce, bundle)
         .map_err(|error| OpenError::Documents(error.to_string()))?;
     Ok((documents, (view_key, keys)))

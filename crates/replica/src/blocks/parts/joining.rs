@@ -21,10 +21,10 @@ use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::audience::{Audience, Credential};
-use quorate_ledger::block::Block;
-use quorate_ledger::govern::{self, Member, maps};
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::governance::audience::{Audience, Credential};
+use quorate_ledger::governance::{self, Member, maps};
 use quorate_ledger::state::WriteSet;
 use quorate_ledger::state::entry::CHARTER;
 
@@ -94,8 +94,9 @@ pub(crate) struct Joining {
 /// DOR-1.
 fn audience_of(chain: &Chain) -> Audience {
     let state = &chain.state;
-    if govern::is_closed(state) {
-        let members = govern::members(state).filter(Member::holds_keys).map(|member| member.key);
+    if governance::is_closed(state) {
+        let members =
+            governance::members(state).filter(Member::holds_keys).map(|member| member.key);
         let producers = chain.view().producers.iter().map(|producer| producer.member);
         Audience::Members(Arc::new(members.chain(producers).collect()))
     } else if chain.documents.charter.is_some() || state.get(maps::GROUP, CHARTER).is_some() {
@@ -222,7 +223,9 @@ impl Joining {
             return;
         }
         let packet = match credential {
-            _ if matches!(inbound, Inbound::FetchGenesis) && !govern::is_closed(&chain.state) => {
+            _ if matches!(inbound, Inbound::FetchGenesis)
+                && !governance::is_closed(&chain.state) =>
+            {
                 wire::encode_genesis(&group, &chain.documents)
             }
             _ if is_ahead && may_be_new => wire::encode_fetch_blocks(&group, next, FETCH_START),

@@ -17,11 +17,13 @@ use quorate_consensus::core::Record;
 use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::cipher::commit;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::govern::{self, Act, Message, Verdict, Vote};
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::keyring::{self, Generation, Generations as _, KeyRing, WrapError};
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::chain::generation::{Generation, Generations as _};
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::governance::keys::{self, WrapError};
+use quorate_ledger::governance::{self, Act, Message, Verdict, Vote};
 
 use super::Out;
 use super::ledger::Chain;
@@ -110,8 +112,8 @@ fn to_confirm(local: &Local, chain: &Chain) -> Option<Generation> {
     let key = chain.keys.committed(generation)?;
     let producers = chain.view().producers.iter().map(|producer| producer.member);
     let staying: Vec<_> =
-        producers.filter(|key| !govern::is_removed(&chain.state, &key.address())).collect();
-    let is_awaited = keyring::awaited(&chain.state, &staying).contains(&local.me());
+        producers.filter(|key| !governance::is_removed(&chain.state, &key.address())).collect();
+    let is_awaited = keys::awaited(&chain.state, &staying).contains(&local.me());
     (is_awaited && chain.keys.used().all(|(.., used)| used != key)).then_some(generation)
 }
 
@@ -140,10 +142,12 @@ pub(super) fn check_wraps(
     let message = payload.flatten().and_then(|(_, payload)| Message::from_bytes(&payload).ok());
     let (proposal, votes) = match message {
         Some(Message::Propose { proposal, votes }) => (*proposal, votes),
-        Some(Message::Vote { proposal, vote }) => match govern::proposal(&chain.state, &proposal) {
-            Some(record) => (record.proposal, vec![vote]),
-            None => return Ok(()),
-        },
+        Some(Message::Vote { proposal, vote }) => {
+            match governance::proposal(&chain.state, &proposal) {
+                Some(record) => (record.proposal, vec![vote]),
+                None => return Ok(()),
+            }
+        }
         _ => return Ok(()),
     };
     let own = local.me();
@@ -155,7 +159,7 @@ pub(super) fn check_wraps(
         let Act::NewKey { generation, key } = act else { continue };
         let is_used = chain.keys.used().any(|(.., used)| commit(used) == key.commitment);
         let why = match key.open(Generation(*generation), &local.config.recipient()) {
-            _ if is_used && *generation > govern::newest_generation(&chain.state) => {
+            _ if is_used && *generation > governance::newest_generation(&chain.state) => {
                 "the group has used it before".to_owned()
             }
             // The rules refuse a generation that leaves out a member who remains.

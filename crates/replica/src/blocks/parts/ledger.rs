@@ -20,18 +20,22 @@ use quorate_consensus::core::{BlockTrxIds, Journal, Record, Topic};
 use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::{Block, BlockHeader};
-use quorate_ledger::certificate::{Certificate, Takeover};
-use quorate_ledger::changes::{BlockWrites, SentValues, WriteLog};
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
-use quorate_ledger::keyring::{GENERATIONS, Generation, KEYS, KeyRing, Wrap};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::{Certificate, Takeover};
+use quorate_ledger::chain::generation::Generation;
+use quorate_ledger::chain::group::GenesisDocuments;
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::keyring::{KeyRing, Wrap};
+use quorate_ledger::chain::view::View;
+use quorate_ledger::chain::view_chain::Link;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{BlockId, Epoch, TrxId, ViewNumber};
+use quorate_ledger::governance::maps::{GENERATIONS, KEYS};
 use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::proofs::link;
 use quorate_ledger::state::file::StateFiles;
+use quorate_ledger::state::write_log::{BlockWrites, SentValues, WriteLog};
 use quorate_ledger::state::{NotWritten, Reversal, State, StateTree, WriteSet, WrongState};
-use quorate_ledger::summary;
-use quorate_ledger::view::{Link, View};
 
 use super::Out;
 use super::genesis::genesis_note;
@@ -85,7 +89,7 @@ pub(crate) struct Chain {
 impl Chain {
     /// The accounts that share pool and proposals; `None` before block format 5.
     pub(crate) fn accounts(&self) -> Option<Accounts<'_>> {
-        self.view().format.has_history().then(|| Accounts::new(&self.state))
+        self.view().format.orders_fairly().then(|| Accounts::new(&self.state))
     }
 
     /// The view in force.
@@ -95,13 +99,14 @@ impl Chain {
 
     /// Whether the owners can end the view in force by a takeover.
     pub(crate) fn allows_takeover(&self) -> bool {
-        self.view().format.has_history() && Takeover::is_possible(self.view().producers.len())
+        self.view().format.has_full_quorum() && Takeover::is_possible(self.view().producers.len())
     }
 
     /// Keeps the certificate of the head, on which a takeover may have to build.
     fn keep_certificate(&mut self, certificate: &Certificate) {
-        let has_history = self.header.as_ref().is_some_and(|head| head.format().has_history());
-        self.certificate = has_history.then(|| Arc::new(certificate.clone()));
+        let has_full_quorum =
+            self.header.as_ref().is_some_and(|head| head.format().has_full_quorum());
+        self.certificate = has_full_quorum.then(|| Arc::new(certificate.clone()));
     }
 
     /// The first epoch whose outcome is not in the ledger.
@@ -289,7 +294,7 @@ pub(crate) struct Ledger {
     files: Option<Arc<dyn StateFiles>>,
     /// The links that proofs have needed. Each has cost the reading of a block.
     #[unsaved]
-    summary_links: RefCell<BTreeMap<ViewNumber, summary::Link>>,
+    summary_links: RefCell<BTreeMap<ViewNumber, link::Link>>,
 }
 
 impl Ledger {
@@ -406,8 +411,8 @@ impl Ledger {
     pub(crate) fn summary_link<E>(
         &self,
         view: ViewNumber,
-        read: impl FnOnce() -> Result<summary::Link, E>,
-    ) -> Result<summary::Link, E> {
+        read: impl FnOnce() -> Result<link::Link, E>,
+    ) -> Result<link::Link, E> {
         if let Some(link) = self.summary_links.borrow().get(&view) {
             return Ok(link.clone());
         }

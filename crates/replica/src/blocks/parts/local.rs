@@ -6,16 +6,16 @@ use quorate_consensus::core::{Decision, Env, Journal, Time};
 use quorate_consensus::image::Image;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::block::Block;
-use quorate_ledger::changes::WriteLog;
-use quorate_ledger::govern::{self, Owners};
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::{BlockId, GroupId, TrxId};
-use quorate_ledger::keyring::Generation;
-use quorate_ledger::proto::{ChangeConsensusResultBundle, Trx};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::generation::Generation;
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::chain::trx::{self, TrxType};
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::{BlockId, GroupId, TrxId};
+use quorate_ledger::encoding::proto::{ChangeConsensusResultBundle, Trx};
+use quorate_ledger::governance::{self, Owners};
 use quorate_ledger::state::State;
-use quorate_ledger::trx::{self, TrxType};
-use quorate_ledger::view::View;
+use quorate_ledger::state::write_log::WriteLog;
 
 use super::ledger::{Chain, Ledger};
 use super::nanoseconds;
@@ -71,12 +71,12 @@ impl Local {
     }
 
     pub(crate) fn owners_in(&self, chain: &Chain) -> Owners {
-        govern::owners_or(&chain.state, &self.config.descriptor.owner)
+        governance::owners_or(&chain.state, &self.config.descriptor.owner)
     }
 
     /// The block that has removed a member, as far as this node's ledger goes.
     pub(crate) fn removal_of(&self, member: &MemberPublicKey) -> Option<BlockId> {
-        govern::standing(self.state()?, &member.address())?.removed
+        governance::standing(self.state()?, &member.address())?.removed
     }
 
     /// KEY-2: the generation without which this node executes no further block.

@@ -23,9 +23,9 @@ use quorate_consensus::core::{Journal, Record, Time, Topic};
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
-use quorate_ledger::block::Block;
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::proto::Trx;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::proto::Trx;
 
 use super::ledger::Ledger;
 use super::local::Local;

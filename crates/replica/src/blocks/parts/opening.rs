@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::keyring::Generation;
+use quorate_ledger::chain::generation::Generation;
+use quorate_ledger::encoding::ids::BlockId;
 
 /// Keys and contents of the notes of one topic.
 pub(crate) type Notes = Vec<(Vec<u8>, Arc<[u8]>)>;

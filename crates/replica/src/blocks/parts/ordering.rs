@@ -31,10 +31,10 @@ use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::certificate::{BlockVote, Certificate};
-use quorate_ledger::codec::{Canonical as _, Reader, Writer};
-use quorate_ledger::ids::{BlockId, Epoch, GroupId, ViewNumber};
-use quorate_ledger::view::View;
+use quorate_ledger::chain::certificate::{BlockVote, Certificate};
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::codec::{Canonical as _, Reader, Writer};
+use quorate_ledger::encoding::ids::{BlockId, Epoch, GroupId, ViewNumber};
 
 use super::Out;
 use super::ledger::Chain;
@@ -249,7 +249,7 @@ impl<C: Core> Ordering<C> {
             .producing
             .as_ref()
             .filter(|p| p.committee.size() > 1 && p.committee.faulty() == 0)?;
-        let since = if producing.view.format.has_history() {
+        let since = if producing.view.format.has_full_quorum() {
             // TKO-1: the group may also wait for a vote.
             producing.since_progress()
         } else {

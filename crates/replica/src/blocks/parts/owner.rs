@@ -4,11 +4,11 @@ use prost::Message as _;
 use quorate_consensus::core::Env;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::govern::{self, Act, Message, Owners, Verdict};
-use quorate_ledger::keyring::next_key;
-use quorate_ledger::proto::{Admission, CommitteeAction, CommitteeItem};
-use quorate_ledger::result::Reason;
-use quorate_ledger::trx::{Sender, TrxType};
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::trx::{Sender, TrxType};
+use quorate_ledger::encoding::proto::{Admission, CommitteeAction, CommitteeItem};
+use quorate_ledger::governance::keys::next_key;
+use quorate_ledger::governance::{self, Act, Message, Owners, Verdict};
 use rand_core::Rng as _;
 
 use super::ledger::Chain;
@@ -33,7 +33,7 @@ impl<'a> Owner<'a> {
     pub(crate) fn governed(&self) -> Result<(&Chain, Owners), CommandError> {
         let chain = self.local.chain().ok_or(CommandError::NotReady)?;
         let format = chain.view().format;
-        if !format.has_history() {
+        if !format.has_governance() {
             let why = format!("proposals and members need block format 5, not {format}");
             return Err(CommandError::Refused(Reason::OldFormat, why));
         }
@@ -104,7 +104,7 @@ impl<'a> Owner<'a> {
         env: &mut Env,
         acts: Vec<Act>,
         terms: &Terms,
-    ) -> Result<govern::Proposal, CommandError> {
+    ) -> Result<governance::Proposal, CommandError> {
         let (chain, voice) = self.voice()?;
         let mut nonce = [0; 16];
         env.rng.fill_bytes(&mut nonce);
@@ -123,10 +123,10 @@ impl<'a> Owner<'a> {
     pub(crate) fn vote(
         &self,
         id: &Digest,
-        pooled: Option<govern::Record>,
+        pooled: Option<governance::Record>,
         verdict: Verdict,
     ) -> Result<Message, CommandError> {
         let (chain, voice) = self.voice()?;
-        voice.vote((id, pooled.or_else(|| govern::proposal(&chain.state, id))), verdict)
+        voice.vote((id, pooled.or_else(|| governance::proposal(&chain.state, id))), verdict)
     }
 }

@@ -9,16 +9,18 @@ use std::sync::Arc;
 use quorate_consensus::core::{BlockTrxIds, Core, Env, Journal, TileId};
 use quorate_consensus::trace::Trace;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::checkpoint::{CertifiedCheckpoint, Checkpoint};
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::format::Format;
-use quorate_ledger::govern;
-use quorate_ledger::ids::{BlockId, Day, Epoch, TrxId, ViewNumber};
-use quorate_ledger::keyring::{self, Generation};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::generation::Generation;
+use quorate_ledger::chain::keyring;
+use quorate_ledger::chain::trx::{Sender, TrxType};
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, Day, Epoch, TrxId, ViewNumber};
+use quorate_ledger::governance;
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::trx::{Sender, TrxType};
+use quorate_ledger::proofs::checkpoint::CertifiedCheckpoint;
+use quorate_ledger::state::checkpoint::Checkpoint;
 use uuid::Uuid;
 
 use super::ledger::audit::proves_state;
@@ -201,7 +203,7 @@ impl<C: Core, J: Journal<Error: Display>> Responder<'_, C, J> {
     /// KEY-4: answers a peer that asks for keys.
     pub(crate) fn serve_keys(&self, env: &mut Env, question: &KeyQuestion, out: &mut Out) {
         let Some(chain) = self.local.chain() else { return };
-        let member = govern::member_by_key(&chain.state, &question.member);
+        let member = governance::member_by_key(&chain.state, &question.member);
         let member = member.filter(|it| it.holds_keys() || mutated(Mutant::KeysForRemoved));
         let Some(to) = member.and_then(|member| member.encrypt_key) else { return };
         let wrap = |generation: &Generation| {

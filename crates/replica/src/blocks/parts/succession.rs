@@ -14,10 +14,10 @@ use quorate_consensus::core::{Env, Record, Time};
 use quorate_consensus::image::Image;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::ids::{BlockId, TrxId, ViewNumber};
-use quorate_ledger::proto::{CommitteeAction, CommitteeItem};
-use quorate_ledger::trx::TrxType;
-use quorate_ledger::view::View;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::{BlockId, TrxId, ViewNumber};
+use quorate_ledger::encoding::proto::{CommitteeAction, CommitteeItem};
 
 use super::ledger::Chain;
 use super::local::Local;

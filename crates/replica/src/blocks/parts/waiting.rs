@@ -18,8 +18,8 @@ use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::view::View;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::BlockId;
 
 use super::ledger::Chain;
 use super::local::Local;

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_ledger::trx::Sender;
+use quorate_ledger::chain::trx::Sender;
 
 use super::{ItemCounts, Pool, TrxOrigin};
 use crate::executor::CheckedTrx;

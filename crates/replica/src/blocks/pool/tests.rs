@@ -1,10 +1,10 @@
 //! Limits, order, timers, and the choice of trxs to propose.
 
 use quorate_consensus::image::{Loader, Saver};
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::proto::Trx;
+use quorate_ledger::chain::trx::{self, TrxType};
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::proto::Trx;
 use quorate_ledger::state::State;
-use quorate_ledger::trx::{self, TrxType};
 use rand_core::{Rng as _, SeedableRng as _};
 
 use super::*;

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Core, Journal};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::anchor::{Anchor, AnchorKind};
-use quorate_ledger::block::{Block, BlockHeader};
-use quorate_ledger::ids::{BlockId, ViewNumber};
-use quorate_ledger::summary::Summary;
-use quorate_ledger::view::View;
+use quorate_ledger::chain::anchor::{Anchor, AnchorKind};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::summary::Summary;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
 
 use super::{BlockLedger, block_bytes, certificate, storage};
 use crate::api::QueryError;
@@ -40,9 +41,9 @@ impl Chain {
     /// The anchor whose head is this block.
     fn anchor_at(&self, head: BlockId, head_hash: Digest) -> Anchor {
         let view = self.view_after(head);
-        let has_history =
-            head > BlockId(0) && self.view_after(BlockId(head.0 - 1)).format.has_history();
-        let (kind, view_digest) = match (view.format.has_history(), has_history) {
+        let proves_history =
+            head > BlockId(0) && self.view_after(BlockId(head.0 - 1)).format.proves_history();
+        let (kind, view_digest) = match (view.format.proves_history(), proves_history) {
             (false, _) => (AnchorKind::WholeView, view.digest()),
             (true, false) => (AnchorKind::BeforeHistory, Summary::of(view).digest()),
             (true, true) => (AnchorKind::History, Summary::of(view).digest()),
@@ -102,7 +103,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     /// Whether the owners have certified a block in place of a producer.
     fn is_of_takeover(&self, id: BlockId) -> Result<bool, QueryError> {
         let chain = self.chain()?;
-        if id == BlockId(0) || !chain.view_after(BlockId(id.0 - 1)).format.has_history() {
+        if id == BlockId(0) || !chain.view_after(BlockId(id.0 - 1)).format.has_full_quorum() {
             return Ok(false);
         }
         Ok(certificate(self.journal, id)?.bare().takeover.is_some())

@@ -6,9 +6,9 @@ use std::fmt::Display;
 use quorate_consensus::core::{Core, Journal};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::certificate::{Takeover, TakeoverDraft};
-use quorate_ledger::govern::Record;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::chain::certificate::{Takeover, TakeoverDraft};
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::governance::Record;
 
 use super::BlockLedger;
 use crate::api::QueryError;

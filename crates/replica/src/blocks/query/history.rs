@@ -3,8 +3,9 @@
 use std::fmt::Display;
 
 use quorate_consensus::core::{Core, Journal};
-use quorate_ledger::ids::ViewNumber;
-use quorate_ledger::summary::{Charter, Link};
+use quorate_ledger::chain::group::Charter;
+use quorate_ledger::encoding::ids::ViewNumber;
+use quorate_ledger::proofs::link::Link;
 
 use super::BlockLedger;
 use super::view_link;

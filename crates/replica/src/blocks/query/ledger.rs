@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use quorate_consensus::core::Core;
 use quorate_consensus::core::Journal;
-use quorate_ledger::block::Block;
-use quorate_ledger::changes::{BlockWrites, LostValues, SentValues};
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::state::write_log::{BlockWrites, LostValues, SentValues};
 
 use super::BlockLedger;
 use super::storage;

@@ -4,16 +4,15 @@ use std::fmt::Display;
 
 use quorate_consensus::core::{Core, Journal};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::{Block, with_places};
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::chain::block::{Block, with_places};
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::encoding::proto::{Trx, TrxType};
 use quorate_ledger::parallel::derive::{MainBlock, MainTrx};
 use quorate_ledger::parallel::{Item, Point, Title};
-use quorate_ledger::proto::{Trx, TrxType};
-use quorate_ledger::result::TrxResult;
+use quorate_ledger::service::ccf::TxId;
 use quorate_ledger::state::Maps;
-use quorate_ledger::trx::Sender;
 
 use super::{BlockLedger, block};
 use crate::api::QueryError;
@@ -132,7 +131,7 @@ fn main_block(
             }
             // DER-3: the blocks of commits count towards the next rotation of a committee.
             None if trx.trx_type() == Some(TrxType::Committee)
-                && block.header.format() >= Format::WITH_REFUSALS => {}
+                && block.header.format().has_bft_extensions() => {}
             None => busy = true,
         }
     }

@@ -4,9 +4,9 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use quorate_consensus::core::{Core, Journal};
-use quorate_ledger::block::Block;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::Trx;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::Trx;
 
 use super::{BlockLedger, block};
 use crate::api::QueryError;

@@ -1,4 +1,4 @@
-//! Makes the [proofs](quorate_ledger::proofs::proof) of block format 5.
+//! Makes the [proofs](quorate_ledger::proofs::anchored) of block format 5.
 //!
 //! A proof is made in steps, so that no request holds up the group's thread:
 //!
@@ -19,13 +19,13 @@ use std::fmt::Display;
 use std::num::NonZeroUsize;
 
 use quorate_consensus::core::{Core, Journal};
-use quorate_ledger::anchor::Anchor;
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::{BlockId, TrxId, ViewNumber};
-use quorate_ledger::limits::MAX_PAST_KEYS;
-use quorate_ledger::proofs::proof::{Goal, Proof};
+use quorate_ledger::chain::anchor::Anchor;
+use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, TrxId, ViewNumber};
+use quorate_ledger::encoding::limits::MAX_PAST_KEYS;
+use quorate_ledger::proofs::anchored::{Goal, Proof};
 use quorate_ledger::state::State;
-use quorate_ledger::state::entry::Version;
 
 use self::basis::Route;
 use self::claim::{Keys, Material};
@@ -145,7 +145,7 @@ pub enum ProveError {
         "block {0} is from before the upgrade to format 5, so nothing proves what keys had after it"
     )]
     OldBlock(BlockId),
-    /// See [`quorate_ledger::proofs::proof::Ungathered::Converted`].
+    /// See [`quorate_ledger::proofs::anchored::Ungathered::Converted`].
     #[error(
         "a value, or the map's count of keys, was written before the upgrade to format 5 and has been replaced since \
          that block, so no write record shows it"
@@ -233,7 +233,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     /// Begins a proof. It adds the first links, so most drafts lack none.
     pub fn draft_proof(&self, question: Question) -> Result<Draft, ProveError> {
         let chain = self.chain()?;
-        if !chain.view().format.has_history() {
+        if !chain.view().format.proves_history() {
             return Err(ProveError::OldFormat(chain.view().format));
         }
         if let Some(anchor) = &question.anchor {

@@ -9,10 +9,10 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use quorate_consensus::core::{Core, Journal};
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::post::Opener;
-use quorate_ledger::proto::Trx;
-use quorate_ledger::stored::{StoredTrx, transactions};
+use quorate_ledger::chain::post::Opener;
+use quorate_ledger::chain::stored::{StoredTrx, transactions};
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::proto::Trx;
 
 use super::{BlockLedger, Location, storage};
 use crate::api::QueryError;

@@ -1,7 +1,7 @@
 //! Content, blocks, errors.
 
-use quorate_ledger::proto::{AnnounceType, TrxType};
-use quorate_ledger::trx::{self, decrypt_payload, encrypt_payload};
+use quorate_ledger::chain::trx::{self, decrypt_payload, encrypt_payload};
+use quorate_ledger::encoding::proto::{AnnounceType, TrxType};
 
 use super::progress::Progress;
 use super::search::SearchCriteria;
@@ -177,5 +177,8 @@ fn a_group_begins_with_its_owner() {
         Some(info.view.req_id.clone())
     );
     let config = net.nodes[0].ledger().chain_config().expect("readable");
-    assert_eq!(config.mode(TrxType::Post), quorate_ledger::proto::TrxAuthMode::FollowDnyList);
+    assert_eq!(
+        config.mode(TrxType::Post),
+        quorate_ledger::encoding::proto::TrxAuthMode::FollowDnyList
+    );
 }

@@ -4,9 +4,9 @@ use std::fmt::Display;
 
 use quorate_consensus::core::{Core, Journal};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::history::Subtrees as _;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::tlog::TreeHead;
+use quorate_ledger::chain::history::Subtrees as _;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::proofs::tlog::TreeHead;
 
 use super::BlockLedger;
 use super::prover::ProveError;
@@ -15,7 +15,7 @@ use crate::blocks::history::Tree;
 impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     fn log(&self) -> Result<Tree<'a, J>, ProveError> {
         match self.view()?.format {
-            format if format.has_history() => self.history()?.ok_or(ProveError::NoHashes),
+            format if format.proves_history() => self.history()?.ok_or(ProveError::NoHashes),
             format => Err(ProveError::OldFormat(format)),
         }
     }

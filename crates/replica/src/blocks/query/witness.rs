@@ -4,10 +4,11 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use quorate_consensus::core::{Core, Journal};
-use quorate_ledger::block::{Block, BlockInfo};
-use quorate_ledger::ids::{BlockId, ViewNumber};
-use quorate_ledger::view::{Link, View};
-use quorate_ledger::witness::MAX_RECORDED_BLOCKS;
+use quorate_ledger::chain::block::{Block, BlockInfo};
+use quorate_ledger::chain::view::View;
+use quorate_ledger::chain::view_chain::Link;
+use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
+use quorate_ledger::proofs::witness::MAX_RECORDED_BLOCKS;
 
 use super::view_links;
 use super::{BlockLedger, block_bytes, certificate, storage};

@@ -8,10 +8,10 @@ use quorate_consensus::core::{Core, Decision, Env, Journal, Record, Topic};
 use quorate_consensus::trace::Trace;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Certificate;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::view::View;
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::view::View;
 
 use super::Replica;
 use crate::blocks::api::{Decided, Notice, Output};

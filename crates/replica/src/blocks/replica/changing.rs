@@ -6,9 +6,9 @@ use prost::Message as _;
 use quorate_consensus::core::{Core, Env, Journal};
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::Block;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::encoding::codec::Canonical as _;
 
 use super::Replica;
 use crate::blocks::api::{CommandError, Reply};
@@ -94,7 +94,7 @@ impl<C: Core> Replica<C> {
         journal: &J,
         out: &mut Out,
     ) {
-        let Some(chain) = self.local.chain().filter(|it| it.view().format.has_history()) else {
+        let Some(chain) = self.local.chain().filter(|it| it.view().format.has_governance()) else {
             return;
         };
         let mut has_changed = self.changing.note_head(env.now, chain.head.id);

@@ -5,13 +5,13 @@ use std::fmt::Display;
 
 use prost::Message as _;
 use quorate_consensus::core::{Core, Env, Journal, Time};
-use quorate_ledger::announce::{self, Announcement};
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::govern::{Act, Message, ProposalFile};
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::proto::{ActionType, AnnounceType};
-use quorate_ledger::result::Reason;
-use quorate_ledger::trx::{Sender, TrxType};
+use quorate_ledger::chain::announce::{self, Announcement};
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::trx::{Sender, TrxType};
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::proto::{ActionType, AnnounceType};
+use quorate_ledger::governance::{Act, Message, ProposalFile};
 
 use super::Replica;
 use crate::api::{Address, PeerRef};
@@ -155,7 +155,7 @@ impl<C: Core> Replica<C> {
 
     /// Whether each account has a share of the pool.
     pub(super) fn shares_pool(&self) -> bool {
-        self.local.view().is_some_and(|view| view.format.has_history())
+        self.local.view().is_some_and(|view| view.format.orders_fairly())
     }
 
     /// In how many milliseconds a sender should try again, if a backlog refuses its trxs (SHR-4).

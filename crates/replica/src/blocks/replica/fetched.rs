@@ -8,13 +8,12 @@ use std::sync::Arc;
 use quorate_consensus::core::{Core, Env, Journal, Time};
 use quorate_consensus::limits::FUTURE_EPOCHS;
 use quorate_consensus::trace::Trace;
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::group::{DocumentsError, GenesisDocuments};
-use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::group::{CharterError, DocumentsError, GenesisDocuments};
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::summary::CharterError;
 use uuid::Uuid;
 
 use super::Replica;

@@ -7,9 +7,9 @@ use quorate_consensus::core::{Backlog, Core, Env, Journal, Time};
 use quorate_consensus::evidence::Evidence;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::block::Block;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::{TrxId, ViewNumber};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{TrxId, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::Replica;

@@ -14,11 +14,11 @@ use quorate_consensus::image::{Image, ImageError, Loader};
 use quorate_consensus::trace::Trace;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::block::Block;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::ids::{Epoch, ViewNumber};
-use quorate_ledger::view::View;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::group::GenesisDocuments;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{Epoch, ViewNumber};
 
 use super::Replica;
 use crate::blocks::api::{GroupConfig, Notice, Output};

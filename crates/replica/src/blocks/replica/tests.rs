@@ -38,17 +38,20 @@ use quorate_consensus::evidence::Fault;
 use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::block::{Block, BlockHeader};
-use quorate_ledger::certificate::{BlockVote, Certificate};
-use quorate_ledger::change::ChangeResult;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::format::Format;
-use quorate_ledger::history::{Subtrees as _, root_from};
-use quorate_ledger::ids::{BlockId, TrxId, ViewNumber};
-use quorate_ledger::proto::{AnnounceType, ChangeConsensusResult, MapWrite, MapWriteBatch, Trx};
-use quorate_ledger::result::TrxResult;
-use quorate_ledger::trx::{self, TrxType};
-use quorate_ledger::view::{Protocol, View};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::{BlockVote, Certificate};
+use quorate_ledger::chain::consensus_change::ChangeResult;
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::history::{Subtrees as _, root_from};
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::chain::trx::{self, TrxType};
+use quorate_ledger::chain::view::{Protocol, View};
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, TrxId, ViewNumber};
+use quorate_ledger::encoding::proto::{
+    AnnounceType, ChangeConsensusResult, MapWrite, MapWriteBatch, Trx,
+};
 
 use crate::api::QueryError;
 use crate::blocks::OpenError;

@@ -3,8 +3,8 @@
 use std::fmt::Display;
 
 use quorate_consensus::core::{Core, Env, Journal, Step, Time};
-use quorate_ledger::audience::Credential;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::governance::audience::Credential;
 
 use super::Replica;
 use crate::api::PeerRef;

@@ -6,7 +6,7 @@ use quorate_consensus::committee::Committee;
 use quorate_consensus::core::Time;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::{Epoch, ViewNumber};
+use quorate_ledger::encoding::ids::{Epoch, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::{Mark, Report, Stance, leap};
@@ -211,7 +211,7 @@ impl Heartbeat {
 
 #[cfg(test)]
 mod tests {
-    use quorate_ledger::view::Protocol;
+    use quorate_ledger::chain::view::Protocol;
 
     use super::*;
     use crate::blocks::rest::ClockCount;

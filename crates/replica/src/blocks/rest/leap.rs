@@ -12,9 +12,9 @@ use std::collections::BTreeMap;
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::Decision;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::Epoch;
-use quorate_ledger::trx::MAX_TRX;
-use quorate_ledger::view::View;
+use quorate_ledger::chain::trx::MAX_TRX;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::Epoch;
 
 use super::counts_epochs;
 use crate::executor::proposal::Proposal;
@@ -67,7 +67,7 @@ pub(crate) fn settle(view: &View, decision: &Decision) -> Option<Settled> {
     let ordinary = decision.batches.iter().filter(|(proposer, _)| !leaps.contains_key(proposer));
     let mut batches: BTreeMap<_, _> = ordinary.map(|(by, batch)| (*by, batch.clone())).collect();
     let objectors: Vec<_> =
-        batches.keys().copied().filter(|_| !view.format.has_history()).collect();
+        batches.keys().copied().filter(|_| !view.format.has_poa_extensions()).collect();
     let mut distances = Vec::new();
     for (proposer, Leap { time_ns, distance, batch }) in leaps {
         if objectors.is_empty() {

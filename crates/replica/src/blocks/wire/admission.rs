@@ -3,9 +3,9 @@
 use quorate_consensus::image::{Image, ImageError, Loader, Saver};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::codec::{Canonical as _, CodecError, Reader, Writer};
-use quorate_ledger::govern::Join;
-use quorate_ledger::ids::{BlockId, GroupId};
+use quorate_ledger::encoding::codec::{Canonical as _, CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::{BlockId, GroupId};
+use quorate_ledger::governance::Join;
 
 use super::{Inbound, KIND_ADMISSION, KIND_KNOCK, Packet, SHORT, start};
 use crate::blocks::admission::Admission;

@@ -9,12 +9,12 @@ use quorate_crypto::hash::{Digest, sha256};
 use quorate_crypto::member::{MemberPublicKey, MemberSignature};
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewSignature;
-use quorate_ledger::certificate::BlockVote;
-use quorate_ledger::checkpoint::SEGMENT;
-use quorate_ledger::codec::{Canonical as _, CodecError, Reader};
-use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::ids::{BlockId, Epoch, GroupId, ViewNumber};
-use quorate_ledger::view::{Producer, View};
+use quorate_ledger::chain::certificate::BlockVote;
+use quorate_ledger::chain::group::GenesisDocuments;
+use quorate_ledger::chain::view::{Producer, View};
+use quorate_ledger::encoding::codec::{Canonical as _, CodecError, Reader};
+use quorate_ledger::encoding::ids::{BlockId, Epoch, GroupId, ViewNumber};
+use quorate_ledger::state::checkpoint::SEGMENT;
 
 use super::status::read_status;
 use super::{
@@ -245,7 +245,7 @@ fn payload<M: Message>(
         PAYLOAD_COMPACT => CompactMessage::decode(bytes)
             .map(CommitteeMessage::Compact)
             .map_err(|_| (Fault::Malformed, "a compact proposal does not decode")),
-        PAYLOAD_BLOCK if view.format.has_history() => Ok(CommitteeMessage::Block(bytes.into())),
+        PAYLOAD_BLOCK if view.format.has_full_quorum() => Ok(CommitteeMessage::Block(bytes.into())),
         _ => Err((Fault::Malformed, "a payload of unknown kind")),
     }
 }

@@ -7,10 +7,10 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::ids::{BlockId, Epoch, GroupId, ViewNumber};
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::chain::group::GenesisDocuments;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{BlockId, Epoch, GroupId, ViewNumber};
 
 use super::status::write_status;
 use super::{

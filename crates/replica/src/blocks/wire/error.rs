@@ -1,8 +1,8 @@
 //! The reasons for which a node refuses a packet.
 
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::codec::CodecError;
-use quorate_ledger::ids::{GroupId, ViewNumber};
+use quorate_ledger::encoding::codec::CodecError;
+use quorate_ledger::encoding::ids::{GroupId, ViewNumber};
 
 use crate::api::WIRE_VERSION;
 use crate::limits::MAX_PACKET;

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{TileId, Verified};
 use quorate_consensus::image::Image;
-use quorate_ledger::codec::{Canonical as _, CodecError, Reader, Writer};
-use quorate_ledger::heads::{Nonce, SignedHead};
-use quorate_ledger::ids::{GroupId, ViewNumber};
-use quorate_ledger::summary::Summary;
+use quorate_ledger::chain::heads::{Nonce, SignedHead};
+use quorate_ledger::chain::summary::Summary;
+use quorate_ledger::encoding::codec::{Canonical as _, CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::{GroupId, ViewNumber};
 
 use super::{
     Inbound, KIND_FETCH_SIGNED_HEAD, KIND_FETCH_TILES, KIND_SIGNED_HEAD, KIND_TILES, Packet,

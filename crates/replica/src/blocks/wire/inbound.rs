@@ -9,13 +9,13 @@ use quorate_consensus::image::{Image, ImageError, Loader, Saver};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::{BlockVote, Certificate};
-use quorate_ledger::checkpoint::CertifiedCheckpoint;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::heads::SignedHead;
-use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::{BlockVote, Certificate};
+use quorate_ledger::chain::group::GenesisDocuments;
+use quorate_ledger::chain::heads::SignedHead;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{BlockId, Epoch, TrxId, ViewNumber};
+use quorate_ledger::proofs::checkpoint::CertifiedCheckpoint;
 
 use super::{
     HeadQuestion, IdPage, IdRange, KeyQuestion, Knock, Offer, Status, Tiles, VerifyContext, Wraps,

@@ -7,10 +7,11 @@ use quorate_consensus::image::Image;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::block::MAX_TRXS;
-use quorate_ledger::checkpoint::{CertifiedCheckpoint, Checkpoint};
-use quorate_ledger::codec::{Canonical as _, CodecError, Reader, Writer};
-use quorate_ledger::ids::{BlockId, Day, GroupId, ViewNumber};
+use quorate_ledger::chain::block::MAX_TRXS;
+use quorate_ledger::encoding::codec::{Canonical as _, CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::{BlockId, Day, GroupId, ViewNumber};
+use quorate_ledger::proofs::checkpoint::CertifiedCheckpoint;
+use quorate_ledger::state::checkpoint::Checkpoint;
 
 use super::{
     Inbound, KIND_FETCH_IDS, KIND_FETCH_LINKS, KIND_FETCH_OFFER, KIND_FETCH_SEGMENT, KIND_IDS,

@@ -2,10 +2,10 @@
 
 use quorate_consensus::image::Image;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::codec::{Canonical as _, CodecError, Reader};
-use quorate_ledger::govern::WRAP;
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::keyring::{Generation, Wrap};
+use quorate_ledger::chain::generation::Generation;
+use quorate_ledger::chain::keyring::{WRAP, Wrap};
+use quorate_ledger::encoding::codec::{Canonical as _, CodecError, Reader};
+use quorate_ledger::encoding::ids::GroupId;
 
 use super::{Inbound, KIND_FETCH_KEYS, KIND_KEYS, LENGTH, Packet, SHORT, start};
 use crate::limits::MAX_FETCH_KEYS;

@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use quorate_crypto::hash::sha256;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::codec::Reader;
+use quorate_ledger::encoding::codec::Reader;
 
 use super::{FRAME_DOMAIN, member_digest};
 

@@ -2,8 +2,8 @@
 
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::codec::{Canonical as _, CodecError, Reader, Writer};
-use quorate_ledger::ids::{BlockId, Epoch};
+use quorate_ledger::encoding::codec::{Canonical as _, CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::{BlockId, Epoch};
 
 /// These bits tell which of the last fields a status has. Each field has eight bytes, in this
 /// order.

@@ -8,14 +8,14 @@ use quorate_consensus::evidence::Fault;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::{BlockVote, Certificate};
-use quorate_ledger::codec::CodecError;
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::{BlockId, Epoch, TrxId, ViewNumber};
-use quorate_ledger::proto::Trx;
-use quorate_ledger::trx::{self, TrxType};
-use quorate_ledger::view::{Producer, Protocol, View};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::{BlockVote, Certificate};
+use quorate_ledger::chain::trx::{self, TrxType};
+use quorate_ledger::chain::view::{Producer, Protocol, View};
+use quorate_ledger::encoding::codec::CodecError;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, Epoch, TrxId, ViewNumber};
+use quorate_ledger::encoding::proto::Trx;
 use rand_chacha::ChaCha20Rng;
 use rand_core::{Rng as _, SeedableRng as _};
 
@@ -121,7 +121,7 @@ impl Fixture {
         let votes: Vec<BlockVote> =
             voters.iter().map(|voter| self.vote_for(*voter, block)).collect();
         let mut certificate =
-            Certificate::assemble(&votes[..1], 1, quorate_ledger::format::Format::FIRST)
+            Certificate::assemble(&votes[..1], 1, quorate_ledger::encoding::format::Format::FIRST)
                 .expect("of one");
         certificate.signatures = votes.iter().map(|vote| (vote.voter, vote.view_sign)).collect();
         InboundBlock::new((block.to_bytes().into(), certificate.to_bytes().into()))
@@ -358,7 +358,7 @@ fn trxs_known_before_are_not_verified_again() {
     let mut unsigned = world.trx(1);
     unsigned.sender_sign = vec![0; 65];
     let bytes = unsigned.encode_to_vec();
-    let digest = quorate_ledger::merkle::leaf_hash(&bytes);
+    let digest = quorate_ledger::encoding::merkle::leaf_hash(&bytes);
     let bundle = encode_trxs(&world.group(), &[bytes.into()]);
     assert!(matches!(world.check(bundle.bytes()), Ok(Inbound::Trxs { refused: 1, .. })));
     world.context.known = Some(Arc::new(move |known| *known == digest));

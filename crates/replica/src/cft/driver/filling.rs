@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_consensus::raft::message::AppendEntries;
 use quorate_consensus::raft::{Entry, Seqno, View};
-use quorate_ledger::ccf::Head;
+use quorate_ledger::service::ccf::Head;
 
 use crate::cft::keys::Keys;
 use crate::cft::member::Member;

@@ -198,7 +198,7 @@ impl<'a, K: Keys, L: Log<Error: Display>> CftLedger<'a, K, L> {
         Ok((store.committed().clone(), store.commit_idx()))
     }
 
-    /// The committed owners and proposals, as the readers of [`quorate_ledger::govern`] take them. `None` if they are
+    /// The committed owners and proposals, as the readers of [`quorate_ledger::governance`] take them. `None` if they are
     /// still those in `known`, which an earlier call has returned.
     pub fn governance(&self, known: &State) -> Result<Option<State>, Error> {
         let store = self.member(|_| true)?.store();

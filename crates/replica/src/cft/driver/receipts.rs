@@ -4,9 +4,9 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use quorate_consensus::raft::Seqno;
-use quorate_ledger::ccf::receipt::{Covering, MAX_ENDORSEMENTS};
-use quorate_ledger::ccf::signature::is_signature;
-use quorate_ledger::ccf::{Transaction, TxId};
+use quorate_ledger::service::ccf::receipt::{Covering, MAX_ENDORSEMENTS};
+use quorate_ledger::service::ccf::signature::is_signature;
+use quorate_ledger::service::ccf::{Transaction, TxId};
 
 use super::CftDriver;
 use crate::cft::api::TxStatus;

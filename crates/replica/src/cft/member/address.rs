@@ -12,7 +12,7 @@ use quorate_consensus::core::{Env, Time};
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::NodeId;
 use quorate_crypto::hash::sha256;
-use quorate_ledger::ccf::maps::{self, NodeInfo, NodeStatus};
+use quorate_ledger::service::ccf::maps::{self, NodeInfo, NodeStatus};
 use quorate_ledger::state::WriteSet;
 
 use super::Member;

@@ -19,8 +19,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_consensus::core::{Env, Time};
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::NodeId;
-use quorate_ledger::ccf::maps::{ENDORSED_CERTIFICATES, NODES_INFO, NodeStatus};
-use quorate_ledger::state::{WriteError, WriteSet};
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::service::ccf::maps::{ENDORSED_CERTIFICATES, NODES_INFO, NodeStatus};
+use quorate_ledger::state::WriteSet;
 
 use super::{Member, row_key};
 use crate::cft::api::{Address, Output, PeerRef};
@@ -76,7 +77,7 @@ impl<K: Keys> Member<K> {
     /// The same for a pending node that is known by its peer id.
     pub(super) fn hear_peer(&mut self, peer: &PeerRef) {
         let text = peer_text(peer);
-        let is_it = |(node, row): (&NodeId, &quorate_ledger::ccf::maps::NodeInfo)| {
+        let is_it = |(node, row): (&NodeId, &quorate_ledger::service::ccf::maps::NodeInfo)| {
             (row.status == NodeStatus::Pending && row.peer == text).then_some(*node)
         };
         let found: Vec<NodeId> = self.log.nodes().head.iter().filter_map(is_it).collect();

@@ -11,9 +11,9 @@
 use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::{NodeId, View};
-use quorate_ledger::blob::Blob;
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ccf::snapshot::Snapshot;
+use quorate_ledger::service::ccf::TxId;
+use quorate_ledger::service::ccf::snapshot::Snapshot;
+use quorate_ledger::state::blob::Blob;
 
 use super::Member;
 use crate::cft::api::{Config, LedgerSecret, Notice, Output, PeerRef};

@@ -2,9 +2,9 @@
 
 use quorate_consensus::core::{Env, Time};
 use quorate_consensus::raft::{Event, Refusal};
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::cft::stamp::Caller;
 use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::service::ccf::TxId;
+use quorate_ledger::service::stamp::Caller;
 use rand_core::Rng as _;
 
 use super::reads::{AfterConfirmation, PendingRead};

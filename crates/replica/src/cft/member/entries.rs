@@ -3,9 +3,9 @@
 use quorate_consensus::core::Env;
 use quorate_consensus::raft::{EntryKind, Event, NewEntry};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ccf::maps::ENDORSED_CERTIFICATES;
-use quorate_ledger::cft::stamp::{Caller, Stamp};
+use quorate_ledger::service::ccf::TxId;
+use quorate_ledger::service::ccf::maps::ENDORSED_CERTIFICATES;
+use quorate_ledger::service::stamp::{Caller, Stamp};
 use quorate_ledger::state::WriteSet;
 
 use super::{Member, refused, row_key};

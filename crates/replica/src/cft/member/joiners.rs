@@ -4,7 +4,7 @@ use quorate_consensus::core::Env;
 use quorate_consensus::raft::NodeId;
 use quorate_crypto::hash::sha256;
 use quorate_crypto::recipient::{EncryptPublicKey, seal_to};
-use quorate_ledger::ccf::maps::{self, ENDORSED_CERTIFICATES, NodeInfo, NodeStatus};
+use quorate_ledger::service::ccf::maps::{self, ENDORSED_CERTIFICATES, NodeInfo, NodeStatus};
 use quorate_ledger::state::WriteSet;
 
 use super::open::base64_of;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::Seqno;
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ccf::maps::IDEMPOTENCY;
+use quorate_ledger::service::ccf::TxId;
+use quorate_ledger::service::ccf::maps::IDEMPOTENCY;
 use quorate_ledger::state::{Value, WriteSet};
 
 use crate::cft::kv::Store;

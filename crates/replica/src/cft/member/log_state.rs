@@ -17,11 +17,11 @@ use quorate_consensus::core::Time;
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::{Entry, EntryKind, NodeId, Seqno, View};
-use quorate_ledger::ccf::Transaction;
-use quorate_ledger::ccf::maps::{
+use quorate_ledger::service::ccf::Transaction;
+use quorate_ledger::service::ccf::maps::{
     NodeStatus, SERVICE_INFO, SINGLE, SNAPSHOT_EVIDENCE, ServiceInfo, read_row,
 };
-use quorate_ledger::ccf::signature::is_signature;
+use quorate_ledger::service::ccf::signature::is_signature;
 use quorate_ledger::state::WriteSet;
 
 use super::keyed::Keyed;

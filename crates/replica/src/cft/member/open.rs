@@ -10,12 +10,13 @@ use quorate_consensus::raft::{
     Config as RaftConfig, EntryKind, Event, NewEntry, NodeId, PersistedState, Raft,
 };
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::maps::{
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::service::ccf::maps::{
     self, ENDORSED_CERTIFICATES, GENESIS, NodeInfo, NodeStatus, SERVICE_ENDORSEMENTS,
     SERVICE_HANDOVERS, SERVICE_INFO, SINGLE, ServiceInfo, ServiceStatus, read_row,
 };
-use quorate_ledger::ccf::{LedgerSecret, TxId};
-use quorate_ledger::state::{WriteError, WriteSet};
+use quorate_ledger::service::ccf::{LedgerSecret, TxId};
+use quorate_ledger::state::WriteSet;
 use rand_core::Rng as _;
 
 use super::log_state::replay::Start;

@@ -6,11 +6,12 @@ use std::collections::BTreeSet;
 use quorate_consensus::core::{Env, Time};
 use quorate_consensus::raft::{NodeId, Phase};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ccf::maps::{
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::service::ccf::TxId;
+use quorate_ledger::service::ccf::maps::{
     self, ENDORSED_CERTIFICATES, NODES_INFO, NodeInfo, NodeStatus, SINGLE,
 };
-use quorate_ledger::state::{WriteError, WriteSet};
+use quorate_ledger::state::WriteSet;
 
 use super::open::base64_to;
 use super::{Member, row_key};

@@ -1,8 +1,8 @@
 //! The reads of [`CftLedger`](crate::cft::CftLedger) that need no access to the log.
 
 use quorate_consensus::raft::Phase;
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ccf::maps::{
+use quorate_ledger::service::ccf::TxId;
+use quorate_ledger::service::ccf::maps::{
     NodeStatus, SERVICE_ENDORSEMENTS, SERVICE_INFO, SINGLE, ServiceInfo, read_row,
 };
 

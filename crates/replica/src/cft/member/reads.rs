@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
 use quorate_consensus::limits::MAX_RAFT_READS;
-use quorate_ledger::ccf::TxId;
+use quorate_ledger::service::ccf::TxId;
 
 use crate::cft::api::Reply;
 use crate::cft::limits::MAX_READS;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
-use quorate_ledger::ccf::TxId;
+use quorate_ledger::service::ccf::TxId;
 
 use super::packets::FORWARDS;
 use super::{MemberStep, commands};

@@ -14,8 +14,9 @@
 use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
 use quorate_consensus::raft::Seqno;
-use quorate_ledger::ccf::maps::{self, SINGLE, read_row};
-use quorate_ledger::state::{Value, WriteError, WriteSet};
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::service::ccf::maps::{self, SINGLE, read_row};
+use quorate_ledger::state::{Value, WriteSet};
 
 use super::Member;
 use crate::cft::keys::Keys;

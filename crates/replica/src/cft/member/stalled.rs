@@ -7,8 +7,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ccf::maps::{ENDORSED_CERTIFICATES, NODES_INFO, SERVICE_INFO};
+use quorate_ledger::service::ccf::TxId;
+use quorate_ledger::service::ccf::maps::{ENDORSED_CERTIFICATES, NODES_INFO, SERVICE_INFO};
 
 use super::Member;
 use crate::cft::api::{Command, Input, Output, Reply, Ticket, TxStatus};

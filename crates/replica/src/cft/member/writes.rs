@@ -10,12 +10,12 @@ use std::mem::take;
 
 use quorate_consensus::core::{Env, Time};
 use quorate_crypto::hash::sha256;
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ccf::maps::IDEMPOTENCY;
-use quorate_ledger::cft::stamp::{Caller, Stamp};
-use quorate_ledger::codec::Writer;
+use quorate_ledger::encoding::codec::Writer;
+use quorate_ledger::encoding::proto::TrxType;
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::proto::TrxType;
+use quorate_ledger::service::ccf::TxId;
+use quorate_ledger::service::ccf::maps::IDEMPOTENCY;
+use quorate_ledger::service::stamp::{Caller, Stamp};
 use quorate_ledger::state::WriteSet;
 
 use super::commands::command_weight;

@@ -1,8 +1,8 @@
 //! One and three nodes without faults: writes, waits, reads, signatures, and limits.
 
 use quorate_consensus::raft::Role;
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::cft::stamp::Caller;
+use quorate_ledger::service::ccf::TxId;
+use quorate_ledger::service::stamp::Caller;
 
 use super::world::{World, committed, other_than, put, quiet, write};
 use crate::cft::api::{Command, Reply, TxStatus};
@@ -11,8 +11,9 @@ use crate::kv::{Code, Consistency, Op, OpResult, Wait};
 fn signatures(world: &World, name: &str) -> usize {
     let entries = &world.driver(name).log().entries;
     let signs = |bytes: &[u8]| {
-        let transaction = quorate_ledger::ccf::Transaction::decode_public(bytes).expect("an entry");
-        quorate_ledger::ccf::signature::is_signature(&transaction.writes)
+        let transaction =
+            quorate_ledger::service::ccf::Transaction::decode_public(bytes).expect("an entry");
+        quorate_ledger::service::ccf::signature::is_signature(&transaction.writes)
     };
     entries.iter().filter(|bytes| signs(bytes)).count()
 }

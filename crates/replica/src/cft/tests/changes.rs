@@ -2,7 +2,7 @@
 
 use quorate_consensus::raft::{Phase, Role};
 
-use quorate_ledger::ccf::Notary as _;
+use quorate_ledger::service::ccf::Notary as _;
 
 use super::world::{HashKeys, World, committed, other_than, peer, put, quiet, write};
 use crate::cft::api::{Command, Input, MemberChange, NodeStatus, Removable, Reply, TxStatus};

@@ -1,7 +1,7 @@
 //! Restarts and recovery.
 
 use quorate_consensus::raft::Role;
-use quorate_ledger::ccf::maps::ServiceStatus;
+use quorate_ledger::service::ccf::maps::ServiceStatus;
 
 use super::world::{HashKeys, World, committed, other_than, put, quiet, secret, write};
 use crate::cft::api::{Begin, Command, MemberChange, TxStatus};

@@ -3,13 +3,15 @@
 use prost::Message as _;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::govern::{self, Act, Draft, Failure, Message, Owners, Proposal, Status, Vote};
-use quorate_ledger::ids::{GroupId, TrxId};
-use quorate_ledger::proto::{ParallelAction, ParallelItem, TrxType};
-use quorate_ledger::result::Reason;
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::trx;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{GroupId, TrxId};
+use quorate_ledger::encoding::proto::{ParallelAction, ParallelItem, TrxType};
+use quorate_ledger::governance::{
+    self, Act, Draft, Failure, Message, Owners, Proposal, Status, Vote,
+};
 use quorate_ledger::state::State;
-use quorate_ledger::trx;
 
 use super::world::{GROUP, World, committed, owner, quiet, write};
 use crate::cft::api::{Command, MemberChange, NodeStatus};
@@ -56,7 +58,7 @@ impl World {
         let (nonce, expiry) = (u128::from(now).to_be_bytes(), (now as i64 + 60_000) * 1_000_000);
         let draft =
             Draft { group: ID, nonce, proposer, expiry, acts: vec![act], memo: String::new() };
-        draft.into_proposal(&state, govern::owners_or(&state, &proposer)).expect("it is small")
+        draft.into_proposal(&state, governance::owners_or(&state, &proposer)).expect("it is small")
     }
 
     fn nodes_act(&self, trust: &[&str], retire: &[&str]) -> Proposal {
@@ -84,7 +86,7 @@ impl World {
     ) -> Result<Status, Code> {
         self.send_signed(TrxType::Govern, proposing(proposal, voters))?;
         let id = proposal.digest();
-        Ok(govern::proposal(&self.governance(), &id).expect("it is committed").status)
+        Ok(governance::proposal(&self.governance(), &id).expect("it is committed").status)
     }
 }
 

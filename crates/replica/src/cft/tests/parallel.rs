@@ -4,17 +4,17 @@
 use quorate_consensus::core::Time;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::cft::stamp::Caller;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::govern::{Act, Coverage, Draft, Message, Owners, Verdict, Vote};
-use quorate_ledger::ids::{GroupId, TrxId};
-use quorate_ledger::parallel::derive::{MainBlock, Rules};
-use quorate_ledger::parallel::{Outcome, Title};
-use quorate_ledger::proto::{
+use quorate_ledger::chain::trx;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{GroupId, TrxId};
+use quorate_ledger::encoding::proto::{
     MapWrite, MapWriteBatch, MapWriteOp, ParallelAction, ParallelItem, ParallelPart, TrxType,
 };
+use quorate_ledger::governance::{Act, Coverage, Draft, Message, Owners, Verdict, Vote};
+use quorate_ledger::parallel::derive::{MainBlock, Rules};
+use quorate_ledger::parallel::{Outcome, Title};
+use quorate_ledger::service::stamp::Caller;
 use quorate_ledger::state::State;
-use quorate_ledger::trx;
 use uuid::Uuid;
 
 use super::world::{GROUP, TestDriver, World, committed};

@@ -1,15 +1,15 @@
 //! RUL-1 to RUL-4, and OWN-5. The strongest party is the founder, whose node leads.
 
 use prost::Message as _;
-use quorate_ledger::ccf::Transaction;
-use quorate_ledger::ccf::maps::{NODES_INFO, node_of_key};
-use quorate_ledger::cft::stamp::Caller;
-use quorate_ledger::govern::{self, Act, Coverage, Status};
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::proto::{
+use quorate_ledger::chain::result::BreachCause;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::proto::{
     MapWrite, MapWriteBatch, ParallelAction, ParallelItem, ParallelPart, TrxType,
 };
-use quorate_ledger::result::BreachCause;
+use quorate_ledger::governance::{self, Act, Coverage, Status};
+use quorate_ledger::service::ccf::Transaction;
+use quorate_ledger::service::ccf::maps::{NODES_INFO, node_of_key};
+use quorate_ledger::service::stamp::Caller;
 use quorate_ledger::state::State;
 
 use super::owners::proposing;
@@ -90,7 +90,7 @@ impl World {
 #[test]
 fn every_way_to_write_is_judged_and_a_follower_names_rule_key_and_part() {
     let mut world = World::ruled(90, "new != null && new >= 0");
-    assert!(govern::owners(&world.governance()).is_none(), "operators still change the nodes");
+    assert!(governance::owners(&world.governance()).is_none(), "operators still change the nodes");
     world.put("b", "bolts", "5");
     let last = world.driver("a").ledger().last();
     let refused = world.refusal("b", vec![put("a", "1"), put("bolts", "-1")]).expect("refused");
@@ -202,7 +202,7 @@ fn rules_outlast_the_leader_a_snapshot_and_a_recovery() {
     assert!(world.member("d").expect("a member").raft_state().startup_seqno() > 0);
     world.run(500);
     let snapshotted = world.driver("d").ledger().governance(&State::new()).expect("it runs");
-    assert_eq!(govern::rules(&snapshotted.expect("rows")).count(), 1);
+    assert_eq!(governance::rules(&snapshotted.expect("rows")).count(), 1);
     world.kill_all(["b", "c", "d"]);
     world.recover(world.hosts["d"].log.clone());
     world.run(500);

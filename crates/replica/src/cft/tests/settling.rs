@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use quorate_consensus::raft::{NodeId, Role};
 use quorate_crypto::recipient::EncryptKey;
-use quorate_ledger::ccf::maps::SINGLE;
+use quorate_ledger::service::ccf::maps::SINGLE;
 
 use super::world::{HashKeys, MemoryLog, World, secret};
 use crate::cft::OpenError;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use quorate_ledger::ccf::maps::IDEMPOTENCY;
-use quorate_ledger::ccf::{Transaction, TxId};
-use quorate_ledger::cft::stamp::Caller;
+use quorate_ledger::service::ccf::maps::IDEMPOTENCY;
+use quorate_ledger::service::ccf::{Transaction, TxId};
+use quorate_ledger::service::stamp::Caller;
 
 use super::versions::add;
 use super::world::{World, committed, put, quiet, secret, write};

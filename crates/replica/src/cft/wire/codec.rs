@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use quorate_consensus::limits::MAX_RAFT_MEMBERS;
 use quorate_consensus::raft::{RaftMessage, Seqno};
-use quorate_ledger::cft::request::{encode_add, encode_set_if_version, encode_write};
-use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
+use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use quorate_ledger::service::request::{encode_add, encode_set_if_version, encode_write};
 use quorate_ledger::state::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, Value};
 
 use super::{Forwarded, Introduction, JoinAnswer, JoinRequest, Packet, later};

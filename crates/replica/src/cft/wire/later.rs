@@ -4,7 +4,7 @@
 //! sender. So the operation travels as a comparison in a map that no request may write. The expected value is
 //! `kind(1) map`, and then the amount (8) or the version.
 
-use quorate_ledger::codec::{CodecError, Reader, Writer};
+use quorate_ledger::encoding::codec::{CodecError, Reader, Writer};
 use quorate_ledger::state::MAX_MAP_NAME;
 
 use crate::kv::{Code, Error, Op};

@@ -1,5 +1,5 @@
 use quorate_consensus::image::{Loader, Saver};
-use quorate_ledger::result::{Breach, BreachCause};
+use quorate_ledger::chain::result::{Breach, BreachCause};
 
 use super::*;
 use crate::cft::api::{Caller, MemberChange};

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::govern;
-use quorate_ledger::proto::{CommitteeAction, CommitteeItem};
-use quorate_ledger::result::Reason;
-use quorate_ledger::state::{StateView, WriteError};
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::encoding::proto::{CommitteeAction, CommitteeItem};
+use quorate_ledger::governance;
+use quorate_ledger::state::StateView;
 
 use super::{CALLED_OFF, Position, Roster, action, carry_out, check_fields, check_possible, wrong};
 use crate::executor::layout;
@@ -59,7 +60,7 @@ pub(in crate::executor) fn follow_members(
             roster.members.entry(*key).or_insert(1);
         }
     }
-    roster.members.retain(|key, _| govern::may_order(state, key) && !demoted.contains(key));
+    roster.members.retain(|key, _| governance::may_order(state, key) && !demoted.contains(key));
     if roster.members.is_empty() {
         return Ok(false);
     }

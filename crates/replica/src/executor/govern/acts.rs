@@ -8,17 +8,17 @@
 //! | ACT-4 | A group is closed only if all its producers are partners. A producer that may not order any more leaves the roster of a `bft` group; in a `poa` group the same proposal must replace it. |
 
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::format::Format;
-use quorate_ledger::govern::maps::{self, GROUP, INVITATIONS, KEYS, QUOTAS};
-use quorate_ledger::govern::{
+use quorate_ledger::chain::result::{Reason, TrxResult};
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::proto::CommitteeAction;
+use quorate_ledger::governance::maps::{self, GROUP, INVITATIONS, KEYS, QUOTAS};
+use quorate_ledger::governance::{
     self, Act, Invitation, MAX_APPLICATIONS, MAX_INVITATIONS, MAX_LIFETIME_NS, OwnerItem, Owners,
     Proposal, Role, WrappedKey,
 };
-use quorate_ledger::proto::CommitteeAction;
-use quorate_ledger::result::{Reason, TrxResult};
 use quorate_ledger::state::{Maps, StateView};
-use quorate_ledger::trx::Sender;
 
 use super::{Denied, MEMBER_WRITES, Scene, members};
 use crate::executor::gate::Need;
@@ -67,7 +67,7 @@ pub(super) fn carry_out(
         return Err((0, invalid("the acts write too much for one block: split the proposal")));
     }
     let ordering = scene.position.view.producers.iter().map(|producer| producer.member);
-    let ordering: Vec<_> = ordering.filter(|key| govern::may_order(state, key)).collect();
+    let ordering: Vec<_> = ordering.filter(|key| governance::may_order(state, key)).collect();
     let (mut sequel, mut owners) = (Sequel::default(), proposal.owners.clone());
     let (mut new_key, mut request) = (None, None);
     for (at, act) in (0..).zip(&proposal.acts) {
@@ -89,7 +89,7 @@ pub(super) fn carry_out(
             }
             Act::Invite { key, invitation } => invite(scene, state, key, invitation),
             Act::Admit(member) => {
-                let was = govern::standing(state, &member.key.address()).map(|it| it.role);
+                let was = governance::standing(state, &member.key.address()).map(|it| it.role);
                 sequel.entering.retain(|key| *key != member.key);
                 sequel.demoted.retain(|key| *key != member.key);
                 match (was, member.role) {
@@ -106,7 +106,9 @@ pub(super) fn carry_out(
                 members::remove(scene, state, address)
                     .and_then(|()| end_invitations(state, |_| true))
             }
-            Act::Close if govern::is_closed(state) => Err(invalid("the group is closed already")),
+            Act::Close if governance::is_closed(state) => {
+                Err(invalid("the group is closed already"))
+            }
             Act::Close => {
                 (sequel.needs_key, sequel.closes) = (Some(at), Some(at));
                 sequel.last_of_members = Some(at);
@@ -194,7 +196,7 @@ fn end_invitations(
     state: &mut StateView<'_>,
     ends: impl Fn(&Invitation) -> bool,
 ) -> Result<(), Denied> {
-    let ended: Vec<_> = govern::invitations(state).filter(|(_, it)| ends(it)).collect();
+    let ended: Vec<_> = governance::invitations(state).filter(|(_, it)| ends(it)).collect();
     Ok(ended.iter().try_for_each(|(key, _)| state.delete(INVITATIONS, *key.as_bytes()))?)
 }
 
@@ -213,8 +215,8 @@ fn invite(
         return Err(Reason::ExpiryTooLate.into());
     }
     members::check_name(state, &invitation.name)?;
-    let is_member = |key: MemberPublicKey| govern::standing(state, &key.address()).is_some();
-    if invitation.bound_to.is_some_and(is_member) || govern::invitation(state, key).is_some() {
+    let is_member = |key: MemberPublicKey| governance::standing(state, &key.address()).is_some();
+    if invitation.bound_to.is_some_and(is_member) || governance::invitation(state, key).is_some() {
         return Err(Reason::InUse.into());
     }
     let skeleton = invitation.name.skeleton();
@@ -232,13 +234,13 @@ fn add_key(
     generation: u32,
     key: &WrappedKey,
 ) -> Result<(), Denied> {
-    if govern::is_removed(state, &proposer.address()) {
+    if governance::is_removed(state, &proposer.address()) {
         return Err(Reason::NeedsNewKey.into());
     }
     if members::holders(state).next().is_none() {
         return Err(Reason::LastMember.into());
     }
-    let is_next = govern::newest_generation(state).checked_add(1) == Some(generation);
+    let is_next = governance::newest_generation(state).checked_add(1) == Some(generation);
     if !is_next || !members::holders(state).eq(key.wraps.iter().map(|(address, _)| *address)) {
         return Err(Reason::WrongKey.into());
     }
@@ -248,7 +250,7 @@ fn add_key(
 /// ACT-3. The sponsor alone can remove an application, so none is made an owner.
 fn set_owners(state: &mut StateView<'_>, before: &Owners, next: &Owners) -> Result<(), Denied> {
     for key in next.keys() {
-        match govern::standing(state, &key.address()) {
+        match governance::standing(state, &key.address()) {
             Some(it) if it.removed.is_some() => return Err(Reason::NoSuchMember.into()),
             Some(it) if it.sponsor.is_some() => return Err(Reason::WrongRole.into()),
             _ => {}
@@ -269,9 +271,9 @@ fn producers(
     ordering: &[MemberPublicKey],
     replaces: bool,
 ) -> Result<(), Denied> {
-    let barred = |state: &dyn Maps, key: &MemberPublicKey| !govern::may_order(state, key);
+    let barred = |state: &dyn Maps, key: &MemberPublicKey| !governance::may_order(state, key);
     let leaving: Vec<_> = ordering.iter().filter(|key| barred(state, key)).collect();
-    let is_removed = |key: &&MemberPublicKey| govern::is_removed(state, &key.address());
+    let is_removed = |key: &&MemberPublicKey| governance::is_removed(state, &key.address());
     if sequel.closes.is_some() && !leaving.iter().all(is_removed) {
         return Err(Reason::NotAPartner.into());
     }

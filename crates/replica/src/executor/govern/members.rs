@@ -9,16 +9,17 @@
 //! | MEM-5 | A removal takes a member's applications, announcements and place among the users with it. |
 
 use prost::Message as _;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::govern::maps::{self, GROUP, INVITATIONS, MEMBERS, NAMES, USERS};
-use quorate_ledger::govern::{
-    self, Address, Application, Join, MAX_APPLICATIONS, MAX_APPLICATIONS_EVER, MAX_GROUP_MEMBERS,
-    Member, Name, Role,
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::Address;
+use quorate_ledger::encoding::proto::UserItem;
+use quorate_ledger::governance::maps::{self, GROUP, INVITATIONS, MEMBERS, NAMES, USERS};
+use quorate_ledger::governance::{
+    self, Application, Join, MAX_APPLICATIONS, MAX_APPLICATIONS_EVER, MAX_GROUP_MEMBERS, Member,
+    Name, Role,
 };
-use quorate_ledger::proto::UserItem;
-use quorate_ledger::result::Reason;
 use quorate_ledger::state::{Maps, StateView};
-use quorate_ledger::trx::Sender;
 
 use super::{Denied, Scene};
 use crate::executor::committee::Roster;
@@ -29,7 +30,7 @@ use crate::limits::MAX_USERS;
 /// The addresses of the members that hold the group's keys, ascending.
 pub(super) fn holders(state: &dyn Maps) -> impl Iterator<Item = Address> {
     let holders =
-        maps::standings(state).filter(|(_, it)| it.removed.is_none() && it.sponsor.is_none());
+        governance::standings(state).filter(|(_, it)| it.removed.is_none() && it.sponsor.is_none());
     holders.map(|(address, _)| address)
 }
 
@@ -44,7 +45,7 @@ pub(super) fn admit(
     new: &Member,
 ) -> Result<(), Denied> {
     let address = new.key.address();
-    match govern::member(state, &address) {
+    match governance::member(state, &address) {
         Some(known) if known.holds_keys() && known.name == new.name => {}
         Some(_) => return Err(Reason::InUse.into()),
         None if holders(state).count() >= MAX_GROUP_MEMBERS => {
@@ -73,7 +74,7 @@ pub(super) fn admit(
 
 /// MEM-2.
 pub(super) fn join(scene: Scene<'_>, state: &mut StateView<'_>, join: &Join) -> Result<(), Denied> {
-    let invitation = govern::invitation(state, &join.invitation);
+    let invitation = governance::invitation(state, &join.invitation);
     let invitation = invitation.filter(|it| it.bound_to.is_none_or(|key| key == join.key));
     let invitation = invitation.ok_or(Reason::NoSuchInvitation)?;
     if scene.position.timestamp > invitation.expiry {
@@ -109,8 +110,8 @@ pub(super) fn register(
     sender: &Sender,
     Application { key, name, .. }: &Application,
 ) -> Result<(), Denied> {
-    let own = govern::address_of(sender);
-    let sponsor = govern::member(state, &own).filter(|sponsor| sponsor.removed.is_none());
+    let own = governance::address_of(sender);
+    let sponsor = governance::member(state, &own).filter(|sponsor| sponsor.removed.is_none());
     let sponsor = sponsor.ok_or(Reason::NotAMember)?;
     if !sponsor.role.sponsors() {
         return Err(Reason::WrongRole.into());
@@ -124,8 +125,8 @@ pub(super) fn register(
     if has_office || is_taken {
         return Err(Reason::InUse.into());
     }
-    let ever = govern::applications(state, &sponsor.name);
-    let present = ever.iter().filter(|address| !govern::is_removed(state, address)).count();
+    let ever = governance::applications(state, &sponsor.name);
+    let present = ever.iter().filter(|address| !governance::is_removed(state, address)).count();
     if present >= MAX_APPLICATIONS || ever.len() >= MAX_APPLICATIONS_EVER {
         return Err(Reason::TooManyMembers.into());
     }
@@ -149,8 +150,8 @@ pub(super) fn unregister(
     sender: &Sender,
     address: &Address,
 ) -> Result<(), Denied> {
-    let sponsor = govern::standing(state, address).and_then(|standing| standing.sponsor);
-    if sponsor != Some(govern::address_of(sender)) {
+    let sponsor = governance::standing(state, address).and_then(|standing| standing.sponsor);
+    if sponsor != Some(governance::address_of(sender)) {
         return Err(Reason::NoSuchMember.into());
     }
     remove(scene, state, address)
@@ -163,12 +164,12 @@ pub(super) fn remove(
     address: &Address,
 ) -> Result<(), Denied> {
     let present = |state: &dyn Maps, address: &Address| {
-        govern::member(state, address).filter(|member| member.removed.is_none())
+        governance::member(state, address).filter(|member| member.removed.is_none())
     };
     let member = present(state, address).ok_or(Reason::NoSuchMember)?;
     let mut leaving = Vec::new();
     if member.sponsor.is_none() {
-        let applications = govern::applications(state, &member.name);
+        let applications = governance::applications(state, &member.name);
         leaving.extend(applications.iter().filter_map(|address| present(state, address)));
         for map in [USERS, layout::ANNOUNCED_USERS, layout::ANNOUNCED_PRODUCERS] {
             state.delete(map, *member.key.as_bytes())?;

@@ -14,11 +14,12 @@
 //! The state of a chain also has the map `quorate.assets`.
 
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::parallel::derive::Moved;
 use quorate_ledger::parallel::{MAX_TITLE, Payment, Results, Title, key};
-use quorate_ledger::state::{Maps, StateView, Value, WriteError};
+use quorate_ledger::state::{Maps, StateView, Value};
 
 pub use crate::limits::MAX_TRANSFERS;
 

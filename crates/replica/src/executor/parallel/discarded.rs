@@ -5,12 +5,13 @@
 //! |---|---|---|
 //! | `quorate.parallel.discarded` | title, 0, height (8) | a list of trx id (16) and result |
 
-use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::MapWrite;
 use quorate_ledger::parallel::{Title, key};
-use quorate_ledger::proto::MapWrite;
-use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::{Maps, StateView, WriteError};
+use quorate_ledger::state::{Maps, StateView};
 
 use crate::limits::MAX_PENDING_TRXS;
 

@@ -16,17 +16,18 @@ use std::ops::Add;
 
 use quorate_crypto::hash::Hasher;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::changes::Author;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::chain::result::{Reason, TrxResult};
+use quorate_ledger::chain::trx::{MAX_MAP_WRITES, Sender};
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, ParallelPart};
+use quorate_ledger::governance::billing::{PENDING, reserve};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::parallel::{Title, deciding_chain, key};
-use quorate_ledger::proto::{MapWrite, MapWriteBatch, ParallelPart};
-use quorate_ledger::result::{Reason, TrxResult};
-use quorate_ledger::state::usage::{PENDING, reserve};
-use quorate_ledger::state::{Key, StateView, Value, WriteError, WriteSet};
-use quorate_ledger::trx::{MAX_MAP_WRITES, Sender};
+use quorate_ledger::state::write_log::Author;
+use quorate_ledger::state::{Key, StateView, Value, WriteSet};
 
 use super::terms::ruled_chain;
 use crate::executor::access::{Target, may_write};
@@ -173,7 +174,7 @@ pub(super) fn write(
 ) -> Result<TrxResult, WriteError> {
     let own = parts.iter().find(|part| part.title.is_empty());
     let decider = deciding_chain(parts).or_else(|| own.and_then(|_| ruled_chain(state, parts)));
-    let decider = decider.filter(|_| block.format >= Format::WITH_REFUSALS);
+    let decider = decider.filter(|_| block.format.has_atomic_writes());
     let result = match (own.and_then(|part| part.writes.as_ref()), decider) {
         (None, _) => TrxResult::Done,
         (Some(batch), None) => {
@@ -225,7 +226,7 @@ fn defer(
         writers.save(state)?;
     }
     let mut key = row_key(title, block.id, *place);
-    if block.format.has_history() {
+    if block.format.has_entries() {
         let reserves = writes.iter().map(|(map, key, value)| reserve(map, key, value));
         key.extend(reserves.sum::<u64>().to_be_bytes());
     }
@@ -316,7 +317,7 @@ impl Pending {
         results: &[bool],
     ) -> Result<Option<(TrxId, TrxResult)>, WriteError> {
         let done = results.get(self.place) == Some(&true) || mutated(Mutant::ParHalfWriteStays);
-        let refusal = if done && block.format.has_history() {
+        let refusal = if done && block.format.has_governance() {
             self.denial(state).map_or_else(|| self.breach(state, block), |why| Ok(Some(why)))?
         } else {
             None

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_consensus::image::Image;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::codec::{Canonical, CodecError, Reader, Writer};
-use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::parallel::{
     Final, MAX_MEMBERS, MAX_OUTCOME, MEMBERS_BYTES, Outcome, Title, key, read_members,
     write_members,
 };
-use quorate_ledger::state::{Key, Maps, StateView, Value, WriteError};
+use quorate_ledger::state::{Key, Maps, StateView, Value};
 use uuid::Uuid;
 
 use super::super::layout;

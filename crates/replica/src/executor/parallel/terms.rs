@@ -11,13 +11,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::govern::maps::{MEMBERS, RULES, rule_key};
-use quorate_ledger::govern::{self, Address, Coverage};
-use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::chain::map_write::WriteError;
+use quorate_ledger::encoding::ids::{Address, BlockId, TrxId};
+use quorate_ledger::encoding::proto::ParallelPart;
+use quorate_ledger::governance::maps::{MEMBERS, RULES, rule_key};
+use quorate_ledger::governance::{self, Coverage};
 use quorate_ledger::parallel::Title;
 use quorate_ledger::parallel::derive::Terms;
-use quorate_ledger::proto::ParallelPart;
-use quorate_ledger::state::{Maps, State, StateView, Value, WriteError, WriteSet};
+use quorate_ledger::state::{Maps, State, StateView, Value, WriteSet};
 
 const PAST: &str = "quorate.parallel.past";
 /// The maps that have a past, by their numbers in its keys.
@@ -158,7 +159,7 @@ impl<'a> Past<'a> {
         let mut members = WriteSet::new();
         for sender in BTreeSet::from_iter(senders) {
             let address = sender.address();
-            let sponsor = govern::standing(self.state, &address).and_then(|it| it.sponsor);
+            let sponsor = governance::standing(self.state, &address).and_then(|it| it.sponsor);
             for address in sponsor.into_iter().chain([address]) {
                 if let Some(member) = self.value(place, MEMBER, &address) {
                     members.put(MEMBERS, address, member).expect("the state has had it");

@@ -2,15 +2,16 @@
 
 use quorate_consensus::image::{Loader, Saver};
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::block::Draft;
-use quorate_ledger::certificate::Owners;
-use quorate_ledger::govern::maps::USAGE;
-use quorate_ledger::proto::MapWriteOp;
-use quorate_ledger::result::Reason;
-use quorate_ledger::sealed;
-use quorate_ledger::state::entry::{GROUP, Kind, MAPS, Version};
-use quorate_ledger::summary::Charter;
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::block::Draft;
+use quorate_ledger::chain::certificate::Owners;
+use quorate_ledger::chain::group::Charter;
+use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::view::Protocol;
+use quorate_ledger::encoding::proto::MapWriteOp;
+use quorate_ledger::governance::maps::USAGE;
+use quorate_ledger::state::entry::{self, GROUP, Kind, MAPS};
+use quorate_ledger::state::sealed;
 
 use super::*;
 
@@ -50,9 +51,7 @@ impl Fixture {
 
     fn value(&self) -> Vec<u8> {
         let stored = self.state.get("m", b"k").expect("a value");
-        sealed::open_stored(&self.cipher(), None, "m", b"k", &stored)
-            .expect("it opens")
-            .into_owned()
+        entry::open_stored(&self.cipher(), None, "m", b"k", &stored).expect("it opens").into_owned()
     }
 }
 

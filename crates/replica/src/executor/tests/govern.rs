@@ -1,14 +1,14 @@
 //! Groups with several owners. The founder is also their only producer, and so the strongest party.
 
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::govern::{
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::view::Protocol;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::governance::keys::next_key;
+use quorate_ledger::governance::{
     self, Act, Draft, Failure, Invitation, Join, Member, Message, Owners, Role, Status, Verdict,
     Vote, maps,
 };
-use quorate_ledger::keyring::next_key;
-use quorate_ledger::result::Reason;
-use quorate_ledger::view::Protocol;
 
 use super::*;
 use crate::executor::committee::Roster;
@@ -75,7 +75,7 @@ impl Firms {
         &self.world.state
     }
 
-    fn group(&self) -> quorate_ledger::ids::GroupId {
+    fn group(&self) -> quorate_ledger::encoding::ids::GroupId {
         self.world.descriptor().id
     }
 
@@ -109,7 +109,7 @@ impl Firms {
                 hash: PARENT.hash,
                 timestamp: PARENT.timestamp,
                 view: world.view.number,
-                epoch: quorate_ledger::ids::Epoch(3),
+                epoch: quorate_ledger::encoding::ids::Epoch(3),
                 last_view_change: BlockId(0),
             };
             let owners = next_owners(&world.ground()).digest();
@@ -118,7 +118,7 @@ impl Firms {
             assert_eq!(world.replay(&block).map(|it| it.writes).as_ref(), Ok(&planned.writes));
             world.state.apply(&planned.writes);
             let said = block.header.commitments().map(|commitments| commitments.owners);
-            assert_eq!(said, govern::owners(&world.state).map(|owners| owners.digest()));
+            assert_eq!(said, governance::owners(&world.state).map(|owners| owners.digest()));
         }
         outcomes
     }
@@ -131,7 +131,7 @@ impl Firms {
         self.send(sender, TrxType::Govern, message.to_bytes())
     }
 
-    fn draft(&self, proposer: u64, acts: Vec<Act>) -> govern::Proposal {
+    fn draft(&self, proposer: u64, acts: Vec<Act>) -> governance::Proposal {
         let (group, nonce) = (self.group(), self.world.fresh().0.into_bytes());
         let (proposer, expiry) = (key(proposer), self.now + HOUR);
         let draft = Draft { group, nonce, proposer, expiry, acts, memo: String::new() };
@@ -139,7 +139,7 @@ impl Firms {
     }
 
     fn status(&self, id: &Digest) -> Option<Status> {
-        govern::proposal(self.state(), id).map(|record| record.status)
+        governance::proposal(self.state(), id).map(|record| record.status)
     }
 
     /// Stores a proposal with its proposer's approval.
@@ -184,7 +184,7 @@ fn put() -> Vec<u8> {
     MapWriteBatch { entries: vec![write] }.encode_to_vec()
 }
 
-fn agreed(proposal: &govern::Proposal, voters: &[u64]) -> Message {
+fn agreed(proposal: &governance::Proposal, voters: &[u64]) -> Message {
     let vote = |voter: &u64| {
         let verdict = proposal.consent(&key(*voter)).unwrap_or(Verdict::Approve);
         Vote::sign(&member(*voter), &proposal.digest(), verdict)

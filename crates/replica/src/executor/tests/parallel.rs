@@ -1,8 +1,8 @@
 //! The rules of parallel chains: PAR-1 to PAR-6.
 
 use quorate_crypto::hash::Digest;
+use quorate_ledger::encoding::proto::{MapWriteOp, ParallelAction, ParallelItem, ParallelPart};
 use quorate_ledger::parallel::{Outcome, Point, Results, Title};
-use quorate_ledger::proto::{MapWriteOp, ParallelAction, ParallelItem, ParallelPart};
 
 use super::super::parallel::{
     AHEAD, Commits, Final, KEPT, MAX_PROPOSALS, chains, commits, final_height, founded, proposals,
@@ -334,7 +334,7 @@ fn records_are_read_as_written() {
         assert_eq!(world.say(member, commit(1..=1, 1)), TrxResult::Done);
     }
     let settled = final_height(&world.state, &title(), 1).unwrap();
-    use quorate_ledger::codec::Canonical as _;
+    use quorate_ledger::encoding::codec::Canonical as _;
     assert_eq!(Final::from_bytes(&settled.to_bytes()).unwrap(), settled);
 }
 

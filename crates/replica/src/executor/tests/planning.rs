@@ -1,6 +1,6 @@
 //! EXE-1 to EXE-8: the blocks that decisions make, and the checks of other producers' blocks.
 
-use quorate_ledger::block::MAX_CONTENT;
+use quorate_ledger::chain::block::MAX_CONTENT;
 use quorate_ledger::state::MAX_WRITES;
 
 use super::*;
@@ -233,7 +233,7 @@ fn newer_world() -> Fixture {
     assert_eq!(world.block(&planned).header.format(), Format::FIRST, "the old view's last block");
     world.state.apply(&planned.writes);
     world.view = planned.next_view.expect("a view");
-    assert!(world.view.format >= Format::WITH_RESULTS);
+    assert!(world.view.format.has_results());
     world
 }
 

@@ -1,9 +1,10 @@
 //! Quotas: QUO-1 and QUO-2.
 
-use quorate_ledger::govern::{self, maps::QUOTAS};
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::encoding::proto::{MapWriteOp, ParallelAction, ParallelItem, ParallelPart};
+use quorate_ledger::governance;
+use quorate_ledger::governance::maps::QUOTAS;
 use quorate_ledger::parallel::{Outcome, Point, Results};
-use quorate_ledger::proto::{MapWriteOp, ParallelAction, ParallelItem, ParallelPart};
-use quorate_ledger::result::Reason;
 
 use super::*;
 
@@ -56,7 +57,7 @@ impl Fixture {
     }
 
     fn usage_of(&self, sender: u64) -> u64 {
-        govern::usage(&self.state, &member(sender).public().address())
+        governance::usage(&self.state, &member(sender).public().address())
     }
 }
 

@@ -1,8 +1,8 @@
 //! The rules about writers: WRT-1 to WRT-4.
 
-use quorate_ledger::proto::{ParallelAction, ParallelItem, ParallelPart, WritersItem};
-use quorate_ledger::result::Reason;
-use quorate_ledger::view::{Producer, Protocol};
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::view::{Producer, Protocol};
+use quorate_ledger::encoding::proto::{ParallelAction, ParallelItem, ParallelPart, WritersItem};
 
 use super::*;
 use crate::executor::writers::{rules, votes};
@@ -130,12 +130,12 @@ fn lists_and_rules_cover_every_ledger_in_format_5_and_a_node_applies_them_in_for
             let at_node =
                 access::admit_writes(&world.ground(), &world.view, &world.state, &sender, &payload);
             assert_eq!(at_node.is_ok(), allowed, "{write:?}");
-            let in_block = if allowed || !format.has_history() { DONE } else { REFUSED };
+            let in_block = if allowed || !format.has_governance() { DONE } else { REFUSED };
             assert_eq!(world.plan(&[&[trx]]).results.first().copied(), in_block, "{write:?}");
         };
         world.list(ActionType::Add, &bob);
         expect(&mut world, &[("", "orders"), ("store", "x")], false);
-        expect(&mut world, &[("store", "x")], !format.has_history());
+        expect(&mut world, &[("store", "x")], !format.has_governance());
         world.list(ActionType::Remove, &bob);
         for (map, writer, x, y) in [
             ("x", &owner, true, true),

@@ -1,11 +1,11 @@
 //! VAL-1: which rules the owners can set.
 
 use quorate_cel::{Error, Rule};
-use quorate_ledger::ccf::maps::is_reserved;
-use quorate_ledger::govern::maps::RULES;
-use quorate_ledger::govern::{self, Coverage, quoted, rule_value};
+use quorate_ledger::governance::maps::RULES;
+use quorate_ledger::governance::{self, Coverage, quoted, rule_value};
 use quorate_ledger::parallel::TitleError;
-use quorate_ledger::sealed::is_encrypted;
+use quorate_ledger::service::ccf::maps::is_reserved;
+use quorate_ledger::state::sealed::is_encrypted;
 use quorate_ledger::state::{MAX_MAP_NAME, SYSTEM, StateView};
 
 use crate::executor::parallel::terms::{Place, note_rule};
@@ -66,7 +66,7 @@ pub(crate) fn set(
     Rule::parse(expression)
         .map_err(|error| format!("the expression has a mistake {}", located(expression, &error)))?;
     state.put(RULES, row, rule_value(expression)).map_err(|error| error.to_string())?;
-    let lengths: Vec<_> = govern::rules(state).map(|(_, source)| source.len() as u64).collect();
+    let lengths: Vec<_> = governance::rules(state).map(|(_, source)| source.len() as u64).collect();
     if lengths.len() > MAX_RULES || lengths.iter().sum::<u64>() > MAX_RULE_BYTES {
         return Err(format!(
             "a group has at most {MAX_RULES} rules, of {MAX_RULE_BYTES} bytes together"

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_cel::{Budget, Error, Fault, Rule, Scope, Store, Transaction, Write};
-use quorate_ledger::govern::{self, Owners, rule_expression};
+use quorate_ledger::chain::result::{Breach, BreachCause};
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::proto::MapWrite;
+use quorate_ledger::governance::{self, Owners, rule_expression};
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::proto::MapWrite;
-use quorate_ledger::result::{Breach, BreachCause};
-use quorate_ledger::sealed::is_encrypted;
+use quorate_ledger::state::sealed::is_encrypted;
 use quorate_ledger::state::{SYSTEM, StateView, Value, WriteSet};
-use quorate_ledger::trx::Sender;
 
 use super::act::located;
 use super::search::{Search, Stored};
@@ -72,14 +72,15 @@ impl Case<'_> {
                 return with(&mut Scope::new(Transaction { sender, time_ns, writes, store: self }));
             }
         };
-        let (state, address) = (self.state, govern::address_of(signer));
+        let (state, address) = (self.state, governance::address_of(signer));
         let key = match signer {
             Sender::Key(key) => Some(*key),
-            Sender::Address(_) => govern::member(state, &address).map(|member| member.key),
+            Sender::Address(_) => governance::member(state, &address).map(|member| member.key),
         };
         let key = key.map(|key| key.to_string()).unwrap_or_default();
-        let name = govern::name_of(state, &address).unwrap_or_default();
-        let role = govern::standing(state, &address).map_or("", |standing| standing.role.as_str());
+        let name = governance::name_of(state, &address).unwrap_or_default();
+        let role =
+            governance::standing(state, &address).map_or("", |standing| standing.role.as_str());
         let member = name.split('/').next().unwrap_or_default();
         let name = if mutated(Mutant::RulesSponsorsName) { member } else { &name };
         let sender = quorate_cel::Sender { key: &key, name, role, member };
@@ -271,5 +272,6 @@ fn is_overlooked(
         || (mutated(Mutant::RulesNarrowestOnly) && !is_narrowest())
         || (mutated(Mutant::RulesErrorAccepts) && !matches!(fault, Fault::False | Fault::Budget))
         || (mutated(Mutant::RulesBudgetAccepts) && *fault == Fault::Budget)
-        || (mutated(Mutant::RulesSpareOwners) && govern::owners(case.state).is_some_and(is_owner))
+        || (mutated(Mutant::RulesSpareOwners)
+            && governance::owners(case.state).is_some_and(is_owner))
 }

@@ -1,9 +1,9 @@
 //! Finds the rules that cover a key.
 
 use quorate_cel::{Budget, Fault};
-use quorate_ledger::govern::Coverage;
-use quorate_ledger::govern::maps::{RULES, rule_key};
-use quorate_ledger::result::Breach;
+use quorate_ledger::chain::result::Breach;
+use quorate_ledger::governance::Coverage;
+use quorate_ledger::governance::maps::{RULES, rule_key};
 use quorate_ledger::state::{Key, StateView, Value};
 
 /// The units for one look into the map of rules.

@@ -3,10 +3,10 @@
 use std::fmt::Display;
 
 use quorate_consensus::core::Journal;
-use quorate_ledger::changes::{BlockWrites, LostValues};
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::state::State;
+use quorate_ledger::state::write_log::{BlockWrites, LostValues};
 
 use super::{Block, Chain, Member, OpenError, stored_block};
 

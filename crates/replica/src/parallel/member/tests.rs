@@ -1,9 +1,9 @@
 //! A member that follows a main group whose last block is never settled, as in a busy `cft` group.
 
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, ParallelPart};
 use quorate_ledger::parallel::Title;
 use quorate_ledger::parallel::derive::{MainBlock, MainTrx};
-use quorate_ledger::proto::{MapWrite, MapWriteBatch, ParallelPart};
 
 use super::*;
 use crate::main_group::ChainRecord;

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::govern::Role;
-use quorate_ledger::group::Encryption;
-use quorate_ledger::proto::MapWrite;
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::chain::group::Encryption;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::encoding::proto::MapWrite;
+use quorate_ledger::governance::Role;
 use quorate_node::audit;
 use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;

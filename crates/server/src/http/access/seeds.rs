@@ -3,8 +3,8 @@
 //! Such a token does not tell the node which member holds it. So when the owner denies one member something, every
 //! seed from before that time may be in this member's hands, and loses the same right. Newer seeds have it.
 
-use quorate_ledger::proto::Trx;
-use quorate_ledger::trx::{Sender, TrxType};
+use quorate_ledger::chain::trx::{Sender, TrxType};
+use quorate_ledger::encoding::proto::Trx;
 use quorate_node::groups::blocks::Group;
 use quorate_node::tokens::{Grant, TokenError};
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use parking_lot::Mutex;
 use quorate_client::answers::quorum::QueueState;
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::encoding::ids::TrxId;
 
 use crate::limits::MAX_ACKNOWLEDGED;
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use axum::extract::ws::Utf8Bytes;
 use parking_lot::Mutex;
 use quorate_client::answers::quorum::ShownTrx;
-use quorate_ledger::block::Item;
+use quorate_ledger::chain::block::Item;
 use quorate_node::groups::blocks::Committed;
 use quorate_p2p::budget::{ByteBudget, Purpose, Share};
 use tokio::sync::broadcast::{self, error::RecvError};

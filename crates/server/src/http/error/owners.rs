@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use quorate_client::answers::error::Cause;
-use quorate_ledger::result::Reason;
+use quorate_ledger::chain::result::Reason;
 use quorate_replica::executor::users::UserError;
 
 use super::UPGRADE;

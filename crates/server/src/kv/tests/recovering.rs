@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_node::groups::cft::{CftError, Recovered, Recovery, recover};
 use quorate_node::keystore::Keystore;
 use quorate_node::node::{Node, NodeKind};

@@ -7,8 +7,8 @@ use quorate_client::answers::consortium::{
 };
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberPublicKey, MemberSignature};
-use quorate_ledger::govern::{Application, MAX_OWNERS, Message, Name, Role};
-use quorate_ledger::result::Reason;
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::governance::{Application, MAX_OWNERS, Message, Name, Role};
 use quorate_node::clock::utc;
 use quorate_node::govern::{self, Governance};
 use quorate_node::groups::Hosted;

@@ -3,7 +3,7 @@
 use axum::{Extension, Json};
 use quorate_client::answers::consortium::{NamedKey, TakeoverFile, Takeovers, WaitingTakeover};
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::govern::{self, Names};
+use quorate_ledger::governance::{self, Names};
 use quorate_ledger::state::State;
 use quorate_node::groups::blocks::Group;
 use quorate_replica::blocks::query::change::TakeoverStanding;
@@ -36,7 +36,7 @@ fn shown(state: &State, standing: TakeoverStanding) -> WaitingTakeover {
     let TakeoverStanding { block, hash, awaited, dissenters, takeover, draft } = standing;
     let (signed, missing): (Vec<_>, Vec<_>) =
         takeover.owners.keys().iter().partition(|key| takeover.signers().any(|it| it == *key));
-    let members = || govern::members(state).filter(|member| member.sponsor.is_none());
+    let members = || governance::members(state).filter(|member| member.sponsor.is_none());
     let names = || members().map(|it| (it.key.to_string(), it.name.to_string())).collect();
     WaitingTakeover {
         block_id: block.0,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use axum::body::Body;
 use axum::http::Request;
-use quorate_ledger::govern::{Verdict, maps};
+use quorate_ledger::governance::{Verdict, maps};
 use quorate_ledger::state::entry::MAPS;
 use quorate_node::govern::Governance;
 use quorate_node::node::NodeKind;

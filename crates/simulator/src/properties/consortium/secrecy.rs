@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::block::Block;
-use quorate_ledger::govern::{self, Address};
-use quorate_ledger::keyring::{Generation, KeyRing, Recipient, Wrap};
-use quorate_ledger::sealed::open_stored;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::generation::Generation;
+use quorate_ledger::chain::keyring::{KeyRing, Recipient, Wrap};
+use quorate_ledger::chain::trx::decrypt_payload;
+use quorate_ledger::encoding::ids::Address;
+use quorate_ledger::governance;
 use quorate_ledger::state::State;
-use quorate_ledger::state::entry::Kind;
-use quorate_ledger::trx::decrypt_payload;
+use quorate_ledger::state::entry::{Kind, open_stored};
 
 use super::Seat;
 use crate::properties::Violation;
@@ -64,7 +65,7 @@ impl Secrecy {
         state: &State,
         seats: Option<&BTreeMap<Address, Seat>>,
     ) -> Result<(), Violation> {
-        while let Some(key) = govern::wrapped_key(state, self.stored + 1) {
+        while let Some(key) = governance::wrapped_key(state, self.stored + 1) {
             self.stored += 1;
             self.wraps
                 .extend(key.wraps.into_iter().map(|(_, wrap)| (Generation(self.stored), wrap)));
@@ -74,7 +75,8 @@ impl Secrecy {
             |address: &Address| seats.get(address).is_some_and(|it| it.removed.is_some());
         for loot in self.loot.iter_mut().filter(|loot| is_removed(&loot.member.address)) {
             for (generation, wrap) in &self.wraps[loot.tried..] {
-                let commitment = govern::wrapped_key(state, generation.0).map(|key| key.commitment);
+                let commitment =
+                    governance::wrapped_key(state, generation.0).map(|key| key.commitment);
                 let key = commitment.and_then(|it| loot.member.unwrap(*generation, &it, wrap));
                 loot.keys.extend(key.map(|key| (*generation, key)));
             }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use prost::Message as _;
-use quorate_ledger::govern::Address;
-use quorate_ledger::proto::{MapWriteBatch, MapWriteOp, Trx, TrxType};
+use quorate_ledger::encoding::ids::Address;
+use quorate_ledger::encoding::proto::{MapWriteBatch, MapWriteOp, Trx, TrxType};
 use quorate_ledger::state::State;
 
 use super::Seat;

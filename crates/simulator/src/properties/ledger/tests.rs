@@ -56,7 +56,7 @@ fn a_trx_with_a_wrong_signature_is_seen() {
     let (_, mut ledger, _) = begin();
     let mut group = TestGroup::new();
     let member = group.member(1);
-    let mut trx = group.trx(quorate_ledger::proto::TrxType::Post, &member, b"one");
+    let mut trx = group.trx(quorate_ledger::encoding::proto::TrxType::Post, &member, b"one");
     trx.data.push(0);
     let block = group.next(vec![trx]);
     assert_eq!(say(&group, &mut ledger, &block), Err("validity"));

@@ -3,16 +3,18 @@
 use quorate_crypto::hash::{Digest, sha256, sha256_concat};
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::anchor::{Anchor, AnchorKind};
-use quorate_ledger::block::BlockHeader;
-use quorate_ledger::certificate::{BareCertificate, Takeover, VOTE_DOMAIN, Votes};
-use quorate_ledger::history::{History, Subtrees as _};
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::proofs::proof::{Basis, Claim, Earlier, Proof, Start, Tie};
-use quorate_ledger::state::entry::{ShownEntry, Version};
+use quorate_ledger::chain::anchor::{Anchor, AnchorKind};
+use quorate_ledger::chain::certificate::{BareCertificate, Takeover, VOTE_DOMAIN, Votes};
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::history::{History, Subtrees as _};
+use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::chain::summary::Summary;
+use quorate_ledger::chain::view::Producer;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::proofs::anchored::{Basis, Claim, Earlier, Proof, Start, Tie};
+use quorate_ledger::proofs::link::Link;
+use quorate_ledger::state::entry::ShownEntry;
 use quorate_ledger::state::part::StatePart;
-use quorate_ledger::summary::{Link, Summary};
-use quorate_ledger::view::Producer;
 
 use super::{false_entry, leaf};
 use crate::properties::truth::{AUDITED, Truth};

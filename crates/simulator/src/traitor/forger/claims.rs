@@ -1,11 +1,12 @@
 //! What a node can make of a true proof without any key.
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::{Block, ItemLeaf, Run, TrxLeaf};
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::proofs::proof::{Basis, Claim, ItemClaim, Proof, WriteClaim};
-use quorate_ledger::result::TrxResult;
-use quorate_ledger::state::entry::Version;
+use quorate_ledger::chain::block::{Block, ItemLeaf, Run, TrxLeaf};
+use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::chain::receipt::ItemClaim;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::proofs::anchored::{Basis, Claim, Proof, WriteClaim};
 use quorate_ledger::state::part::StatePart;
 
 use super::{false_entry, leaf};

@@ -9,15 +9,16 @@ use std::cmp::Ordering;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::anchor::{Anchor, AnchorKind};
-use quorate_ledger::block::BlockHeader;
-use quorate_ledger::certificate::{Owners, Takeover, Votes};
-use quorate_ledger::heads::{Heads, SignedHead};
-use quorate_ledger::ids::{BlockId, ViewNumber};
-use quorate_ledger::proofs::proof::{Basis, Claim, Proof, ProofFile, Start};
+use quorate_ledger::chain::anchor::{Anchor, AnchorKind};
+use quorate_ledger::chain::certificate::{Owners, Takeover, Votes};
+use quorate_ledger::chain::group::Charter;
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::heads::{Heads, SignedHead};
+use quorate_ledger::chain::summary::Summary;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
+use quorate_ledger::proofs::anchored::{Basis, Claim, Proof, ProofFile, Start};
 use quorate_ledger::proofs::{Encoded, Level, MaxAge, Trust};
-use quorate_ledger::summary::{Charter, Summary};
-use quorate_ledger::view::View;
 
 use super::Backups;
 use super::branch::{Branch, Committee};
@@ -63,7 +64,7 @@ impl<'a> Forgers<'a> {
         (truth, backups, founder): (&'a Truth, &'a Backups, &'a MemberKey),
     ) -> Vec<Forgery> {
         let mut forgers = Self { truth, backups, founder, anchor, made: Vec::new() };
-        if !truth.has_history(truth.head()) {
+        if !truth.proves_history(truth.head()) {
             return Vec::new();
         }
         let view = truth.view_after(anchor.head);
@@ -72,7 +73,7 @@ impl<'a> Forgers<'a> {
             forgers.former_committee(former, view);
         }
         forgers.founder();
-        if let Some(present) = forgers.committee(view).filter(|_| view.format.has_history()) {
+        if let Some(present) = forgers.committee(view).filter(|_| view.format.proves_history()) {
             forgers.present_committee(&present);
             if anchor.kind == AnchorKind::History {
                 forgers.takeovers(&present);
@@ -121,7 +122,7 @@ impl<'a> Forgers<'a> {
         self.refused("former_committee_goes_on", self.after_head(former.clone()));
         let branch = Branch::after(self.truth, view.parent.0, former.clone());
         let branch = self.overtaking(branch, view.number);
-        if view.format.has_history() {
+        if view.format.proves_history() {
             let own_time = self.truth.anchor(view.parent.0);
             let proof = branch.clone().proof(Some(&own_time));
             self.add(
@@ -210,7 +211,8 @@ impl<'a> Forgers<'a> {
 
     /// A true block as the base of a takeover in this view.
     fn base(&self, id: BlockId, view: &Summary) -> Option<(BlockHeader, Votes)> {
-        let (block, certificate) = self.truth.block(id).filter(|_| self.truth.has_history(id))?;
+        let (block, certificate) =
+            self.truth.block(id).filter(|_| self.truth.proves_history(id))?;
         let votes = match id.cmp(&view.parent.0) {
             Ordering::Equal => Vec::new(),
             Ordering::Greater if certificate.takeover().is_none() => certificate.signatures.clone(),

@@ -3,7 +3,7 @@
 
 use quorate_consensus::core::Env;
 use quorate_consensus::raft::Seqno;
-use quorate_ledger::ccf::{Notary as _, TxId};
+use quorate_ledger::service::ccf::{Notary as _, TxId};
 use quorate_replica::cft::CftDriver;
 use quorate_replica::cft::api::{Begin, Config, Input, Role};
 use rand::{Rng as _, RngExt, SeedableRng};

@@ -14,7 +14,7 @@
 
 use quorate_consensus::core::Env;
 use quorate_consensus::raft::Seqno;
-use quorate_ledger::ccf::maps::{SINGLE, read_row};
+use quorate_ledger::service::ccf::maps::{SINGLE, read_row};
 use quorate_replica::cft::CftDriver;
 use quorate_replica::cft::api::{NodeId, Output};
 use quorate_storage::disk::Disk as _;

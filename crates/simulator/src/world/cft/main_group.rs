@@ -1,9 +1,9 @@
 //! A `cft` group as the main group of a parallel chain.
 
 use prost::Message as _;
-use quorate_ledger::cft::stamp::Caller;
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::proto::Trx;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::proto::Trx;
+use quorate_ledger::service::stamp::Caller;
 use quorate_ledger::state::State;
 use quorate_replica::cft::api::{Command, Reply, TxStatus};
 use quorate_replica::kv::{Error, Op, Wait};

@@ -12,7 +12,7 @@
 //! This module has its own random generator, so that old seeds keep their first half.
 
 use quorate_consensus::raft::Seqno;
-use quorate_ledger::ccf::signature::ServiceSecrets;
+use quorate_ledger::service::ccf::signature::ServiceSecrets;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::{ChaCha8Rng, ChaCha20Rng};
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use quorate_consensus::raft::Raft;
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ccf::files::ChunkName;
-use quorate_ledger::ccf::validate::Validator;
+use quorate_ledger::service::ccf::TxId;
+use quorate_ledger::service::ccf::files::ChunkName;
+use quorate_ledger::service::ccf::validate::Validator;
 use quorate_replica::cft::api::Role;
 
 use super::{CftWorld, MemberId, raft_of};

@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 
 use prost::Message as _;
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::cft::stamp::Caller;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::govern::{self, Act, Draft, Message, Vote};
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::TrxType;
+use quorate_ledger::chain::trx;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::TrxType;
+use quorate_ledger::governance::{self, Act, Draft, Message, Vote};
+use quorate_ledger::service::stamp::Caller;
 use quorate_ledger::state::{State, Value};
-use quorate_ledger::trx;
 use quorate_replica::cft::api::{Command, Reply, TxStatus};
 use quorate_replica::kv::{Code, Error, Op, Wait, version_of};
 use rand::RngExt;
@@ -144,12 +144,13 @@ impl CftWorld {
     /// Hands in a proposal that names its signer as the only owner.
     fn propose(&mut self, signer: &MemberKey, act: Act) {
         let (group, proposer, empty) = (self.play.group, signer.public(), State::new());
-        let expiry = ((BEGIN + self.now / MS) * 1_000_000) as i64 + govern::DEFAULT_LIFETIME_NS;
+        let expiry = ((BEGIN + self.now / MS) * 1_000_000) as i64 + governance::DEFAULT_LIFETIME_NS;
         let nonce = self.clients.random();
         let draft = Draft { group, nonce, proposer, expiry, acts: vec![act], memo: String::new() };
-        let proposal =
-            draft.into_proposal(&empty, govern::owners_or(&empty, &proposer)).expect("it is small");
-        let votes = vec![Vote::sign(signer, &proposal.digest(), govern::Verdict::Approve)];
+        let proposal = draft
+            .into_proposal(&empty, governance::owners_or(&empty, &proposer))
+            .expect("it is small");
+        let votes = vec![Vote::sign(signer, &proposal.digest(), governance::Verdict::Approve)];
         let payload = Message::Propose { proposal: Box::new(proposal), votes }.to_bytes();
         let trx =
             trx::build(signer, group, TrxType::Govern, payload, TrxId::from_random(nonce), 0, 0);

@@ -1,10 +1,9 @@
 //! The properties of parallel chains.
 
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::parallel::{FINAL_MAP, Final, MAX_OUTCOMES, Outcome, key};
-use quorate_ledger::sealed;
-use quorate_ledger::state::{State, Value};
+use quorate_ledger::state::{State, Value, entry};
 use quorate_replica::executor::parallel::assets::{self, ASSETS, HELD};
 use quorate_replica::main_group::{MainGroup, MainHeights};
 use quorate_replica::parallel::member::Reason;
@@ -66,7 +65,7 @@ fn compare(
     expected: &Rows,
 ) -> Result<(), Violation> {
     let rows = state.iter(MAP).map(|(key, value)| {
-        let plain = cipher.and_then(|cipher| sealed::open_stored(cipher, None, MAP, &key, &value));
+        let plain = cipher.and_then(|cipher| entry::open_stored(cipher, None, MAP, &key, &value));
         (key.to_vec(), plain.map_or_else(|| value.to_vec(), Vec::from))
     });
     let found: Rows = rows.collect();

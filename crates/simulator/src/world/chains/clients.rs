@@ -1,7 +1,7 @@
 //! Clients of the chain. They often move more gold than they have, and their conditions often fail.
 
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::proto::{
+use quorate_ledger::encoding::proto::{
     MapWrite, MapWriteBatch, MapWriteOp, ParallelAction, ParallelItem, ParallelPart,
 };
 use rand::RngExt;

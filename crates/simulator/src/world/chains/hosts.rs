@@ -4,9 +4,9 @@
 use quorate_consensus::core::{Env, Time};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberKey;
+use quorate_ledger::encoding::proto::{ParallelAction, ParallelItem};
 use quorate_ledger::parallel::derive::{MainBlock, Rules};
 use quorate_ledger::parallel::{Outcome, Title};
-use quorate_ledger::proto::{ParallelAction, ParallelItem};
 use quorate_replica::main_group::{ChainRecord, MainGroup, MainHeights};
 use quorate_replica::parallel::member::Status;
 use quorate_replica::parallel::{ChainDriver, Config, Output, falsify};

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteOp};
 use quorate_ledger::parallel::derive::{MainBlock, MainTrx, Moved};
-use quorate_ledger::proto::{MapWrite, MapWriteOp};
 
 use super::rules;
 use crate::properties::Violation;

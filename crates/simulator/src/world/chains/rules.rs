@@ -1,9 +1,9 @@
 //! The owner sets and deletes a rule for the chain's map while clients write. Members that lag, start again or have
 //! lost their disks must still judge each write by the rule of its place.
 
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::govern::{self, Act, Coverage, Draft, Message, Verdict, Vote};
-use quorate_ledger::proto::{MapWrite, MapWriteOp, TrxType};
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteOp, TrxType};
+use quorate_ledger::governance::{self, Act, Coverage, Draft, Message, Verdict, Vote};
 use rand::RngExt as _;
 
 use super::clients::MAP;
@@ -23,9 +23,9 @@ impl<P: MainProtocol> ChainWorld<P> {
     /// Only a state of format 5 has an owners' record. Other groups draw nothing here, so their seeds stay as they are.
     pub(super) fn sometimes_change_rule(&mut self, node: usize) -> Option<u64> {
         let state = replica(&self.main, node).and_then(P::state)?;
-        let owners = govern::owners(state).filter(|_| self.rng.random_bool(0.2))?;
+        let owners = governance::owners(state).filter(|_| self.rng.random_bool(0.2))?;
         let coverage = Coverage { map: MAP.to_owned(), prefix: String::new() }.in_chain(&title());
-        let expression = govern::rules(state).next().is_none().then(|| RULE.to_owned());
+        let expression = governance::rules(state).next().is_none().then(|| RULE.to_owned());
         let owner = self.main.nodes[OWNER].member.clone();
         let draft = Draft {
             group: P::id(&self.main),

@@ -7,14 +7,14 @@ use std::num::NonZeroUsize;
 
 use prost::Message as _;
 use quorate_crypto::bls::BlsGeneration;
-use quorate_ledger::anchor::Anchor;
-use quorate_ledger::format::Format;
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::heads::{Heads, Nonce};
-use quorate_ledger::ids::{BlockId, ViewNumber};
-use quorate_ledger::proofs::proof::{ProofFile, ProvedClaim};
+use quorate_ledger::chain::anchor::Anchor;
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::chain::heads::{Heads, Nonce};
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
+use quorate_ledger::proofs::anchored::{ProofFile, ProvedClaim};
 use quorate_ledger::proofs::{Encoded, Trust};
-use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
 use quorate_replica::api::{QueryError, Ticket};
 use quorate_replica::blocks::api::Command;
 use quorate_replica::blocks::query::prover::{ProveError, Proven, Question, Subject};
@@ -243,7 +243,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         let trx = trx.map(|item| item.id);
         let write = truth.writes().get(nth(truth.writes().len()));
         let subject =
-            match (kind, trx, write.filter(|write| truth.has_history(write.version.block))) {
+            match (kind, trx, write.filter(|write| truth.proves_history(write.version.block))) {
                 (0, ..) => Subject::Block(id),
                 (1 | 2, Some(trx), _) => Subject::Trx(trx),
                 (3, _, Some(its)) => Subject::Write {
@@ -309,9 +309,9 @@ impl<C: ObservedCore> PoaWorld<C> {
         };
         match (error, &question.subject) {
             (ProveError::Query(QueryError::NotReady), _) => head == BlockId(0),
-            (ProveError::OldFormat(_), _) => !truth.view_after(head).format.has_history(),
+            (ProveError::OldFormat(_), _) => !truth.view_after(head).format.proves_history(),
             (ProveError::NoHeader, _) => {
-                !truth.has_history(head) || self.is_taken_over(place, head) || is_takeover(head)
+                !truth.proves_history(head) || self.is_taken_over(place, head) || is_takeover(head)
             }
             (ProveError::Behind { anchor, .. }, _) => *anchor > head,
             (ProveError::NoHashes, _) => status.lacks_hashes > 0 || is_damaged,

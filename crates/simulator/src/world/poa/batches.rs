@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::batch::{BatchDraft, BatchTag};
-use quorate_ledger::block::Block;
-use quorate_ledger::ids::{Day, TrxId};
-use quorate_ledger::keyring::Generations as _;
-use quorate_ledger::proto::{Trx, TrxType};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::generation::Generations as _;
+use quorate_ledger::chain::trx::batch::{BatchDraft, BatchTag};
+use quorate_ledger::encoding::ids::{Day, TrxId};
+use quorate_ledger::encoding::proto::{Trx, TrxType};
 use quorate_ledger::state::SYSTEM;
 use quorate_replica::api::Ticket;
 use quorate_replica::blocks::api::Command;
@@ -51,7 +51,7 @@ impl<C: ObservedCore> PoaWorld<C> {
     /// The author of a running member, if it makes batches.
     fn batch_author(&self, place: MemberId) -> Option<Arc<Author>> {
         let replica = self.seat(place).member.as_ref().filter(|_| self.plan.batches)?.replica();
-        replica.view()?.format.has_history().then(|| Arc::clone(replica.author()))
+        replica.view()?.format.takes_batches().then(|| Arc::clone(replica.author()))
     }
 
     /// How many writes a client sends at once.

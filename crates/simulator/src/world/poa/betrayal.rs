@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use prost::Message as _;
-use quorate_ledger::ids::GroupId;
+use quorate_ledger::encoding::ids::GroupId;
 use quorate_replica::api::Address;
 use quorate_replica::blocks::wire;
 use rand::{Rng, RngExt, SeedableRng};

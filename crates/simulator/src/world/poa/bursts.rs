@@ -1,7 +1,6 @@
 //! Bursts of long posts under one signature. Their proposals are compact, and only followers get their blocks.
 
-use quorate_ledger::format::Format;
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::chain::trx::TrxType;
 use quorate_replica::api::Address;
 use quorate_replica::blocks::api::Command;
 use rand::RngExt as _;
@@ -23,7 +22,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         let Some(replica) = self.seat(place).member.as_ref().map(|driver| driver.replica()) else {
             return;
         };
-        if replica.view().is_none_or(|view| view.format < Format::WITH_REFUSALS) {
+        if replica.view().is_none_or(|view| !view.format.shares_signatures()) {
             return;
         }
         let (author, now) = (replica.author().clone(), self.clock(place.node).0 as i64 * 1_000_000);

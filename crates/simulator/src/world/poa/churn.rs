@@ -2,14 +2,14 @@
 //! for a key with conditional writes. The seed's network faults strike meanwhile.
 
 use prost::Message as _;
-use quorate_ledger::block::Item;
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::proto::{
+use quorate_ledger::chain::block::Item;
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::chain::view::Protocol;
+use quorate_ledger::encoding::proto::{
     ActionType, AnnounceType, CommitteeAction, CommitteeItem, MapWrite, MapWriteBatch, MapWriteOp,
     TrxType,
 };
-use quorate_ledger::result::TrxResult;
-use quorate_ledger::view::Protocol;
 use quorate_replica::blocks::api::Command;
 use rand::RngExt;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};

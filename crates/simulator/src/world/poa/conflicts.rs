@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message as _;
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::ids::{TrxId, ViewNumber};
-use quorate_ledger::proto::{ActionType, ParallelAction, ParallelItem, TrxType};
-use quorate_ledger::result::TrxResult;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::encoding::ids::{TrxId, ViewNumber};
+use quorate_ledger::encoding::proto::{ActionType, ParallelAction, ParallelItem, TrxType};
 use quorate_replica::blocks::api::{Command, GroupStatus};
 use quorate_replica::executor::parallel::assets;
 use rand::RngExt;

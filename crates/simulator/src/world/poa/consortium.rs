@@ -18,14 +18,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::govern::{Join, Role};
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::keyring::Recipient;
-use quorate_ledger::proto::TrxType;
-use quorate_ledger::view::View;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::chain::keyring::Recipient;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::encoding::proto::TrxType;
+use quorate_ledger::governance::{Join, Role};
 use quorate_replica::blocks::api::Command;
 use quorate_replica::blocks::wire::Knock;
 use rand::RngExt;
@@ -387,7 +387,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         let before = consortium.last.replace((block.clone(), certificate.clone()));
         self.check(result);
         for result in block.results.iter().filter_map(|result| result.refusal()) {
-            let is_quota = result == quorate_ledger::result::Reason::Quota;
+            let is_quota = result == quorate_ledger::chain::result::Reason::Quota;
             self.counts.add(if is_quota { "quota_refusal" } else { "refusal_at_its_place" });
         }
         if certificate.takeover().is_some() {

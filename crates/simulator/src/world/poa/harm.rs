@@ -9,7 +9,7 @@
 //!
 //! A misdirected write may hit everything at once. The reasons are in `docs/concepts/threats.md`.
 
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
 use rand::RngExt;
 
 use super::PoaWorld;

@@ -1,8 +1,8 @@
 //! Checks that a node which has joined with a state learns the ids of all earlier trxs.
 
 use quorate_consensus::core::Journal as _;
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::TrxId;
 
 use super::PoaWorld;
 use super::conflicts::GROUP;

@@ -1,11 +1,10 @@
 //! A `poa` or `bft` group as the main group of a parallel chain.
 
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::GroupId;
-use quorate_ledger::proto::Trx;
+use quorate_ledger::chain::trx;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::proto::Trx;
 use quorate_ledger::state::State;
-use quorate_ledger::trx;
 use quorate_replica::blocks::api::Command;
 use quorate_replica::main_group::MainGroup;
 use rand_chacha::ChaCha20Rng;
@@ -16,7 +15,7 @@ use crate::world::Plan;
 use crate::world::chains::MainProtocol;
 
 fn has_format_4(plan: &Plan) -> bool {
-    plan.format.is_none_or(|format| format >= Format::WITH_REFUSALS)
+    plan.format.is_none_or(|format| format.has_atomic_writes())
 }
 
 impl<C: ObservedCore> MainProtocol for Poa<C> {

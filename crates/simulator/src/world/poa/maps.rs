@@ -4,11 +4,11 @@
 //! This phase is the last of a seed, so the earlier ones do not depend on it.
 
 use prost::Message as _;
-use quorate_ledger::format::Format;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType, WritersItem};
 use quorate_ledger::proofs::Content;
-use quorate_ledger::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType, WritersItem};
-use quorate_ledger::result::TrxResult;
-use quorate_ledger::view::View;
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::api::Command;
 use quorate_replica::blocks::query::prover::Subject;
@@ -157,7 +157,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         let model = &group.checks.maps;
         let mut result = model.read(head, map, key, state.get(map, key).as_deref());
         // In block format 5 only the auditor checks proofs.
-        if self.plan.format.is_some_and(Format::has_history) {
+        if self.plan.format.is_some_and(Format::proves_history) {
             self.check(result);
             if self.plan.audit.is_some() {
                 self.audit_value(place, map, key);

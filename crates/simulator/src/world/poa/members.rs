@@ -4,10 +4,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use quorate_consensus::core::Env;
-use quorate_ledger::audience::{Audience, Credential};
-use quorate_ledger::ids::{BlockId, GroupId};
-use quorate_ledger::trx::TrxType;
-use quorate_ledger::view::View;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::{BlockId, GroupId};
+use quorate_ledger::governance::audience::{Audience, Credential};
 use quorate_replica::api::{Address, Ticket};
 use quorate_replica::blocks::api::{Command, GroupConfig, Input, Output, Reply};
 use quorate_replica::blocks::wire::{

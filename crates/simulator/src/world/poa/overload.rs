@@ -1,8 +1,7 @@
 //! Clients that offer more than the [lines](crate::world::lines) carry, and the property `bounded_copies`.
 
-use quorate_ledger::format::Format;
-use quorate_ledger::trx::TrxType;
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::chain::view::Protocol;
 use quorate_replica::blocks::api::Command;
 use quorate_replica::blocks::names::names_trxs;
 
@@ -64,7 +63,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         // Without names each producer of `poa` also sends its shard of each proposal to all, and a small pool is proposed by all.
         let most = match view.protocol {
             // CMP-1: before this format a proposal has its trxs.
-            Protocol::Bft => 2 + u64::from(view.format < Format::WITH_REFUSALS),
+            Protocol::Bft => 2 + u64::from(!view.format.has_bft_extensions()),
             Protocol::Poa if names_trxs(&view) && producers.iter().all(produces) => 2,
             Protocol::Poa | Protocol::Cft | Protocol::Para => 4 + 2 * producers.len() as u64,
         };

@@ -1,10 +1,10 @@
 //! The heartbeats of `poa` producers, and what must hold of the epochs that they count.
 
 use quorate_consensus::core::Time;
-use quorate_ledger::codec::{Reader, Writer};
-use quorate_ledger::ids::{Epoch, ViewNumber};
-use quorate_ledger::trx::TrxType;
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::chain::view::Protocol;
+use quorate_ledger::encoding::codec::{Reader, Writer};
+use quorate_ledger::encoding::ids::{Epoch, ViewNumber};
 use quorate_replica::api::Address;
 use quorate_replica::blocks::api::{Command, Input};
 use quorate_replica::blocks::rest::{Heartbeat, Mark};
@@ -227,9 +227,9 @@ impl<C: ObservedCore> PoaWorld<C> {
         let driver = self.seat(place).member.as_ref().expect("it runs");
         let block = driver.ledger().block(head.next()).ok().map(|it| it.block.header);
         // RST-7: before format 5 a traitor can object.
-        let is_late = block
-            .as_ref()
-            .is_some_and(|it| it.epoch.0 < least && (is_honest || it.format().has_history()));
+        let is_late = block.as_ref().is_some_and(|it| {
+            it.epoch.0 < least && (is_honest || it.format().has_poa_extensions())
+        });
         if self.violation.is_none() && (!is_final || is_late) {
             let epoch = block.map(|it| it.epoch);
             self.fail_rest(format!("after epoch {least} a lone post gets {epoch:?}"));

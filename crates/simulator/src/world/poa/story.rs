@@ -3,11 +3,13 @@
 
 use prost::Message as _;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::change::Contract;
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::proto::{ActionType, AnnounceType, CommitteeAction, CommitteeItem, TrxType};
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::consensus_change::Contract;
+use quorate_ledger::chain::view::Protocol;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::encoding::proto::{
+    ActionType, AnnounceType, CommitteeAction, CommitteeItem, TrxType,
+};
 use quorate_replica::blocks::api::Command;
 use rand::RngExt;
 
@@ -246,8 +248,8 @@ impl<C: ObservedCore> PoaWorld<C> {
     ) {
         let producers: Vec<MemberPublicKey> =
             self.nodes[..producers].iter().map(|n| n.member.public()).collect();
-        let upgrades = self.plan.format.is_some_and(Format::has_history)
-            && !self.owners_format().is_some_and(Format::has_history);
+        let upgrades = self.plan.format.is_some_and(Format::proves_history)
+            && !self.owners_format().is_some_and(Format::proves_history);
         let blanked = self.plan.audit.filter(|_| upgrades).map_or(0, |audit| audit.blanked);
         for group in 0..self.play.groups.len() {
             self.play.groups[group].installed.clear();

@@ -1,6 +1,6 @@
 //! How a seed with an auditor gets block format 5, and the scenario in which the owner takes a view over.
 
-use quorate_ledger::format::Format;
+use quorate_ledger::encoding::format::Format;
 use rand::RngExt;
 
 use super::conflicts::{GROUP, OWNER};
@@ -24,7 +24,7 @@ impl<C: ObservedCore> PoaWorld<C> {
 
     /// The faults may have kept the upgrade from succeeding, so the owner asks again after them.
     pub(super) fn complete_upgrade(&mut self) {
-        let is_done = |world: &mut Self| world.owners_format().is_some_and(Format::has_history);
+        let is_done = |world: &mut Self| world.owners_format().is_some_and(Format::proves_history);
         if is_done(self) {
             return;
         }

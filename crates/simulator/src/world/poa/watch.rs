@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::{BlockId, ViewNumber};
-use quorate_ledger::keyring::Generations as _;
-use quorate_ledger::trx::TrxType;
-use quorate_ledger::view::View;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::generation::Generations as _;
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
 use quorate_replica::api::{QueryError, Ticket};
 use quorate_replica::blocks::TurnOutput;
 use quorate_replica::blocks::api::{Command, Decided, GroupStatus, Notice, Output};

@@ -16,14 +16,15 @@ use quorate_crypto::member::MemberKey;
 use quorate_crypto::recipient::EncryptKey;
 use quorate_crypto::threshold::{NodeIndex, Purpose, Share, Threshold as _};
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::audience::Credential;
-use quorate_ledger::block::{Block, BlockHeader};
-use quorate_ledger::certificate::BlockVote;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::ids::{Epoch, ViewNumber};
-use quorate_ledger::result::TrxResult;
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::BlockVote;
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::chain::view::Protocol;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{Epoch, ViewNumber};
+use quorate_ledger::governance::audience::Credential;
 use quorate_replica::api::Ticket;
 use quorate_replica::blocks::BlockDriver;
 use quorate_replica::blocks::api::{Command, Input, Notice, Output};
@@ -457,7 +458,7 @@ fn committee(
         .zip(&fragments)
         .skip(committee.faulty())
         .map(|(member, fragment)| {
-            let leaf = quorate_ledger::merkle::leaf_hash(&fragment.shard);
+            let leaf = quorate_ledger::encoding::merkle::leaf_hash(&fragment.shard);
             (member, (Arc::clone(&fragment.shard), leaf))
         })
         .collect();

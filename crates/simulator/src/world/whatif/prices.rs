@@ -4,7 +4,7 @@
 //! the numbers of messages, trxs and bytes. The table's entries for a trx include the check of its signature, so this
 //! module subtracts that.
 
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::view::Protocol;
 use quorate_replica::blocks::wire::Inbound;
 use quorate_testbed::keyed::{self, Work};
 

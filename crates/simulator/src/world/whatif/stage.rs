@@ -14,13 +14,13 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::{EncryptKey, EncryptPublicKey};
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::format::Format;
-use quorate_ledger::genesis::GenesisBlock;
-use quorate_ledger::govern::{self, Act, Coverage, Draft, Member, Message, Owners, Role};
-use quorate_ledger::group::{Encryption, GroupDescriptor};
-use quorate_ledger::ids::{BlockId, Epoch, GroupId, ViewNumber};
-use quorate_ledger::keyring::next_key;
-use quorate_ledger::view::{Producer, Protocol, View};
+use quorate_ledger::chain::genesis::GenesisBlock;
+use quorate_ledger::chain::group::{Encryption, GroupDescriptor};
+use quorate_ledger::chain::view::{Producer, Protocol, View};
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, Epoch, GroupId, ViewNumber};
+use quorate_ledger::governance::keys::next_key;
+use quorate_ledger::governance::{self, Act, Coverage, Draft, Member, Message, Owners, Role};
 use quorate_replica::blocks::TurnOutput;
 use quorate_replica::blocks::api::{Command, GroupConfig};
 use quorate_replica::blocks::govern::Request;
@@ -210,7 +210,7 @@ pub(super) fn founding(partners: &[(MemberPublicKey, EncryptPublicKey)]) -> Vec<
         Act::Close,
     ]);
     // The last proposal needs room for the group's new key.
-    acts.chunks(govern::MAX_ACTS - 1).map(<[Act]>::to_vec).collect()
+    acts.chunks(governance::MAX_ACTS - 1).map(<[Act]>::to_vec).collect()
 }
 
 /// The command by which the owner's replica proposes and approves some acts of [`founding`].
@@ -229,11 +229,11 @@ pub(super) fn propose(
         group: view.group,
         nonce: env.rng.random(),
         proposer: owner.public(),
-        expiry: env.now.0 as i64 * 1_000_000 + govern::DEFAULT_LIFETIME_NS,
+        expiry: env.now.0 as i64 * 1_000_000 + governance::DEFAULT_LIFETIME_NS,
         acts,
         memo: String::new(),
     };
-    let proposal = draft.into_proposal(state, govern::owners_or(state, &owner.public()));
+    let proposal = draft.into_proposal(state, governance::owners_or(state, &owner.public()));
     let message = Message::propose(owner, proposal.expect("the acts keep the limits"));
     Command::Govern(Box::new(Request::Send(message)))
 }

@@ -1,6 +1,6 @@
 //! The phases of a prediction (set-up, warm-up, measurement, crashes), and the figures that they give.
 
-use quorate_ledger::govern;
+use quorate_ledger::governance;
 use quorate_replica::api::Ticket;
 use quorate_replica::blocks::api::Input;
 
@@ -81,7 +81,10 @@ impl TimedWorld {
             self.await_state(|world| world.play.blocks.len() > blocks && world.is_settled())?;
         }
         let state = self.driver(0).replica().state();
-        assert!(state.is_some_and(|state| govern::is_closed(state)), "the proposals have passed");
+        assert!(
+            state.is_some_and(|state| governance::is_closed(state)),
+            "the proposals have passed"
+        );
         let partners = self.nodes.iter().map(|node| node.member.clone()).collect();
         Ok(Load::puts(self.play.stage.descriptor.id, self.driver(0), partners, trx_bytes, seed))
     }

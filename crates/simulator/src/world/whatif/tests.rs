@@ -1,4 +1,4 @@
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::view::Protocol;
 
 use super::costs::Costs;
 use super::{Demand, Prediction, Scenario, TimedWorld, WhatIfError, predict};

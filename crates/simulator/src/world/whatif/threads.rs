@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::encoding::ids::TrxId;
 use quorate_replica::api::Address;
 
 use super::Scenario;

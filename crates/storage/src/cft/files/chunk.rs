@@ -5,7 +5,7 @@
 use std::ops::Range;
 use std::sync::OnceLock;
 
-use quorate_ledger::ccf::files::ChunkName;
+use quorate_ledger::service::ccf::files::ChunkName;
 
 use crate::disk::Disk;
 use crate::error::{Corruption, StoreError};

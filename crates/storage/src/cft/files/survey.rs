@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use quorate_ledger::ccf::files::ChunkName;
+use quorate_ledger::service::ccf::files::ChunkName;
 
 use crate::chunk::read_all;
 use crate::disk::Disk;

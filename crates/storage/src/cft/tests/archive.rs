@@ -1,8 +1,7 @@
 //! Committed chunks in read-only directories.
 
-use quorate_ledger::ccf::entry::leaf_of;
-use quorate_ledger::ccf::signature;
-use quorate_ledger::ccf::{Flags, LedgerSecret, Transaction, Tree, TxId};
+use quorate_ledger::service::ccf::entry::leaf_of;
+use quorate_ledger::service::ccf::{Flags, LedgerSecret, Transaction, Tree, TxId, signature};
 use quorate_ledger::state::WriteSet;
 use quorate_testbed::notary::HashKeys;
 

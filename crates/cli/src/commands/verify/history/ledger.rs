@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::BlockInfo;
-use quorate_ledger::ccf::entry::leaf_of;
-use quorate_ledger::ccf::maps::{SERVICE_INFO, SINGLE, ServiceInfo, read_row};
-use quorate_ledger::ccf::signature::{Signature, tree_of};
-use quorate_ledger::ccf::{Tree, TxId};
-use quorate_ledger::cft::root::{Lineage, SignedRoot};
+use quorate_ledger::chain::block::BlockInfo;
 use quorate_ledger::proofs::Fork;
-use quorate_ledger::witness::{Head, signers};
+use quorate_ledger::proofs::witness::{Head, signers};
+use quorate_ledger::service::ccf::entry::leaf_of;
+use quorate_ledger::service::ccf::maps::{SERVICE_INFO, SINGLE, ServiceInfo, read_row};
+use quorate_ledger::service::ccf::signature::{Signature, tree_of};
+use quorate_ledger::service::ccf::{Tree, TxId};
+use quorate_ledger::service::root::{Lineage, SignedRoot};
 use quorate_replica::blocks::HistoryCheck;
 
 use super::source::{Passage, Source};

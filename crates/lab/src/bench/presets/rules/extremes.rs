@@ -1,7 +1,7 @@
 //! Blocks that take as long as they can for their units: one for each kind of work that a rule or a write can ask for.
 
-use quorate_ledger::limits::{MAX_MAP_WRITES, MAX_TRX_DATA};
-use quorate_ledger::proto::{MapWrite, MapWriteOp};
+use quorate_ledger::encoding::limits::{MAX_MAP_WRITES, MAX_TRX_DATA};
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteOp};
 use quorate_replica::limits::{MAX_RULE_BYTES, MAX_RULE_PREFIX};
 
 /// The encrypted map of all rules, values and writes.

@@ -8,9 +8,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use quorate_ledger::batch::MAX_BATCH_ITEMS;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::chain::trx::batch::MAX_BATCH_ITEMS;
+use quorate_ledger::encoding::ids::TrxId;
 use quorate_replica::limits::BUSY_POOL;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout_at};

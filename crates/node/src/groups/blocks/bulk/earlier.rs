@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::post::Opener;
-use quorate_ledger::proto::{Trx, TrxType};
+use quorate_ledger::chain::post::Opener;
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::proto::{Trx, TrxType};
 use quorate_replica::blocks::query::progress::Progress;
 use tokio::task::spawn_blocking;
 

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::encoding::ids::TrxId;
 use quorate_replica::blocks::api::CommandError;
 use tokio::time::Instant;
 

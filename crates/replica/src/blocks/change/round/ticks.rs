@@ -6,7 +6,7 @@ use quorate_consensus::core::Time;
 use quorate_consensus::evidence::Fault;
 use quorate_consensus::honeybadger::ProofMessage;
 use quorate_crypto::keygen::KeyGeneration;
-use quorate_ledger::codec::Canonical as _;
+use quorate_ledger::encoding::codec::Canonical as _;
 
 use super::super::attempt::{Attempt, AttemptOutput};
 use super::super::limits::{

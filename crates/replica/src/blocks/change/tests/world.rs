@@ -12,18 +12,18 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::EncryptKey;
 use quorate_crypto::threshold::{NodeIndex, Purpose, Threshold};
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::announce;
-use quorate_ledger::change::{ChangeResult, Contract, verify_bundle};
-use quorate_ledger::format::Format;
-use quorate_ledger::genesis::GenesisBlock;
-use quorate_ledger::group::{Encryption, GroupDescriptor};
-use quorate_ledger::ids::{BlockId, GroupId, TrxId, ViewNumber};
-use quorate_ledger::proto::{
+use quorate_ledger::chain::announce;
+use quorate_ledger::chain::consensus_change::{ChangeResult, Contract, verify_bundle};
+use quorate_ledger::chain::genesis::GenesisBlock;
+use quorate_ledger::chain::group::{Encryption, GroupDescriptor};
+use quorate_ledger::chain::view::{Producer, Protocol, View};
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{BlockId, GroupId, TrxId, ViewNumber};
+use quorate_ledger::encoding::proto::{
     ActionType, AnnounceType, ChangeConsensusReq, ChangeConsensusResult,
     ChangeConsensusResultBundle,
 };
 use quorate_ledger::state::{State, WriteSet};
-use quorate_ledger::view::{Producer, Protocol, View};
 use quorate_testbed::journal::MemoryDisk;
 use quorate_testbed::network::{Flight, Network, Next, Order};
 

@@ -12,9 +12,9 @@ use std::collections::BTreeMap;
 use quorate_consensus::core::{Core, Journal, Time};
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::govern::{self, Message, Record, Tally};
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::proto::{ChangeConsensusReq, TrxType};
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::proto::{ChangeConsensusReq, TrxType};
+use quorate_ledger::governance::{self, Message, Record, Tally};
 
 use super::{Changing, Context};
 use crate::blocks::parts::ledger::Chain;
@@ -71,7 +71,7 @@ fn merged(votings: &[Voting<'_>]) -> BTreeMap<Digest, Record> {
 
 /// APR-1: whether every node keeps this trx if it is gossiped.
 pub(crate) fn may_have_votes(local: &Local, trx: &CheckedTrx) -> bool {
-    trx.kind == TrxType::Govern && local.view().is_some_and(|view| view.format.has_history())
+    trx.kind == TrxType::Govern && local.view().is_some_and(|view| view.format.has_governance())
 }
 
 impl<C: Core> Context<'_, C> {
@@ -83,7 +83,7 @@ impl<C: Core> Context<'_, C> {
     /// The trxs in the pool whose votes the state would take, own ones first.
     fn votings(&self, chain: &Chain) -> Vec<Voting<'_>> {
         let (rules, now) = (self.local.rules(chain), self.local.time());
-        let owners = govern::owners_or(&chain.state, &self.local.config.descriptor.owner);
+        let owners = governance::owners_or(&chain.state, &self.local.config.descriptor.owner);
         let voting = |trx| {
             let admitted = executor::admit(&rules, trx, i64::MIN).ok()?;
             let Payload::Govern(message) = &admitted.payload else { return None };
@@ -187,7 +187,7 @@ impl<C: Core> Changing<C> {
             {
                 let mut state = chain.state.clone();
                 state.apply(&planned.writes);
-                if govern::approved_change(&state).is_some_and(|it| it.request == *request) {
+                if governance::approved_change(&state).is_some_and(|it| it.request == *request) {
                     approved.push((request.clone(), trx.id));
                 }
             }

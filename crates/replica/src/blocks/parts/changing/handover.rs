@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 use quorate_consensus::core::{Core, Decision, Journal, Time};
 use quorate_consensus::trace::Trace;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::{ChangeConsensusReq, TrxType};
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{ChangeConsensusReq, TrxType};
 
 use super::{Changing, Context};
 use crate::blocks::parts::ledger::Chain;

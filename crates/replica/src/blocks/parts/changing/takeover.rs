@@ -26,12 +26,12 @@ use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::certificate::{Certificate, Takeover};
-use quorate_ledger::changes::WriteLog;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::chain::certificate::{Certificate, Takeover};
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::view::View;
+use quorate_ledger::state::write_log::WriteLog;
 
 use super::{Changing, Context};
 use crate::api::Address;

@@ -16,10 +16,10 @@ use quorate_consensus::core::{Journal, TileId, Time};
 use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::BlockId;
 
 use crate::api::{Address, PeerRef};
 use crate::blocks::asker::Asker;

@@ -16,7 +16,7 @@ use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::{BlockId, Day, ViewNumber};
+use quorate_ledger::encoding::ids::{BlockId, Day, ViewNumber};
 
 use crate::api::Address;
 use crate::blocks::asker::Asker;

@@ -1,4 +1,4 @@
-//! Collects the heads by which a caller knows that an answer is fresh ([`quorate_ledger::heads`]).
+//! Collects the heads by which a caller knows that an answer is fresh ([`quorate_ledger::chain::heads`]).
 //!
 //! | line | rule |
 //! |---|---|
@@ -14,8 +14,8 @@ use quorate_consensus::core::Time;
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::heads::{Heads, Nonce, SignedHead};
-use quorate_ledger::view::View;
+use quorate_ledger::chain::heads::{Heads, Nonce, SignedHead};
+use quorate_ledger::chain::view::View;
 
 use crate::api::{Address, Ticket};
 use crate::blocks::api::{CommandError, Output, Reply};
@@ -66,7 +66,7 @@ impl FreshHeads {
         nonce: Nonce,
     ) -> Result<(), CommandError> {
         let view = local.view().ok_or(CommandError::NotReady)?;
-        if !view.format.has_history() {
+        if !view.format.has_full_quorum() {
             return Err(CommandError::Invalid(format!(
                 "producers sign their heads from block format 5 on; the owner can raise the format \
                  with `quorate group upgrade {}`",

@@ -3,8 +3,8 @@
 use quorate_consensus::core::{Env, Time};
 use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
-use quorate_ledger::govern;
-use quorate_ledger::keyring::Generation;
+use quorate_ledger::chain::generation::Generation;
+use quorate_ledger::governance;
 use rand::seq::IndexedRandom as _;
 
 use crate::api::{Address, PeerRef};
@@ -42,7 +42,7 @@ impl KeyFetch {
         let Some(chain) = local.chain() else { return };
         let generations: Vec<Generation> = chain.keys.wanted().take(MAX_FETCH_KEYS).collect();
         let member = local.me();
-        if generations.is_empty() || govern::is_removed(&chain.state, &member.address()) {
+        if generations.is_empty() || governance::is_removed(&chain.state, &member.address()) {
             self.asked.clear();
             self.asker.stop();
             return;
@@ -56,7 +56,7 @@ impl KeyFetch {
         }
         // The state of a newcomer does not have it yet, and may have only members that have left since.
         let holders =
-            govern::members(&chain.state).filter(|it| it.holds_keys() && it.key != member);
+            governance::members(&chain.state).filter(|it| it.holds_keys() && it.key != member);
         let holders: Vec<Address> = holders.map(|it| Address::Member(it.key)).collect();
         // Many members may lack a key at once, so a fixed order would send them all to one holder.
         let holder = holders.choose(&mut env.rng).cloned();

@@ -10,8 +10,8 @@ use quorate_consensus::core::Time;
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
-use quorate_ledger::checkpoint::CertifiedCheckpoint;
-use quorate_ledger::ids::{BlockId, GroupId};
+use quorate_ledger::encoding::ids::{BlockId, GroupId};
+use quorate_ledger::proofs::checkpoint::CertifiedCheckpoint;
 
 use crate::api::{Address, PeerRef};
 use crate::blocks::api::GroupConfig;

@@ -10,9 +10,9 @@ use quorate_consensus::committee::Committee;
 use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::audience::{Audience, Credential};
-use quorate_ledger::govern::{self, Role};
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::governance::audience::{Audience, Credential};
+use quorate_ledger::governance::{self, Role};
 
 use super::Joining;
 use crate::api::{Address, PeerRef};
@@ -74,7 +74,7 @@ pub(super) struct Applicant {
 
 /// Whether this node's ledger has its member, removed or not.
 fn is_listed(local: &Local) -> bool {
-    let own = local.state().and_then(|it| govern::standing(it, &local.me().address()));
+    let own = local.state().and_then(|it| governance::standing(it, &local.me().address()));
     own.is_some_and(|standing| standing.role != Role::Application)
 }
 
@@ -168,7 +168,8 @@ impl Joining {
     /// Why this node's member does not take part in the group.
     pub(crate) fn admission(&self, local: &Local) -> Option<Admission> {
         let own = local.me();
-        let has_members = local.state().is_some_and(|state| state.len(govern::maps::MEMBERS) > 0);
+        let has_members =
+            local.state().is_some_and(|state| state.len(governance::maps::MEMBERS) > 0);
         let removed = has_members.then(|| local.removal_of(&own)).flatten();
         let joining = || self.applicant.joining.as_ref().map(|it| it.admission(local.now));
         let refused = || self.refusal(local).map(|refusal| refusal.why.clone());

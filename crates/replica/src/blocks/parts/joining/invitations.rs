@@ -4,9 +4,9 @@ use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::govern::{self, Join, Message, Role, Status};
-use quorate_ledger::ids::TrxId;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::governance::{self, Join, Message, Role, Status};
 
 use super::Joining;
 use crate::api::PeerRef;
@@ -48,11 +48,11 @@ impl Joining {
         }
         let known = |admission| Some(JoinAnswer::Known(admission));
         let (state, now) = (&local.chain()?.state, local.time());
-        let standing = govern::standing(state, &join.key.address());
+        let standing = governance::standing(state, &join.key.address());
         if let Some(standing) = standing.filter(|it| it.role != Role::Application) {
             return known(standing.removed.map_or(Admission::CatchingUp, Admission::Removed));
         }
-        if let Some(invitation) = govern::invitation(state, &join.invitation) {
+        if let Some(invitation) = governance::invitation(state, &join.invitation) {
             return match invitation.bound_to {
                 _ if now > invitation.expiry => known(Admission::Expired),
                 Some(key) if key != join.key => known(Admission::OtherKey),
@@ -63,21 +63,21 @@ impl Joining {
             return None;
         }
         let record = if *proposal == Digest([0; 32]) {
-            govern::proposal_of_invitation(state, &join.invitation).map(|(_, record)| record)
+            governance::proposal_of_invitation(state, &join.invitation).map(|(_, record)| record)
         } else {
-            govern::proposal(state, proposal)
+            governance::proposal(state, proposal)
         };
         // The id of another proposal tells its holder nothing.
         let expiry = record.as_ref().and_then(|record| {
             record.proposal.acts.iter().find_map(|act| match act {
-                govern::Act::Invite { key, invitation } if *key == join.invitation => {
+                governance::Act::Invite { key, invitation } if *key == join.invitation => {
                     Some(invitation.expiry)
                 }
                 _ => None,
             })
         });
         let Some((record, expiry)) = record.zip(expiry) else { return known(Admission::Unknown) };
-        let owners = govern::owners_or(state, &local.config.descriptor.owner);
+        let owners = governance::owners_or(state, &local.config.descriptor.owner);
         known(match record.status_in(state, &owners) {
             Status::Rejected => Admission::Rejected,
             Status::Withdrawn => Admission::Withdrawn,

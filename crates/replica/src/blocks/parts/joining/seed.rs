@@ -7,12 +7,11 @@ use std::sync::Arc;
 
 use quorate_consensus::core::Journal;
 use quorate_crypto::keygen::KeyGeneration;
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::format::Format;
-use quorate_ledger::group::{Encryption, GroupDescriptor};
-use quorate_ledger::summary::CharterError;
-use quorate_ledger::view::certificate_quorum;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::group::{CharterError, Encryption, GroupDescriptor};
+use quorate_ledger::chain::view::certificate_quorum;
+use quorate_ledger::encoding::format::Format;
 
 use super::Joining;
 use crate::blocks::parts::local::Local;

@@ -4,14 +4,16 @@ use std::sync::Arc;
 
 use quorate_consensus::core::Topic;
 use quorate_crypto::keygen::KeyGeneration;
-use quorate_ledger::block::{Block, BlockHeader};
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::checkpoint::{CertifiedCheckpoint, Segments, StateError, StateProof};
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::group::{GenesisDocuments, GroupDescriptor};
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::view_chain::Link;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::proofs::checkpoint::{CertifiedCheckpoint, StateError, StateProof};
 use quorate_ledger::state::State;
-use quorate_ledger::view::Link;
+use quorate_ledger::state::checkpoint::Segments;
 
 use super::before::LedgerPrefix;
 use crate::blocks::parts::genesis::GENESIS_NOTE;

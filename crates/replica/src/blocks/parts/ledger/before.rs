@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Record, Topic};
 use quorate_consensus::image::Image;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::{BlockId, ViewNumber};
-use quorate_ledger::view::Link;
+use quorate_ledger::chain::view_chain::Link;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
 
 /// First part of the key of a note of [`Topic::Group`] with a link between views. The number of the
 /// view that the link makes follows.

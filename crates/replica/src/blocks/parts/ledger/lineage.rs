@@ -3,14 +3,15 @@
 use quorate_consensus::core::{Record, Topic};
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::{Block, BlockHeader};
-use quorate_ledger::certificate::{Certificate, Takeover};
-use quorate_ledger::change::Contract;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::group::GroupDescriptor;
-use quorate_ledger::history::is_blanked;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::proto::{Trx, TrxType};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::{Certificate, Takeover};
+use quorate_ledger::chain::consensus_change::Contract;
+use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::history::is_blanked;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::encoding::proto::{Trx, TrxType};
 
 use super::{Chain, Ledger};
 use crate::blocks::block_maker::{Lineage, LinkError};
@@ -37,10 +38,10 @@ pub(crate) struct Origin {
 impl Chain {
     /// Notes where format 5 begins, once a view has it.
     pub(super) fn find_origin(&mut self) {
-        if self.origin.is_some() || !self.view().format.has_history() {
+        if self.origin.is_some() || !self.view().format.proves_history() {
             return;
         }
-        let first = &self.views[self.views.partition_point(|view| !view.format.has_history())];
+        let first = &self.views[self.views.partition_point(|view| !view.format.proves_history())];
         let request = executor::proof(&self.state, first.nonce).and_then(|proof| proof.bundle.req);
         let (block, blanked) = (first.parent.0, request.map_or(0, |it| Contract::of(&it).blanked));
         self.origin = Some(Origin { block, blanked });

@@ -8,9 +8,9 @@ use std::fmt::Display;
 
 use quorate_consensus::core::{Journal, Record};
 use quorate_consensus::trace::Trace;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::{BlockId, ViewNumber};
-use quorate_ledger::view::Link;
+use quorate_ledger::chain::view_chain::Link;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
 
 use super::Ledger;
 use crate::blocks::api::{CommandError, Reply};

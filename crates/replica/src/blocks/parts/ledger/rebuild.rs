@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Journal, Record};
 use quorate_crypto::keygen::KeyGeneration;
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::changes::{BlockWrites, WriteLog};
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::group::{DocumentsError, GenesisDocuments, GroupDescriptor};
-use quorate_ledger::ids::{BlockId, Epoch};
-use quorate_ledger::keyring::KeyRing;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::group::{DocumentsError, GenesisDocuments, GroupDescriptor};
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{BlockId, Epoch};
+use quorate_ledger::state::write_log::{BlockWrites, WriteLog};
 use quorate_ledger::state::{KeptState, State, StateDecoder, StateTree, WriteSet, WrongState};
-use quorate_ledger::view::View;
 
 use super::{Chain, Ledger};
 use crate::backlog::Backlog;
@@ -98,7 +98,7 @@ impl Chain {
                 self.tree = StateTree::checked(&self.state, header)?;
                 self.state.add_backlog(u64::MAX);
             }
-            if header.format().has_history() {
+            if header.format().has_full_quorum() {
                 self.keep_certificate(&read_certificate(journal, header.id)?);
             }
         }

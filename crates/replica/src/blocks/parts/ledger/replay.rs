@@ -4,12 +4,12 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use quorate_consensus::core::Core;
-use quorate_ledger::block::Block;
-use quorate_ledger::changes::{BlockWrites, SentValues};
-use quorate_ledger::group::{GenesisDocuments, GroupDescriptor};
-use quorate_ledger::keyring::KeyRing;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::group::{GenesisDocuments, GroupDescriptor};
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::chain::view::View;
 use quorate_ledger::state::file::StateFiles;
-use quorate_ledger::view::View;
+use quorate_ledger::state::write_log::{BlockWrites, SentValues};
 
 use super::Chain;
 use crate::blocks::parts::opening::OpenError;

@@ -13,11 +13,10 @@ use std::collections::{BTreeSet, VecDeque};
 use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
 use quorate_crypto::keygen::KeyGeneration;
-use quorate_ledger::govern::maps::USAGE;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::keyring::GENERATIONS;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::Trx;
+use quorate_ledger::governance::maps::{GENERATIONS, USAGE};
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::proto::Trx;
 use quorate_ledger::state::entry::MAPS;
 use quorate_ledger::state::{SYSTEM, WriteSet};
 

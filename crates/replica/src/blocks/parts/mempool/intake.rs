@@ -4,9 +4,9 @@ use std::fmt::Display;
 
 use prost::Message as _;
 use quorate_consensus::core::{Env, Journal};
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::proto::ChangeConsensusResultBundle;
-use quorate_ledger::trx::{self, TrxType};
+use quorate_ledger::chain::trx::{self, TrxType};
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::proto::ChangeConsensusResultBundle;
 
 use super::{Mempool, Scope};
 use crate::blocks::api::CommandError;

@@ -3,10 +3,10 @@
 use std::marker::PhantomData;
 
 use quorate_crypto::keygen::KeyGeneration;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::keyring::{Generation, Generations as _};
-use quorate_ledger::proto::{ChangeConsensusReq, UpdGroupUserItem};
-use quorate_ledger::trx::{Sender, TrxType};
+use quorate_ledger::chain::generation::{Generation, Generations as _};
+use quorate_ledger::chain::trx::{Sender, TrxType};
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{ChangeConsensusReq, UpdGroupUserItem};
 
 use super::{Mempool, Scope};
 use crate::blocks::api::CommandError;
@@ -40,7 +40,8 @@ impl<'a, G: KeyGeneration> Judge<'a, G> {
         admitted: &Admitted,
         sent: i64,
     ) -> Result<(), Refusal> {
-        if !chain.view().format.has_history() || !matches!(admitted.payload, Payload::Consensus(_))
+        if !chain.view().format.has_governance()
+            || !matches!(admitted.payload, Payload::Consensus(_))
         {
             return Ok(());
         }
@@ -85,7 +86,7 @@ impl<'a, G: KeyGeneration> Judge<'a, G> {
             .or_else(|refusal| refusal.unless_recorded_in(chain.view().format))?;
         // One member signs a result for all owners. If it is wrong, no producer may propose it or wait for it.
         match &admitted.payload {
-            Payload::Consensus(bundle) if chain.view().format.has_history() => {
+            Payload::Consensus(bundle) if chain.view().format.has_governance() => {
                 executor::next_view::<G>(&rules, chain.view(), bundle, &trx.trx.trx_id).map(drop)
             }
             _ => Ok(()),
@@ -104,7 +105,7 @@ impl<'a, G: KeyGeneration> Judge<'a, G> {
         // Proposals expire, and so does the approval of a change (AUT-2).
         let is_timed = |trx: &CheckedTrx| {
             matches!(trx.kind, TrxType::Govern | TrxType::Consensus)
-                && chain.view().format.has_history()
+                && chain.view().format.has_governance()
         };
         let refusal = |checked: &CheckedTrx| {
             let trx = &checked.trx;
@@ -113,7 +114,7 @@ impl<'a, G: KeyGeneration> Judge<'a, G> {
                 return Some(Refusal::Expired);
             }
             // An upgrade ends the ids of version 8. A ledger that was cut back to before it says nothing about batches.
-            if chain.view().format.has_history()
+            if chain.view().format.takes_batches()
                 && let Err(refusal) = executor::admit_format(checked, chain.view().format)
             {
                 return Some(refusal);

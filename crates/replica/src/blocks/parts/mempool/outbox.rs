@@ -3,7 +3,7 @@
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::Env;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::trx::{MAX_CLOCK_ERROR_NS, TrxType};
+use quorate_ledger::chain::trx::{MAX_CLOCK_ERROR_NS, TrxType};
 use rand::RngExt as _;
 
 use super::Mempool;

@@ -2,11 +2,10 @@
 
 use quorate_consensus::core::Env;
 use quorate_consensus::trace::Trace;
-use quorate_ledger::keyring::{Generation, Generations as _};
+use quorate_ledger::chain::generation::{Generation, Generations as _};
+use quorate_ledger::chain::trx::{encrypt_payload, shared_signature};
+use quorate_ledger::encoding::proto::Trx;
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::proto::Trx;
-use quorate_ledger::shared_signature;
-use quorate_ledger::trx::encrypt_payload;
 
 use super::{Mempool, Scope};
 use crate::blocks::parts::Out;

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 
 use quorate_consensus::image::Image;
 use quorate_consensus::limits::PAST_EPOCHS;
-use quorate_ledger::codec::{Reader, Writer};
-use quorate_ledger::ids::{BlockId, Epoch};
+use quorate_ledger::encoding::codec::{Reader, Writer};
+use quorate_ledger::encoding::ids::{BlockId, Epoch};
 
 /// For each of the latest epochs of a view: the block that was the head when the epoch began, or a
 /// later one.

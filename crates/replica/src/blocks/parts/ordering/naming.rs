@@ -5,7 +5,7 @@ use quorate_consensus::core::{Core, Decision, Env, Time};
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::Ordering;

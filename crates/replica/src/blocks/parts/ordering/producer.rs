@@ -12,11 +12,10 @@ use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::certificate::BlockVote;
-use quorate_ledger::checkpoint::Checkpoint;
-use quorate_ledger::format::Format;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::view::View;
+use quorate_ledger::chain::certificate::BlockVote;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::state::checkpoint::Checkpoint;
 
 use super::recall::{Heard, Hold, Past};
 use super::{JointKey, Ordering, RecoveredProducer};
@@ -387,9 +386,9 @@ impl<C: Core> Ordering<C> {
             return;
         };
         *proposed_at = Some(env.now);
-        let compact = (view.format >= Format::WITH_REFUSALS).then_some(proposal);
+        let compact = view.format.has_bft_extensions().then_some(proposal);
         let entropy: Option<Entropy> =
-            view.format.has_history().then(|| rand::RngExt::random(&mut env.rng));
+            view.format.orders_fairly().then(|| rand::RngExt::random(&mut env.rng));
         let batch = || match entropy {
             Some(entropy) if !names.is_empty() => {
                 [&proposal.encode_naming(names)[..], &entropy].concat()

@@ -13,7 +13,7 @@ use quorate_consensus::core::{Backlog, Core, Env, Message, Time};
 use quorate_consensus::evidence::{Evidence, Fault};
 use quorate_consensus::limits::MAX_PROPOSAL;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::format::Format;
+use quorate_ledger::encoding::format::Format;
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::Ordering;
@@ -116,7 +116,7 @@ impl<C: Core> Ordering<C> {
 fn unacceptable(now: Time, format: Format, message: &impl Message) -> Option<String> {
     let batch = message.fresh_batch()?;
     // A member of release 0.3 could not read it, also when the next leader has to propose it again.
-    if !format.has_history() && batch.len() > MAX_PROPOSAL {
+    if !format.takes_batches() && batch.len() > MAX_PROPOSAL {
         return Some("a proposal that is too long".to_owned());
     }
     match Proposal::decode_in(format, batch) {
@@ -132,7 +132,7 @@ fn unacceptable(now: Time, format: Format, message: &impl Message) -> Option<Str
 #[cfg(test)]
 mod tests {
     use quorate_consensus::modsmart::message::{Body, ModSmartMessage, Regency, Value};
-    use quorate_ledger::ids::Epoch;
+    use quorate_ledger::encoding::ids::Epoch;
 
     use super::*;
 

@@ -25,10 +25,10 @@ use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::block::BlockHeader;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::codec::{Canonical as _, Reader, Writer};
-use quorate_ledger::ids::{BlockId, Epoch, ViewNumber};
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::encoding::codec::{Canonical as _, Reader, Writer};
+use quorate_ledger::encoding::ids::{BlockId, Epoch, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
 use rand_core::Rng as _;
 

@@ -8,8 +8,8 @@ use quorate_consensus::image::Image;
 use quorate_consensus::limits::FUTURE_EPOCHS;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::codec::{CodecError, Reader, Writer};
-use quorate_ledger::ids::{BlockId, Epoch};
+use quorate_ledger::encoding::codec::{CodecError, Reader, Writer};
+use quorate_ledger::encoding::ids::{BlockId, Epoch};
 
 use super::Ordering;
 use super::producer::Producing;
@@ -68,7 +68,7 @@ pub(crate) struct Rest {
 impl Rest {
     fn new<C: Core>(now: Time, producing: &Producing<C>, instance: Epoch) -> Self {
         let others = producing.committee.members().filter(|member| *member != producing.me);
-        let unknown = others.filter(|_| !producing.view.format.has_history());
+        let unknown = others.filter(|_| !producing.view.format.has_poa_extensions());
         Self {
             doubted: unknown.map(|member| (member, Time(0))).collect(),
             ceiling: ClockCount { number: instance, since: now },
@@ -180,7 +180,7 @@ impl<C: Core> Ordering<C> {
             rest.wake_in(instance);
         }
         // The sender has started, perhaps as another release.
-        if status.challenge.is_some() && !producing.view.format.has_history() {
+        if status.challenge.is_some() && !producing.view.format.has_poa_extensions() {
             rest.doubted.insert(sender, now);
             let has_waited = rest.awaits_marks.is_some_and(|(of, _)| of == instance);
             if is_ahead && !has_waited && rest.failures < LEAP_ATTEMPTS {
@@ -227,7 +227,7 @@ impl<C: Core> Ordering<C> {
         let tries = rest.failures < LEAP_ATTEMPTS || self.next_epoch.0.is_multiple_of(LEAP_EVERY);
         // The missing producers may return as an earlier release, which would report this batch as a fault.
         let is_awaited = !has_trxs && rest.deserted == Some(self.next_epoch);
-        let is_read = producing.view.format.has_history()
+        let is_read = producing.view.format.has_poa_extensions()
             || (rest.doubted.is_empty() && tries && !is_awaited);
         Some(self.distance()).filter(|far| *far > 0 && is_read && producing.committee.size() > 1)
     }

@@ -2,8 +2,8 @@
 
 use quorate_consensus::core::{Core, Time};
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::view::certificate_quorum;
+use quorate_ledger::chain::view::certificate_quorum;
+use quorate_ledger::encoding::ids::BlockId;
 
 use super::Ordering;
 use super::producer::Producing;

@@ -9,7 +9,7 @@
 use quorate_consensus::core::{Core, Env, Event, Target, Time};
 use quorate_consensus::trace::Trace;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::{BlockId, Epoch};
+use quorate_ledger::encoding::ids::{BlockId, Epoch};
 
 use super::Ordering;
 use super::recall::{Heard, Hold};

@@ -3,8 +3,8 @@
 use quorate_consensus::core::{Core, Record};
 use quorate_crypto::keygen::KeyGeneration as _;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::ids::ViewNumber;
-use quorate_ledger::view::View;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::ViewNumber;
 
 use super::JointKey;
 

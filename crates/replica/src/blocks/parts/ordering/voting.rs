@@ -2,9 +2,9 @@
 
 use quorate_consensus::core::Core;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::block::BlockHeader;
-use quorate_ledger::certificate::{BlockVote, Certificate, Takeover};
-use quorate_ledger::ids::{BlockId, Epoch};
+use quorate_ledger::chain::certificate::{BlockVote, Certificate, Takeover};
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::encoding::ids::{BlockId, Epoch};
 
 use super::Ordering;
 use crate::blocks::block_maker::{Head, Pending};
@@ -46,7 +46,7 @@ impl<C: Core> Ordering<C> {
     pub(super) fn block_for(&self, producer: NodeIndex, status: &Status) -> Option<&Pending> {
         self.pending.as_ref().filter(|pending| {
             let header = &pending.block.header;
-            header.format().has_history()
+            header.format().has_full_quorum()
                 && header.previous == status.hash
                 && status.resend_from.is_some_and(|epoch| epoch > header.epoch.min(self.next_epoch))
                 && !self.votes.has(header.id, pending.hash, producer)

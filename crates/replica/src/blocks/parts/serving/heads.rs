@@ -6,9 +6,9 @@ use std::sync::Arc;
 use quorate_consensus::core::{Core, Time};
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
-use quorate_ledger::heads::SignedHead;
+use quorate_ledger::chain::heads::SignedHead;
+use quorate_ledger::chain::summary::Summary;
 use quorate_ledger::mutants::{Mutant, mutated};
-use quorate_ledger::summary::Summary;
 
 use crate::api::PeerRef;
 use crate::blocks::parts::local::Local;
@@ -38,7 +38,7 @@ impl HeadSigner {
         let height = ordering.last_voted(&local.chain()?.head)?;
         let height = if mutated(Mutant::HeadWithoutVote) { local.head_id() } else { height };
         let ((view, me), key) = ordering.seat().zip(ordering.view_key())?;
-        let is_due = view.number == question.view && view.format.has_history();
+        let is_due = view.number == question.view && view.format.has_full_quorum();
         (is_due && self.may_sign(local.now, peer)).then(|| {
             let time = nanoseconds(local.now);
             SignedHead::sign(&Summary::of(view), (me, key), &question.nonce, height, time)

@@ -4,14 +4,15 @@ use std::fmt::Display;
 
 use quorate_consensus::core::{Core, Journal};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::anchor::{Anchor, AnchorKind};
-use quorate_ledger::block::BlockHeader;
-use quorate_ledger::certificate::BareCertificate;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::history::Subtrees as _;
-use quorate_ledger::ids::{BlockId, ViewNumber};
-use quorate_ledger::proofs::proof::{Basis, Earlier, Start, Tie};
-use quorate_ledger::summary::{Link, Summary};
+use quorate_ledger::chain::anchor::{Anchor, AnchorKind};
+use quorate_ledger::chain::certificate::BareCertificate;
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::history::Subtrees as _;
+use quorate_ledger::chain::summary::Summary;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
+use quorate_ledger::proofs::anchored::{Basis, Earlier, Start, Tie};
+use quorate_ledger::proofs::link::Link;
 
 use super::super::{BlockLedger, certificate};
 use super::{Draft, ProveError, Question};
@@ -109,7 +110,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         links: usize,
     ) -> Result<Option<(BlockHeader, BareCertificate)>, QueryError> {
         let views = &self.chain()?.views;
-        let with_history = views.partition_point(|view| !view.format.has_history()) as u64;
+        let with_history = views.partition_point(|view| !view.format.proves_history()) as u64;
         let least = first.0.saturating_add(links as u64).max(with_history + 1);
         for number in least..views.len() as u64 - 1 {
             if let Link::Summary { header, certificate, .. } =
@@ -126,7 +127,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         let chain = self.chain()?;
         let view = chain.numbered(anchor.map_or(ViewNumber(0), |anchor| anchor.view));
         let view = view.ok_or(QueryError::NotFound("view"))?;
-        Ok(match (anchor, view.format.has_history()) {
+        Ok(match (anchor, view.format.proves_history()) {
             (Some(_), true) => Start::Summary(Summary::of(view)),
             (Some(_), false) => Start::View(Box::new((**view).clone())),
             (None, true) => Start::Charter(Box::new(self.charter()?), Summary::of(view)),

@@ -5,21 +5,21 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Core, Journal};
 use quorate_crypto::recipient::{self, EncryptKey};
-use quorate_ledger::block::{Block, BlockHeader, Item, ItemForm, ItemPaths};
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::changes::BlockWrites;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::group::Encryption;
-use quorate_ledger::ids::{BlockId, TrxId};
-use quorate_ledger::keyring::KeyRing;
-use quorate_ledger::proofs::proof::{Claim, Gatherer, ItemClaim, WriteClaim};
-use quorate_ledger::proto::TrxType;
-use quorate_ledger::receipt::Receipt;
-use quorate_ledger::sealed;
-use quorate_ledger::state::entry::{Discloser, Version};
-use quorate_ledger::state::{SYSTEM, State, StateTree, check_write};
-use quorate_ledger::stored;
-use quorate_ledger::trx::read_map_writes;
+use quorate_ledger::chain::block::{Block, Item, ItemForm};
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::group::Encryption;
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::chain::map_write::{Version, check_write, read_map_writes};
+use quorate_ledger::chain::receipt::{ItemClaim, ItemPaths, Receipt};
+use quorate_ledger::chain::stored;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::proto::TrxType;
+use quorate_ledger::proofs::anchored::{Claim, Gatherer, WriteClaim};
+use quorate_ledger::state::entry::Discloser;
+use quorate_ledger::state::write_log::BlockWrites;
+use quorate_ledger::state::{SYSTEM, State, StateTree, sealed};
 
 use super::super::{BlockLedger, block_bytes, certificate, storage};
 use super::past::Stored;
@@ -174,7 +174,7 @@ impl Material {
             Self::Block => (Claim::Block, None),
             Self::Trx { id, block, certificate } => {
                 let block = stored::block(&block).map_err(storage)?;
-                let claim = if block.header.format().has_history() {
+                let claim = if block.header.format().proves_history() {
                     item(&block, id, secrets).map(|item| Claim::Item(Box::new(item)))
                 } else {
                     Receipt::new(&block, &certificate, id)

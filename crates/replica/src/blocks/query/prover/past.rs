@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use quorate_consensus::core::{Core, Journal};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::Block;
-use quorate_ledger::changes::BlockWrites;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::history::Subtrees;
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::proofs::proof::{Earlier, Gatherer, Goal, Ungathered};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::history::Subtrees;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::proofs::anchored::{Earlier, Gatherer, Goal, Ungathered};
 use quorate_ledger::state::SYSTEM;
+use quorate_ledger::state::write_log::BlockWrites;
 
 use super::super::{BlockLedger, block_bytes, storage};
 use super::claim::{Material, check_place, lacking};
@@ -140,7 +140,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
             Goal::Values { at, .. } if !(BlockId(1)..=head).contains(at) => {
                 return Err(ProveError::NoBlock(*at));
             }
-            Goal::Values { at, .. } if !chain.view_of(*at).format.has_history() => {
+            Goal::Values { at, .. } if !chain.view_of(*at).format.proves_history() => {
                 return Err(ProveError::OldBlock(*at));
             }
             Goal::Values { key, at, .. } => {

@@ -1,6 +1,6 @@
 //! Batch signatures, compact proposals, and epochs that begin early.
 
-use quorate_ledger::format::Format;
+use quorate_ledger::encoding::format::Format;
 
 use super::committee::led_in;
 use super::*;

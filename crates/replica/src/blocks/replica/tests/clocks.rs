@@ -1,7 +1,7 @@
 //! Members whose clocks are wrong by up to a day.
 
 use quorate_consensus::core::Time;
-use quorate_ledger::proto::Trx;
+use quorate_ledger::encoding::proto::Trx;
 
 use super::{ordered, post_all, texts};
 use crate::blocks::api::{Command, CommandError};
@@ -22,7 +22,7 @@ fn set_clock(net: &mut Net, index: usize, ahead_ms: i64) {
     net.start(index);
 }
 
-fn sent(net: &Net, id: &quorate_ledger::ids::TrxId) -> Trx {
+fn sent(net: &Net, id: &quorate_ledger::encoding::ids::TrxId) -> Trx {
     net.nodes[0].ledger().trx(*id).expect("ordered").0
 }
 
@@ -105,7 +105,9 @@ fn a_trx_that_waits_for_days_is_signed_again() {
 fn a_clients_trx_that_has_expired_is_refused_at_once() {
     let mut net = Net::new(1, 45);
     let now = i64::try_from(net.now.0).expect("fits") * 1_000_000;
-    let id = quorate_ledger::ids::TrxId(uuid::Uuid::from_u128(0x8000_4000_8000_0000_0000_0098));
+    let id = quorate_ledger::encoding::ids::TrxId(uuid::Uuid::from_u128(
+        0x8000_4000_8000_0000_0000_0098,
+    ));
     let old = net.foreign_post(id, now - 60_000_000_000, now - 1);
     let refused = net.ask(0, Command::SubmitSigned(Box::new(old)));
     assert!(matches!(refused, Err(CommandError::Invalid(why)) if why.contains("expired")));

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use quorate_ledger::format::Format;
-use quorate_ledger::proto::{
+use quorate_ledger::chain::view::{Protocol, View};
+use quorate_ledger::chain::view_chain::Link;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::proto::{
     ActionType, Admission, ChainConfigType, ChainSendTrxRuleListItem, CommitteeAction,
     CommitteeItem,
 };
-use quorate_ledger::view::{Link, Protocol, View};
 
 use super::*;
 use crate::blocks::parts::succession::item;

@@ -1,10 +1,10 @@
 //! Trxs that the rules refuse after a node has accepted them.
 
-use quorate_ledger::format::Format;
-use quorate_ledger::proto::{
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::proto::{
     ActionType, ChainConfigType, ChainSendTrxRuleListItem, ParallelAction, ParallelItem, Trx,
 };
-use quorate_ledger::result::Reason;
 
 use super::committee::{led, led_in};
 use super::*;

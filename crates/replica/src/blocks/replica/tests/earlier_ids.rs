@@ -2,8 +2,8 @@
 
 use quorate_consensus::core::Journal as _;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::ids::Day;
-use quorate_ledger::proto::Trx;
+use quorate_ledger::encoding::ids::Day;
+use quorate_ledger::encoding::proto::Trx;
 
 use super::late::{follows, group, with_states};
 use super::*;

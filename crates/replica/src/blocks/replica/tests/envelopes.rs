@@ -1,12 +1,12 @@
 //! Batches on their way from a client into a block.
 
-use quorate_ledger::batch::{BatchDraft, BatchTag, MAX_BATCH_ITEMS};
-use quorate_ledger::block::MAX_CONTENT;
-use quorate_ledger::group::Encryption;
-use quorate_ledger::ids::Day;
-use quorate_ledger::keyring::{Generation, Generations as _};
-use quorate_ledger::proto::WritersItem;
-use quorate_ledger::result::Reason;
+use quorate_ledger::chain::block::MAX_CONTENT;
+use quorate_ledger::chain::generation::{Generation, Generations as _};
+use quorate_ledger::chain::group::Encryption;
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::trx::batch::{BatchDraft, BatchTag, MAX_BATCH_ITEMS};
+use quorate_ledger::encoding::ids::Day;
+use quorate_ledger::encoding::proto::WritersItem;
 
 use super::generations::{closed, remove, ring, rotate};
 use super::late::follows;
@@ -278,7 +278,7 @@ fn a_group_takes_batches_from_its_upgrade_on() {
     net.ask(1, Command::SubmitSigned(squatter.into())).expect("accepted");
     net.format = Some(Format::WITH_HISTORY);
     net.change(vec![0], 1);
-    net.run_until("upgraded", |net| net.nodes[0].chain().view().format.has_history());
+    net.run_until("upgraded", |net| net.nodes[0].chain().view().format.proves_history());
     net.cut.clear();
     net.run_until("it drops the single trx", |net| net.nodes[1].driver().status().pool == 0);
     assert_eq!(repeated(&mut net, 1, &posts), Ok(0));

@@ -1,6 +1,6 @@
 //! A change of the consensus that raises the format of blocks.
 
-use quorate_ledger::format::Format;
+use quorate_ledger::encoding::format::Format;
 
 use super::*;
 

@@ -1,7 +1,7 @@
 //! Signed heads.
 
-use quorate_ledger::heads::{Heads, Nonce, SignedHead};
-use quorate_ledger::summary::Summary;
+use quorate_ledger::chain::heads::{Heads, Nonce, SignedHead};
+use quorate_ledger::chain::summary::Summary;
 
 use super::votes::without_vote_of;
 use super::*;

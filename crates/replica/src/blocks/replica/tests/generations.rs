@@ -1,15 +1,17 @@
 //! Generations of the group's key: who gets them, and what waits when they change.
 
 use quorate_crypto::cipher::{SymmetricKey, commit};
-use quorate_ledger::govern::{
+use quorate_ledger::chain::generation::{Generation, Generations as _};
+use quorate_ledger::chain::keyring::{self, KeyRing};
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::encoding::proto::MapWriteOp;
+use quorate_ledger::governance::{
     self, Act, DEFAULT_LIFETIME_NS, Draft, Member, Message, Owners, Proposal, Role, Verdict, Vote,
+    keys,
 };
-use quorate_ledger::keyring::{self, Generation, Generations as _, KeyRing};
 use quorate_ledger::proofs::Trust;
-use quorate_ledger::proofs::proof::{Facts, ProofFile};
-use quorate_ledger::proto::MapWriteOp;
-use quorate_ledger::result::Reason;
-use quorate_ledger::sealed::open_stored;
+use quorate_ledger::proofs::anchored::{Facts, ProofFile};
+use quorate_ledger::state::entry::open_stored;
 
 use super::late::follows;
 use super::owners::OFFLINE;
@@ -38,7 +40,7 @@ pub(super) fn ring(net: &Net, index: usize) -> KeyRing {
 /// The acts, and behind them the next generation.
 fn with_key(net: &Net, mut acts: Vec<Act>) -> Vec<Act> {
     let (founder, rng) = (&net.nodes[0], &mut env(net.now.0, net.now).rng);
-    acts.push(keyring::next_key(rng, founder.config.descriptor.id, &founder.chain().state, &acts));
+    acts.push(keys::next_key(rng, founder.config.descriptor.id, &founder.chain().state, &acts));
     acts
 }
 
@@ -56,7 +58,7 @@ fn proposal(net: &Net, acts: Vec<Act>) -> Proposal {
     let (group, proposer) = (founder.config.descriptor.id, founder.key());
     let draft = Draft { group, nonce: [0; 16], proposer, expiry, acts, memo: String::new() };
     let state = &founder.chain().state;
-    draft.into_proposal(state, govern::owners_or(state, &proposer)).expect("within the limits")
+    draft.into_proposal(state, governance::owners_or(state, &proposer)).expect("within the limits")
 }
 
 fn send(net: &mut Net, index: usize, message: &Message) -> Result<TrxId, CommandError> {
@@ -150,7 +152,8 @@ fn a_removed_member_opens_nothing_later_although_it_has_blocks_state_and_an_acco
     }
     let (block, place) = block_with(&net, after);
     let salting = block.salting.as_ref().expect("format 5");
-    let guess = |secret: quorate_ledger::block::BlockSecret| secret.content(place as u32, b"after");
+    let guess =
+        |secret: quorate_ledger::chain::block::BlockSecret| secret.content(place as u32, b"after");
     assert_ne!(guess(salting.secret), salting.contents[place], "the block confirms no guess");
     assert_eq!(guess(salting.secret.for_contents(&ring(&net, 0))), salting.contents[place]);
     assert_eq!((ask_as(&mut net, 1, 1, 2), ask_as(&mut net, 1, 2, 2)), (1, 0));
@@ -247,7 +250,7 @@ fn a_new_key_waits_until_the_removed_member_orders_no_more() {
     let mut net = closed(Protocol::Bft, 4, 4, 3);
     rotate(&mut net, vec![remove(3)]);
     let state = &net.nodes[0].chain().state;
-    assert_eq!((govern::newest_generation(state), govern::generation(state)), (2, 1));
+    assert_eq!((governance::newest_generation(state), governance::generation(state)), (2, 1));
     net.run_until("it is replaced", |net| net.nodes[0].chain().view().producers.len() == 3);
     let (first, last) = (net.nodes[0].chain().view().parent.0, ring(&net, 0));
     assert_eq!([first, first.next()].map(|id| last.at(id).in_force().0), [1, 2]);
@@ -329,7 +332,7 @@ fn with_withheld_key(protocol: Protocol, seed: u64) -> Net {
 
     net.order_posts(1, 0..1);
     let state = &net.nodes[1].chain().state;
-    assert_eq!((keyring::waiting_generation(state), govern::generation(state)), (Some(2), 1));
+    assert_eq!((keys::waiting_generation(state), governance::generation(state)), (Some(2), 1));
     net
 }
 

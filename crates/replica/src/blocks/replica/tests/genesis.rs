@@ -1,8 +1,8 @@
 //! What a joiner takes as the group's genesis documents.
 
-use quorate_ledger::announce::{self, Announcement};
-use quorate_ledger::group::GenesisDocuments;
-use quorate_ledger::proto::ActionType;
+use quorate_ledger::chain::announce::{self, Announcement};
+use quorate_ledger::chain::group::GenesisDocuments;
+use quorate_ledger::encoding::proto::ActionType;
 
 use super::*;
 

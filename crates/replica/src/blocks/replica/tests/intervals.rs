@@ -1,6 +1,6 @@
 //! Groups whose epoch interval is far too long.
 
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::view::Protocol;
 
 use super::*;
 

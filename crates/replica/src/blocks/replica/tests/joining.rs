@@ -3,8 +3,8 @@
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberKey;
-use quorate_ledger::govern::{self, Act, Draft, Invitation, Join, Member, Message, Role};
-use quorate_ledger::keyring::next_key;
+use quorate_ledger::governance::keys::next_key;
+use quorate_ledger::governance::{self, Act, Draft, Invitation, Join, Member, Message, Role};
 
 use super::*;
 use crate::blocks::admission::Admission;
@@ -33,7 +33,7 @@ fn decide(net: &mut Net, mut acts: Vec<Act>, new_key: bool) -> Digest {
     }
     let (nonce, proposer) = ([head(net, 0).0 as u8; 16], founder.public());
     let draft = Draft { group, nonce, proposer, expiry: EXPIRY, acts, memo: String::new() };
-    let proposal = draft.into_proposal(&state, govern::owners_or(&state, &proposer)).unwrap();
+    let proposal = draft.into_proposal(&state, governance::owners_or(&state, &proposer)).unwrap();
     let (id, payload) = (proposal.digest(), Message::propose(&founder, proposal).to_bytes());
     let ticket = net.command(0, Command::Submit { kind: TrxType::Govern, payload });
     let trx = net.reply(0, ticket).unwrap().trx_id().unwrap();
@@ -231,8 +231,12 @@ fn neither_an_outsider_nor_one_member_disturbs_a_member() {
     let (group, outsider) = (config(0).descriptor.id, net.join());
     net.kill(outsider);
     net.run_for(10_000);
-    let claim =
-        wire::encode_head(&group, BlockId(1000), &Digest([0; 32]), quorate_ledger::ids::Epoch(0));
+    let claim = wire::encode_head(
+        &group,
+        BlockId(1000),
+        &Digest([0; 32]),
+        quorate_ledger::encoding::ids::Epoch(0),
+    );
     let removal = wire::encode_admission(&group, None, &Admission::Removed(BlockId(1000)));
     for _ in 0..100 {
         net.deliver(outsider, writer, claim.bytes());

@@ -3,10 +3,10 @@
 use quorate_consensus::core::{Durable as _, Record};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::checkpoint::{Checkpoint, Segments};
-use quorate_ledger::ids::ViewNumber;
-use quorate_ledger::proto::ActionType;
+use quorate_ledger::encoding::ids::ViewNumber;
+use quorate_ledger::encoding::proto::ActionType;
 use quorate_ledger::state::WriteSet;
+use quorate_ledger::state::checkpoint::{Checkpoint, Segments};
 
 use super::*;
 use crate::blocks::wire::Offer;

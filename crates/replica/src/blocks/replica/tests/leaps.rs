@@ -1,7 +1,7 @@
 //! Blocks whose epoch is far after their instance. The simulator has the heartbeats that lead to them.
 
 use quorate_consensus::core::Core as _;
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 
 use super::*;
 use crate::blocks::rest::{Report, leap};

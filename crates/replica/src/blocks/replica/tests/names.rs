@@ -3,7 +3,7 @@
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::{Core as _, ProposalDemand, Time};
 use quorate_consensus::limits::{MAX_PROPOSAL, PAST_EPOCHS};
-use quorate_ledger::ids::Epoch;
+use quorate_ledger::encoding::ids::Epoch;
 
 use super::*;
 use crate::blocks::compact::CompactMessage;

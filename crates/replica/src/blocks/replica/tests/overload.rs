@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::trx::TrxType;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::encoding::ids::TrxId;
 
 use crate::blocks::api::{Command, CommandError, Input, Reply};
 use crate::limits::MAX_LAG_GRACE_MS;

@@ -1,10 +1,12 @@
 //! Consensus changes in a group with several owners.
 
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
-use quorate_ledger::change::{ChangeParams, Contract, MAX_NUMBER, build_bundle, build_request};
-use quorate_ledger::govern::{self, Message, Status, Verdict, Vote};
-use quorate_ledger::ids::Epoch;
-use quorate_ledger::proto::ChangeConsensusReq;
+use quorate_ledger::chain::consensus_change::{
+    ChangeParams, Contract, MAX_NUMBER, build_bundle, build_request,
+};
+use quorate_ledger::encoding::ids::Epoch;
+use quorate_ledger::encoding::proto::ChangeConsensusReq;
+use quorate_ledger::governance::{self, Message, Status, Verdict, Vote};
 
 use super::*;
 use crate::blocks::change::{ChangeMessage, Wish};
@@ -50,18 +52,19 @@ impl Net {
     }
 
     fn status_of(&self, index: usize, id: &ProposalId) -> Option<Status> {
-        govern::proposal(&self.nodes[index].chain().state, id).map(|record| record.status)
+        governance::proposal(&self.nodes[index].chain().state, id).map(|record| record.status)
     }
 
     pub(super) fn await_proposal(
         &mut self,
         id: &ProposalId,
-        wanted: impl Fn(&govern::Record) -> bool,
+        wanted: impl Fn(&governance::Record) -> bool,
     ) {
         self.run_until("the proposal", |net| {
             let mut running = net.nodes.iter().filter(|node| node.driver.is_some());
-            running
-                .all(|node| govern::proposal(&node.chain().state, id).is_some_and(|it| wanted(&it)))
+            running.all(|node| {
+                governance::proposal(&node.chain().state, id).is_some_and(|it| wanted(&it))
+            })
         });
     }
 
@@ -91,7 +94,7 @@ impl Net {
             replica
                 .waiting_proposals(chain)
                 .remove(id)
-                .or_else(|| govern::proposal(&chain.state, id))
+                .or_else(|| governance::proposal(&chain.state, id))
         };
         self.run_until("the owner sees the proposal", |net| known(net).is_some());
         let request = if owner == OFFLINE {
@@ -197,7 +200,7 @@ fn the_proposer_runs_a_change_once_it_is_approved_and_auditors_follow() {
         net.await_producers(&[1]);
         let chain = net.nodes[0].chain();
         assert!(chain.certificate.as_ref().is_some_and(|it| it.takeover().is_none()));
-        assert_eq!(govern::approved_change(&chain.state), None);
+        assert_eq!(governance::approved_change(&chain.state), None);
         assert_eq!(net.nodes[0].proven_views().len(), 3);
         super::takeover::all_agree_again(&mut net, 1);
     }

@@ -1,8 +1,8 @@
 //! Private groups: who can read, and what the pools take.
 
 use quorate_crypto::recipient::encrypt_to;
-use quorate_ledger::group::Encryption;
-use quorate_ledger::proto::{ActionType, UpdGroupUserItem};
+use quorate_ledger::chain::group::Encryption;
+use quorate_ledger::encoding::proto::{ActionType, UpdGroupUserItem};
 
 use super::*;
 use crate::blocks::query::search::SearchCriteria;

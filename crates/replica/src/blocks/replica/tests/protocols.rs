@@ -1,6 +1,6 @@
 //! Groups that a leader orders, and changes from one protocol to the other while clients post.
 
-use quorate_ledger::view::Protocol;
+use quorate_ledger::chain::view::Protocol;
 
 use super::*;
 

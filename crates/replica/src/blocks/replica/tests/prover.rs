@@ -2,9 +2,9 @@
 
 use std::num::NonZeroUsize;
 
-use quorate_ledger::anchor::{Anchor, AnchorKind};
-use quorate_ledger::format::Format;
-use quorate_ledger::proofs::proof::{Basis, Facts, Goal, ProofFile, ProvedClaim};
+use quorate_ledger::chain::anchor::{Anchor, AnchorKind};
+use quorate_ledger::encoding::format::Format;
+use quorate_ledger::proofs::anchored::{Basis, Facts, Goal, ProofFile, ProvedClaim};
 use quorate_ledger::proofs::{Level, Trust};
 
 use super::committee::led_in;

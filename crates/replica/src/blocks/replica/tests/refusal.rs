@@ -1,6 +1,6 @@
 //! Members whom the permissions deny REQ_BLOCK get no blocks and no states from others.
 
-use quorate_ledger::proto::{
+use quorate_ledger::encoding::proto::{
     ActionType, ChainConfigItem, ChainConfigType, ChainSendTrxRuleListItem, SetTrxAuthModeItem,
     TrxAuthMode,
 };

@@ -1,8 +1,7 @@
 //! Nodes whose seed was changed on its way.
 
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::group::{Encryption, GroupDescriptor};
-use quorate_ledger::summary::CharterError;
+use quorate_ledger::chain::group::{CharterError, Encryption, GroupDescriptor};
 
 use super::*;
 use crate::blocks::api::GroupConfig;

@@ -1,8 +1,8 @@
 //! The root of the state in headers, and the proofs of values.
 
 use quorate_consensus::core::{Durable as _, Record};
-use quorate_ledger::block::Block;
-use quorate_ledger::format::Format;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::encoding::format::Format;
 use quorate_ledger::state::{StateTree, WriteSet};
 
 use super::committee::led_in;

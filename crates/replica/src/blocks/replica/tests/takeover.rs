@@ -1,7 +1,7 @@
 //! The owner ends a view of format 5 that has lost one of its two or three producers.
 
-use quorate_ledger::certificate::{Takeover, Takeovers};
-use quorate_ledger::summary::KnownView;
+use quorate_ledger::chain::certificate::{Takeover, Takeovers};
+use quorate_ledger::proofs::link::KnownView;
 
 use super::votes::without_vote_of;
 use super::*;

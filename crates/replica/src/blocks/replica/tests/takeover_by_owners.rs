@@ -2,9 +2,9 @@
 
 use quorate_consensus::core::{Durable as _, Record};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::certificate::{Takeover, TakeoverDraft};
-use quorate_ledger::govern;
-use quorate_ledger::keyring::Generations as _;
+use quorate_ledger::chain::certificate::{Takeover, TakeoverDraft};
+use quorate_ledger::chain::generation::Generations as _;
+use quorate_ledger::governance;
 
 use super::late::follows;
 use super::owners::OFFLINE;
@@ -110,7 +110,9 @@ fn it_works_when_the_producer_stops_after_the_approval_and_all_restart_again_and
     let mut net = Net::owned(Protocol::Bft, 4, 3, &[0, 1, 3], 41);
     let id = net.propose_change(3, &[0, 2]);
     net.approve(0, &id);
-    net.run_until("approved", |net| govern::approved_change(&net.nodes[0].chain().state).is_some());
+    net.run_until("approved", |net| {
+        governance::approved_change(&net.nodes[0].chain().state).is_some()
+    });
     net.kill(1);
     net.loss = 20;
     // Each survivor loses its memory right after each of its steps.
@@ -278,11 +280,11 @@ fn a_removal_ends_the_view_though_an_election_waits_for_the_removed_producer() {
         let partner = |at: usize| Admission {
             key: net.nodes[at].key(),
             name: ["Alice", "Bob", "Carol"][at].parse().expect("a name"),
-            role: govern::Role::Partner,
+            role: governance::Role::Partner,
         };
         let id = net.propose(0, Intent::Close((0..3).map(partner).collect()));
         net.approve(1, &id);
-        net.await_proposal(&id, |record| record.status == govern::Status::Done);
+        net.await_proposal(&id, |record| record.status == governance::Status::Done);
         if stops_first {
             net.kill(0);
         }

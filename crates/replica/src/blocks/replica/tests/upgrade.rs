@@ -1,7 +1,7 @@
 //! The upgrade to format 5.
 
 use quorate_crypto::hash::Digest;
-use quorate_ledger::summary::Charter;
+use quorate_ledger::chain::group::Charter;
 
 use super::late::{follows, with_states};
 use super::*;

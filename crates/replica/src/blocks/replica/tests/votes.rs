@@ -1,6 +1,6 @@
 //! Certificates of `n - f` votes.
 
-use quorate_ledger::certificate::Grounds;
+use quorate_ledger::chain::certificate::Grounds;
 
 use super::*;
 use crate::api::Awaited;

@@ -2,8 +2,10 @@
 //! they name none.
 
 use quorate_consensus::core::{Core, Topic};
-use quorate_ledger::change::ChangeResult;
-use quorate_ledger::proto::{AnnounceType, ChangeConsensusResult, ChangeConsensusResultBundle};
+use quorate_ledger::chain::consensus_change::ChangeResult;
+use quorate_ledger::encoding::proto::{
+    AnnounceType, ChangeConsensusResult, ChangeConsensusResultBundle,
+};
 
 use crate::api::{Awaited, WaitingFor};
 use crate::blocks::change::answers::{Answers, answers};

@@ -3,12 +3,12 @@
 use std::fmt::Display;
 
 use quorate_consensus::raft::durable::Log;
-use quorate_ledger::ccf::maps::{
+use quorate_ledger::service::ccf::maps::{
     GENESIS, OWNER_SIGNATURE, SERVICE_HANDOVERS, SERVICE_INFO, SINGLE, ServiceInfo, read_row,
 };
-use quorate_ledger::ccf::signature::Identities;
-use quorate_ledger::ccf::{Transaction, Tree};
-use quorate_ledger::cft::root::{Lineage, SignedRoot};
+use quorate_ledger::service::ccf::signature::Identities;
+use quorate_ledger::service::ccf::{Transaction, Tree};
+use quorate_ledger::service::root::{Lineage, SignedRoot};
 
 use super::{CftLedger, not_admitted};
 use crate::cft::api::Seqno;

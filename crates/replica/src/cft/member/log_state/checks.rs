@@ -1,9 +1,9 @@
 //! Checks entries that this node has not made against the log before them.
 
 use quorate_consensus::raft::Entry;
-use quorate_ledger::ccf::maps::{ENDORSED_CERTIFICATES, node_key};
-use quorate_ledger::ccf::signature::{Identities, Signature, is_signature};
-use quorate_ledger::ccf::{Transaction, TxId};
+use quorate_ledger::service::ccf::maps::{ENDORSED_CERTIFICATES, node_key};
+use quorate_ledger::service::ccf::signature::{Identities, Signature, is_signature};
+use quorate_ledger::service::ccf::{Transaction, TxId};
 use quorate_ledger::state::WriteSet;
 
 use super::LogState;

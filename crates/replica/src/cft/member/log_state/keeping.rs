@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use quorate_consensus::raft::{Seqno, View};
-use quorate_ledger::ccf::TxId;
-use quorate_ledger::ccf::snapshot::Snapshot;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::service::ccf::TxId;
+use quorate_ledger::service::ccf::snapshot::Snapshot;
 use quorate_ledger::state::file::StateFiles;
 use quorate_ledger::state::{KeptState, NotWritten};
 

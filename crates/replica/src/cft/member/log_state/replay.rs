@@ -9,13 +9,13 @@ use quorate_consensus::raft::{
     Configuration, Entry, EntryKind, PersistedState, Seqno, Snapshot as RaftSnapshot, View,
 };
 use quorate_crypto::hash::Digest;
-use quorate_ledger::ccf::maps::{
+use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::service::ccf::maps::{
     SERVICE_ENDORSEMENTS, SERVICE_INFO, SINGLE, ServiceInfo, read_row,
 };
-use quorate_ledger::ccf::signature::{Identities, Signature, is_signature};
-use quorate_ledger::ccf::snapshot::{Snapshot, SnapshotError};
-use quorate_ledger::ccf::{Head, Transaction};
-use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::service::ccf::signature::{Identities, Signature, is_signature};
+use quorate_ledger::service::ccf::snapshot::{Snapshot, SnapshotError};
+use quorate_ledger::service::ccf::{Head, Transaction};
 use quorate_ledger::state::State;
 
 use super::{LogState, keeping};

@@ -3,13 +3,14 @@
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
-use quorate_ledger::block::BlockSecret;
+use quorate_ledger::chain::block::BlockSecret;
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::proto::{MapWriteOp, TrxAuthMode, TrxType};
+use quorate_ledger::governance::billing::Recorder;
 use quorate_ledger::parallel::derive::{MainBlock, MainTrx, Rules};
 use quorate_ledger::parallel::{Item, Payment, Point};
-use quorate_ledger::proto::{MapWriteOp, TrxAuthMode, TrxType};
-use quorate_ledger::sealed::open_stored;
-use quorate_ledger::state::{Recorder, State};
-use quorate_ledger::trx::Sender;
+use quorate_ledger::state::State;
+use quorate_ledger::state::entry::open_stored;
 
 use super::*;
 use crate::executor::layout;
@@ -82,7 +83,7 @@ impl Group {
         self.head += 1;
         let mut block = OpenBlock::new(BlockId(self.head), self.format);
         let recorder = Recorder::new(BlockId(self.head), &BlockSecret([1; 32]), &CIPHER, false);
-        let records = self.format.has_history();
+        let records = self.format.has_entries();
         if records && !self.state.has_entries() {
             self.state = recorder.convert(&self.state);
         }

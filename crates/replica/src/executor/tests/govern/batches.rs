@@ -1,11 +1,12 @@
 //! Batches: BAT-1 to BAT-3, and VAL-5.
 
-use quorate_ledger::batch::{BatchDraft, BatchTag, MAX_BATCH_ITEMS};
-use quorate_ledger::block::MAX_ITEMS;
-use quorate_ledger::ids::Day;
-use quorate_ledger::proto::{MapWriteOp, WritersItem};
-use quorate_ledger::result::BreachCause;
-use quorate_ledger::trx::MAX_MAP_WRITES;
+use quorate_ledger::chain::block::MAX_ITEMS;
+use quorate_ledger::chain::map_write;
+use quorate_ledger::chain::result::BreachCause;
+use quorate_ledger::chain::trx::MAX_MAP_WRITES;
+use quorate_ledger::chain::trx::batch::{BatchDraft, BatchTag, MAX_BATCH_ITEMS};
+use quorate_ledger::encoding::ids::Day;
+use quorate_ledger::encoding::proto::{MapWriteOp, WritersItem};
 
 use super::values::{rule, write};
 use super::*;
@@ -153,8 +154,12 @@ fn no_block_takes_a_part_of_a_batch_or_one_that_it_could_not_hold() {
 fn a_batch_needs_its_format_its_key_its_day_and_a_sender_that_may_write() {
     let mut firms = Firms::open(Encryption::Public, Protocol::Bft);
     let (draft, rng) = (firms.batch_draft(TrxType::Post), &mut env(1, START).rng);
-    let ahead =
-        draft.with_files(&member(1), quorate_ledger::keyring::Generation(1), rng, &[[7; 60]]);
+    let ahead = draft.with_files(
+        &member(1),
+        quorate_ledger::chain::generation::Generation(1),
+        rng,
+        &[[7; 60]],
+    );
     let late = firms.seal(1, BatchDraft { last_day: Day(Day::of(NOW).0 - 1), ..draft }, &[put()]);
     let mut single = firms.world.post(&member(1));
     single.trx_id = draft.id(&key(2)).to_string();
@@ -176,7 +181,7 @@ fn a_batch_needs_its_format_its_key_its_day_and_a_sender_that_may_write() {
     let mut firms = Firms::open(Encryption::Public, Protocol::Bft);
     let acts = vec![admit_as(0, Role::Partner), admit_as(4, Role::Reader)];
     assert_eq!(firms.decide(acts, &[0]), Ok(Status::Done));
-    let barrier = item(vec![write(trx::MARKERS, "", None)]);
+    let barrier = item(vec![write(map_write::MARKERS, "", None)]);
     let hidden = firms.batch(4, TrxType::MapWrite, &[barrier, put()]);
     assert_eq!(firms.kept_out(&hidden).0, Reason::WrongRole.to_string());
 }

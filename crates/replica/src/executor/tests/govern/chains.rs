@@ -1,10 +1,10 @@
 //! Rules for the maps of parallel chains: DER-6, PAR-10, PAR-11, CHR-1 and CHR-2.
 
 use quorate_consensus::image::{Loader, Saver};
+use quorate_ledger::chain::result::{Breach, BreachCause};
+use quorate_ledger::encoding::proto::{ParallelAction, ParallelItem, ParallelPart};
 use quorate_ledger::parallel::derive::{Draft as ChainDraft, MainBlock, MainTrx, Rules};
 use quorate_ledger::parallel::{Point, Title};
-use quorate_ledger::proto::{ParallelAction, ParallelItem, ParallelPart};
-use quorate_ledger::result::{Breach, BreachCause};
 
 use super::values::{rule, write};
 use super::*;

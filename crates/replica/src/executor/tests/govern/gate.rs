@@ -1,6 +1,7 @@
 //! GAT-1 to GAT-5.
 
-use quorate_ledger::proto::{
+use quorate_ledger::chain::map_write;
+use quorate_ledger::encoding::proto::{
     CommitteeAction, CommitteeItem, ParallelAction, ParallelItem, ParallelPart, WritersItem,
 };
 
@@ -81,7 +82,7 @@ fn attempts(firms: &mut Firms, kind: TrxType) -> Vec<(Vec<u8>, bool)> {
         }
         TrxType::Govern => {
             let usurps = firms.draft(0, vec![Act::Owners(owners_of(1, &[0]))]);
-            let alone = govern::Proposal { owners: owners_of(1, &[0]), ..usurps.clone() };
+            let alone = governance::Proposal { owners: owners_of(1, &[0]), ..usurps.clone() };
             let Message::Propose { proposal, mut votes } = agreed(&usurps, &[0]) else { panic!() };
             votes.push(Vote { key: key(1), ..votes[0] });
             let all = [
@@ -193,7 +194,8 @@ fn a_closed_group_takes_what_the_role_of_a_sender_allows() {
     assert_eq!(reason(firms.put(4)), Reason::WrongRole);
     assert_eq!(reason(firms.put(5)), Reason::NotAMember);
     assert_eq!(reason(firms.send(4, TrxType::Post, b"{}".into())), Reason::WrongRole);
-    let (map, op) = (trx::MARKERS.into(), quorate_ledger::proto::MapWriteOp::Delete as i32);
+    let (map, op) =
+        (map_write::MARKERS.into(), quorate_ledger::encoding::proto::MapWriteOp::Delete as i32);
     let barrier = MapWriteBatch { entries: vec![MapWrite { map, op, ..MapWrite::default() }] };
     assert_eq!(firms.send(4, TrxType::MapWrite, barrier.encode_to_vec()), DONE);
     assert_eq!(

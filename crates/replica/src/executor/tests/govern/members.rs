@@ -1,6 +1,6 @@
 //! MEM-1 to MEM-5, ACT-2 to ACT-4, and COM-9.
 
-use quorate_ledger::govern::Application;
+use quorate_ledger::governance::Application;
 
 use super::*;
 
@@ -39,10 +39,10 @@ fn an_invitation_admits_one_key_once() {
     assert_eq!(firms.vote(1, id, Verdict::Approve), DONE);
     assert_eq!(reason(firms.join(20, 6)), Reason::NoSuchInvitation);
     assert_eq!(firms.join(20, 5), DONE);
-    assert_eq!(govern::owners(firms.state()), Some(owners_of(0, &[0, 1, 2, 5])));
+    assert_eq!(governance::owners(firms.state()), Some(owners_of(0, &[0, 1, 2, 5])));
     assert_eq!(firms.elected(), [0, 1, 2, 5].map(key).into());
     assert!(firms.state().get(USERS, key(5).as_bytes()).is_some());
-    assert_eq!(govern::member_by_name(firms.state(), "eve").map(|it| it.key), Some(key(5)));
+    assert_eq!(governance::member_by_name(firms.state(), "eve").map(|it| it.key), Some(key(5)));
     let all = [0, 1, 2];
     let alike = firms.invitation(21, "EVE.", Role::Writer, None);
     assert_eq!(firms.decide(vec![alike], &all), Err(Reason::InUse));
@@ -83,7 +83,7 @@ fn a_removal_needs_a_key_that_the_removed_member_never_has() {
         ((TrxType::MapWrite, put()), TrxResult::Refused { reason: Reason::NotAMember });
     assert_eq!(firms.block(2, &[write.clone(), removes, write]), [DONE, DONE, Ok(refused)]);
     assert_eq!([firms.put(2), firms.put(6)].map(reason), [Reason::NotAMember; 2]);
-    assert_eq!(govern::owners(firms.state()), Some(owners_of(0, &[0, 1])));
+    assert_eq!(governance::owners(firms.state()), Some(owners_of(0, &[0, 1])));
     assert_eq!(firms.elected(), [0, 1].map(key).into());
     assert!(firms.state().get(USERS, key(2).as_bytes()).is_none());
     assert_eq!(firms.decide(vec![admit_as(2, Role::Reader)], &[0, 1]), Err(Reason::InUse));
@@ -115,7 +115,10 @@ fn an_application_may_do_no_more_than_its_sponsor() {
     assert_eq!((firms.register(3, 6, "till"), firms.put(6)), (DONE, DONE));
     assert_eq!(reason(firms.register(3, 7, "TiII")), Reason::InUse);
     assert_eq!(reason(firms.register(6, 7, "sub")), Reason::WrongRole);
-    assert_eq!(govern::name_of(firms.state(), &key(6).address()).as_deref(), Some("Firm d/till"));
+    assert_eq!(
+        governance::name_of(firms.state(), &key(6).address()).as_deref(),
+        Some("Firm d/till")
+    );
     let before = firms.state().clone();
     let (pubkey, r#type) = (key(3).to_string(), vec![TrxType::MapWrite as i32]);
     let denies = ChainConfigItem {

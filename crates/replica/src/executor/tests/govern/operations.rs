@@ -1,9 +1,9 @@
 //! ADD and SET_IF_VERSION: ENT-4, ENT-5, and what rules and waiting writes make of them.
 
-use quorate_ledger::proto::{ParallelAction, ParallelItem, ParallelPart};
-use quorate_ledger::result::{Breach, BreachCause};
-use quorate_ledger::sealed;
-use quorate_ledger::state::entry::Version;
+use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::chain::result::{Breach, BreachCause};
+use quorate_ledger::encoding::proto::{ParallelAction, ParallelItem, ParallelPart};
+use quorate_ledger::state::entry;
 
 use super::values::{rule, write};
 use super::*;
@@ -23,7 +23,7 @@ impl Firms {
     fn text(&self, key: &str) -> Option<String> {
         let (cipher, key) = (&self.world.descriptor().cipher_key, key.as_bytes());
         let stored = self.state().get("m", key)?;
-        let value = sealed::open_stored(cipher, None, "m", key, &stored);
+        let value = entry::open_stored(cipher, None, "m", key, &stored);
         Some(String::from_utf8(value.expect("it opens").into_owned()).expect("a text"))
     }
 
@@ -77,7 +77,7 @@ fn conditions_that_look_at_the_length_first_decide_as_the_value_does() {
     let stored = [write("m", "long", Some(&long)), write("m", "least", Some(&least))];
     assert_eq!(firms.block(0, &[trx(&stored)]), [DONE]);
     let compare = |expected: Option<&str>| MapWrite {
-        op: quorate_ledger::proto::MapWriteOp::CompareAndSet as i32,
+        op: quorate_ledger::encoding::proto::MapWriteOp::CompareAndSet as i32,
         expected: expected.map(Into::into),
         ..write("m", "long", Some(&long))
     };

@@ -1,7 +1,7 @@
 //! GOV-1 to GOV-4, and VOT-1 to VOT-5 in blocks.
 
-use quorate_ledger::govern::{MAX_LIFETIME_NS, MAX_OPEN_PROPOSALS};
-use quorate_ledger::proto::{ParallelAction, ParallelItem};
+use quorate_ledger::encoding::proto::{ParallelAction, ParallelItem};
+use quorate_ledger::governance::{MAX_LIFETIME_NS, MAX_OPEN_PROPOSALS};
 
 use super::*;
 use crate::executor::parallel::assets::balance;
@@ -95,7 +95,7 @@ fn one_owner_can_block_only_its_own_proposals() {
     assert_eq!(firms.decide(vec![firms.issue(1)], &[1]), Ok(Status::Open));
     assert_eq!(firms.vote(0, own[0], Verdict::Withdraw), DONE);
     assert_eq!(reason(firms.vote(1, own[0], Verdict::Approve)), Reason::ProposalEnded);
-    let for_ever = govern::Proposal {
+    let for_ever = governance::Proposal {
         expiry: NOW + MAX_LIFETIME_NS + 1,
         ..firms.draft(0, vec![firms.issue(1)])
     };

@@ -1,10 +1,11 @@
 //! Rules for values: VAL-1 to VAL-4.
 
-use quorate_ledger::govern::Coverage;
+use quorate_ledger::chain::map_write::MARKERS;
+use quorate_ledger::chain::result::{Breach, BreachCause};
+use quorate_ledger::chain::trx::{MAX_MAP_WRITES, Sender};
+use quorate_ledger::encoding::proto::{MapWriteOp, ParallelAction, ParallelItem, ParallelPart};
+use quorate_ledger::governance::Coverage;
 use quorate_ledger::parallel::{self as chains, Point, Results};
-use quorate_ledger::proto::{MapWriteOp, ParallelAction, ParallelItem, ParallelPart};
-use quorate_ledger::result::{Breach, BreachCause};
-use quorate_ledger::trx::{MARKERS, MAX_MAP_WRITES, Sender};
 
 use super::*;
 use crate::executor::values::{Case, Judge};

@@ -3,13 +3,15 @@
 use prost::Message as _;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
-use quorate_ledger::change::Contract;
-use quorate_ledger::govern::{self, Act, Application, Message, Name, Record, Role, Verdict, Vote};
-use quorate_ledger::proto::{
+use quorate_ledger::chain::consensus_change::Contract;
+use quorate_ledger::chain::view::Protocol;
+use quorate_ledger::encoding::proto::{
     AppConfigItem, AppConfigType, CommitteeAction, CommitteeItem, MapWrite, MapWriteBatch,
     MapWriteOp, TrxType,
 };
-use quorate_ledger::view::Protocol;
+use quorate_ledger::governance::{
+    self, Act, Application, Message, Name, Record, Role, Verdict, Vote,
+};
 use quorate_replica::api::Ticket;
 use quorate_replica::blocks::api::Command;
 use quorate_replica::blocks::change::Wish;
@@ -149,8 +151,8 @@ impl<C: ObservedCore> PoaWorld<C> {
                 self.last_view().is_some_and(|view| !view.protocol.elects_committees())
             }
             Goal::Producers => self.needs_repair().is_none(),
-            Goal::Quota => govern::quota(state, &[0; 20]) == Some(QUOTA),
-            Goal::Setting => state.get(govern::maps::APP, b"last").is_some(),
+            Goal::Quota => governance::quota(state, &[0; 20]) == Some(QUOTA),
+            Goal::Setting => state.get(governance::maps::APP, b"last").is_some(),
             Goal::Rule(place) => {
                 let model = &self.trading().model;
                 model.has_rule(&model.parties.rules()[place].1)
@@ -343,7 +345,7 @@ impl<C: ObservedCore> PoaWorld<C> {
     fn record_at(&self, node: usize, id: &Digest) -> Option<Record> {
         let driver = self.seat(at(node)).member.as_ref()?;
         let waiting = driver.ledger().waiting_proposals().ok()?.remove(id);
-        waiting.or_else(|| govern::proposal(driver.replica().state()?, id))
+        waiting.or_else(|| governance::proposal(driver.replica().state()?, id))
     }
 
     /// Lets the operators vote, under faults at random times and also when it is too late.

@@ -9,17 +9,22 @@ use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::{Certificate, Grounds, Takeover};
-use quorate_ledger::change::{self, ChangeParams, ChangeResult, Contract};
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::govern::{self, Act, Draft, Join, Message, Owners, Proposal, Verdict, Vote};
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::keyring::{Generation, Generations as _, next_key};
-use quorate_ledger::proto::{KeyMaterial, ParallelAction, ParallelItem, Trx, TrxType, WritersItem};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::{Certificate, Grounds, Takeover};
+use quorate_ledger::chain::consensus_change::{self, ChangeParams, ChangeResult, Contract};
+use quorate_ledger::chain::generation::{Generation, Generations as _};
+use quorate_ledger::chain::trx;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::{
+    KeyMaterial, ParallelAction, ParallelItem, Trx, TrxType, WritersItem,
+};
+use quorate_ledger::governance::keys::next_key;
+use quorate_ledger::governance::{
+    self, Act, Draft, Join, Message, Owners, Proposal, Verdict, Vote,
+};
 use quorate_ledger::state::State;
-use quorate_ledger::trx;
-use quorate_ledger::view::View;
 use quorate_replica::api::Address;
 use quorate_replica::blocks::wire::{self, KeyQuestion};
 use quorate_replica::executor::authority::Authority;
@@ -107,7 +112,8 @@ impl<C: ObservedCore> PoaWorld<C> {
             ),
             8 | 9 => {
                 let Some(member) = self.removed_key().map(|key| key.public()) else { return };
-                let generations = vec![Generation(govern::newest_generation(self.last_state()))];
+                let generations =
+                    vec![Generation(governance::newest_generation(self.last_state()))];
                 let question =
                     wire::encode_fetch_keys(&group, &KeyQuestion { member, generations });
                 self.counts.add("scheme_keys_for_removed");
@@ -169,7 +175,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             group: self.play.groups[GROUP].descriptor.id,
             nonce: self.clients.random(),
             proposer: own.public(),
-            expiry: self.now_ns() + govern::DEFAULT_LIFETIME_NS,
+            expiry: self.now_ns() + governance::DEFAULT_LIFETIME_NS,
             acts: vec![act],
             memo: "harmless".to_owned(),
         };
@@ -181,7 +187,7 @@ impl<C: ObservedCore> PoaWorld<C> {
     /// Its own proposal with the others' approvals of earlier ones, with its own signature under their keys, or with
     /// its own approval many times.
     pub(super) fn forged_votes(&mut self, own: MemberKey, act: Option<Act>) -> Option<Sent> {
-        let owners = govern::owners(self.last_state())?;
+        let owners = governance::owners(self.last_state())?;
         let (proposal, id) = self.draft(&own, owners.clone(), act)?;
         let (approval, manner) =
             (Vote::sign(&own, &id, Verdict::Approve), self.clients.random_range(0..3));
@@ -235,7 +241,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 .choose(&mut rng)?;
             victim.1[40] ^= 1;
         }
-        let (proposal, id) = self.draft(&own, govern::owners(self.last_state())?, Some(act))?;
+        let (proposal, id) = self.draft(&own, governance::owners(self.last_state())?, Some(act))?;
         let now = self.now;
         self.consortium_mut().stances.insert(id, (Stance::Welcome, now));
         let votes = vec![Vote::sign(&own, &id, Verdict::Approve)];
@@ -264,17 +270,19 @@ impl<C: ObservedCore> PoaWorld<C> {
             epoch_tick_ms: view.interval_ms,
             contract: Contract { format: Some(view.format), ..Contract::default() },
         };
-        let request = change::build_request(&own, &params);
-        let context =
-            change::verify_request(&request, &own.public(), view.group).ok()?.keygen_context();
+        let request = consensus_change::build_request(&own, &params);
+        let context = consensus_change::verify_request(&request, &own.public(), view.group)
+            .ok()?
+            .keygen_context();
         let (key, me) = (ViewKey::generate(&mut rng), NodeIndex(0));
         let mut round = C::Generation::open(&context, &[key.public()], &key, rng.random()).ok()?;
         let dealing = round.dealing(me)?;
         let ack = round.receive_dealing(me, &dealing).ok()?;
         round.receive_ack(me, &ack).ok()?;
         let material = KeyMaterial { view_key: key.public().0.to_vec(), dealer_log: round.log() };
-        let response = change::build_response(&own, resp_id, &request, Some(material));
-        let bundle = change::build_bundle(ChangeResult::Success, &request, vec![response]);
+        let response = consensus_change::build_response(&own, resp_id, &request, Some(material));
+        let bundle =
+            consensus_change::build_bundle(ChangeResult::Success, &request, vec![response]);
         Some((own, TrxType::Consensus, bundle.encode_to_vec()))
     }
 
@@ -307,7 +315,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             return;
         };
         let Some(owners) =
-            govern::owners(self.last_state()).filter(|_| self.clients.random_bool(0.3))
+            governance::owners(self.last_state()).filter(|_| self.clients.random_bool(0.3))
         else {
             return;
         };

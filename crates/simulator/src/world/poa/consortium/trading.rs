@@ -7,16 +7,16 @@ use std::collections::BTreeMap;
 
 use prost::Message as _;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
-use quorate_ledger::block::Block;
-use quorate_ledger::govern::maps::RULES;
-use quorate_ledger::govern::{self, Act, Application, Message, Role};
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::keyring::KeyRing;
-use quorate_ledger::proto::{
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::chain::result::{BreachCause, Reason, TrxResult};
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::encoding::proto::{
     MapWrite, MapWriteBatch, MapWriteOp, ParallelAction, ParallelItem, ParallelPart, TrxType,
 };
-use quorate_ledger::result::{BreachCause, Reason, TrxResult};
-use quorate_ledger::state::entry::Version;
+use quorate_ledger::governance::maps::RULES;
+use quorate_ledger::governance::{self, Act, Application, Message, Role};
 use quorate_ledger::state::{State, StateView};
 use quorate_replica::blocks::api::Command;
 use quorate_replica::blocks::govern::{Intent, Request, Terms};
@@ -204,7 +204,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.send_last_deals(actor);
         self.await_deals();
         let state = self.play.groups[GROUP].checks.states.state();
-        if govern::quota(state, &self.key_of(actor.node).address()).is_none() {
+        if governance::quota(state, &self.key_of(actor.node).address()).is_none() {
             self.check(self.trading().model.tally.exceeds(before));
         }
         Some(())

@@ -1,8 +1,7 @@
 use std::cell::Cell;
 
-use quorate_ledger::ids::BlockId;
-use quorate_ledger::ids::ViewNumber;
-use quorate_ledger::view::Link;
+use quorate_ledger::chain::view_chain::Link;
+use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
 use quorate_replica::api::QueryError;
 use quorate_testbed::keyed::KeyedGeneration;
 

@@ -5,13 +5,13 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use quorate_consensus::core::{Core, Journal, Time};
-use quorate_ledger::certificate::{Takeover, TakeoverDraft, Votes};
-use quorate_ledger::change::{signer_in, verify_request};
-use quorate_ledger::changes::WriteLog;
-use quorate_ledger::govern;
-use quorate_ledger::ids::TrxId;
-use quorate_ledger::proto::ChangeConsensusReq;
-use quorate_ledger::summary::Summary;
+use quorate_ledger::chain::certificate::{Takeover, TakeoverDraft, Votes};
+use quorate_ledger::chain::consensus_change::{signer_in, verify_request};
+use quorate_ledger::chain::summary::Summary;
+use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::ChangeConsensusReq;
+use quorate_ledger::governance;
+use quorate_ledger::state::write_log::WriteLog;
 
 use crate::blocks::block_maker::{self, Lineage, Pending};
 use crate::blocks::change::motion::Motion;
@@ -130,7 +130,7 @@ impl<C: Core> Context<'_, C> {
     /// if that has an older format.
     fn base(&self, chain: &Chain) -> Option<Takeover> {
         let (header, certificate) = chain.header.clone().zip(chain.certificate.as_ref())?;
-        let owners = govern::owners_or(&chain.state, &self.local.config.descriptor.owner);
+        let owners = governance::owners_or(&chain.state, &self.local.config.descriptor.owner);
         Some(match certificate.takeover() {
             _ if chain.view().parent.0 == header.id => {
                 Takeover::unsigned(header, Votes::new(), owners)

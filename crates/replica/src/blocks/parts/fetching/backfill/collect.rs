@@ -6,10 +6,11 @@
 use quorate_consensus::core::Journal;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::block::{Block, BlockHeader};
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::BlockId;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::header::BlockHeader;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::BlockId;
 
 use super::{Backfill, Demand, Task, certified_hash};
 use crate::api::PeerRef;

@@ -25,14 +25,16 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::block::Block;
-use quorate_ledger::certificate::Certificate;
-use quorate_ledger::checkpoint::{CertifiedCheckpoint, Checkpoint};
-use quorate_ledger::codec::Canonical as _;
-use quorate_ledger::ids::{BlockId, GroupId, ViewNumber};
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Certificate;
+use quorate_ledger::chain::view::View;
+use quorate_ledger::chain::view_chain::Link;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{BlockId, GroupId, ViewNumber};
+use quorate_ledger::proofs::checkpoint::CertifiedCheckpoint;
+use quorate_ledger::state::checkpoint::Checkpoint;
 use quorate_ledger::state::file::StateFiles;
 use quorate_ledger::state::{StateDecoder, StateTree};
-use quorate_ledger::view::{Link, View};
 
 use super::offers::PeerOffers;
 use crate::api::{Address, PeerRef};
@@ -436,7 +438,7 @@ impl Bootstrap {
 
 #[cfg(test)]
 mod tests {
-    use quorate_ledger::checkpoint::Segments;
+    use quorate_ledger::state::checkpoint::Segments;
 
     use super::*;
 

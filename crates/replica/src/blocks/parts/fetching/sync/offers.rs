@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use quorate_consensus::image::Image;
-use quorate_ledger::checkpoint::{Checkpoint, SEGMENT};
+use quorate_ledger::state::checkpoint::{Checkpoint, SEGMENT};
 
 use crate::api::PeerRef;
 use crate::limits::MAX_OFFERING_PEERS;
@@ -47,8 +47,8 @@ impl PeerOffers {
 #[cfg(test)]
 mod tests {
     use quorate_crypto::hash::Digest;
-    use quorate_ledger::checkpoint::Segments;
-    use quorate_ledger::ids::BlockId;
+    use quorate_ledger::encoding::ids::BlockId;
+    use quorate_ledger::state::checkpoint::Segments;
 
     use super::*;
     use crate::testing::peer;

@@ -3,7 +3,7 @@
 //! sender are evidence.
 
 use quorate_consensus::core::{Core as _, Durable as _};
-use quorate_ledger::ids::{BlockId, TrxId, ViewNumber};
+use quorate_ledger::encoding::ids::{BlockId, TrxId, ViewNumber};
 
 use super::{LastWord, returned};
 use crate::blocks::api::{Command, CommandError, Reply, Silence};
