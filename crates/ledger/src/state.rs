@@ -7,7 +7,7 @@
 //! From block format 4 on, the header also has the root of a [`StateTree`] over the whole state.
 //!
 //! From format 5 on, the tree has an [`entry`] in place of each value, and a write set has [`records`]. Readers of
-//! values see no difference, except that they open them with [`crate::state::entry::open_stored`].
+//! values see no difference, except that they open them with [`entry::open_stored`].
 //!
 //! A state that outgrows its share of the memory keeps rows and tree in a [`file`]. So readers get rows of their own.
 

@@ -15,6 +15,29 @@ use self::modules::{Arrows, Crate};
 /// Each row has a folder below `crates`, the code that counts, and a rule for the modules in that folder.
 const RULES: &[(&str, Code, Rule)] = &[
     ("consensus/src", WithTests, Apart("honeybadger modsmart raft")),
+    (
+        "ledger/src",
+        Product,
+        Floors(&[
+            "mutants",
+            "encoding",
+            "chain",
+            "state",
+            "parallel",
+            "governance",
+            "service",
+            "proofs",
+            // The stable paths for other people's programs.
+            "anchor ccf format group seed tlog view",
+        ]),
+    ),
+    ("ledger/src/encoding", Product, NoCircle),
+    ("ledger/src/chain", Product, NoCircle),
+    ("ledger/src/state", Product, NoCircle),
+    ("ledger/src/parallel", Product, NoCircle),
+    ("ledger/src/governance", Product, NoCircle),
+    ("ledger/src/service", Product, NoCircle),
+    ("ledger/src/proofs", Product, NoCircle),
     ("node/src", WithTests, NoCircle),
     (
         "replica/src",

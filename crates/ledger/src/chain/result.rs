@@ -63,7 +63,7 @@ impl TrxResult {
         }
     }
 
-    /// The leaf of this result in [`result_tree`]: its encoding without a version byte.
+    /// Its leaf in a Merkle tree: its encoding without a version byte.
     #[must_use]
     pub fn leaf(&self) -> Vec<u8> {
         let mut writer = Writer::new();
