@@ -75,9 +75,6 @@ pub struct Movement<'a> {
     pub title: Option<String>,
 }
 
-/// The message for an absent key from a node that has read the present. Such a refusal has no cause.
-const NO_PRESENT_VALUE: &str = "the key has no value";
-
 fn chains(group: &str) -> String {
     format!("/api/v1/group/{group}/parallel")
 }
@@ -143,13 +140,14 @@ impl Api {
         (map, key): (&str, &str),
         at: Option<At>,
     ) -> Result<ChainValue, ApiError> {
-        let (map, key) = (escaped(map), escaped(key));
-        let path = format!("{}/{title}/value?map={map}&key={key}{}", chains(group), at_of(at));
+        let query = format!("map={}&key={}{}", escaped(map), escaped(key), at_of(at));
+        let path = format!("{}/{title}/value?{query}", chains(group));
         let found = self.get::<ChainValue>(&path).await;
         match &found {
             Ok(found) => require_past(&path, at, found.at)?,
-            Err(ApiError::Refused { message, .. }) if message == NO_PRESENT_VALUE => {
-                require_past(&path, at, None)?
+            // A node that ignores `at` refuses an absent key without a cause. Its list of keys shows whether it does.
+            Err(ApiError::Refused { status: 404, cause: None, .. }) if at.is_some() => {
+                self.chain_keys(group, title, [map, "", ""], 1, at).await?;
             }
             Err(_) => {}
         }
