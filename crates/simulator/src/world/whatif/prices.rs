@@ -51,8 +51,10 @@ impl Prices {
         // proposal's size. It decodes all proposals, and encodes one in `n`.
         let coding = committee.decode_kib + committee.encode_kib / nodes;
         let coding = coding * (nodes - (nodes - 1) / 3 * 2) / nodes;
-        let frame_kib =
-            costs.hash_kib + if scenario.protocol == Protocol::Poa { coding } else { 0 };
+        let frame_kib = match scenario.protocol {
+            Protocol::Poa => costs.hash_kib + coding,
+            Protocol::Bft | Protocol::Cft | Protocol::Para => costs.hash_kib,
+        };
         let (admit, pool, order) = if scenario.consortium {
             (costs.put_admit, costs.put_pool, costs.put_order)
         } else {
