@@ -94,9 +94,9 @@ define rust_tests
 	.ci/setup proxy age git deb:openssl
 	@if cargo nextest --version >/dev/null 2>&1; then \
 	    QUORATE_BIN=$(TESTED) $(WITH_SEED) $(TEST_CARGO) nextest run --locked --workspace --tests \
-	        --profile $(QUORATE_TEST_FORM) --test-threads $$(($$(nproc) + 1)) -- --exact $(1); \
+	        --profile $(QUORATE_TEST_FORM) --test-threads $$(($$(nproc) + 1)) -- $(1); \
 	else \
-	    QUORATE_BIN=$(TESTED) $(WITH_SEED) $(TEST_CARGO) test --locked --workspace --tests -- --exact $(1); \
+	    QUORATE_BIN=$(TESTED) $(WITH_SEED) $(TEST_CARGO) test --locked --workspace --tests -- $(1); \
 	fi
 endef
 SLOW_TESTS = $(shell sed -n '/^[a-z]/p' .config/slow-tests)

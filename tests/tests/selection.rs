@@ -93,6 +93,8 @@ fn every_run_has_the_guards_of_the_promises() {
     let (names, filters) = (names(), filters());
     for guard in GUARDS {
         assert!(names.contains(guard), "{guard} is gone: name the test that replaces it");
-        assert!(!filters.contains(&format!("={guard}")), "{guard} must run every time");
+        // `make test` skips each test whose name contains that of a slow one.
+        let mut left_out = filters.iter().filter_map(|filter| filter.strip_prefix('='));
+        assert_eq!(left_out.find(|name| guard.contains(name)), None, "{guard} must run every time");
     }
 }
