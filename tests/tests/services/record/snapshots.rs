@@ -80,6 +80,9 @@ async fn a_gap_says_that_a_partition_without_a_key_was_written_before_it_was_pub
     let tables = format!("create table log (id int) partition by list (id); {}", month(1));
     let record = Record::start(Release::Debian, &tables).await;
     record.once("--table log");
+    // The trigger would publish each partition at once.
+    let trigger = record.server.ask("select evtname from pg_event_trigger");
+    record.server.execute(&format!("alter event trigger {trigger} disable"));
     record.server.execute(&month(2));
     record.once("--table log");
     record.server.execute(&format!("{} insert into log values (2), (3)", month(3)));
