@@ -35,6 +35,7 @@ NOT_TRIED = [
     ("http.md", "at most 65,536 keys and 16 MiB, and the links have at most 16 MiB", OF_PROOFS),
     ("command-line.md", "| the same | 256 MiB", "test_proof_of_a_fork of ledger_test.py tries it"),
     ("command-line.md", "4 MiB in a line", "it is the limit of a text, for each line"),
+    ("command-line.md", "a state of more than 256 MiB", "it is the limit of every proof file, from the same reader"),
     ("command-line.md", "its exact bytes | 4 MiB", "test_input_without_end of ledger_test.py tries it beside texts"),
     ("ledger.md", "the reasons 0 to 47", NO_INPUT),
     ("ledger.md", "| block | 16,384 items", OF_FORMAT),
