@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`limits`] | the limits of the formats |
 //! | [`format`] | the formats of blocks with their properties, and who knows them |
+//! | [`revision`] | the revisions of the execution with their properties |
 //! | [`ids`] | newtypes of counters and identifiers |
 //! | [`txid`] | the ids of the entries of a `cft` group, `view.seqno` |
 //! | [`codec`] | canonical encoding with limits |
@@ -18,6 +19,7 @@ pub mod json;
 pub mod limits;
 pub mod merkle;
 pub mod proto;
+pub mod revision;
 pub mod txid;
 
 #[cfg(test)]

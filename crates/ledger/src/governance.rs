@@ -50,7 +50,7 @@ pub use self::readers::{
     ApprovedChange, account, address_of, applications, approved_change, generation, invitation,
     invitations, is_closed, is_removed, may_order, member, member_by_key, member_by_name, members,
     name_of, newest_generation, owners, owners_or, proposal, proposal_of_invitation, proposals,
-    quota, quotas, standing, standings, usage, wrapped_key,
+    quota, quotas, revision, standing, standings, usage, wrapped_key,
 };
 pub use self::record::{Failure, Head, Record, Status, Tally};
 pub use self::refusal::RuleRefusal;

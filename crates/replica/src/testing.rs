@@ -23,6 +23,7 @@ use quorate_ledger::chain::view::{Protocol, View};
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::{GroupId, TrxId};
 use quorate_ledger::encoding::proto::{ActionType, AnnounceType};
+use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance::audience::{Audience, Credential};
 pub use quorate_testbed::env;
 pub use quorate_testbed::journal::MemoryJournal;
@@ -90,6 +91,7 @@ pub fn config(index: u64) -> GroupConfig {
         encrypt: EncryptKey::generate(&mut rng),
         create: index == 0,
         genesis_format: None,
+        genesis_revision: Revision::NEWEST,
         from_checkpoint: false,
         anchor_head: Default::default(),
         snapshot_blocks: SNAPSHOT_BLOCKS,
@@ -344,7 +346,12 @@ impl Net {
             trx_epoch_tick,
             agreement_tick_length: 5_000,
             agreement_tick_count: 10,
-            contract: Contract { protocol, format: self.format, blanked: self.blanked },
+            contract: Contract {
+                protocol,
+                format: self.format,
+                blanked: self.blanked,
+                revision: None,
+            },
         };
         let ticket = self.command(0, command);
         match self.reply(0, ticket) {

@@ -25,6 +25,7 @@ use quorate_ledger::encoding::proto::{
     ActionType, AnnounceType, ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResultBundle,
     MapWriteBatch, ParallelPart, Trx, TrxType,
 };
+use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance::audience::Credential;
 use quorate_ledger::governance::{Message, Name, Role, Verdict};
 use quorate_ledger::parallel::derive::{ChainTrx, MainBlock, MainTrx, Moved, Rules, Terms, Tip};
@@ -53,6 +54,7 @@ macro_rules! fields {
 
 fields! {
     BlockId { 0 } Day { 0 } Digest { 0 } Epoch { 0 } Format { 0 } GroupId { 0 } NodeIndex { 0 }
+    Revision { 0 }
     Generation { 0 }
     TrxId { 0 } ViewNumber { 0 } ViewPublicKey { 0 } ViewSignature { 0 }
     Credential { member, has_key }
@@ -127,11 +129,13 @@ encoded! {
 
 pub(super) use encoded;
 
-/// One byte tells both whether a format follows and whether blanked blocks do, so images without the latter load.
+/// One byte tells whether a format follows, or first blanked blocks and a revision, so images without these load.
 impl Image for Contract {
     fn save(&self, to: &mut Saver) {
         self.protocol.save(to);
-        if self.blanked != 0 {
+        if let Some(revision) = self.revision {
+            (3u8, self.blanked, revision).save(to);
+        } else if self.blanked != 0 {
             2u8.save(to);
             self.blanked.save(to);
         }
@@ -140,13 +144,19 @@ impl Image for Contract {
 
     fn load(from: &mut Loader<'_>) -> Result<Self, ImageError> {
         let protocol = Image::load(from)?;
+        let mut revision = None;
         let (blanked, format) = match u8::load(from)? {
             0 => (0, None),
             1 => (0, Some(Format::load(from)?)),
             2 => Image::load(from)?,
+            3 => {
+                let blanked = u64::load(from)?;
+                revision = Some(Revision::load(from)?);
+                (blanked, Image::load(from)?)
+            }
             _ => return Err(ImageError::value::<Self>()),
         };
-        Ok(Self { protocol, format, blanked })
+        Ok(Self { protocol, format, blanked, revision })
     }
 }
 

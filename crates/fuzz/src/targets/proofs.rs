@@ -14,6 +14,7 @@ use quorate_ledger::chain::view::{Protocol, View};
 use quorate_ledger::chain::view_chain::{GenesisLink, Link, ViewChain};
 use quorate_ledger::encoding::codec::Canonical;
 use quorate_ledger::encoding::proto::{ChangeConsensusReq, ChangeConsensusResultBundle, Trx};
+use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::proofs::legacy::ValueProof;
 use quorate_ledger::proofs::write_set::Written;
 use serde_json::Value;
@@ -147,8 +148,14 @@ fn request(bytes: &[u8]) {
 pub fn proof_seeds() -> Vec<Vec<u8>> {
     let part = |golden: &Golden, field: &str| golden::decoded(&golden.file[field]);
     let id = GROUP.0;
-    let request =
-        consensus_change::genesis_request(&group::member_key(0), GROUP, id, Protocol::Bft, None);
+    let request = consensus_change::genesis_request(
+        &group::member_key(0),
+        GROUP,
+        id,
+        Protocol::Bft,
+        None,
+        Revision::FIRST,
+    );
     let mut seeds = vec![
         tagged(0, part(&RECEIPT, "receipt")),
         tagged(1, join(&[part(&BLOCK, "block"), part(&BLOCK, "certificate")])),

@@ -38,6 +38,7 @@ use crate::encoding::proto::{
     ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResult, ChangeConsensusResultBundle,
     ConsensusContract, KeyMaterial,
 };
+use crate::encoding::revision::Revision;
 
 mod outcome;
 
@@ -45,6 +46,8 @@ pub use outcome::{ChangeError, ChangeResult};
 
 /// Epoch interval of the genesis view, in milliseconds.
 pub const GENESIS_TICK_MS: u64 = 1000;
+/// What stands before the number of a revision in the id of a request's contract.
+const REVISION: &str = "revision ";
 
 impl ChangeConsensusReq {
     /// What the owner signs.
@@ -74,6 +77,8 @@ pub struct Contract {
     pub format: Option<Format>,
     /// In an upgrade to format 5: the last block that the history [leaves blank](crate::chain::history::is_blanked).
     pub blanked: u64,
+    /// The revision that the group is to have; `None`: unchanged.
+    pub revision: Option<Revision>,
 }
 
 impl Contract {
@@ -98,6 +103,7 @@ impl Contract {
             contract: self.protocol.map(|protocol| protocol.name().to_owned()).unwrap_or_default(),
             version: self.format.map(|format| format.to_string()).unwrap_or_default(),
             nonce: self.blanked,
+            contract_id: self.revision.map(|it| format!("{REVISION}{it}")).unwrap_or_default(),
             ..ConsensusContract::default()
         })
     }
@@ -106,11 +112,13 @@ impl Contract {
     /// nothing of it.
     fn from_proto(contract: Option<&ConsensusContract>) -> Self {
         let Some(contract) = contract else { return Self::default() };
+        let revision = contract.contract_id.strip_prefix(REVISION);
         let eligible = |protocol: &Protocol| Protocol::ELIGIBLE.contains(protocol);
         Self {
             protocol: Protocol::from_name(&contract.contract).filter(eligible),
             format: contract.version.parse().ok().map(Format).filter(|f| *f >= Format::FIRST),
             blanked: contract.nonce,
+            revision: revision.and_then(|number| number.parse().ok()).map(Revision),
         }
     }
 }
@@ -392,7 +400,7 @@ pub fn build_bundle(
 }
 
 /// Makes the genesis request: nonce 0, the owner as the only producer, an interval of 1000 ms.
-/// Without `format`, view 0 has the first block format of the protocol.
+/// Without `format`, view 0 has the first block format of the protocol. Only a format with governance has revisions.
 #[must_use]
 pub fn genesis_request(
     owner: &MemberKey,
@@ -400,7 +408,10 @@ pub fn genesis_request(
     req_id: Uuid,
     protocol: Protocol,
     format: Option<Format>,
+    revision: Revision,
 ) -> ChangeConsensusReq {
+    let has_revisions = format.is_some_and(Format::has_governance);
+    let revision = Some(revision).filter(|it| has_revisions && *it != Revision::FIRST);
     let protocol = protocol.unless_default();
     let params = ChangeParams {
         req_id,
@@ -411,7 +422,7 @@ pub fn genesis_request(
         agreement_tick_count: 0,
         start_from_epoch: 0,
         epoch_tick_ms: GENESIS_TICK_MS,
-        contract: Contract { protocol, format, blanked: 0 },
+        contract: Contract { protocol, format, blanked: 0, revision },
     };
     build_request(owner, &params)
 }

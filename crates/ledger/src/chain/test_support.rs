@@ -31,6 +31,7 @@ use crate::encoding::merkle::MerkleTree;
 use crate::encoding::proto::{
     ChangeConsensusReq, ChangeConsensusResultBundle, KeyMaterial, Trx, TrxType,
 };
+use crate::encoding::revision::Revision;
 use crate::proofs::link;
 use crate::state::WriteSet;
 
@@ -146,7 +147,14 @@ impl GroupFixture {
     pub fn owned_by(owner: MemberKey, format: Option<Format>) -> Self {
         let group = GroupId::from_random([0xcd; 16]);
         let genesis = GenesisBlock::build(&owner, group, NOW);
-        let req = consensus_change::genesis_request(&owner, group, id(1), Protocol::Poa, format);
+        let req = consensus_change::genesis_request(
+            &owner,
+            group,
+            id(1),
+            Protocol::Poa,
+            format,
+            Revision::FIRST,
+        );
         let (view_key, material) = generate(&req, &owner, 1).remove(0);
         let bundle = consensus_change::genesis_bundle(&owner, &req, id(2), material);
         let announce = announce::build_owner(&owner, group, "age1owner");

@@ -28,10 +28,10 @@ use uuid::{Builder, Uuid, Version};
 #[serde(transparent)]
 pub struct Format(pub u8);
 
-/// Turns each row of the table into a constant, and each property into a method that holds from its row on.
-macro_rules! formats {
-    ($($(#[$about:meta])* $name:ident = $number:literal { $($(#[$doc:meta])* $property:ident,)* })*) => {
-        impl Format {$(
+/// Turns each row of a table into a constant, and each property into a method that holds from its row on.
+macro_rules! properties {
+    ($table:ident; $($(#[$about:meta])* $name:ident = $number:literal { $($(#[$doc:meta])* $property:ident,)* })*) => {
+        impl $table {$(
             $(#[$about])*
             pub const $name: Self = Self($number);
             $(
@@ -44,9 +44,12 @@ macro_rules! formats {
         )*}
     };
 }
+pub(super) use properties;
 
 // A format has the properties of its row and of all rows above it. Code asks for a property, and compares no numbers.
-formats! {
+properties! {
+    Format;
+
     /// Format 1: a header has the root of the trxs and the digest of the write set.
     FIRST = 1 {}
 

@@ -5,6 +5,8 @@ pub use crate::state::entry::{GROUP, OWNERS};
 
 /// The key in [`GROUP`] that a closed group has.
 pub const CLOSED: &[u8] = b"closed";
+/// The key in [`GROUP`] of the [revision](super::revision) (1).
+pub const REVISION: &[u8] = b"revision";
 /// The key in [`GROUP`] of the [`ApprovedChange`](super::ApprovedChange).
 pub const CHANGE: &[u8] = b"change";
 /// A [`WrappedKey`](super::WrappedKey) for each generation (4) from 1 on.

@@ -192,7 +192,7 @@ fn remove(address: &Address, owners: &mut Option<Owners>, names: &Names<'_>) -> 
 }
 
 fn change(request: &ChangeConsensusReq, names: &Names<'_>) -> String {
-    let Contract { protocol, format, blanked } = Contract::of(request);
+    let Contract { protocol, format, blanked, revision } = Contract::of(request);
     let mut terms = vec![
         format!(
             "the producers {}",
@@ -203,6 +203,7 @@ fn change(request: &ChangeConsensusReq, names: &Names<'_>) -> String {
     ];
     terms.extend(protocol.map(|protocol| format!("the protocol {}", protocol.name())));
     terms.extend(format.map(|format| format!("block format {format}")));
+    terms.extend(revision.map(|revision| format!("revision {revision}")));
     terms.extend((blanked > 0).then(|| format!("a history without the blocks up to {blanked}")));
     format!(
         "Change the consensus to {}. {} runs this change (number {}), for {} rounds of {} ms.",

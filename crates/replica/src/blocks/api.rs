@@ -20,6 +20,7 @@ use quorate_ledger::chain::view::{Protocol, View};
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::{BlockId, Epoch, TrxId, ViewNumber};
 use quorate_ledger::encoding::proto;
+use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance::audience::{Audience, Credential};
 
 use crate::api::{Address, PeerRef, Ticket, WaitingFor};
@@ -43,6 +44,8 @@ pub struct GroupConfig {
     pub create: bool,
     /// The block format of that view. `None`: the first one of the protocol, which earlier releases know.
     pub genesis_format: Option<Format>,
+    /// The revision with which the group begins, if that format has revisions.
+    pub genesis_revision: Revision,
     /// Whether a node without blocks takes a stored state of its peers, instead of executing all
     /// blocks. The owner's node ignores this.
     pub from_checkpoint: bool,

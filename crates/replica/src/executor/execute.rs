@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use prost::Message as _;
 use quorate_ledger::chain::block::Salting;
+use quorate_ledger::chain::consensus_change::Contract;
 use quorate_ledger::chain::group::GenesisDocuments;
 use quorate_ledger::chain::map_write::WriteError;
 use quorate_ledger::chain::result::{Reason, TrxResult};
@@ -16,6 +17,7 @@ use quorate_ledger::encoding::proto::{
     MapWriteOp, Trx, TrxType,
 };
 use quorate_ledger::governance::billing::Meter;
+use quorate_ledger::governance::maps;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::entry::{CHARTER, GROUP};
 use quorate_ledger::state::write_log::{Author, WriteLog};
@@ -250,6 +252,10 @@ pub fn genesis_state(documents: &GenesisDocuments) -> State {
         .and_then(|()| {
             let mut charter = documents.charter.iter();
             charter.try_for_each(|charter| state.put(GROUP, CHARTER, charter.to_bare_bytes()))
+        })
+        .and_then(|()| {
+            let asked = documents.bundle.req.as_ref().and_then(|req| Contract::of(req).revision);
+            asked.map_or(Ok(()), |revision| state.put(GROUP, maps::REVISION, [revision.0]))
         })
         .expect("verified documents are within the limits of the state");
     let writes = state.into_writes();

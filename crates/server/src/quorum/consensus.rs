@@ -117,6 +117,7 @@ fn contract(input: &JsonInput) -> Result<Contract, ApiError> {
         protocol,
         format: input.number("block_format")?.map(format).transpose()?,
         blanked: input.number("blank_up_to")?.unwrap_or_default(),
+        revision: None,
     })
 }
 

@@ -16,6 +16,7 @@ use quorate_ledger::chain::{announce, consensus_change, trx};
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::{BlockId, Epoch, GroupId, TrxId, ViewNumber};
 use quorate_ledger::encoding::proto::{KeyMaterial, Trx, TrxType};
+use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::state::WriteSet;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha20Rng;
@@ -102,6 +103,7 @@ impl TestGroup {
             id(1),
             Protocol::Poa,
             None,
+            Revision::FIRST,
         );
         let material = KeyMaterial { view_key: vec![1; 32], dealer_log: Vec::new() };
         let bundle = consensus_change::genesis_bundle(&self.owner, &request, id(2), material);

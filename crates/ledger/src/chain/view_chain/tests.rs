@@ -80,8 +80,11 @@ fn a_change_raises_the_format_when_all_participants_know_the_newer_one() {
     world.known = vec![Format::WITH_REFUSALS; 4].into_iter().chain([Format::FIRST]).collect();
     world.change(&members(20..24));
     assert_eq!(world.view().format, Format::FIRST);
-    world.contract =
-        Contract { protocol: Some(Protocol::Poa), format: Some(Format::FIRST), blanked: 0 };
+    world.contract = Contract {
+        protocol: Some(Protocol::Poa),
+        format: Some(Format::FIRST),
+        ..Contract::default()
+    };
     assert_eq!(changed(&mut world, false, &members(20..24)), 1, "the owner wants no newer one");
     world.contract = Contract::default();
     assert_eq!(changed(&mut world, false, &members(20..24)), 4);
@@ -116,8 +119,11 @@ fn the_format_never_goes_back() {
 fn a_change_to_another_protocol_needs_participants_that_know_it() {
     let mut world = GroupFixture::new();
     let owner = world.owner.clone();
-    world.contract =
-        Contract { protocol: Some(Protocol::Bft), format: Some(Format::FIRST), blanked: 0 };
+    world.contract = Contract {
+        protocol: Some(Protocol::Bft),
+        format: Some(Format::FIRST),
+        ..Contract::default()
+    };
     world.known = vec![Format::WITH_RESULTS];
     let next = [member(30)];
     let bundle = world.success(&next, 1);

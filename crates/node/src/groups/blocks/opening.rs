@@ -11,6 +11,7 @@ use quorate_ledger::chain::group::GroupDescriptor;
 use quorate_ledger::chain::invitation::InvitationTicket;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::{BlockId, GroupId};
+use quorate_ledger::encoding::revision::Revision;
 use quorate_p2p::Network;
 use quorate_replica::blocks::OpenError as ReplicaError;
 use quorate_replica::blocks::api::{GroupConfig, GroupStatus};
@@ -162,6 +163,7 @@ impl Group {
             encrypt: opening.keys.encrypt.clone(),
             create: opening.create,
             genesis_format: opening.genesis_format,
+            genesis_revision: Revision::NEWEST,
             from_checkpoint: opening.from_checkpoint,
             anchor_head: with_history.map_or(BlockId(0), |anchor| anchor.head),
             snapshot_blocks: SNAPSHOT_BLOCKS,

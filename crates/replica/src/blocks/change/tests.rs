@@ -91,7 +91,7 @@ fn the_new_view_has_the_newest_format_that_all_participants_know() {
 fn a_change_can_choose_only_what_there_is() {
     let mut world = World::<Hashed>::new(1, 1);
     let mut error = |protocol, format| {
-        let contract = Contract { protocol, format, blanked: 0 };
+        let contract = Contract { protocol, format, ..Contract::default() };
         let owner = vec![world.key(0)];
         let (error, _) = world.step(0, |change, env, ctx| {
             let started =

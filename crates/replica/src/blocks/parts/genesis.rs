@@ -37,6 +37,7 @@ pub(crate) fn create<G: KeyGeneration>(
         fresh_uuid(env),
         protocol,
         config.genesis_format,
+        config.genesis_revision,
     );
     let verified = consensus_change::verify_request(&request, &owner.public(), group)
         .map_err(|error| OpenError::Documents(error.to_string()))?;

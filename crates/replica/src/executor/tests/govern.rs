@@ -4,11 +4,13 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::chain::view::Protocol;
 use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance::keys::next_key;
 use quorate_ledger::governance::{
     self, Act, Draft, Failure, Invitation, Join, Member, Message, Owners, Role, Status, Verdict,
     Vote, maps,
 };
+use quorate_ledger::state::StateView;
 
 use super::*;
 use crate::executor::committee::Roster;
@@ -69,6 +71,15 @@ impl Firms {
         let mut world = world_of(encryption);
         (world.view.format, world.view.protocol) = (Format::WITH_HISTORY, protocol);
         Self { world, now: NOW }
+    }
+
+    /// The same group at the newest revision.
+    fn revised(mut self) -> Self {
+        let mut state = StateView::new(&self.world.state);
+        state.put(maps::GROUP, maps::REVISION, [Revision::NEWEST.0]).expect("it fits");
+        let writes = state.into_writes();
+        self.world.state.apply(&writes);
+        self
     }
 
     fn state(&self) -> &State {
@@ -193,4 +204,11 @@ fn agreed(proposal: &governance::Proposal, voters: &[u64]) -> Message {
         proposal: Box::new(proposal.clone()),
         votes: voters.iter().map(vote).collect(),
     }
+}
+
+#[test]
+fn a_state_without_a_row_has_the_first_revision() {
+    let firms = Firms::new(Encryption::Public);
+    assert_eq!(governance::revision(firms.state()), Revision::FIRST);
+    assert_eq!(governance::revision(firms.revised().state()), Revision::NEWEST);
 }

@@ -259,7 +259,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 trx_epoch_tick: self.plan.interval_ms,
                 agreement_tick_length: 5_000,
                 agreement_tick_count: 10,
-                contract: Contract { protocol, format: self.plan.format, blanked },
+                contract: Contract { protocol, format: self.plan.format, blanked, revision: None },
             };
             self.command(MemberId { node: 0, group }, command);
         }

@@ -19,6 +19,7 @@ use quorate_ledger::chain::group::{Encryption, GroupDescriptor};
 use quorate_ledger::chain::view::{Producer, Protocol, View};
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::{BlockId, Epoch, GroupId, ViewNumber};
+use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance::keys::next_key;
 use quorate_ledger::governance::{self, Act, Coverage, Draft, Member, Message, Owners, Role};
 use quorate_replica::blocks::TurnOutput;
@@ -136,6 +137,7 @@ pub(super) fn config(
         encrypt: encrypt.clone(),
         create,
         genesis_format: Some(Format::OF_NEW_GROUPS),
+        genesis_revision: Revision::NEWEST,
         from_checkpoint: false,
         anchor_head: BlockId(0),
         snapshot_blocks: SNAPSHOT_BLOCKS,

@@ -297,7 +297,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             contract: Contract {
                 protocol: protocol.or(Some(Protocol::Poa)),
                 format: self.plan.format,
-                blanked: 0,
+                ..Contract::default()
             },
         }
     }
