@@ -5,7 +5,7 @@ use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_ledger::chain::generation::Generation;
 use quorate_ledger::governance;
-use rand::seq::IndexedRandom as _;
+use rand::seq::SliceRandom as _;
 
 use crate::api::{Address, PeerRef};
 use crate::blocks::asker::Asker;
@@ -57,9 +57,10 @@ impl KeyFetch {
         // The state of a newcomer does not have it yet, and may have only members that have left since.
         let holders =
             governance::members(&chain.state).filter(|it| it.holds_keys() && it.key != member);
-        let holders: Vec<Address> = holders.map(|it| Address::Member(it.key)).collect();
+        let mut holders: Vec<Address> = holders.map(|it| Address::Member(it.key)).collect();
         // Many members may lack a key at once, so a fixed order would send them all to one holder.
-        let holder = holders.choose(&mut env.rng).cloned();
+        holders.shuffle(&mut env.rng);
+        let holder = self.asker.choose(holders);
         let question = KeyQuestion { member, generations };
         let packet = wire::encode_fetch_keys(&local.group(), &question);
         for to in [Some(Address::Somebody), holder, self.asker.take_suggestion()] {
