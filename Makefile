@@ -23,6 +23,9 @@ DESTDIR :=
 # The environment of tests/compat, tests/torture and tests/limits.
 HARNESS := target/harness
 HARNESS_PYTHON := PYTHONPATH=tests $(HARNESS)/bin/python
+# The stories of a consortium have an application that uses the Python client.
+STORIES := PYTHONPATH=tests:clients/python/src $(PY_APP)/bin/python -m stories
+SUBJECT := consortium
 # `make torture`: docs/develop/testing.md#torture explains these.
 DURATION := 1h
 SEED := 1
@@ -51,7 +54,7 @@ TESTED := $(CURDIR)/target/debug/quorate
 # A link to the program of tests/tests, which so runs while another cargo command holds the build directory.
 SUITE := $(CURDIR)/target/debug/suite
 
-.PHONY: help demo install deb lab wheel npm-package program test-build test test-slow check-long test-compat test-clients test-python test-typescript test-web test-network test-conformance test-services test-stories stories test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
+.PHONY: help demo install deb lab wheel npm-package program test-build test test-slow check-long test-compat test-clients test-python test-typescript test-web test-network test-conformance test-services test-stories test-consortia stories test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
 
 help: ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -108,7 +111,7 @@ test-slow: test-build ## The slow Rust tests.
 	$(call rust_tests,$(SLOW_TESTS))
 
 check-long: test-build ## The slowest tests and the long forms, which CI leaves out. Needs root.
-	$(MAKE) --assume-old=test-build QUORATE_TEST_FORM=long test test-slow test-web test-services test-stories test-torture test-dist test-deploy lint
+	$(MAKE) --assume-old=test-build QUORATE_TEST_FORM=long test test-slow test-web test-services test-stories test-consortia test-torture test-dist test-deploy lint
 	QUORATE_MEMORY_CACHE=4KB $(MAKE) --assume-old=test-build test-compat
 
 test-clients: test-build $(CLIENTS) $(JS_CLIENTS) ## Third-party clients in Python, JavaScript and Go against real nodes.
@@ -178,14 +181,17 @@ test-services: test-build ## PostgreSQL, NATS and MinIO (needs micromamba) under
 	cd tests && QUORATE_BIN=$(TESTED) $(SUITE) --ignored --test-threads 1 services:: \
 	    $(call if_short,$(addprefix --skip ,$(LONG_SERVICE_TESTS)))
 
-stories: program ## Generated stories of a PostgreSQL source for DURATION (1h), from SEED on.
-	.ci/setup python services sources
-	PYTHONPATH=tests python3 -m stories --program $(PROGRAM) --seed $(SEED) --duration $(DURATION)
+stories: program $(PY_APP)/.installed ## Generated stories of a SUBJECT (consortium, or source) for DURATION (1h), from SEED on.
+	.ci/setup python $(if $(filter source,$(SUBJECT)),services sources)
+	$(STORIES) $(SUBJECT) --program $(PROGRAM) --seed $(SEED) --duration $(DURATION)
 
-test-stories: test-build $(LINTERS)/.installed ## A few of these stories.
+test-stories: test-build $(PY_APP)/.installed ## A few stories of a source.
 	.ci/setup python services sources
-	$(LINTERS)/bin/mypy --strict tests/stories
-	PYTHONPATH=tests python3 -m stories --program $(TESTED) --stories $(if $(call if_short,1),4,40)
+	$(STORIES) source --program $(TESTED) --stories $(if $(call if_short,1),4,40)
+
+test-consortia: test-build $(PY_APP)/.installed $(LINTERS)/.installed ## A few stories of a consortium.
+	MYPYPATH=clients/python/src $(LINTERS)/bin/mypy --strict --python-executable $(PY_APP)/bin/python tests/stories
+	$(STORIES) consortium --program $(TESTED) --stories $(if $(call if_short,1),1,20)
 
 # The long form loads fifteen nodes at once, which needs the optimised program and all cores.
 test-network: test-build ## Real nodes in network namespaces that are cut, moved and loaded. Needs root.

@@ -1,1 +1,1 @@
-"""Generated stories of a PostgreSQL source and its audit: docs/develop/testing.md#stories."""
+"""Stories of ordinary events that a seed generates. They run on real nodes, and check promises after each step."""

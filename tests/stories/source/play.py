@@ -10,20 +10,13 @@ from pathlib import Path
 from harness.api import Failure, need, until
 from harness.node import Node, Program
 
+from ..broken import Broken
 from .plot import Step, Story
 from .server import Server
 
 ALL = "publish = 'insert, update, delete, truncate'"
 SETTINGS = "select string_agg(name || setting, ' ' order by name) from pg_settings where source = 'session'"
 IDENTITIES = "select relname, relreplident from pg_class where relname ~ '^t\\d' and relkind in ('r', 'p') order by 1"
-
-
-class Broken(Failure):
-    """`promise` tells failures apart while a story shrinks."""
-
-    def __init__(self, promise: str, details: object) -> None:
-        super().__init__(f"{promise}: {details}")
-        self.promise = promise
 
 
 class Play:

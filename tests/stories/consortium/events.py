@@ -1,0 +1,373 @@
+"""What happens to a consortium. Each public method is a kind of step, and does what the manual says."""
+
+import json
+import os
+import time
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+from random import Random
+from typing import Any, NamedTuple
+
+from harness.api import need
+from harness.node import Node
+
+from ..broken import Broken
+from .machines import GROUP, Machines, soon
+from .model import Firm, Model
+from .owners import Owners
+from .plot import Setting
+from .promises import Promises
+
+NAMES = ["Alice GmbH", "Bob Ltd", "Müller & Söhne", "O'Brien (UK) Ltd", "Erin SA"]
+ROLES = ["partner", "partner", "writer", "reader"]
+LAG = 20
+"""Seconds by which a block's time may differ from the true one: the voters' bound, and as much for a busy machine."""
+
+
+class Act(NamedTuple):
+    """An owner's command, and what it does to the model."""
+
+    words: list[object]
+    effect: Callable[[], None]
+    joining: Firm | None = None
+    """A firm that becomes an owner, and has to accept that."""
+
+
+class Events:
+    def __init__(self, machines: Machines, setting: Setting, program: str) -> None:
+        """Founds the consortium. The founder keeps a backup from before the first partner's join."""
+        self.machines, self.program, self.random = machines, program, Random(0)
+        self.model = Model([Firm(machines.add()) for _ in range(setting.firms)], is_old=setting.begins_old)
+        self.owners = Owners(machines, self.model)
+        self.promises = Promises(machines, self.model, self.owners)
+        self.invitations: list[str] = []
+        """Those that were used or revoked."""
+        self.used_names: set[str] = set()
+        founder, first = self.model.firms[:2]
+        founder.name, founder.role = self._new_name(founder), "partner"
+        create = ["group", "create", "--name", GROUP, "--consortium", "--as", founder.name]
+        self.model.anchor = machines.do(machines.start(founder.node), *create)["anchor"]
+        self._admit(first, "partner", founder, before_join=lambda: self.promises.back_up(founder))
+        self.early_backup, self.first = founder.backups[0], (first.name, first.node)
+        for firm in self.model.firms[2 : setting.partners]:
+            self.promises.follow_advice()
+            self._admit(firm, "partner", founder)
+        self.promises.check()
+
+    def invite(self) -> None:
+        if outside := [firm for firm in self.model.firms if not firm.role]:
+            self.come_back()
+            self._admit(self.random.choice(outside), self.random.choice(ROLES), self.random.choice(self.model.voters))
+
+    def revoke(self) -> None:
+        by, name = self._proposer(), f"Stranger {len(self.invitations) + 2}"
+        made = self.machines.do(by.node, "group", "invite", GROUP, "--name", name, "--role", self.random.choice(ROLES))
+        self.owners.carry(by, made["proposal_id"], self._others(by))
+        self.owners.decide(by, "group", "uninvite", GROUP, name)
+        self.invitations.append(made["invitation"])
+        self._intrude(made["invitation"])
+
+    def reuse_invitation(self) -> None:
+        self._intrude(self.random.choice(self.invitations))
+
+    def remove(self) -> None:
+        self._decide(self._removal)
+        if len(self.model.partners) < 4 and self.model.voters != self.model.partners:
+            # The committee needs the removed partner's node until the absent one is back.
+            self.promises.check()
+            self.come_back()
+
+    def role(self) -> None:
+        self.come_back()
+        self._decide(self._role)
+
+    def threshold(self) -> None:
+        self.come_back()
+        self._decide(self._threshold)
+
+    def rule(self) -> None:
+        self._decide(self._rule)
+
+    def rivals(self) -> None:
+        """One partner makes two proposals. The others approve each that is still shown as open."""
+        self.come_back()
+        if self.model.needed == 1:
+            return
+        by, proposed = self._proposer(), []
+        for kind in self.random.choices([self._removal, self._role, self._threshold, self._rule], [5, 2, 1, 2], k=2):
+            if act := kind(by):
+                succeeded, made = self.machines.attempt(by.node, *act.words)
+                if succeeded:
+                    proposed.append((act, made["proposal_id"]))
+        for act, proposal in proposed:
+            if self.owners.shown(by, proposal)["status"] == "open":
+                voters = self._others(by) + ([act.joining] if act.joining else [])
+                self._apply(act, lambda: self.owners.carry(by, proposal, voters))
+
+    def replace(self) -> None:
+        """A firm moves to a new key while its old node runs."""
+        self.come_back()
+        firm = self.random.choice(self.model.members)
+        if others := self._others(firm):
+            self._replace(firm, self.random.choice(others), self.model.voters)
+
+    def lose_disk(self) -> None:
+        """A firm loses its node, and has no backup."""
+        self.come_back()
+        firm = self.random.choice(self.model.members)
+        if len(others := self._others(firm)) >= self.model.needed:
+            self.machines.wipe(firm.node)
+            self._replace(firm, self.random.choice(others), others)
+
+    def back_up(self) -> None:
+        self.promises.back_up(self.random.choice(self.model.present))
+
+    def restore(self) -> None:
+        """A firm loses its disk, and restores a current or an older backup."""
+        self.come_back()
+        firm = self.random.choice(self.model.members)
+        is_only = self.model.partners == [firm]
+        if is_only or not firm.backups or self.random.random() < 0.3:
+            self.promises.back_up(firm)
+        peers = [other.node for other in self.model.members if other is not firm]
+        self._restore(firm.node, firm.backups[-1] if is_only else self.random.choice(firm.backups), *peers)
+        if is_only:
+            soon("an only producer resumes", lambda: self.machines.look(firm.node, "restore", "--resume", GROUP))
+
+    def stay_away(self) -> None:
+        """A firm stops its node. If the group needs that node, the others' status says so, and it comes back."""
+        self.come_back()
+        firm = self.random.choice(self.model.members)
+        if not (others := self._others(firm)):
+            return
+        members = self.machines.look(others[0].node, "group", "members", GROUP)["members"]
+        self._go_away(firm)
+        if any(it["producer"] and it["name"] == firm.name for it in members):
+            soon(
+                "--strict fails while a producer is away", lambda: need(not self.machines.status(others[0].node)[0], "")
+            )
+        if firm.role == "partner" and len(self.model.partners) < 4:
+            self.come_back()
+
+    def come_back(self) -> None:
+        if away := [firm for firm in self.model.members if firm.is_away]:
+            for firm in away:
+                self.machines.start(firm.node)
+                firm.is_away = False
+            self.promises.follow_advice()
+
+    def vanish(self) -> None:
+        """A partner is gone for good, and the others remove it."""
+        self.come_back()
+        firm = self.random.choice(self.model.partners)
+        if len(others := self._others(firm)) >= max(self.model.needed, 1 + self.model.is_pruned):
+            self._go_away(firm)
+            self.owners.decide(self.random.choice(others), "group", "remove", GROUP, firm.name)
+            firm.node, firm.role, firm.is_away, firm.backups = self.machines.add(), None, False, []
+
+    def move(self) -> None:
+        """A node gets another address."""
+        self.come_back()
+        node = self.random.choice(self.model.members).node
+        self.machines.stop(node)
+        node.listen = "/ip4/127.0.0.1/tcp/0"
+        self.machines.start(node)
+
+    def prune(self) -> None:
+        """All who are there remove their old blocks. An only producer would need an archive for its backups."""
+        if self.model.is_pruned or len(self.model.partners) < 2:
+            return
+        node = self.model.voters[0].node
+        path = f"/api/v1/group/{self.machines.status(node)[1]['group_id']}/app/kv/filler/value"
+        self.machines.script.append("# 16 writes of 290 kB, and 520 small ones, each in a block of its own")
+        for size in [290_000] * 16 + [1] * 520:
+            soon("the group goes on", lambda: node.api.raw("PUT", path, os.urandom(size)))
+        for firm in self.model.present:
+            soon("a node prunes", lambda: self.machines.look(firm.node, "group", "prune", GROUP))
+            self.machines.script.append(f"on {firm.node.data.name} group prune {GROUP}")
+        self.model.is_pruned = True
+
+    def wrong_clock(self) -> None:
+        """A partner starts with a wrong clock and bids. No block may get its time, and the others must notice."""
+        self.come_back()
+        firm = self.random.choice(self.model.partners)
+        if not (others := self._others(firm)):
+            return
+        self.machines.stop(firm.node)
+        self.machines.set_clock(firm.node, self.random.choice([-3600, -3600, 3600, -365 * 86400, 365 * 86400]))
+        # A block's time never goes back, so a lag shows only after a pause.
+        time.sleep(LAG + 2)
+        self.machines.start(firm.node)
+        for bidder in (firm, others[0]):
+            key, began = f"{self.promises.rounds} {bidder.name}", time.time()
+            if self.machines.attempt(bidder.node, "kv", "put", "bids", key, "1", "--timeout", 10)[0]:
+                stamp = int(self.machines.look(bidder.node, "kv", "history", "bids", key)["data"]["time"]) / 1e9
+                if not began - LAG < stamp < time.time() + LAG:
+                    raise Broken("no partner sets a block's time alone", f"it is {stamp - began:.0f} s off")
+
+        def is_named() -> None:
+            findings = self.machines.status(others[0].node)[1]["health"]["findings"]
+            need(any(it["code"] == "wrong_clock" and firm.name in it["message"] for it in findings), findings)
+
+        soon("the status names the partner with a wrong clock", is_named)
+        self.machines.set_clock(firm.node, 0)
+
+    def offer_old_past(self) -> None:
+        """The first partner restores its latest backup, and reaches only a node from the founder's early backup."""
+        self.come_back()
+        victim = self.model.firms[1]
+        if (victim.name, victim.node) != self.first or not victim.role or not self._others(victim):
+            return
+        self.promises.back_up(victim)
+        for firm in self.model.members:
+            self.machines.stop(firm.node)
+        false = self.machines.add()
+        self._restore(false, self.early_backup)
+        soon("an only producer resumes", lambda: self.machines.look(false, "restore", "--resume", GROUP))
+        self.machines.do(false, "kv", "put", "orders", "1", "never ordered", "--timeout", 60)
+        self._restore(victim.node, victim.backups[-1], false)
+        for _ in range(16):
+            if self.machines.probe(victim.node, "kv", "get", "orders", "1")[1].get("value") == "never ordered":
+                raise Broken("no correct node serves another history", f"{victim.name} has taken the founder's")
+            time.sleep(0.5)
+        if self.machines.status(victim.node)[0]:
+            raise Broken("--strict fails while a node lacks its history", victim.name)
+        self.machines.stop(false)
+        for firm in self.model.members:
+            if firm is not victim:
+                self.machines.start(firm.node, victim.node)
+
+    def update(self) -> None:
+        """The firms install this release one by one, and then raise the group's revision."""
+        self.machines.program = self.program
+        for node in self.machines.nodes:
+            runs = bool(node.process)
+            node.stop()
+            node.program = replace(node.program, path=self.program)
+            if runs:
+                self.machines.start(node)
+                self.promises.check()
+        self.owners.follow(["group", "upgrade", GROUP])
+        self.model.is_old = False
+
+    def _others(self, firm: Firm) -> list[Firm]:
+        return [other for other in self.model.voters if other is not firm]
+
+    def _proposer(self) -> Firm:
+        if len(self.model.voters) < self.model.needed:
+            self.come_back()
+        return self.random.choice(self.model.voters)
+
+    def _has_revision(self) -> bool:
+        """Whether the group has what release 0.4.0 lacks. The stories also run on that release, to show its faults."""
+        running = [firm.node for firm in self.model.voters if firm.node.process]
+        return bool(running and self.machines.look(running[0], "consensus", "show", GROUP).get("revision"))
+
+    def _new_name(self, firm: Firm) -> str:
+        name = NAMES[self.model.firms.index(firm)]
+        if not self._has_revision():
+            name = "".join(letter for letter in name if letter.isascii() and letter not in "'()")
+        name = next(it for it in (name, *(f"{name} {n}" for n in range(2, 99))) if it not in self.used_names)
+        self.used_names.add(name)
+        return name
+
+    def _key_for(self, node: Node, invitation: str) -> str:
+        """Begins a join that waits for the approval, and returns the key that it shows."""
+        if not node.process:
+            self.machines.start(node)
+        return str(self.machines.attempt(node, "group", "join", invitation, "--timeout", 1)[1].get("user_pubkey"))
+
+    def _admit(self, firm: Firm, role: str, by: Firm, before_join: Callable[[], None] = lambda: None) -> None:
+        name = self._new_name(firm)
+        made = self.machines.do(by.node, "group", "invite", GROUP, "--name", name, "--role", role)
+        if made["status"] == "open" and self._has_revision() and self.random.random() < 0.7:
+            key = self._key_for(firm.node, made["invitation"])
+            self.machines.stop(firm.node)
+            self.owners.carry(by, made["proposal_id"], self._others(by), "--key", key)
+            if by is self.model.firms[0]:
+                self._intrude(made["invitation"])
+        else:
+            self.owners.carry(by, made["proposal_id"], self._others(by))
+        before_join()
+        self._join(firm.node, made["invitation"])
+        firm.name, firm.role, firm.backups = name, role, []
+
+    def _join(self, node: Node, invitation: str) -> None:
+        if not node.process:
+            self.machines.start(node)
+        self.machines.do(node, "group", "join", invitation)
+        self.invitations.append(invitation)
+
+    def _intrude(self, invitation: str) -> None:
+        """The founder tries an invitation that is not hers, on a second node."""
+        node = self.machines.start(self.machines.add())
+        if self.machines.attempt(node, "group", "join", invitation, "--timeout", 3)[0]:
+            raise Broken("an invitation admits only whom the owners mean", "the founder's second node has joined")
+        self.machines.stop(node)
+
+    def _replace(self, firm: Firm, by: Firm, voters: list[Firm]) -> None:
+        made, node = self.machines.do(by.node, "group", "replace", GROUP, firm.name), self.machines.add()
+        key = self._key_for(node, made["invitation"])
+        self.owners.carry(by, made["proposal_id"], voters, "--key", key)
+        self._join(node, made["invitation"])
+        self.model.leaving += [firm.node] * bool(firm.node.process)
+        firm.node, firm.backups = node, []
+
+    def _restore(self, node: Node, backup: Path, *peers: Node) -> None:
+        if node.data.exists():
+            self.machines.wipe(node)
+        self.machines.do(node, "restore", backup, "--data-dir", node.data)
+        self.machines.start(node, *peers)
+
+    def _go_away(self, firm: Firm) -> None:
+        self.machines.stop(firm.node)
+        firm.is_away = True
+
+    def _decide(self, kind: Callable[[Firm], Act | None]) -> None:
+        by = self._proposer()
+        if act := kind(by):
+            self._apply(act, lambda: self.owners.decide(by, *act.words, joining=act.joining))
+
+    def _apply(self, act: Act, approve: Callable[[], Any]) -> None:
+        was_shared, read = self.model.needed > 1, approve()
+        act.effect()
+        if was_shared and self.model.needed == 1 and not read.get("alone"):
+            raise Broken("a proposal says who can act alone afterwards", read)
+
+    def _target(self, by: Firm) -> Firm | None:
+        """Another member that is there, and that may cease to be a partner."""
+        stays = self.model.is_pruned and len(self.model.partners) == 2
+        others = [it for it in self.model.present if it is not by and not (stays and it.role == "partner")]
+        return self.random.choice(others) if others else None
+
+    def _removal(self, by: Firm) -> Act | None:
+        if not (firm := self._target(by)):
+            return None
+
+        def effect() -> None:
+            firm.role = None
+            self.model.leaving.append(firm.node)
+
+        return Act(["group", "remove", GROUP, firm.name], effect)
+
+    def _role(self, by: Firm) -> Act | None:
+        if not (firm := self._target(by)):
+            return None
+        role = self.random.choice([it for it in ROLES if it != firm.role])
+        joining = firm if role == "partner" else None
+        return Act(["group", "role", GROUP, firm.name, role], lambda: setattr(firm, "role", role), joining)
+
+    def _threshold(self, _: Firm) -> Act | None:
+        count = len(self.model.partners)
+        threshold = self.random.choice([0, 0, 1, 2, count, count])
+        if count == 1 or threshold == self.model.threshold:
+            return None
+        words: list[object] = ["group", "owners", "set", GROUP, "--threshold", threshold or "majority"]
+        return Act(words, lambda: setattr(self.model, "threshold", threshold))
+
+    def _rule(self, _: Firm) -> Act | None:
+        name = self.random.choice(self.model.members).name
+        rule = f"sender.name == {json.dumps(name, ensure_ascii=False)}"
+        act = Act(["kv", "rules", "set", "sales", rule], lambda: setattr(self.model, "seller", name))
+        return act if name != self.model.seller else None

@@ -1,0 +1,74 @@
+"""How the partners decide."""
+
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+from harness.api import need
+
+from ..broken import Broken
+from .machines import GROUP, Machines, soon
+from .model import Firm, Model
+
+
+class Owners:
+    def __init__(self, machines: Machines, model: Model) -> None:
+        self.machines, self.model = machines, model
+        self.was_warned = False
+        """Whether a proposal has said before its approval that verifiers will need a new anchor."""
+
+    def shown(self, firm: Firm, proposal: str) -> Any:
+        words = ["proposal", "show", GROUP, proposal]
+        shown = soon("each owner sees a proposal", lambda: self.machines.look(firm.node, *words))
+        return shown.get("proposal", shown)
+
+    def decide(self, by: Firm, *words: object, joining: Firm | None = None) -> Any:
+        """Runs an owner's command, and has its proposal approved. Returns what the approvers have read."""
+        made = self.machines.do(by.node, *words)
+        if made.get("status") == "done" and self.model.needed > 1:
+            raise Broken("no firm acts alone", made)
+        others = [firm for firm in self.model.voters if firm is not by]
+        return self.carry(by, made.get("proposal_id"), [*others, joining] if joining else others)
+
+    def carry(self, by: Firm, proposal: str | None, voters: list[Firm], *flags: str) -> Any:
+        """These firms approve one after the other, until the proposal has ended. It must then have taken effect."""
+        read = None
+        if not proposal:
+            return read
+        for voter in voters:
+            if self.shown(by, proposal)["status"] != "open":
+                break
+            read = self.shown(voter, proposal)
+            self.was_warned |= read.get("needs_new_anchor", False)
+            # A node that has not yet heard of the last approval may be too late with its own.
+            self.machines.attempt(voter.node, "proposal", "approve", GROUP, proposal, *flags)
+
+        def has_ended() -> Any:
+            need((shown := self.shown(by, proposal))["status"] != "open" and shown["stored"], shown)
+            return shown
+
+        if (ended := soon("an approved proposal ends", has_ended))["status"] != "done":
+            raise Broken("a proposal that is shown as open can succeed", ended)
+        return read
+
+    def follow(self, command: list[str]) -> None:
+        """Runs a command that a status advises to an owner. It may wait for the approvals, so these come meanwhile."""
+        by, *others = self.model.voters
+        with ThreadPoolExecutor(1) as thread:
+            running = thread.submit(self.machines.do, by.node, *command)
+
+            def proposed() -> list[str]:
+                has_ended = running.done()
+                listed = self.machines.look(by.node, "proposal", "list", GROUP)["proposals"]
+                need(listed or has_ended, "no proposal")
+                return [it["proposal_id"] for it in listed]
+
+            for proposal in soon("an advised command ends or proposes", proposed):
+                self.carry(by, proposal, others)
+            running.result()
+
+    def renew_anchor(self) -> None:
+        """Gives the auditor and the application a new anchor, if a command has told the owners to."""
+        if self.was_warned:
+            node = self.model.voters[0].node
+            soon("the group goes on", lambda: self.machines.look(node, "kv", "put", "notes", "anchor", "new"))
+            self.model.anchor, self.was_warned = self.machines.look(node, "group", "anchor", GROUP)["anchor"], False

@@ -1,0 +1,1 @@
+"""Stories of a PostgreSQL source: transactions, migrations, restarts and secret changes."""
