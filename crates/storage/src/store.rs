@@ -49,7 +49,7 @@ use crate::chunk::{ChunkLog, Span};
 use crate::disk::{Disk, DiskError};
 use crate::error::{OpenError, StoreError};
 use crate::frame::Salt;
-use crate::index::{Key, TrxIndex};
+use crate::index::{self, Key, TrxIndex};
 use crate::journal::{Heads, NoteLog, Op};
 use crate::states::{Closer, StateFolder};
 use crate::{posts, snapshot, tiles, vault};
@@ -282,6 +282,16 @@ impl<D: Disk> GroupStore<D> {
     fn try_append(&mut self, records: &[Record]) -> Result<(), StoreError> {
         let mut plan = self.plan(records)?;
         self.scrub()?;
+        if let Some(before) = plan.prune {
+            match self.mend_indexes(before) {
+                // The ids of a chunk's trxs are needed, so a damaged chunk stays until it is repaired.
+                Err(StoreError::Corrupt(damage)) => {
+                    tracing::error!(%damage, "no block is removed: run `quorate doctor --repair`");
+                    plan.prune = None;
+                }
+                other => other?,
+            }
+        }
         for (first, ids) in &plan.earlier_ids {
             self.index.add_earlier(&mut self.disk, *first, ids)?;
         }
@@ -353,6 +363,29 @@ impl<D: Disk> GroupStore<D> {
             self.pruned.extend(self.writes.forget_before(writes));
             self.pruned.extend(self.certificates.forget_before(heads.certificates.first));
             self.pruned.extend(self.blocks.forget_before(heads.blocks.first));
+        }
+        Ok(())
+    }
+
+    /// Checks the indexes of the chunks before this block, and builds the bad ones again. Once a chunk is removed,
+    /// nothing on this node can replace its index.
+    fn mend_indexes(&mut self, before: u64) -> Result<(), StoreError> {
+        for (first, last) in self.blocks.closed_ranges().into_iter().filter(|it| it.1 < before) {
+            match index::verify_file(&self.disk, first, last) {
+                Err(StoreError::Corrupt(_) | StoreError::Disk(DiskError::NotFound { .. })) => {}
+                checked => {
+                    checked?;
+                    continue;
+                }
+            }
+            let mut sound = TrxIndex::default();
+            for id in first..=last {
+                let block = self.blocks.get(&self.disk, id)?.expect("ids are those of the chunks");
+                sound.insert(id, &(self.options.trx_ids)(&block));
+            }
+            // The same trxs give the same file, so the part of the index that is in memory still fits.
+            sound.close(&mut self.disk, first, last)?;
+            self.disk.sync_dir("")?;
         }
         Ok(())
     }

@@ -584,6 +584,23 @@ fn removed_blocks_give_their_bytes_back_and_their_trxs_stay_known() {
 }
 
 #[test]
+fn a_bad_index_is_built_again_before_its_blocks_are_removed() {
+    let harms: [fn(&MemDisk, &str); 3] = [
+        |disk, file| disk.tamper(file, |bytes| *bytes.last_mut().expect("not empty") ^= 1),
+        |disk, file| disk.tamper(file, |bytes| bytes.truncate(40)),
+        |disk, file| disk.lose(file),
+    ];
+    for harm in harms {
+        let disk = MemDisk::default();
+        let mut store = long(&disk);
+        let index = disk.files().into_keys().find(|name| name.starts_with("index_1-"));
+        harm(&disk, &index.expect("one"));
+        store.append(&[Record::Prune { before: BlockId(20) }]).expect("appends");
+        assert!(is_pruned(&store) && is_pruned(&open(&disk).0));
+    }
+}
+
+#[test]
 fn blocks_are_removed_also_if_a_crash_cuts_it_short() {
     for n in 0..60 {
         let disk = MemDisk::default();
