@@ -37,6 +37,7 @@ WITHOUT_BATCHES := target/release-38c8407/quorate
 # The last program that keeps all states in memory.
 IN_MEMORY := target/release-59bc64d9/quorate
 OLD := target/release-$(LAST_RELEASE)/quorate
+OLD_CLIENTS := target/clients-$(LAST_RELEASE)/index.mjs
 # The program that `install` and `deb` take. quorate-lab is beside it. They build both unless another is named.
 PROGRAM := target/release/quorate
 
@@ -209,8 +210,17 @@ $(HARNESS)/.installed: clients/python/pyproject.toml
 	$(HARNESS)/bin/pip install --quiet --disable-pip-version-check --no-compile --editable clients/python
 	touch $@
 
-test-compat: test-build npm-package $(HARNESS)/.installed ## What earlier releases stored and offered.
+test-compat: test-build npm-package $(OLD_CLIENTS) $(HARNESS)/.installed ## What earlier releases stored and offered.
 	QUORATE_BIN=$(TESTED) $(HARNESS_PYTHON) -m unittest discover -s tests/compat -p '*_test.py' -v
+
+# The Python client runs from its sources. The TypeScript client becomes one module, with today's dependencies.
+$(OLD_CLIENTS): | $(TS_MODULES)
+	.ci/setup git
+	rm -rf $(@D) && mkdir -p $(@D)
+	git archive $(LAST_RELEASE) clients/python/src clients/typescript web/src/verify web/tsconfig.json | tar -x -C $(@D)
+	ln -s $(CURDIR)/clients/typescript/node_modules $(@D)/node_modules
+	cd $(@D) && node_modules/.bin/esbuild clients/typescript/src/index.ts --bundle --format=esm --target=es2022 \
+	    --keep-names --log-level=warning --outfile=$(@F)
 
 target/release-%/quorate:
 	.ci/setup build git

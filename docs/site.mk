@@ -16,5 +16,6 @@ test-docs: docs test-build $(LINTERS)/.installed ## `make docs`; that broken lin
 	$(LINTERS)/bin/mypy --strict docs/site/build.py docs/site/routes.py
 	QUORATE_BIN=$(TESTED) PYTHONPATH=tests $(DOCS_PYTHON) -m unittest discover -s docs/site -p '*_test.py' -v
 
-check-update: program $(OLD) $(HARNESS)/.installed ## Update four nodes from OLD to PROGRAM under load, by the manual's steps.
+check-update: program $(OLD) $(OLD_CLIENTS) $(HARNESS)/.installed ## Update four nodes from OLD to PROGRAM under load, by the manual's steps; upgrades with OLD.
 	$(HARNESS_PYTHON) tests/compat/update.py $(OLD) $(PROGRAM)
+	$(HARNESS_PYTHON) tests/compat/revised.py check $(PROGRAM) $(dir $(OLD_CLIENTS)) $(OLD)

@@ -2,13 +2,13 @@
 
   mixed.py OLD NEW     OLD is release 0.4.0, and NEW a later one; exit 1 and say what does not work
 
-Each release in turn founds these groups, and the other joins:
+Each release in turn founds these groups, with revision 0, and the other joins:
 
 1. A group with the founder's default format. Both post and produce, and a consensus change keeps the format.
 2. A consortium. The partners approve a rule, which binds both.
 3. A `cft` group, with forwarded writes, a counter, a rule and shared entries.
 4. A long group, which the other joins with a state.
-5. A group of format 4, which only `quorate group upgrade` raises.
+5. A group of format 4, which only `quorate group upgrade` raises to format 5.
 
 Both releases must verify the proofs of both. All nodes listen on 127.0.0.1 alone.
 """
@@ -51,7 +51,13 @@ def key(node, group):
     return node.get(f"/api/v1/group/{group}")["user_pubkey"]
 
 
+def for_old_nodes(node):
+    """The flags with which a group stays at revision 0. Release 0.4.0 has neither another one nor the flag."""
+    return ("--revision", "0") if "--revision" in quorate(node.binary, "group", "create", "--help") else ()
+
+
 def create(owner, others, name, protocol="poa", **more):
+    more["revision"] = 0
     made = owner.post(
         "/api/v1/group",
         {"group_name": name, "consensus_type": protocol, "encryption_type": "public", "app_key": "mixed", **more},
@@ -130,7 +136,8 @@ def agreed(nodes, group, *command):
 
 def found_consortium(nodes):
     """All nodes are partners and producers. A rule keeps the counters of STOCK from falling below 0."""
-    group = nodes[0].run("group", "create", "--name", "trade", "--consortium", "--as", "Firm A")["group_id"]
+    founding = ("--name", "trade", "--consortium", "--as", "Firm A", *for_old_nodes(nodes[0]))
+    group = nodes[0].run("group", "create", *founding)["group_id"]
     for count, node in enumerate(nodes[1:], 1):
         invite = ("group", "invite", group, "--name", f"Firm {'ABCD'[count]}", "--role", "partner")
         node.run("group", "join", agreed(nodes[:count], group, *invite)["invitation"])
@@ -193,7 +200,7 @@ def upgrade(owner, other):
     early = post(other, group, "before")
     everywhere(nodes, group, [early])
     assert formats(nodes, group) == {4}, "a change has raised the format unasked"
-    owner.run("group", "upgrade", group)
+    owner.run("group", "upgrade", group, *for_old_nodes(owner))
     until(lambda: formats(nodes, group) == {5})
     other.run("kv", "put", "orders", "1", "paid", "--group", group)
     anchor = ("--anchor", other.run("group", "anchor", group)["anchor"])

@@ -14,6 +14,7 @@ HERE = Path(__file__).resolve().parent
 TYPESCRIPT = ROOT / "clients/typescript/dist/index.js"
 RELEASES = ("118f7181", "38c8407", "d69be59", "36f3996")
 """The longest check comes first."""
+OLD_CLIENTS = ROOT / f"target/clients-{RELEASES[0]}"
 WITH_POSITIONS = RELEASES[:2]
 
 
@@ -33,6 +34,7 @@ class Releases(unittest.TestCase):
         start = cls.enterClassContext(ThreadPoolExecutor(4)).submit
         cls.manuals = {"118f7181": start(check, "manuals.py", HERE / "manuals-118f7181.json")}
         cls.surface = {"all": start(check, "surface.py", *(HERE / f"surface-{name}.json" for name in RELEASES))}
+        cls.revised = {RELEASES[0]: start(check, "revised.py", OLD_CLIENTS)}
         cls.data = {name: start(check, "fixture.py", stored / name) for name in RELEASES}
         cls.positions = {name: start(check, "positions.py", stored / name, TYPESCRIPT) for name in WITH_POSITIONS}
 
@@ -59,3 +61,6 @@ class Releases(unittest.TestCase):
 
     def test_the_commands_of_earlier_manuals_work_on_a_default_group(self):
         self.assert_pass(self.manuals)
+
+    def test_the_clients_of_the_last_release_work_on_the_newest_revision(self):
+        self.assert_pass(self.revised)

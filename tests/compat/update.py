@@ -140,6 +140,15 @@ class Operator:
             assert formats(self.nodes, group.id) == {4}, "the update has changed a format"
             run(self.nodes[0], "quorate group upgrade GROUP", GROUP=group.id)
             until(lambda: formats(self.nodes, group.id) == {5})
+        assert self._revisions(self.consortium) == {0}, "the update has changed a revision"
+        proposal = run(self.nodes[0], "quorate group upgrade GROUP", GROUP=self.consortium.id)["proposal_id"]
+        for node in self.nodes[-2:]:
+            run(node, "quorate proposal approve GROUP ID", GROUP=self.consortium.id, ID=proposal)
+        until(lambda: all(self._revisions(group) == {1} for group in self.blocks))
+        check_rule(self.nodes[0], self.consortium.id)
+
+    def _revisions(self, group: Group) -> set[int]:
+        return {node.get(f"/api/v1/group/{group.id}/status")["revision"] for node in self.nodes}
 
 
 def verified(node: Node, group: Group) -> list[Entry]:

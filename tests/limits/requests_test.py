@@ -114,16 +114,18 @@ class Fields(Case):
 
         self.bounded(limit, create, "invalid_request", *TOO_LARGE)
 
+    @tries("http.md", "`revision` (up to 1)")
     @tries("http.md", "`block_format` (up to 5)")
     @tries("http.md", "`app_key` (4 to 20 characters)")
     @tries("http.md", "`group_name` (2 to 100 characters)")
-    def test_group(self, block_format, app_key, name):
+    def test_group(self, revision, block_format, app_key, name):
         def create(**fields):
             self.api.post("/api/v1/group", GROUP | fields)
 
         self.bounded(name, lambda size: create(group_name="𝄞" * size), "invalid_request")
         self.bounded(app_key, lambda size: create(app_key="𝄞" * size), "invalid_request")
         self.bounded(block_format, lambda number: create(block_format=number), "invalid_request")
+        self.bounded(revision, lambda number: create(revision=number), "invalid_request")
 
     @tries("http.md", "`name` (1 to 100 characters), `allow_groups` (at most 20)")
     def test_token(self, name, groups):

@@ -12,5 +12,6 @@ mod invitations;
 mod losses;
 mod offline;
 mod outsiders;
+mod revisions;
 mod rules;
 mod writes;

@@ -106,7 +106,7 @@ async fn a_node_joins_with_a_state_and_another_removes_old_blocks() {
         let upgraded = told(&["group", "upgrade", &group.id, "--block-format", "4", "--api", &api]);
         assert_eq!(
             upgraded,
-            json!({ "group_id": group.id, "block_format": 4, "changed": changed })
+            json!({ "group_id": group.id, "block_format": 4, "revision": 0, "changed": changed })
         );
     }
     reaches(&cluster, "u1", &group, "block_format", 4).await;

@@ -127,6 +127,7 @@ export interface Status {
   protocol?: "poa" | "bft";
   regency?: number | null;
   block_format?: number | null;
+  revision?: number | null;
   /** Of `cft` groups. */
   node_id?: string;
   role?: string;

@@ -20,10 +20,19 @@ import { ensure, verifying, type Answer } from "./answer.js";
 import type { Verified } from "./basis.js";
 import { except, type Call } from "./call.js";
 import { InvalidInput, NotFinal, Unverifiable } from "./errors.js";
-import type { Headers, Http, Query } from "./http.js";
+import type { Http, Query } from "./http.js";
 import { KeptBlocks } from "./kept.js";
 import { GroupKeys, type SystemReader } from "./keys.js";
-import { Ledger, nameOf, type AskedWrite, type Confirmed, type Frame, type Step, type Verifier } from "./ledger.js";
+import {
+  Ledger,
+  nameOf,
+  type AskedWrite,
+  type Confirmed,
+  type Frame,
+  type Session,
+  type Step,
+  type Verifier,
+} from "./ledger.js";
 import { LegacyReads } from "./legacy/reads.js";
 import { Members, systemValue } from "./members.js";
 import { asOpen, isOpen } from "./open-keys.js";
@@ -235,8 +244,8 @@ export class BlockLedger extends Ledger {
     return toUuid(marked.subarray(0, 16));
   }
 
-  session(): Headers {
-    return this.newest.block > 0 ? { "x-quorate-session": String(this.seen.block) } : {};
+  protected session(): Session {
+    return this.newest.block > 0 ? { headers: { "x-quorate-session": String(this.seen.block) } } : {};
   }
 
   async value(call: Call, map: string, key: Uint8Array): Promise<Value> {

@@ -8,7 +8,7 @@ import { givenTrust } from "./basis.js";
 import { BlockLedger } from "./blocks.js";
 import { Call, except } from "./call.js";
 import { checkArguments, checkCalls } from "./checked.js";
-import { InvalidInput, NotAdmitted } from "./errors.js";
+import { InvalidInput, NodeError, NotAdmitted } from "./errors.js";
 import { Group } from "./group.js";
 import { Http } from "./http.js";
 import type { Ledger } from "./ledger.js";
@@ -68,13 +68,14 @@ export class Client {
   }
 
   async #create(name: string, options: CreateOptions, fields: object): Promise<Group> {
-    const { protocol = "bft", private: isPrivate = false, appKey = "quorate" } = options;
+    const { protocol = "bft", private: isPrivate = false, appKey = "quorate", revision } = options;
     const call = new Call(this.#http);
     const answer = await call.post("/api/v1/group", {
       group_name: name,
       consensus_type: protocol,
       encryption_type: isPrivate ? "private" : "public",
       app_key: appKey,
+      revision,
       ...fields,
     });
     const seed = verifying(() => readSeed(answer.text("seed")));
@@ -82,6 +83,10 @@ export class Client {
       seed.groupName === name && seed.protocol === protocol && seed.isPrivate === isPrivate,
       "the seed is of another group",
     );
+    if (revision && !answer.has("revision")) {
+      const message = `the node's release knows no revisions, and has made the group ${answer.text("group_id")} without one`;
+      throw new NodeError(message, "update the node, and run `quorate group upgrade GROUP`", 0);
+    }
     const ledger = this.#ledger(answer.text("seed"), options);
     await ledger.anchor(call);
     return new Group(ledger, answer.text("seed"));

@@ -124,7 +124,7 @@ export async function* changesOf(
   const [query, floor] = [{ map, key, order: newestFirst ? "newest" : "oldest" }, ledger.newest.block];
   let last = newestFirst ? Infinity : 0;
   for (let from = {}; ;) {
-    const page = await call.get(`${ledger.path}/app/history`, { ...query, ...from }, ledger.session());
+    const page = await ledger.read(call, "app/history", { ...query, ...from });
     const head = page.number("head");
     if (head < floor)
       throw new StaleAnswer(`the history ends with block ${head}, but block ${floor} was verified before`);

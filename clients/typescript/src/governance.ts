@@ -48,17 +48,17 @@ export class Governance {
   async owners(): Promise<Owners> {
     const [ledger, call] = [this.#ledger, new Call(this.#ledger.http)];
     if (ledger instanceof BlockLedger) return (await this.#withMembers(call)).members.owners(call);
-    const answer = await call.get(`${ledger.path}/owners`);
+    const answer = await ledger.read(call, "owners");
     return { owners: answer.list("owners").map(named), threshold: answer.number("threshold"), verified: false };
   }
 
   /** All members by name, also applications and removed ones. Proofs show each, and that none is missing. */
   async members(): Promise<Member[]> {
     const call = new Call(this.#ledger.http);
-    const { members, path } = await this.#withMembers(call);
+    const { members } = await this.#withMembers(call);
     for (let left = LISTINGS; left > 0; left -= 1) {
       const found = new Map<string, Member>();
-      for (const said of (await call.get(`${path}/members`)).list("members").filter((one) => one.has("name"))) {
+      for (const said of (await this.#ledger.read(call, "members")).list("members").filter((one) => one.has("name"))) {
         const member = await members.get(call, addressBytes(said.text("key")));
         ensure(member, "the node names a member that the ledger lacks");
         // A quota can exceed the integers that `number` accepts.
@@ -73,7 +73,7 @@ export class Governance {
 
   /** The proposals until their expiry, open ones first, as the node describes them. */
   async proposals(): Promise<Proposal[]> {
-    return (await new Call(this.#ledger.http).get(`${this.#ledger.path}/proposals`)).list("proposals").map(proposalIn);
+    return (await this.#ledger.read(new Call(this.#ledger.http), "proposals")).list("proposals").map(proposalIn);
   }
 
   /** One proposal as the node describes it. If it is `verified`, a proof shows its `status`. */
@@ -85,7 +85,7 @@ export class Governance {
   async wait(id: string, timeoutMs?: number): Promise<Proposal> {
     const [ledger, call, path] = [this.#ledger, waiting(this.#ledger.http, timeoutMs), `proposals/${givenId(id)}`];
     const ended = await call.poll(async () =>
-      proposalIn(await call.get(`${ledger.path}/${path}`)).status === "open" ? undefined : proposalOf(ledger, call, id),
+      proposalIn(await ledger.read(call, path)).status === "open" ? undefined : proposalOf(ledger, call, id),
     );
     if (ended) return ended;
     const hint = "wait again; its `missing` names the owners that have not voted";
@@ -155,8 +155,8 @@ export class Governance {
   /** Lets a signer write in a closed group, on the quota of the node's member. Returns its name, `SPONSOR/NAME`. */
   async register(signer: Signer, name: string): Promise<string> {
     const call = new Call(this.#ledger.http);
-    const { members, path, id } = await this.#withMembers(call);
-    const own = (await call.get(`${path}/members`)).list("members").find((one) => one.has("own"));
+    const { members, id } = await this.#withMembers(call);
+    const own = (await this.#ledger.read(call, "members")).list("members").find((one) => one.has("own"));
     if (!own)
       throw new InvalidInput("the node's member has no name in this group", "use the node of a partner or writer");
     const consent = hashIn("application", fromUuid(id, "the group"), addressBytes(own.text("key")), utf8ToBytes(name));

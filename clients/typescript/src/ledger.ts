@@ -9,9 +9,14 @@ import { Answer, ensure } from "./answer.js";
 import { earliest } from "./basis.js";
 import { except, Shared, type Call } from "./call.js";
 import { InvalidInput, MissingHistory, NodeError, StaleAnswer, Unreachable, Unverifiable } from "./errors.js";
-import { MAX_ANSWER, type Headers, type Http } from "./http.js";
+import { MAX_ANSWER, type Headers, type Http, type Query } from "./http.js";
 import { isSameBlock, parsePosition, type Position } from "./position.js";
 import type { Change, GroupOptions, Post, Receipt, Value } from "./types.js";
+
+export interface Session {
+  query?: Query;
+  headers?: Headers;
+}
 
 export const UPGRADE = "let the owner run `quorate group upgrade GROUP`";
 export const SYSTEM_MAP = /^(quorate|public:quorate|public:ccf)\./;
@@ -184,8 +189,8 @@ export abstract class Ledger {
   abstract isHidden(map: string): boolean;
   /** The id of the transaction with an idempotency key, if it follows from the key. */
   abstract idOf(idempotencyKey: string): string | undefined;
-  /** The headers with which an honest node that is behind `seen` waits until it has caught up. */
-  abstract session(): Headers;
+  /** The parameters and headers with which an honest node that is behind `seen` waits until it has caught up. */
+  protected abstract session(): Session;
   /** Whether a write whose condition fails gets a receipt that says so. */
   abstract provesConditions(call: Call): Promise<boolean>;
   abstract value(call: Call, map: string, key: Uint8Array): Promise<Value>;
@@ -274,6 +279,12 @@ export abstract class Ledger {
     return change;
   }
 
+  /** The node's word at a path of the group. No proof shows its age, so the node gets the session. */
+  read(call: Call, path: string, query: Query = {}): Promise<Answer> {
+    const session = this.session();
+    return call.get(`${this.path}/${path}`, { ...query, ...session.query }, session.headers);
+  }
+
   async claimedHead(call: Call): Promise<number> {
     return (await call.get(`${this.path}/status`)).number("head");
   }
@@ -305,7 +316,7 @@ export abstract class Ledger {
     const request = {
       path: `${this.path}/app/kv`,
       query,
-      headers: this.session(),
+      headers: this.session().headers ?? {},
       heard: (headers: Response["headers"]) => (said = headers),
     };
     const read = call.read(() => this.http.send(call, request)).catch(except("ResourceNotFound"));

@@ -91,7 +91,7 @@ export function requireOnly(wanted: Uint8Array, { trx, plaintext }: Item, answer
 
 export async function proposalOf(ledger: Ledger, call: Call, id: string): Promise<Proposal> {
   ensure(/^[0-9a-f]{64}$/.test(id), "the answer has no valid id of a proposal");
-  const said = proposalIn(await call.get(`${ledger.path}/proposals/${id}`));
+  const said = proposalIn(await ledger.read(call, `proposals/${id}`));
   ensure(said.id === id, "the node shows another proposal");
   if (!(ledger instanceof BlockLedger)) return said;
   const { value } = await systemValue(ledger.prover, call, PROPOSALS, fromHex(id, "the id"));

@@ -43,7 +43,7 @@ function tooLarge(error: unknown): never {
 export async function* mapsOf(ledger: Ledger): AsyncGenerator<MapSummary, void> {
   const query: Query = {};
   for (let last = ""; ;) {
-    const page = await new Call(ledger.http).get(`${ledger.path}/app/maps`, query, ledger.session());
+    const page = await ledger.read(new Call(ledger.http), "app/maps", query);
     const maps = page.list("maps");
     for (const map of maps) {
       ensure(compare(utf8ToBytes(last), utf8ToBytes(map.text("name"))) < 0, "the list has a map out of place");
@@ -85,7 +85,7 @@ export async function* entriesOf(
   let last: Uint8Array | undefined;
   // To a node, an empty `to` is no bound.
   while (to?.length !== 0) {
-    const page = await call.get(`${ledger.path}/app/kv`, query, ledger.session());
+    const page = await ledger.read(call, "app/kv", query);
     if (moment) namedBlock(page.json["at"], moment.text);
     const keys = page.list("entries").map((entry) => entry.bytes("key"));
     for (const key of keys) {

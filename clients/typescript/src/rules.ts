@@ -118,7 +118,7 @@ export class Rules {
 
   async #claimed(call: Call): Promise<Rule[]> {
     const ledger = this.#ledger;
-    return (await call.get(`${ledger.path}/rules`, {}, ledger.session())).list("rules").map((rule) => ({
+    return (await ledger.read(call, "rules")).list("rules").map((rule) => ({
       ...{ map: rule.text("map"), prefix: rule.text("prefix") },
       ...{ expression: rule.text("expression"), verified: false },
     }));

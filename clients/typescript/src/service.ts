@@ -22,8 +22,8 @@ import { Answer, ensure, equal, verifying } from "./answer.js";
 import { basisOf } from "./basis.js";
 import { except, Shared, type Call } from "./call.js";
 import { NodeError, NotFinal, Rejected, StaleAnswer, Unreachable, VerificationFailed } from "./errors.js";
-import type { Headers, Query } from "./http.js";
-import { Ledger, nameOf, type AskedWrite, type Confirmed, type Verifier } from "./ledger.js";
+import type { Query } from "./http.js";
+import { Ledger, nameOf, type AskedWrite, type Confirmed, type Session, type Verifier } from "./ledger.js";
 import { isSameBlock, placed, type Position } from "./position.js";
 import type { Basis, Change, Receipt, Value } from "./types.js";
 
@@ -244,9 +244,9 @@ export class ServiceLedger extends Ledger {
     return undefined;
   }
 
-  /** Reads are linearizable. */
-  session(): Headers {
-    return {};
+  /** An anchor does not name the view of its last entry, which the header would need. */
+  protected session(): Session {
+    return this.seen.block > 0 ? { query: { consistency: "linearizable" } } : {};
   }
 
   isHidden(map: string): boolean {

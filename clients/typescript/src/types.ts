@@ -59,6 +59,8 @@ export interface CreateOptions extends NewGroupOptions {
   appKey?: string;
   /** Of a `poa` or `bft` group. Default: 5. Format 4 is for nodes and clients of 0.3.0. */
   blockFormat?: number;
+  /** Of block format 5. Default: the newest that the node knows. Nodes of 0.4.0 can join only a group of revision 0. */
+  revision?: number;
 }
 
 export type ConsortiumOptions = Omit<CreateOptions, "protocol" | "private" | "blockFormat">;

@@ -35,7 +35,7 @@ export class Writers {
   /** The rules in force, by the node's word. */
   async list(): Promise<WriterRule[]> {
     const ledger = this.#withWriters();
-    const answer = await new Call(ledger.http).get(`${ledger.path}/writers`, {}, ledger.session());
+    const answer = await ledger.read(new Call(ledger.http), "writers");
     return answer.list("rules").map((rule) => ruleIn(rule, answer.has("names") ? answer.object("names") : undefined));
   }
 

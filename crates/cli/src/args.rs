@@ -46,7 +46,7 @@ pub use self::consortium::{
 };
 pub use self::group::{
     AnnounceArgs, AnnounceAs, BlockCommand, ChangeArgs, ConsensusCommand, GroupCommand,
-    SeedCommand, TakeoverArgs, TrxCommand, TrxListArgs, UserArgs, UserCommand,
+    SeedCommand, TakeoverArgs, TrxCommand, TrxListArgs, UpgradeArgs, UserArgs, UserCommand,
 };
 pub use self::import::{ImportCommand, ImportKeysArgs, ImportPostsArgs};
 pub use self::incident::{IncidentArgs, ReplayArgs};

@@ -33,6 +33,7 @@ pub mod order;
 pub mod parallel;
 pub mod proposal;
 mod quotas;
+pub mod revising;
 mod rules;
 pub mod users;
 pub mod values;

@@ -89,7 +89,7 @@ fn of_groups() -> Vec<Endpoint> {
             [must("group_name", Text), must("consensus_type", OneOf(groups::CONSENSUS_TYPES)),
              may("main_group_id", Text), must("encryption_type", OneOf(groups::ENCRYPTION_TYPES)),
              must("app_key", Text), may("include_chain_url", Boolean), may("block_format", Integer),
-             may("consortium", Boolean), may("member_name", Text), MEMO, EXPIRES_IN, DRAFT];
+             may("revision", Integer), may("consortium", Boolean), may("member_name", Text), MEMO, EXPIRES_IN, DRAFT];
             act("create group")),
         endpoint!(POST "/api/v2/group/join", Operate, groups::join,
             "Joins a group by its seed or an invitation, also if no member answers yet. `from_checkpoint` begins \
@@ -194,7 +194,8 @@ fn of_consensus() -> Vec<Endpoint> {
             [must("group_id", Text), must("start_from_epoch", Integer),
              must("trx_epoch_tick", Integer), must("agreement_tick_length", Integer),
              must("agreement_tick_count", Integer), must("producer_pubkey", Texts), MEMO, EXPIRES_IN, DRAFT,
-             may("protocol", Text), may("block_format", Integer), may("blank_up_to", Integer)];
+             may("protocol", Text), may("block_format", Integer), may("blank_up_to", Integer),
+             may("revision", Integer)];
             act("change consensus")),
         endpoint!(GET "/api/v1/group/{gid}/committee", Status, committee::show,
             "Who orders a bft group and who can be chosen"),

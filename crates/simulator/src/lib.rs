@@ -35,6 +35,7 @@ use std::panic::AssertUnwindSafe;
 use quorate_crypto::bls::BlsGeneration;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::revision::Revision;
 use quorate_testbed::keyed::KeyedGeneration;
 use quorate_testbed::signatures;
 use rand::{RngExt, SeedableRng};
@@ -271,6 +272,9 @@ fn plan_consortium(seed: u64, plan: Plan) -> Plan {
         posts: plan.posts / 3,
         format: Some(Format::WITH_HISTORY),
         consortium: true,
+        // Of four seeds one stays at the first revision, and one leaves it, unless a traitor could withhold its answer.
+        revision: if seed % 4 < 2 { Revision::NEWEST } else { Revision::FIRST },
+        raises_revision: seed % 4 == 2 && plan.traitors.is_empty(),
         changes: 0,
         conflicts: false,
         bursts: false,

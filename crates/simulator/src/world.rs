@@ -40,6 +40,7 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::EncryptKey;
 use quorate_ledger::chain::view::Protocol;
 use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::revision::Revision;
 use quorate_replica::api::PeerRef;
 use quorate_testbed::queue::EventQueue;
 use rand::{Rng, RngExt, SeedableRng};
@@ -98,6 +99,10 @@ pub struct Plan {
     pub audit: Option<AuditPlan>,
     /// Whether the group is a consortium, whose partners are the producers. Such a plan has one group.
     pub consortium: bool,
+    /// The revision with which a group of block format 5 begins.
+    pub revision: Revision,
+    /// Whether the owners of a consortium raise it to the newest one during the faults.
+    pub raises_revision: bool,
     /// Whether the members of a consortium leave, have quotas and propose anything, and an owner schemes.
     pub intrigues: bool,
     /// Whether members [trade](crate::trade) under rules. Such a plan has a consortium, or is of `cft`.
@@ -167,6 +172,8 @@ impl Plan {
             format: None,
             audit: None,
             consortium: false,
+            revision: Revision::NEWEST,
+            raises_revision: false,
             intrigues: false,
             rules: false,
             late: false,

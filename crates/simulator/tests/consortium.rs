@@ -26,6 +26,7 @@ fn members_come_and_go_and_no_scheme_succeeds() {
             "lockout_proposed",
             "partner_lost",
             "quota_refusal",
+            "revision_raised",
             "scheme_bad_wrap",
             "scheme_direct_act",
             "scheme_forged_votes",

@@ -114,6 +114,7 @@ function Overview({ group, status }: GroupProps): JSX.Element {
               </>,
             ],
             typeof status.block_format === "number" && ["Block format", String(status.block_format)],
+            typeof status.revision === "number" && ["Revision", String(status.revision)],
             owners
               ? [
                   owners.owners.length > 1 ? "Owners" : "Owner",

@@ -35,7 +35,7 @@ def _blocks(ledger: Ledger, map: str, key: bytes, newest_first: bool) -> Iterato
         with ledger.http.call():
             news: list[int] = []
             while not news and not is_over:
-                page = ledger.http.get(f"{ledger.path}/app/history", query)
+                page = ledger.read("app/history", query)
                 for change in member(page, "changes", list):
                     block = member(change, "block", int)
                     if block != last:

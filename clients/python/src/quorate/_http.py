@@ -260,9 +260,9 @@ class Http:
     def raw(self, path: str, query: Query | None = None, headers: Mapping[str, str] | None = None) -> bytes:
         return self.repeated(lambda: self._body(self._open("GET", path, query, headers, None)))
 
-    def with_headers(self, path: str, query: Query) -> tuple[bytes, Mapping[str, str]]:
+    def with_headers(self, path: str, query: Query, headers: Mapping[str, str]) -> tuple[bytes, Mapping[str, str]]:
         def read() -> tuple[bytes, Mapping[str, str]]:
-            response = self._open("GET", path, query, None, None)
+            response = self._open("GET", path, query, headers, None)
             return self._body(response), response.headers
 
         return self.repeated(read)

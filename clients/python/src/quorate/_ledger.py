@@ -3,12 +3,12 @@
 import re
 import threading
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, TypeVar
 
-from ._http import MAX_ANSWER, Http, may_pass, parse
+from ._http import MAX_ANSWER, Http, Query, may_pass, parse
 from ._position import Position
 from ._process import PerProcess
 from ._waits import holding
@@ -133,6 +133,20 @@ class Ledger(ABC):
         """The block that no answer about the present may precede."""
         return self.seen.block
 
+    def session(self) -> tuple[Query, Mapping[str, str]]:
+        """The parameters and headers with which an honest node waits until it has all that the client has seen."""
+        return {}, {"x-quorate-session": str(floor)} if (floor := self.floor()) else {}
+
+    def read(self, path: str, query: Query | None = None) -> Any:
+        """The node's word at a path of the group. No proof shows its age, so the node gets the session."""
+        terms, headers = self.session()
+        return self.http.get(f"{self.path}/{path}", {**(query or {}), **terms}, headers)
+
+    def read_value(self, query: Query) -> tuple[bytes, Mapping[str, str]]:
+        """As `read`, for the raw value of a key and the headers of the answer."""
+        terms, headers = self.session()
+        return self.http.with_headers(f"{self.path}/app/kv", {**query, **terms}, headers)
+
     def note(self, found: Position, previous: bytes | None = None) -> Position:
         """Compares a verified block with the newest one so far, and keeps the newer."""
         passed = {old for old in self.unmatched if old.block <= found.block}
@@ -220,7 +234,7 @@ class Ledger(ABC):
 
     def claimed_value(self, map: str, key: bytes) -> Value:
         try:
-            value, headers = self.http.with_headers(f"{self.path}/app/kv", {"map": map, "key": key})
+            value, headers = self.read_value({"map": map, "key": key})
             return Value(map, key, value, verified=False, version=headers.get("etag", "").strip('"') or None)
         except NodeError as error:
             if error.code not in ("ResourceNotFound", "Unreadable"):

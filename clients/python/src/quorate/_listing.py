@@ -25,7 +25,7 @@ def maps_of(ledger: Ledger) -> Iterator[MapSummary]:
     last = ""
     while True:
         with ledger.http.call():
-            page = ledger.http.get(f"{ledger.path}/app/maps", query)
+            page = ledger.read("app/maps", query)
         for one in (maps := member(page, "maps", list)):
             require(last < (last := member(one, "name", str)), "the list has a map out of place")
             yield MapSummary(
@@ -45,7 +45,7 @@ def listed(ledger: Ledger, map: str, keys: Keys, moment: Moment | None) -> Itera
     last = None
     # To a node, an empty `to` is no bound.
     while keys.end != b"":
-        page = ledger.http.get(f"{ledger.path}/app/kv", query)
+        page = ledger.read("app/kv", query)
         entries = member(page, "entries", list)
         if moment:
             query["at"] = str(moment.named_by(page.get("at")))

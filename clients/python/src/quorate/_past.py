@@ -83,7 +83,7 @@ def _proved(ledger: BlockLedger, map: str, key: bytes | None, moment: Moment) ->
 
 def _claimed(ledger: Ledger, map: str, key: bytes, moment: Moment) -> Value:
     try:
-        value, headers = ledger.http.with_headers(f"{ledger.path}/app/kv", {"map": map, "key": key, "at": moment.text})
+        value, headers = ledger.read_value({"map": map, "key": key, "at": moment.text})
     except NodeError as error:
         if error.code not in ("ResourceNotFound", "Unreadable"):
             raise

@@ -3,11 +3,11 @@
 import re
 import time
 from collections import OrderedDict
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
 
-from ._http import Http, parse
+from ._http import Http, Query, parse
 from ._ledger import Event, Frame, Ledger, Meanwhile, Step, claimed
 from ._position import Position
 from ._sent import added_to, read_sum
@@ -182,6 +182,10 @@ class ServiceLedger(Ledger):
     def adopt(self, position: Position) -> Position:
         self._trust_later(position.anchor)
         return self._with_hash(position)
+
+    def session(self) -> tuple[Query, Mapping[str, str]]:
+        # An anchor does not name the view of its last entry, which the header would need.
+        return {"consistency": "linearizable"} if self.seen.block else {}, {}
 
     def floor(self) -> int:
         if (seen := self.seen).block and not seen.hash:

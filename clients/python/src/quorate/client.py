@@ -33,6 +33,14 @@ def _check_signer(signer: Signer | None, is_service: bool) -> None:
         raise InvalidInput("the transactions of a cft group have no senders", "use a poa or bft group")
 
 
+def _revision_field(revision: int | None, protocol: str) -> dict[str, int]:
+    if revision is not None and (protocol == "cft" or type(revision) is not int):
+        raise InvalidInput(
+            f"{revision!r} is no revision of a {protocol} group", "leave it out, or pass 0 for poa and bft"
+        )
+    return {} if revision is None else {"revision": revision}
+
+
 @checked_calls
 class Client:
     """Talks to the API of one node. Close it, or use it in a `with` statement."""
@@ -94,12 +102,16 @@ class Client:
         private: bool = False,
         app_key: str = "quorate",
         block_format: int | None = None,
+        revision: int | None = None,
         signer: Signer | None = None,
         allow_unverified: bool = False,
         **demands: Unpack[Demands],
     ) -> Group:
-        """Creates a group that the node owns, by default with block format 5. Store its `seed`."""
-        fields: dict[str, str | int] = {"app_key": app_key}
+        """Creates a group that the node owns, by default with block format 5. Store its `seed`.
+
+        Without `revision` the group has the newest that the node knows. Nodes of 0.4.0 can join only one of revision 0.
+        """
+        fields: dict[str, str | int] = {"app_key": app_key, **_revision_field(revision, protocol)}
         if block_format is not None and (protocol == "cft" or type(block_format) is not int):
             raise InvalidInput(
                 f"{block_format!r} is no block format of a {protocol} group", "leave it out, or pass 5 for poa and bft"
@@ -114,11 +126,13 @@ class Client:
         member_name: str,
         *,
         app_key: str = "quorate",
+        revision: int | None = None,
         signer: Signer | None = None,
         **demands: Unpack[Demands],
     ) -> Group:
         """Founds a closed `bft` group that a majority of its partners owns. The node's member is the first."""
         fields: dict[str, str | int] = {"app_key": app_key, "consortium": True, "member_name": member_name}
+        fields |= _revision_field(revision, "bft")
         return self._create((name, "bft", False), fields, signer, False, demands)
 
     def _create(
@@ -135,8 +149,11 @@ class Client:
         demanded = demanding(Trust(""), **demands)
         _check_signer(signer, protocol == "cft")
         with self._http.call():
-            url = member(self._http.post("/api/v1/group", request), "seed", str)
-            seed = read_seed(url)
+            answer = self._http.post("/api/v1/group", request)
+            seed = read_seed(url := member(answer, "seed", str))
+            if fields.get("revision") and "revision" not in answer:
+                message = f"the node's release knows no revisions, and has made the group {seed.group} without one"
+                raise NodeError(message, "update the node, and run `quorate group upgrade GROUP`")
             same = (seed.name, seed.protocol, seed.is_private) == kind
             require(same and (not seed.anchor or seed.anchor.group == seed.group), "the seed is of another group")
             trust = replace(demanded, group=seed.group, seed=seed, anchor=seed.anchor)

@@ -248,7 +248,7 @@ class Governance:
             yield ProposalChange(one.key.hex(), stored or "deleted", one.block, one.time_ns, one.position, one.basis)
 
     def _get(self, path: str) -> Any:
-        return self._ledger.http.get(f"{self._ledger.path}/{path}")
+        return self._ledger.read(path)
 
     def _with_members(self) -> BlockLedger:
         if not isinstance(self._ledger, BlockLedger):

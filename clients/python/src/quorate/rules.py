@@ -122,7 +122,7 @@ class Rules:
             return self._governance.proposal(proposal_of_rule(item.content or b"", rule, expression))
 
     def _listed(self) -> list[Rule]:
-        said = member(self._ledger.http.get(f"{self._ledger.path}/rules"), "rules", list)
+        said = member(self._ledger.read("rules"), "rules", list)
         return [
             Rule(member(one, "map", str), member(one, "prefix", str), member(one, "expression", str), verified=False)
             for one in said

@@ -81,7 +81,7 @@ export class LegacyReads {
     const [floor, { anchor }] = [ledger.newest.block, ledger.prover];
     const known = { views: String(this.chain.views.length), ...(anchor && { anchor: textOf(anchor) }) };
     const ask = (more = {}): Promise<Answer> =>
-      call.get(`${ledger.path}/app/kv`, { map, key, prove: "true", ...known, ...more }, ledger.session());
+      ledger.read(call, "app/kv", { map, key, prove: "true", ...known, ...more });
     let answer = await ask().catch(except(409));
     if (!answer) {
       // The node says that its last block has no root of the state.

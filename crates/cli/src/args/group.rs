@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::revision::Revision;
 
 use super::{MembersCommand, OwnerFlags, ProofFlags};
 use crate::input::time;
@@ -41,6 +42,10 @@ pub enum GroupCommand {
         /// has no rules for values, and its proofs disclose the group's key.
         #[arg(long, value_name = "NUMBER")]
         block_format: Option<u8>,
+        /// Revision by which nodes execute blocks of format 5 (default: the newest). Name 0 if nodes of release 0.4
+        /// are to join; `quorate group upgrade` raises it later.
+        #[arg(long, value_name = "NUMBER")]
+        revision: Option<u8>,
     },
     /// Join a group by its seed URL or by an invitation. With an invitation the command waits until the owners have
     /// approved it and the group can be used.
@@ -90,21 +95,10 @@ pub enum GroupCommand {
     /// Show and change who can read the posts of a private group.
     #[command(subcommand)]
     User(UserCommand),
-    /// Raise a `poa` or `bft` group to the newest block format (on an owner's node). All producers must
-    /// run, and no command takes it back. Members with an earlier release get no further blocks, and its verifying
-    /// clients accept no further answers, until they are updated.
-    Upgrade {
-        /// Id or name of the group.
-        group: String,
-        /// Raise it only to this format. Release 0.3 knows format 4.
-        #[arg(long, value_name = "NUMBER", default_value_t = Format::NEWEST.0)]
-        #[arg(value_parser = clap::value_parser!(u8).range(2..=i64::from(Format::NEWEST.0)))]
-        block_format: u8,
-        /// Leave the blocks up to this one out of the history of format 5, because no node has them any more. No
-        /// anchor will prove them.
-        #[arg(long, value_name = "BLOCK")]
-        blank_up_to: Option<u64>,
-    },
+    /// Raise a `poa` or `bft` group to the newest block format and revision (on an owner's node). All producers must
+    /// run a release that knows both, and no command takes it back. Other nodes of an earlier release stop until they
+    /// are updated. Verifying clients need release 0.4 or later.
+    Upgrade(UpgradeArgs),
     /// Write the latest stored state of a `poa` or `bft` group to a file for `quorate verify`.
     Checkpoint {
         /// Id or name of the group.
@@ -282,6 +276,28 @@ pub enum ConsensusCommand {
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
     },
+}
+
+/// Flags of `group upgrade`.
+#[derive(Args, Clone, Debug)]
+pub struct UpgradeArgs {
+    /// Id or name of the group.
+    pub group: String,
+    /// Raise it only to this format. Release 0.3 knows format 4, which has no revisions.
+    #[arg(long, value_name = "NUMBER", default_value_t = Format::NEWEST.0)]
+    #[arg(value_parser = clap::value_parser!(u8).range(2..=i64::from(Format::NEWEST.0)))]
+    pub block_format: u8,
+    /// Raise it only to this revision. Release 0.4 knows revision 0.
+    #[arg(long, value_name = "NUMBER")]
+    #[arg(value_parser = clap::value_parser!(u8).range(0..=i64::from(Revision::NEWEST.0)))]
+    pub revision: Option<u8>,
+    /// Leave the blocks up to this one out of the history of format 5, because no node has them any more. No
+    /// anchor will prove them.
+    #[arg(long, value_name = "BLOCK")]
+    pub blank_up_to: Option<u64>,
+    /// The command waits for the producers, and with --wait also for other owners that must approve.
+    #[command(flatten)]
+    pub owners: OwnerFlags,
 }
 
 /// Flags of `consensus change`.

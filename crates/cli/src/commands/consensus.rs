@@ -2,6 +2,7 @@
 
 mod history;
 pub mod takeover;
+pub mod upgrade;
 
 use std::time::Duration;
 
@@ -10,15 +11,15 @@ use quorate_client::answers::error::Cause;
 use quorate_client::answers::own::{Committee, Standstill};
 use quorate_client::answers::quorum::{ChangeProof, ConsensusInfo, StartedChange};
 use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
-use quorate_client::{Api, ApiError, KvApi};
+use quorate_client::{Api, ApiError};
 use quorate_ledger::chain::consensus_change::ChangeResult;
-use quorate_ledger::chain::map_write::MARKERS;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::proto::Admission;
 use quorate_replica::blocks::change::limits::MAX_ATTEMPT_TICKS;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use self::upgrade::Upgrade;
 use super::proposal::Outcome;
 use super::trx::write_json;
 use super::{names, proposal, standing};
@@ -46,17 +47,11 @@ struct Current {
 struct StatusPart {
     protocol: Value,
     block_format: Value,
+    revision: Value,
     leader: Value,
     regency: Value,
     waiting_for: Value,
     health: Value,
-}
-
-#[derive(Serialize)]
-struct Upgraded<'a> {
-    group_id: &'a str,
-    block_format: u8,
-    changed: bool,
 }
 
 #[derive(Serialize)]
@@ -76,6 +71,7 @@ enum ChangeDetail<'a> {
     /// The same, if the change can also keep them.
     MayReset(Vec<String>),
     MissingProducer(Option<&'a [String]>),
+    OutdatedProducer(&'a [String]),
     WaitingFor(Option<&'a Standstill>),
 }
 
@@ -131,6 +127,7 @@ async fn show_current(api: &Api, group: &str) -> Result<Report> {
         let (format, regency) = (or_blank(blocks.block_format), or_blank(blocks.regency));
         let protocol = blocks.protocol.as_ref();
         human.extend(protocol.map(|name| format!("\nprotocol {name}, blocks of format {format}")));
+        human.extend(blocks.revision.map(|revision| format!(", revision {revision}")));
         human
             .extend(status.leader.as_ref().map(|key| format!("\nled by {key}, regency {regency}")));
     }
@@ -153,8 +150,11 @@ async fn block_format(api: &Api, group: &str) -> Result<u8> {
     Ok(status.blocks().and_then(|blocks| blocks.block_format).unwrap_or(Format::FIRST.0))
 }
 
-/// The participants that did not answer a change, if known.
+/// The participants that need an update, or else those that did not answer a change, if known.
 fn unanswered(proof: &ChangeProof) -> String {
+    if !proof.outdated_producer.is_empty() {
+        return format!("; the node of {} needs an update", proof.outdated_producer.join(", "));
+    }
     let missing = proof.missing_producer.as_ref().filter(|missing| !missing.is_empty());
     missing.map(|missing| format!("; no answer of {}", missing.join(", "))).unwrap_or_default()
 }
@@ -190,12 +190,12 @@ fn voted_settings(committee: &Committee) -> Vec<String> {
 async fn keep_committee(
     api: &Api,
     group: &str,
-    (format, blank_up_to): (u8, Option<u64>),
+    (format, upgrade): (u8, Option<Upgrade>),
     agreement_tick: u64,
     mut owners: OwnerFlags,
 ) -> Result<Report> {
     let epoch = api.consensus(group).await?.curr_epoch;
-    owners.waiting.wait = owners.out.is_none();
+    owners.waiting.wait |= owners.out.is_none() && upgrade.is_none();
     let args = ChangeArgs {
         group: group.to_owned(),
         producer: Vec::new(),
@@ -209,69 +209,15 @@ async fn keep_committee(
         block_format: Some(format),
         owners,
     };
-    change(api, args, blank_up_to).await
+    change(api, args, upgrade).await
 }
 
-/// `quorate group upgrade`: a consensus change that keeps everything but the block format.
-pub async fn upgrade(
-    api: &Api,
-    group: &str,
-    wanted: u8,
-    blank_up_to: Option<u64>,
-) -> Result<Report> {
-    // The node refuses this for a `cft` group, and says why.
-    api.consensus(group).await?;
-    let before = block_format(api, group).await?;
-    if before < wanted {
-        let changed =
-            keep_committee(api, group, (wanted, blank_up_to), 1000, OwnerFlags::default()).await;
-        changed.map_err(|error| {
-            let is_late = Detail::Result(ChangeResult::Timeout.as_str()).is_in(&error);
-            if !is_late || !Format(wanted).proves_history() {
-                return error;
-            }
-            error.hint(
-                "all producers must run, and have the hashes of all blocks (`lacks_hashes` in their status): repeat the \
-                 command. If no node has the first blocks any more, name the last of these with --blank-up-to",
-            )
-        })?;
-    }
-    let now = block_format(api, group).await?;
-    let upgraded = Upgraded { group_id: group, block_format: now, changed: now != before };
-    if now < wanted {
-        let message = format!(
-            "the blocks have format {now}: a producer runs a release that does not know format {wanted}"
-        );
-        let hint = "update the nodes of all producers, and repeat the command; --block-format NUMBER asks for an \
-                    older format";
-        return Err(CliError::failed(message).hint(hint).with(upgraded));
-    }
-    if now != before && Format(now).has_state_root() {
-        // The request for a proof orders the first block of the new format. The node of a member that
-        // may not write could not do that.
-        let anchor = api.anchor(group).await.ok().map(|found| found.anchor);
-        let service = KvApi::new(api.clone(), Some(group));
-        if let Err(error) = service.prove_from(anchor, MARKERS, "root", None).await {
-            print_note(&format!("values have proofs after the next write or post: {error}"));
-        }
-    }
-    let when = if now == before { "already" } else { "from now on" };
-    let mut human = format!("the blocks of group {group} have format {now} {when}");
-    if Format(now).proves_history() && !Format(before).proves_history() {
-        human += &format!(
-            "\n  nodes before release 0.4 get no further blocks, and clients that verify need that release, too\n  \
-             proof files from before stay valid with the seeds from before, and still contain the group's key\n  \
-             give auditors a new anchor: `quorate group anchor {group}`"
-        );
-    }
-    Ok(Report::of(&upgraded, human))
-}
-
-async fn change(api: &Api, args: ChangeArgs, blank_up_to: Option<u64>) -> Result<Report> {
+async fn change(api: &Api, args: ChangeArgs, upgrade: Option<Upgrade>) -> Result<Report> {
     let terms = ChangeOptions {
         protocol: args.protocol.clone(),
         block_format: args.block_format,
-        blank_up_to,
+        revision: upgrade.and_then(|upgrade| upgrade.revision),
+        blank_up_to: upgrade.and_then(|upgrade| upgrade.blank_up_to),
         proposal: proposal::options(api, &args.group, &args.owners).await?,
     };
     let named = [&args.producer, &args.add, &args.remove].into_iter().any(|keys| !keys.is_empty());
@@ -319,14 +265,15 @@ async fn change(api: &Api, args: ChangeArgs, blank_up_to: Option<u64>) -> Result
     }
     let reset = if stays_bft { ChangeDetail::MayReset(reset) } else { ChangeDetail::Resets(reset) };
     let (started, trx) = (Started { answer: &answer, reset }, &answer.trx_id);
-    if let Some(Outcome { report, .. }) =
+    let waits = args.owners.waiting.wait || upgrade.is_some();
+    if let Some(Outcome { report, is_done }) =
         proposal::outcome(api, &args.group, &started, &answer.proposed, &args.owners).await?
     {
-        let id = answer.proposed.proposal_id.as_ref().filter(|_| args.owners.waiting.wait);
+        let id = answer.proposed.proposal_id.as_ref().filter(|_| waits && is_done);
         let Some(id) = id else { return Ok(report) };
         return approved(api, &args, id, &change, &report.value).await;
     }
-    if !args.owners.waiting.wait {
+    if !waits {
         let human = format!(
             "the agreement runs; it succeeded when `quorate trx get {} {trx}` finds the trx",
             args.group
@@ -399,6 +346,7 @@ async fn ended(
         .hint(advice(&result, &last, change.agreement_tick))
         .with(started)
         .with(Detail::Result(&result))
+        .with(ChangeDetail::OutdatedProducer(&last.outdated_producer))
         .with(ChangeDetail::MissingProducer(last.missing_producer.as_deref())))
 }
 
@@ -419,7 +367,12 @@ pub(crate) async fn result_of(api: &Api, group: &str, trx: &str, known: usize) -
 
 /// Advice for a change that has failed with this result and proof. `tick` is in milliseconds.
 fn advice(result: &str, proof: &ChangeProof, tick: u64) -> String {
-    if result != "TIMEOUT" {
+    if !proof.outdated_producer.is_empty() {
+        format!(
+            "update that node to release {} or later, and repeat the command",
+            env!("CARGO_PKG_VERSION")
+        )
+    } else if result != "TIMEOUT" {
         "a newer change has replaced this one, or a participant's answer was wrong or its release is too old; \
          update the nodes of all participants, and repeat the change".to_owned()
     } else if proof.missing_producer.as_ref().is_some_and(Vec::is_empty) {
@@ -499,6 +452,14 @@ mod tests {
         assert!(after("TIMEOUT", &["A"]).contains("start them"));
         assert!(after("TIMEOUT", &[]).contains("--agreement-tick 4000"));
         assert!(after("FAILED", &[]).contains("a newer change"));
+    }
+
+    #[test]
+    fn a_failed_upgrade_names_the_producers_that_need_an_update() {
+        let outdated_producer = vec!["A".to_owned(), "B".to_owned()];
+        let proof = ChangeProof { outdated_producer, ..ChangeProof::default() };
+        assert_eq!(super::unanswered(&proof), "; the node of A, B needs an update");
+        assert!(advice("FAILED", &proof, 1000).starts_with("update that node"));
     }
 
     #[test]

@@ -29,6 +29,7 @@ pub async fn run(api: &Api, command: GroupCommand, format: args::Format) -> Resu
             private,
             no_chain_url,
             block_format,
+            revision,
         } => {
             let new = NewGroup {
                 name: &name,
@@ -39,7 +40,8 @@ pub async fn run(api: &Api, command: GroupCommand, format: args::Format) -> Resu
                 block_format,
                 founder: founder.as_deref(),
             };
-            let created = api.create(&new).await?;
+            let created = api.create_at(&new, revision).await?;
+            consensus::upgrade::require_revision(&created, revision)?;
             if let Some(founder) = founder {
                 return founded(created, &founder).map(Some);
             }
@@ -77,9 +79,7 @@ pub async fn run(api: &Api, command: GroupCommand, format: args::Format) -> Resu
         GroupCommand::List => list(api).await,
         GroupCommand::Status { group, check, strict } => status(api, &group, check, strict).await,
         GroupCommand::User(command) => users::run(api, command).await,
-        GroupCommand::Upgrade { group, block_format, blank_up_to } => {
-            consensus::upgrade(api, &group, block_format, blank_up_to).await
-        }
+        GroupCommand::Upgrade(args) => consensus::upgrade::run(api, args).await,
         GroupCommand::Checkpoint { group, out } => checkpoint::download(api, &group, &out).await,
         GroupCommand::Prune { group } => {
             let pruned = api.prune_group(&group).await?;

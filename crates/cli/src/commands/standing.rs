@@ -122,7 +122,8 @@ pub fn status(status: &GroupStatus, health: &Health, absent: &[KnownMember]) -> 
         }
         KindStatus::Blocks(blocks) => {
             let role = if status.producing { "is a producer" } else { "follows" };
-            format!("block {head}, epoch {}, view {view}; this node {role}", blocks.epoch)
+            let revision = blocks.revision.map(|it| format!(", revision {it}")).unwrap_or_default();
+            format!("block {head}, epoch {}, view {view}{revision}; this node {role}", blocks.epoch)
         }
     };
     let mut lines = format!("group {group_id} {}\n{place}; peers: {peers}", health.summary);

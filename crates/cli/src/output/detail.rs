@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use serde::Serialize;
+use serde_json::Value;
 
-use super::to_json;
+use super::{Report, to_json};
 use crate::error::CliError;
 
 /// One field of the JSON output, named as its variant.
@@ -35,8 +36,18 @@ impl Detail<'_> {
     /// Whether an error has this field with this value.
     #[must_use]
     pub fn is_in(self, error: &CliError) -> bool {
+        self.is_among(|name| error.partial.get(name))
+    }
+
+    /// Whether a report has this field with this value.
+    #[must_use]
+    pub fn is_in_report(self, report: &Report) -> bool {
+        self.is_among(|name| report.value.get(name))
+    }
+
+    fn is_among<'v>(self, field: impl Fn(&str) -> Option<&'v Value>) -> bool {
         let detail = to_json(&self);
         let mut fields = detail.as_object().into_iter().flatten();
-        fields.all(|(name, value)| error.partial.get(name) == Some(value))
+        fields.all(|(name, value)| field(name) == Some(value))
     }
 }

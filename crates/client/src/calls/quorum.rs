@@ -36,6 +36,8 @@ pub struct ChangeOptions {
     pub protocol: Option<String>,
     /// Newest format that its blocks may have; `None`: the newest up to 4 that all participants know.
     pub block_format: Option<u8>,
+    /// The revision to which the change raises the group; `None` keeps the current one.
+    pub revision: Option<u8>,
     /// In an upgrade to format 5: the last of the first blocks that its history leaves out, because no node has them.
     pub blank_up_to: Option<u64>,
     /// For the proposal that a group with several owners makes of the change.
@@ -95,6 +97,16 @@ impl Api {
 
     /// Creates a group of any kind.
     pub async fn create(&self, group: &NewGroup<'_>) -> Result<CreatedGroup, ApiError> {
+        self.create_at(group, None).await
+    }
+
+    /// As [`Self::create`], with a revision in place of the node's newest. Nodes of release 0.4.0 can join only a group
+    /// of revision 0. They also ignore this argument, so the answer says which revision the group has.
+    pub async fn create_at(
+        &self,
+        group: &NewGroup<'_>,
+        revision: Option<u8>,
+    ) -> Result<CreatedGroup, ApiError> {
         let mut body = json!({
             "group_name": group.name,
             "consensus_type": group.consensus,
@@ -102,6 +114,7 @@ impl Api {
             "app_key": group.app_key,
             "include_chain_url": group.chain_url,
             "block_format": group.block_format,
+            "revision": revision,
         });
         if let Some(founder) = group.founder {
             (body["consortium"], body["member_name"]) = (true.into(), founder.into());
@@ -278,6 +291,7 @@ impl Api {
                 "producer_pubkey": change.producers,
                 "protocol": terms.protocol,
                 "block_format": terms.block_format,
+                "revision": terms.revision,
                 "blank_up_to": terms.blank_up_to,
             })),
         )

@@ -12,7 +12,7 @@
 //!
 //! The new view keeps the protocol of the view before, unless the request names another one. Its blocks have the
 //! newest format that every participant says it knows ([`crate::encoding::format`]), and at most the one that the request
-//! names.
+//! names. A request can also raise the group's [revision](ChangeConsensusResultBundle::revision_after).
 //!
 //! Hashes are SHA-256 of the protobuf form without the hash and signature fields. The genesis
 //! bundle (nonce 0) is made by the owner alone and makes view 0.
@@ -41,6 +41,7 @@ use crate::encoding::proto::{
 use crate::encoding::revision::Revision;
 
 mod outcome;
+mod revising;
 
 pub use outcome::{ChangeError, ChangeResult};
 

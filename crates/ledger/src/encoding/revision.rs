@@ -6,6 +6,9 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use uuid::{Builder, Uuid, Variant};
+
+use super::format::Format;
 
 /// The revision of a group. It may be newer than this release, which then cannot execute the group's blocks.
 #[derive(
@@ -23,6 +26,9 @@ super::format::properties! {
 
     /// Revision 1.
     LASTING = 1 {
+        /// Whether an elected member gets its seat only if it says that it knows the group's revision.
+        checks_elected,
+
         /// Whether the voters of a `bft` consortium refuse a proposal whose time lags.
         bounds_time,
 
@@ -52,10 +58,80 @@ super::format::properties! {
 impl Revision {
     /// The newest one that this release executes, and that of a new group whose founder names none.
     pub const NEWEST: Self = Self::LASTING;
+
+    /// Makes the [id of a response](Format::response_id) also say that its sender knows this revision and all before it.
+    ///
+    /// The revision is the second byte, and the UUID's reserved variant marks it. Release 0.4.0 draws that byte at
+    /// random, but gives all its ids the standard variant, and does not read the variant of others.
+    #[must_use]
+    pub fn response_id(self, of_format: Uuid) -> Uuid {
+        if !Format::known_by(&of_format).has_governance() {
+            return of_format;
+        }
+        let mut bytes = of_format.into_bytes();
+        bytes[1] = self.0;
+        Builder::from_bytes(bytes).with_variant(Variant::Future).into_uuid()
+    }
+
+    /// The newest revision that the sender of a response with this id knows.
+    #[must_use]
+    pub fn known_by(response_id: &Uuid) -> Self {
+        let is_marked = response_id.get_variant() == Variant::Future
+            && Format::known_by(response_id).has_governance();
+        if is_marked { Self(response_id.as_bytes()[1]) } else { Self::FIRST }
+    }
+
+    /// Why this release cannot execute a group of this revision; `None` if it can.
+    #[must_use]
+    pub fn unknown(self) -> Option<LaterRevision> {
+        (self > Self::NEWEST).then_some(LaterRevision(self))
+    }
 }
+
+/// A group has a revision that only a later release executes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error(
+    "the group has revision {0}, and release {release} of this node knows only those up to {newest}: update the node to \
+     a release whose changelog names revision {0}",
+    release = env!("CARGO_PKG_VERSION"),
+    newest = Revision::NEWEST
+)]
+pub struct LaterRevision(pub Revision);
 
 impl fmt::Display for Revision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn no_response_id_of_an_earlier_release_names_a_revision(format: u8, random: [u8; 16]) {
+            let id = Format(format.max(1)).response_id(Builder::from_random_bytes(random).into_uuid());
+            prop_assert_eq!(Revision::known_by(&id), Revision::FIRST);
+        }
+
+        #[test]
+        fn a_response_id_names_a_revision_beside_a_format_that_has_revisions(
+            format in 1u8..8, revision: u8, random: [u8; 16]
+        ) {
+            let (format, random) = (Format(format), Builder::from_random_bytes(random).into_uuid());
+            let id = Revision(revision).response_id(format.response_id(random));
+            prop_assert_eq!(Format::known_by(&id), format);
+            prop_assert_eq!(Revision::known_by(&id).0, if format.has_governance() { revision } else { 0 });
+        }
+    }
+
+    #[test]
+    fn response_ids_have_fixed_bytes() {
+        let random = Uuid::from_u128(0x1122_3344_5566_4788_99aa_bbcc_ddee_ff00);
+        let id = Revision::LASTING.response_id(Format::WITH_HISTORY.response_id(random));
+        assert_eq!(id.to_string(), "05013344-5566-8788-f9aa-bbccddeeff00");
     }
 }

@@ -10,6 +10,7 @@ use quorate_ledger::chain::seed::Seed;
 use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::revision::Revision;
 use serde::{Deserialize, Serialize};
 
 /// [`GroupRecord::place`] of a group that was never open on this node.
@@ -36,6 +37,9 @@ pub struct GroupRecord {
     /// The block format that the owner has chosen for the genesis documents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<Format>,
+    /// The revision that it has chosen for them.
+    #[serde(default)]
+    pub revision: Revision,
     /// Whether the group is to be a consortium, and the block that closes it is not final yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub founding: bool,

@@ -102,6 +102,7 @@ fn of_blocks(group: &Group, network: &Network) -> Local {
     let seed = group.unreached_anchor();
     let facts = Facts {
         kind: Kind::Blocks,
+        stopped: status.stopped(),
         other_history: seed.is_some_and(|seed| seed.is_refuted),
         behind: seed
             .filter(|seed| status.ready && seed.anchor.head > status.head)
@@ -161,6 +162,8 @@ fn observe(Observer { network, forks, parallel }: &Observer, group: &Hosted) -> 
         let own = Own { kind: facts.kind, head: report.head, voters: seats.len(), votes };
         facts.behind = lag::behind(own, &peers.claims(&seats, report.head)).or(facts.behind);
     }
+    // Only an update lets such a node catch up.
+    facts.behind.take_if(|_| facts.kind == Kind::Blocks && facts.stopped.is_some());
     if let Some(behind) = &mut facts.behind {
         // Such a node takes a later state by itself.
         let is_late = matches!(group, Hosted::Group(group) if group.from_checkpoint);

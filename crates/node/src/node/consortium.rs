@@ -9,6 +9,7 @@ use quorate_ledger::chain::group::Encryption;
 use quorate_ledger::chain::view::Protocol;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance::Name;
 use quorate_replica::blocks::api::Reply;
 use quorate_replica::blocks::govern::{Intent, Request, Terms};
@@ -34,6 +35,7 @@ impl Node {
     /// [`NodeError`]. Then the node has no such group.
     pub async fn create_consortium(
         &self,
+        revision: Revision,
         name: String,
         app_key: String,
         encryption: Encryption,
@@ -44,7 +46,7 @@ impl Node {
         let (id, key) = (GroupId(Uuid::new_v4()), SymmetricKey::generate(&mut rand::rng()));
         let node = self.clone();
         self.change(async move {
-            let group = node.create_alone(new, id, key, true).await?;
+            let group = node.create_alone(new, revision, id, key, true).await?;
             let closed = node.close_founded(&group, founder).await;
             if closed.is_err() && node.leave_alone(id).await.is_ok() {
                 node.remove_unfounded(id);

@@ -15,6 +15,7 @@ use quorate_ledger::chain::seed::{Seed, SeedError};
 use quorate_ledger::chain::view::Protocol;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::revision::Revision;
 use uuid::Uuid;
 
 use super::invitation::Use;
@@ -63,9 +64,19 @@ impl Node {
     /// # Errors
     /// [`NodeError`]. Then no data of the group are left.
     pub async fn create_group(&self, new: NewGroup) -> Result<Hosted, NodeError> {
+        self.create_group_at(new, Revision::NEWEST).await
+    }
+
+    /// As [`Self::create_group`], with an earlier revision for members whose nodes lack the newest one. Only a group of
+    /// block format 5 has revisions.
+    pub async fn create_group_at(
+        &self,
+        new: NewGroup,
+        revision: Revision,
+    ) -> Result<Hosted, NodeError> {
         let node = self.clone();
         let (id, key) = (GroupId(Uuid::new_v4()), SymmetricKey::generate(&mut rand::rng()));
-        self.change(async move { node.create_alone(new, id, key, false).await }).await
+        self.change(async move { node.create_alone(new, revision, id, key, false).await }).await
     }
 
     /// Begins a new ledger for a group of quorum whose owner's keys are in the keystore. The group
@@ -98,7 +109,7 @@ impl Node {
             }
             let (consensus, format) = (Protocol::Poa, Some(Format::OF_NEW_GROUPS));
             let new = NewGroup { name, app_key, encryption, consensus, format };
-            node.create_alone(new, id, cipher_key, false).await
+            node.create_alone(new, Revision::NEWEST, id, cipher_key, false).await
         })
         .await
     }
@@ -106,11 +117,15 @@ impl Node {
     pub(super) async fn create_alone(
         &self,
         new: NewGroup,
+        revision: Revision,
         id: GroupId,
         cipher_key: SymmetricKey,
         founding: bool,
     ) -> Result<Hosted, NodeError> {
         supported(new.consensus, new.encryption)?;
+        if let Some(later) = revision.unknown() {
+            return Err(NodeError::Unsupported(later.to_string()));
+        }
         self.room()?;
         let keys = self.inner.keystore.group_keys(id)?;
         let genesis = GenesisBlock::build(&keys.member, id, now_ns());
@@ -130,6 +145,7 @@ impl Node {
             seed: seed.to_url()?,
             create: true,
             format: new.format,
+            revision,
             joined: !founding,
             founding,
             place,
@@ -212,6 +228,7 @@ impl Node {
             Some(record) if self.unopened(id).is_some() => record.place,
             _ => NEVER_OPEN,
         };
+        let revision = before.as_ref().map(|record| record.revision).unwrap_or_default();
         let format = before.and_then(|record| record.format);
         let record = GroupRecord {
             seed: url,
@@ -220,6 +237,7 @@ impl Node {
             place,
             from_checkpoint,
             format,
+            revision,
             founding: false,
         };
         self.inner.files.write(id, &record)?;

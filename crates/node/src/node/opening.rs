@@ -114,6 +114,7 @@ impl Node {
                     keys,
                     create,
                     genesis_format: record.format,
+                    genesis_revision: record.revision,
                     from_checkpoint: record.from_checkpoint,
                     max_ledger: inner.config.max_ledger,
                     batch_signatures: inner.config.batch_signatures,

@@ -20,7 +20,7 @@ use quorate_ledger::chain::view::{Protocol, View};
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::{BlockId, Epoch, TrxId, ViewNumber};
 use quorate_ledger::encoding::proto;
-use quorate_ledger::encoding::revision::Revision;
+use quorate_ledger::encoding::revision::{LaterRevision, Revision};
 use quorate_ledger::governance::audience::{Audience, Credential};
 
 use crate::api::{Address, PeerRef, Ticket, WaitingFor};
@@ -332,6 +332,9 @@ pub enum CommandError {
     /// The seed with which this node has joined contradicts the group.
     #[error(transparent)]
     WrongSeed(#[from] CharterError),
+    /// The node has stopped the group, which needs a later release.
+    #[error(transparent)]
+    Stopped(#[from] LaterRevision),
     /// Too few producers have signed their heads in time.
     #[error("the node cannot show that its answer is fresh: {0}")]
     NotFresh(String),
@@ -429,6 +432,8 @@ pub struct GroupStatus {
     pub lacks_hashes: u64,
     /// A generation of the group's key without which this node executes no further block.
     pub lacks_key: Option<Generation>,
+    /// The group's revision, once the genesis documents are known. One of a later release has stopped this node.
+    pub revision: Option<Revision>,
     /// What the seed with which this node has joined says against the group. The node then sends no trx.
     pub wrong_seed: Option<CharterError>,
     /// Last certified block.
@@ -463,6 +468,14 @@ pub struct GroupStatus {
     pub refused: bool,
     /// Why this node's member does not take part in a group of format 5.
     pub admission: Option<Admission>,
+}
+
+impl GroupStatus {
+    /// Why this node has stopped the group, for the operator.
+    #[must_use]
+    pub fn stopped(&self) -> Option<String> {
+        self.revision?.unknown().map(|later| later.to_string())
+    }
 }
 
 /// What [`GroupStatus::refused`] means, for the operator.

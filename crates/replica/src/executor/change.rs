@@ -38,7 +38,7 @@ where
     next_view::<G>(ground, view, bundle, trx_id)
 }
 
-/// Refuses a result if the ledger has one of the same request, or a SUCCESS if it has a newer one.
+/// Refuses a result if the ledger has one of the same request, or a SUCCESS if it has a newer one or by REV-3.
 pub(super) fn check_new(
     ground: &RuleContext<'_>,
     view: &View,
@@ -55,7 +55,7 @@ pub(super) fn check_new(
     if bundle.is_success() && req.nonce <= last {
         return Err(Refusal::Change(format!("nonce {} is older than {last}", req.nonce)));
     }
-    Ok(())
+    super::revising::admit_result(ground.state, bundle)
 }
 
 /// Checks all signatures in a result, and derives the view that a SUCCESS makes.

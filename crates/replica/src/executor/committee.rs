@@ -338,6 +338,7 @@ pub fn admit(
     }
     let roster = &Roster::of(state, view);
     if action == CommitteeAction::Key {
+        super::revising::admit_key(ground.state, item)?;
         return admit_key(roster, view, &member, item);
     }
     check_possible(ground, state, (roster, view, timestamp), item)?;

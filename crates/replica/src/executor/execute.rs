@@ -4,7 +4,6 @@ use std::borrow::Cow;
 
 use prost::Message as _;
 use quorate_ledger::chain::block::Salting;
-use quorate_ledger::chain::consensus_change::Contract;
 use quorate_ledger::chain::group::GenesisDocuments;
 use quorate_ledger::chain::map_write::WriteError;
 use quorate_ledger::chain::result::{Reason, TrxResult};
@@ -17,7 +16,6 @@ use quorate_ledger::encoding::proto::{
     MapWriteOp, Trx, TrxType,
 };
 use quorate_ledger::governance::billing::Meter;
-use quorate_ledger::governance::maps;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::entry::{CHARTER, GROUP};
 use quorate_ledger::state::write_log::{Author, WriteLog};
@@ -81,6 +79,7 @@ pub fn execute<'a>(
     generations::close(&mut state, position, change, next_view.as_ref())
         .and_then(|()| govern::close(ground, &mut state, position))
         .expect("the rules keep writes within the limits of the state");
+    super::revising::close(&mut state, position.view, change);
     let (writes, log) = state.into_logged();
     // The block's secret follows from its trxs, and no trx has read it.
     let entering = if postponed.is_empty() {
@@ -253,10 +252,7 @@ pub fn genesis_state(documents: &GenesisDocuments) -> State {
             let mut charter = documents.charter.iter();
             charter.try_for_each(|charter| state.put(GROUP, CHARTER, charter.to_bare_bytes()))
         })
-        .and_then(|()| {
-            let asked = documents.bundle.req.as_ref().and_then(|req| Contract::of(req).revision);
-            asked.map_or(Ok(()), |revision| state.put(GROUP, maps::REVISION, [revision.0]))
-        })
+        .and_then(|()| super::revising::begin(&mut state, &documents.bundle))
         .expect("verified documents are within the limits of the state");
     let writes = state.into_writes();
     let mut state = base;

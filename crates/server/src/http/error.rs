@@ -397,6 +397,8 @@ impl From<CommandError> for ApiError {
             }
             CommandError::Stalled(_) => Self::unavailable("stalled", message)
                 .hint("nothing was accepted; look at the free space of the node's disk"),
+            CommandError::Stopped(_) => Self::unavailable("stalled", message)
+                .hint("nothing was accepted; until the update, send the request to another node"),
             // Clients know this code as the one after which the outcome is open.
             CommandError::Unstored { trx_id, .. } => Self {
                 trx_id: trx_id.map(|id| id.to_string()),

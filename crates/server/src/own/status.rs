@@ -46,6 +46,8 @@ pub async fn status(
                 epoch: group.epoch(status).0,
                 protocol: view.map(|view| view.protocol.name().to_owned()),
                 block_format: view.map(|view| view.format.0),
+                revision: status.revision.map(|revision| revision.0),
+                stopped: status.stopped(),
                 regency: status.leadership.map(|leadership| leadership.regency),
                 first: status.first.0,
                 lacks_ids: status.lacks_ids,

@@ -13,6 +13,7 @@ use quorate_ledger::chain::consensus_change::{
 use quorate_ledger::chain::view::Protocol;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::proto::{ChangeConsensusResult, ChangeConsensusResultBundle};
+use quorate_ledger::encoding::revision::Revision;
 use quorate_node::govern::Governance;
 use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;
@@ -100,7 +101,7 @@ pub async fn update(
     }))
 }
 
-/// The protocol and the format of blocks that the caller asks for. Both may be missing.
+/// The protocol, the format of blocks and the revision that the caller asks for. Each may be missing.
 fn contract(input: &JsonInput) -> Result<Contract, ApiError> {
     let protocol = match input.text("protocol")? {
         absent if absent.is_empty() => None,
@@ -117,8 +118,23 @@ fn contract(input: &JsonInput) -> Result<Contract, ApiError> {
         protocol,
         format: input.number("block_format")?.map(format).transpose()?,
         blanked: input.number("blank_up_to")?.unwrap_or_default(),
-        revision: None,
+        revision: revision(input)?,
     })
+}
+
+/// The revision that the caller asks for, if it names one.
+pub(super) fn revision(input: &JsonInput) -> Result<Option<Revision>, ApiError> {
+    let known = |number: u64| {
+        let revision = u8::try_from(number).map(Revision).ok().filter(|it| it.unknown().is_none());
+        revision.ok_or_else(|| {
+            ApiError::invalid(format!(
+                "revision must be at most {}, not {number}",
+                Revision::NEWEST
+            ))
+            .hint("a later revision needs a later release on this node")
+        })
+    };
+    input.number("revision")?.map(known).transpose()
 }
 
 /// Reads the list of producers. It must not be empty or name a producer twice, and all but the
@@ -166,8 +182,8 @@ pub async fn info(PathGroup(group): PathGroup) -> Result<Json<ConsensusInfo>, Ap
 }
 
 /// A proof without the signed answers. One without success also names the participants that did not
-/// answer, if its owner has recorded them.
-fn shown(proof: &ChangeConsensusResultBundle) -> ChangeProof {
+/// answer, if its owner has recorded them, and those that need an update.
+fn shown(group: &Group, proof: &ChangeConsensusResultBundle) -> ChangeProof {
     let result = ChangeConsensusResult::try_from(proof.result);
     let mut shown = ChangeProof {
         result: result.map_or("FAILED", |result| ChangeResult::from(result).as_str()).into(),
@@ -180,13 +196,19 @@ fn shown(proof: &ChangeConsensusResultBundle) -> ChangeProof {
     {
         (shown.repononsed_producer, shown.missing_producer) = (answered, Some(missing));
     }
+    // Only responses to a request for a format with revisions say which one their senders know.
+    let format = proof.req.as_ref().and_then(|req| Contract::of(req).format);
+    if !shown.is_success() && format.is_some_and(Format::has_governance) {
+        let needed = proof.asked_revision().max(group.live().status.revision.unwrap_or_default());
+        shown.outdated_producer = proof.lacking(needed).cloned().collect();
+    }
     shown
 }
 
 /// `GET /api/v1/group/:gid/consensus/proof/last`
 pub async fn last(PathGroup(group): PathGroup) -> Result<Json<ChangeProof>, ApiError> {
     let proofs = group.read(|ledger| ledger.proofs()).await?;
-    Ok(Json(shown(proofs.last().ok_or_else(|| ApiError::missing("proof not found"))?)))
+    Ok(Json(shown(&group, proofs.last().ok_or_else(|| ApiError::missing("proof not found"))?)))
 }
 
 /// `GET /api/v1/group/:gid/consensus/proof/history`
@@ -194,7 +216,7 @@ pub async fn history(PathGroup(group): PathGroup) -> Result<Json<ChangeProofs>, 
     let proofs: Vec<_> =
         group.read(|ledger| Ok(executor::proofs(ledger.state()?).collect())).await?;
     let proofs = proofs.into_iter().map(|(_, proof)| {
-        let shown = shown(&proof.bundle);
+        let shown = shown(&group, &proof.bundle);
         ChangeProof { trx_id: (!shown.is_success()).then_some(proof.trx_id), ..shown }
     });
     Ok(Json(ChangeProofs { proofs: proofs.collect() }))
@@ -208,7 +230,7 @@ pub async fn by_request(
     let mut proofs = group.read(|ledger| ledger.proofs()).await?.into_iter();
     let proof = proofs.find(|proof| proof.req.as_ref().is_some_and(|req| req.req_id == req_id));
     let proof = proof.ok_or_else(|| ApiError::missing("req_id not found"))?;
-    let shown = shown(&proof);
+    let shown = shown(&group, &proof);
     let responsed_producer = Some(shown.repononsed_producer.clone());
     Ok(Json(ChangeProof { resps: Some(proof.resps), responsed_producer, ..shown }))
 }

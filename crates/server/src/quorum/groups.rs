@@ -10,6 +10,7 @@ use quorate_client::answers::quorum::{
 use quorate_ledger::chain::group::{Encryption, GroupDescriptor};
 use quorate_ledger::chain::view::Protocol;
 use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance::Name;
 use quorate_node::govern::Governance;
 use quorate_node::groups::parallel::PruneError;
@@ -57,19 +58,22 @@ pub async fn create(
     let encryption = Encryption::from_name(&encryption)
         .ok_or_else(|| ApiError::invalid("encryption_type must be one of [public private]"))?;
     let format = genesis_format(&input, consensus)?;
+    let revision = genesis_revision(&input, consensus, format)?;
     let (group, proposal) = match founder(&input, consensus)? {
         Some(founder) => {
-            let founded = ctx.node.create_consortium(name, app_key, encryption, founder).await?;
+            let founded =
+                ctx.node.create_consortium(revision, name, app_key, encryption, founder).await?;
             (founded.0, Some(founded.1))
         }
         None => {
             let new = NewGroup { name, app_key, encryption, consensus, format };
-            (ctx.node.create_group(new).await?, None)
+            (ctx.node.create_group_at(new, revision).await?, None)
         }
     };
     let seed = ctx.node.seed(&group, with_url, pass.grant()).await?;
     let mut created =
         CreatedGroup { seed, group_id: group.id().to_string(), ..CreatedGroup::default() };
+    created.revision = (!consensus.is_service()).then_some(revision.0);
     if let Some(proposal) = proposal {
         created.anchor = govern::anchor(&group).await;
         created.proposed.proposal_id = Some(proposal.to_string());
@@ -113,6 +117,26 @@ fn genesis_format(input: &JsonInput, protocol: Protocol) -> Result<Option<Format
         _ => Err(ApiError::invalid(format!(
             "block_format must be from {oldest} to {newest}, not {number}"
         ))),
+    }
+}
+
+/// The revision of a new group with this format: the newest that it can have, unless the request names another.
+fn genesis_revision(
+    input: &JsonInput,
+    protocol: Protocol,
+    format: Option<Format>,
+) -> Result<Revision, ApiError> {
+    let has_revisions = format.is_some_and(Format::has_governance);
+    match super::consensus::revision(input)? {
+        None if has_revisions => Ok(Revision::NEWEST),
+        Some(_) if protocol.is_service() => {
+            Err(ApiError::invalid("a cft group has no revisions").hint("leave revision out"))
+        }
+        Some(asked) if asked > Revision::FIRST && !has_revisions => {
+            Err(ApiError::invalid(format!("revision {asked} needs block format 5"))
+                .hint("leave block_format or revision out"))
+        }
+        asked => Ok(asked.unwrap_or(Revision::FIRST)),
     }
 }
 

@@ -61,13 +61,11 @@ def head(ledger: Ledger, chain: Committees) -> Position | None:
     return at
 
 
-def _ask_value(ledger: Ledger, chain: Committees, map: str, key: bytes, floor: int, **options: str) -> Any:
+def _ask_value(ledger: Ledger, chain: Committees, map: str, key: bytes, **options: str) -> Any:
     """The node's answer with a proof; None if it says that its last block has no state root."""
-    # With this header an honest node that is behind waits until it has the block.
-    session = {"x-quorate-session": str(floor)} if floor else {}
     query: Query = {"map": map, "key": key, "prove": "true", "views": len(chain.views), **options}
     try:
-        return ledger.http.get(f"{ledger.path}/app/kv", query, session)
+        return ledger.read("app/kv", query)
     except NodeError as error:
         # 403: the token may not order the block of a linearizable read.
         if error.status != 409 and not (options and error.status == 403):
@@ -77,7 +75,7 @@ def _ask_value(ledger: Ledger, chain: Committees, map: str, key: bytes, floor: i
 
 def value(ledger: Ledger, chain: Committees, map: str, key: bytes, is_upgraded: Callable[[], object]) -> Value | None:
     began, floor = time.time_ns(), ledger.seen.block
-    answer = _ask_value(ledger, chain, map, key, floor)
+    answer = _ask_value(ledger, chain, map, key)
     if answer is None:
         chain.fetch()
         if is_upgraded():
@@ -85,7 +83,7 @@ def value(ledger: Ledger, chain: Committees, map: str, key: bytes, is_upgraded: 
         rooted = next((view for view in chain.views if has_state_root(view.format)), None)
         require(not rooted or floor <= rooted.parent[0], "the node withholds a proof that the group's blocks allow")
         # A new or just upgraded group has no block with a root yet. An older node orders one only for this read.
-        answer = _ask_value(ledger, chain, map, key, floor, consistency="linearizable") if rooted else None
+        answer = _ask_value(ledger, chain, map, key, consistency="linearizable") if rooted else None
         if answer is None:
             remedy = "write something to the group first" if rooted else UPGRADE
             ledger.unverifiable("the node has no block of format 4, so it proves no values", remedy)

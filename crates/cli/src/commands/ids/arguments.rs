@@ -27,7 +27,7 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
             | GroupCommand::Status { group, .. }
             | GroupCommand::Prune { group }
             | GroupCommand::Checkpoint { group, .. }
-            | GroupCommand::Upgrade { group, .. }
+            | GroupCommand::Upgrade(crate::args::UpgradeArgs { group, .. })
             | GroupCommand::Anchor { group }
             | GroupCommand::User(
                 UserCommand::Add(UserArgs { group, .. })

@@ -41,8 +41,11 @@ enum NotAdmitted<'a> {
     Late { group_id: &'a str, user_pubkey: &'a str, waits_for: String },
 }
 
-/// The error for a node that the group will not admit.
+/// The error for a node that the group will not admit, or that cannot execute its blocks.
 pub fn refusal(status: &GroupStatus) -> Option<CliError> {
+    if let Some(why) = &status.blocks()?.stopped {
+        return Some(CliError::failed(inline(why)).hint("the updated node goes on by itself"));
+    }
     let admission = status.blocks()?.admission.as_ref().filter(|admission| admission.failed)?;
     let group = &status.group_id;
     let hint = format!(

@@ -83,6 +83,12 @@ pub struct BlocksStatus {
     /// The protocol in force; null until the genesis is known.
     pub protocol: Option<String>,
     pub block_format: Option<u8>,
+    /// The revision by which nodes execute the blocks; null until the genesis is known. Absent before release 0.5.0.
+    #[serde(default)]
+    pub revision: Option<u8>,
+    /// Why the group has stopped on this node: it has a revision of a later release.
+    #[serde(default)]
+    pub stopped: Option<String>,
     /// How many leaders the view has had before the present one.
     pub regency: Option<u64>,
     /// The first block that this node has.

@@ -80,6 +80,9 @@ pub struct ChangeProof {
     /// Those that have not, if the change has failed and its owner has recorded them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missing_producer: Option<Vec<String>>,
+    /// In a failed change: the participants whose releases lack the revision that the group has or was to have.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub outdated_producer: Vec<String>,
     /// Only in the history, and for a failed change: the view chain has the trxs of the others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trx_id: Option<String>,

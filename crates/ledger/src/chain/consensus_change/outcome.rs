@@ -8,6 +8,7 @@ use quorate_crypto::member::MemberPublicKey;
 
 use crate::encoding::format::Format;
 use crate::encoding::proto::ChangeConsensusResult;
+use crate::encoding::revision::Revision;
 
 /// How a change ended, with the texts of the API.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -119,6 +120,19 @@ pub enum ChangeError {
         /// The format in force.
         format: Format,
     },
+    /// A participant does not know the revision that the group has, or is to have.
+    #[error("consensus change: {member} runs a release that does not know revision {revision}")]
+    Revision {
+        /// The participant's key text.
+        member: String,
+        /// The revision.
+        revision: Revision,
+    },
+    /// A change that is to raise the revision omits a producer of the view that it ends.
+    #[error(
+        "a change raises the revision only if it lists all present producers, and it omits {0}"
+    )]
+    Unlisted(MemberPublicKey),
     /// No joint key comes from the dealer logs.
     #[error(transparent)]
     Keygen(#[from] KeygenError),

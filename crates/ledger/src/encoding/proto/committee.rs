@@ -55,7 +55,8 @@ pub struct CommitteeItem {
     #[prost(string, tag = "4")]
     #[serde(skip_serializing_if = "String::is_empty")]
     pub member: String,
-    /// Weight of the member that it adds, from 1 to 16.
+    /// Weight of the member that it adds, from 1 to 16. With a key of the next view: the newest revision that the sender
+    /// knows, if the group has one. Release 0.4.0 ignores the field there, and sends 0.
     #[prost(uint32, tag = "5")]
     #[serde(skip_serializing_if = "is_zero_u32")]
     pub weight: u32,

@@ -13,7 +13,7 @@ use crate::chain::block::BlockSecret;
 use crate::chain::generation::{Generation, Generations, sealing_key};
 use crate::chain::map_write::Version;
 use crate::encoding::ids::{Address, BlockId, TrxId};
-use crate::governance::maps::USAGE;
+use crate::governance::maps::{REVISION, USAGE};
 use crate::mutants::{Mutant, mutated};
 use crate::state::entry::{Entry, GROUP, Kind, MAPS, MapCount, ShownEntry};
 use crate::state::hashes::key_hash;
@@ -70,7 +70,7 @@ impl<'a> Recorder<'a> {
     }
 
     /// A state of an earlier format with each value as an entry, and with the counts of its maps. It leaves out
-    /// [`GROUP`], which the block writes.
+    /// [`GROUP`], which the block writes, apart from the revision under which the block runs.
     #[must_use]
     pub fn convert(&self, state: &State) -> State {
         let mut converted = State::new();
@@ -90,6 +90,11 @@ impl<'a> Recorder<'a> {
             }
             let count = MapCount { count: state.len(map) as u64, forgotten: Version::NONE };
             add(MAPS, map.as_bytes(), count.encode().into());
+        }
+        if let Some(revision) = state.get(GROUP, REVISION) {
+            add(GROUP, REVISION, revision);
+            let count = MapCount { count: 1, forgotten: Version::NONE };
+            add(MAPS, GROUP.as_bytes(), count.encode().into());
         }
         converted
     }

@@ -11,7 +11,7 @@ use quorate_ledger::chain::group::GroupDescriptor;
 use quorate_ledger::chain::invitation::InvitationTicket;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::{BlockId, GroupId};
-use quorate_ledger::encoding::revision::Revision;
+use quorate_ledger::encoding::revision::{LaterRevision, Revision};
 use quorate_p2p::Network;
 use quorate_replica::blocks::OpenError as ReplicaError;
 use quorate_replica::blocks::api::{GroupConfig, GroupStatus};
@@ -62,6 +62,9 @@ pub enum GroupError {
         /// What is wrong.
         source: ReplicaError,
     },
+    /// Only a later release can open it.
+    #[error(transparent)]
+    Revision(LaterRevision),
     /// An error of the keystore.
     #[error(transparent)]
     Keystore(#[from] KeystoreError),
@@ -90,6 +93,8 @@ pub(crate) struct Opening {
     pub create: bool,
     /// The block format with which it does, if not the first one of the protocol.
     pub genesis_format: Option<Format>,
+    /// The revision with which it does, if that format has revisions.
+    pub genesis_revision: Revision,
     /// Whether the node takes the state from the producers instead of executing all blocks.
     pub from_checkpoint: bool,
     /// Size of all files of the group, in bytes, above which the node removes old blocks. 0: never.
@@ -163,14 +168,17 @@ impl Group {
             encrypt: opening.keys.encrypt.clone(),
             create: opening.create,
             genesis_format: opening.genesis_format,
-            genesis_revision: Revision::NEWEST,
+            genesis_revision: opening.genesis_revision,
             from_checkpoint: opening.from_checkpoint,
             anchor_head: with_history.map_or(BlockId(0), |anchor| anchor.head),
             snapshot_blocks: SNAPSHOT_BLOCKS,
         };
         let mut timer = Timer::start();
         let (mut driver, first) = GroupDriver::open(&mut timer.env, config, recovered, store)
-            .map_err(|source| GroupError::Replica { group, source })?;
+            .map_err(|source| match source {
+                ReplicaError::Revision(later) => GroupError::Revision(later),
+                source => GroupError::Replica { group, source },
+            })?;
         if let Some(states) = driver.journal().states() {
             opening.budget.reopen_on_loss(states, group);
         }

@@ -175,6 +175,9 @@ impl BlockWorker {
         if before.status.admission != status.admission {
             self.tell_admission(status.admission.as_ref());
         }
+        if let Some(why) = status.stopped().filter(|_| before.status.revision != status.revision) {
+            tracing::error!(group = %self.group, why, "the group has stopped; all others are served");
+        }
         if status.refused && !before.status.refused {
             tracing::warn!(group = %self.group, "{REFUSED}");
         }

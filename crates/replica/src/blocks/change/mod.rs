@@ -51,6 +51,9 @@
 //! * CHG-15: From format 5 on a participant takes part only in a request that its state allows, or that has enough
 //!   approvals in its pool. The signer of an approved request begins by itself. All drop a change that no block can
 //!   take any more.
+//! * CHG-16: The id of a response that names format 5 also tells which revisions its sender knows. The owner's result is
+//!   FAILED if a participant lacks the revision in force, or if the change would not raise the group to the revision
+//!   that its request names.
 
 pub mod limits;
 
@@ -63,6 +66,7 @@ pub mod motion;
 mod notes;
 mod owner;
 mod proof;
+mod revising;
 mod round;
 #[cfg(test)]
 mod tests;
@@ -82,7 +86,7 @@ use quorate_crypto::recipient::EncryptKey;
 use quorate_crypto::view::ViewKey;
 use quorate_ledger::chain::consensus_change::ChangeResult;
 use quorate_ledger::chain::group::GroupDescriptor;
-use quorate_ledger::chain::view::View;
+use quorate_ledger::chain::view::{Producer, View};
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::{GroupId, TrxId};
 use quorate_ledger::encoding::proto::{
@@ -114,6 +118,8 @@ pub struct ChangeContext<'a> {
     pub last_nonce: u64,
     /// Format of the blocks of the view in force.
     pub format: Format,
+    /// The producers of that view.
+    pub producers: &'a [Producer],
     /// The newest format that this node knows. Its responses name it.
     pub knows: Format,
     /// If this node has the history of all blocks up to its head: the last block that it leaves blank.

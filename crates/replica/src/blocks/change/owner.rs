@@ -21,7 +21,9 @@ use uuid::Uuid;
 use super::limits::{MAX_OWNER_UNSETTLED, MIN_EPOCH_TICK, MIN_TICK_COUNT, MIN_TICK_LENGTH};
 use super::notes::{self, NoteKind, Publication, RoundStart};
 use super::round::{Phase, Round, Verdict};
-use super::{Change, ChangeContext, ChangeOutput, ChangeStep, StepContext, answers, proof};
+use super::{
+    Change, ChangeContext, ChangeOutput, ChangeStep, StepContext, answers, proof, revising,
+};
 use crate::blocks::api::CommandError;
 use crate::executor::is_candidate;
 use crate::limits::NONCE_WINDOW;
@@ -70,6 +72,7 @@ impl Wish {
     pub(super) fn check(&self, ctx: &ChangeContext<'_>) -> Result<(), CommandError> {
         check_producers(ctx, &self.producers)?;
         check_limits(self)?;
+        revising::check_wish(ctx, self)?;
         check_contract(ctx, self.contract)
     }
 }
@@ -125,6 +128,8 @@ impl<G: KeyGeneration> Change<G> {
     ) -> Result<ChangeConsensusReq, CommandError> {
         // A participant that is behind does not know the format in force, and would name format 4.
         let in_force = Some(self.format_to_come(ctx)).filter(|format| format.proves_history());
+        // The words of a proposal call each request that names a revision an upgrade.
+        let revision = wish.contract.revision.filter(|it| *it > governance::revision(ctx.state));
         let params = ChangeParams {
             req_id,
             group: ctx.group,
@@ -134,7 +139,11 @@ impl<G: KeyGeneration> Change<G> {
             agreement_tick_count: wish.agreement_tick_count,
             start_from_epoch: wish.start_from_epoch,
             epoch_tick_ms: wish.trx_epoch_tick,
-            contract: Contract { format: wish.contract.format.or(in_force), ..wish.contract },
+            contract: Contract {
+                format: wish.contract.format.or(in_force),
+                revision,
+                ..wish.contract
+            },
         };
         let request = build_request(ctx.member, &params);
         proof::check_request(ctx, &request).map(|_| request).map_err(CommandError::Invalid)
@@ -158,6 +167,7 @@ impl<G: KeyGeneration> Change<G> {
         let newest = self.rounds.values_mut().next_back();
         let Some(verdict) = newest.and_then(Round::take_verdict) else { return };
         let ctx = ChangeContext { format: self.format_to_come(turn.ctx), ..*turn.ctx };
+        let ending = self.ending(turn.ctx);
         let Some(mut newest) = self.rounds.last_entry() else { return };
         let round = newest.get_mut();
         if !round.is_owner() || round.publication.is_some() {
@@ -166,7 +176,7 @@ impl<G: KeyGeneration> Change<G> {
         match verdict {
             Verdict::All(proofs) => {
                 let (request, checked) = (&round.request, &round.checked);
-                match proof::judge::<G>(&ctx, request, checked, &proofs) {
+                match proof::judge::<G>(&ctx, &ending, request, checked, &proofs) {
                     Ok(responses) => {
                         Self::decide(turn, round, ChangeResult::Success, responses);
                     }

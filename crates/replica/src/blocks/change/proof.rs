@@ -20,11 +20,13 @@ use quorate_ledger::encoding::ids::ViewNumber;
 use quorate_ledger::encoding::proto::{
     ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResultBundle, KeyMaterial,
 };
+use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance;
 use quorate_ledger::state::State;
 
 use super::limits::{MAX_REQUEST, MIN_EPOCH_TICK, MIN_TICK_COUNT, MIN_TICK_LENGTH};
 use super::owner::fresh_uuid;
+use super::revising::Ending;
 use super::{ChangeContext, StepContext};
 use crate::executor;
 
@@ -64,7 +66,7 @@ pub(super) fn respond(
     material: Option<(ViewPublicKey, Vec<u8>)>,
 ) -> ChangeConsensusResp {
     let claim = Contract::of(request).claim(turn.ctx.knows, turn.ctx.format);
-    let id = claim.response_id(fresh_uuid(turn.env));
+    let id = Revision::NEWEST.response_id(claim.response_id(fresh_uuid(turn.env)));
     let material =
         material.map(|(key, dealer_log)| KeyMaterial { view_key: key.0.to_vec(), dealer_log });
     consensus_change::build_response(turn.ctx.member, id, request, material)
@@ -119,6 +121,7 @@ fn read(
 /// and the responses that are valid in themselves.
 pub(super) fn judge<G: KeyGeneration>(
     ctx: &ChangeContext<'_>,
+    ending: &Ending,
     request: &ChangeConsensusReq,
     checked: &VerifiedRequest,
     proofs: &[Vec<u8>],
@@ -134,7 +137,7 @@ pub(super) fn judge<G: KeyGeneration>(
     if let Some(why) = wrong {
         return Err((why, responses));
     }
-    match makes_view::<G>(ctx, request, &responses) {
+    match makes_view::<G>(ctx, ending, request, &responses) {
         Ok(()) => Ok(responses),
         Err(why) => Err((why, responses)),
     }
@@ -143,6 +146,7 @@ pub(super) fn judge<G: KeyGeneration>(
 /// Derives the new view from the bundle as every node will do.
 fn makes_view<G: KeyGeneration>(
     ctx: &ChangeContext<'_>,
+    ending: &Ending,
     request: &ChangeConsensusReq,
     responses: &[ChangeConsensusResp],
 ) -> Result<(), String> {
@@ -153,6 +157,7 @@ fn makes_view<G: KeyGeneration>(
     let verified = consensus_change::verify_bundle(&bundle, &ctx.signer(request), ctx.group)
         .map_err(|error| error.to_string())?;
     verified.format(ctx.format).map_err(|error| error.to_string())?;
+    ending.revision_after(&bundle).map_err(|error| error.to_string())?;
     let context = verified.request.keygen_context();
     G::observe(&context, &verified.view_keys, &verified.dealer_logs)
         .map(|_| ())

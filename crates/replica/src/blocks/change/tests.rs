@@ -88,6 +88,23 @@ fn the_new_view_has_the_newest_format_that_all_participants_know() {
 }
 
 #[test]
+fn an_upgrade_fails_and_shows_who_lacks_the_revision() {
+    let revision = quorate_ledger::encoding::revision::Revision::NEWEST;
+    let mut world = World::<Hashed>::new(3, 3);
+    world.nodes[2].knows = Format::WITH_REFUSALS;
+    let contract =
+        Contract { format: Some(Format::NEWEST), revision: Some(revision), ..Contract::default() };
+    let producers = (0..3).map(|index| world.key(index)).collect();
+    let upgrade = Wish { contract, ..wish(producers, 500, TICK, COUNT) };
+    world.step(0, |change, env, ctx| ((), change.start(env, ctx, upgrade).expect("started").2));
+    world.run();
+    let [(_, bundle)] = &world.chain[..] else { panic!("not one result") };
+    assert_eq!(bundle.result(), ChangeConsensusResult::Fail);
+    assert_eq!(Vec::from_iter(bundle.lacking(revision)), [&world.key(2).to_string()]);
+    world.assert_clean();
+}
+
+#[test]
 fn a_change_can_choose_only_what_there_is() {
     let mut world = World::<Hashed>::new(1, 1);
     let mut error = |protocol, format| {
@@ -209,7 +226,9 @@ fn a_proof_that_makes_no_view_fails_the_change() {
     let checked = proof::check_request(&ctx, &request).expect("good");
     let good: Vec<Vec<u8>> =
         bundle.resps.iter().map(|response| proof::write(&request, response)).collect();
-    let judge = |proofs: &[Vec<u8>]| proof::judge::<Hashed>(&ctx, &request, &checked, proofs);
+    let ending = super::revising::Ending::of(&ctx);
+    let judge =
+        |proofs: &[Vec<u8>]| proof::judge::<Hashed>(&ctx, &ending, &request, &checked, proofs);
     let responses = judge(&good).expect("all good");
     assert_eq!(responses, bundle.resps);
 
@@ -266,7 +285,8 @@ fn responses_too_large_for_a_block_fail_the_change() {
         proof::write(&request, &response)
     };
     let proofs: Vec<Vec<u8>> = bundle.resps.iter().enumerate().map(long).collect();
-    let judged = proof::judge::<Hashed>(&ctx, &request, &checked, &proofs);
+    let ending = super::revising::Ending::of(&ctx);
+    let judged = proof::judge::<Hashed>(&ctx, &ending, &request, &checked, &proofs);
     let (why, responses) = judged.expect_err("refused");
     assert_eq!(why, "the responses are too large for a block");
     let failed = proof::bundle(ChangeResult::Failed, &request, responses);

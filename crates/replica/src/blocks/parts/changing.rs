@@ -72,6 +72,7 @@ fn change_context<'a>(
         state: &chain.state,
         last_nonce: executor::last_nonce(&chain.state),
         format: chain.view().format,
+        producers: &chain.view().producers,
         knows: Format::NEWEST,
         history: chain.edge.as_ref().map(Edge::blanked),
         time: chain.head.timestamp,

@@ -30,6 +30,8 @@ use quorate_ledger::chain::view::View;
 use quorate_ledger::chain::view_chain::Link;
 use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::{BlockId, Epoch, TrxId, ViewNumber};
+use quorate_ledger::encoding::revision::Revision;
+use quorate_ledger::governance;
 use quorate_ledger::governance::maps::{GENERATIONS, KEYS};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::proofs::link;
@@ -65,6 +67,8 @@ fn pending_note(bytes: Arc<[u8]>) -> Record {
 pub(crate) struct Chain {
     pub(crate) documents: Arc<GenesisDocuments>,
     pub(crate) state: State,
+    /// The revision that the state names. The replica looks at it before each input.
+    pub(crate) revision: Revision,
     /// All views in order. The last one is in force.
     pub(crate) views: Vec<Arc<View>>,
     pub(crate) head: Head,
@@ -151,6 +155,9 @@ impl Chain {
         if writes.iter().any(|(map, ..)| map == KEYS || map == GENERATIONS) {
             self.keys.follow(&self.state);
         }
+        if next_view.is_some() {
+            self.revision = governance::revision(&self.state);
+        }
         self.tree = tree;
         self.header = Some(header.clone());
         self.head = Head::after(header, hash, next_view.is_some());
@@ -204,6 +211,7 @@ impl Chain {
         self.views = views;
         self.backlog = Backlog::after(&state);
         self.keys.follow(&state);
+        self.revision = governance::revision(&state);
         self.state = state;
         self.tree = tree;
         self.header = Some(block.header.clone());

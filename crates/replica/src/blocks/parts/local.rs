@@ -13,6 +13,7 @@ use quorate_ledger::chain::trx::{self, TrxType};
 use quorate_ledger::chain::view::View;
 use quorate_ledger::encoding::ids::{BlockId, GroupId, TrxId};
 use quorate_ledger::encoding::proto::{ChangeConsensusResultBundle, Trx};
+use quorate_ledger::encoding::revision::LaterRevision;
 use quorate_ledger::governance::{self, Owners};
 use quorate_ledger::state::State;
 use quorate_ledger::state::write_log::WriteLog;
@@ -77,6 +78,11 @@ impl Local {
     /// The block that has removed a member, as far as this node's ledger goes.
     pub(crate) fn removal_of(&self, member: &MemberPublicKey) -> Option<BlockId> {
         governance::standing(self.state()?, &member.address())?.removed
+    }
+
+    /// Why this node executes no further block, if the group has left this release behind.
+    pub(crate) fn later_revision(&self) -> Option<LaterRevision> {
+        self.chain()?.revision.unknown()
     }
 
     /// KEY-2: the generation without which this node executes no further block.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quorate_ledger::chain::generation::Generation;
 use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::encoding::revision::LaterRevision;
 
 /// Keys and contents of the notes of one topic.
 pub(crate) type Notes = Vec<(Vec<u8>, Arc<[u8]>)>;
@@ -28,6 +29,9 @@ pub enum OpenError {
         /// The first generation that is lacking.
         generation: Generation,
     },
+    /// Only a later release can go on with the ledger. This one leaves its data as they are.
+    #[error(transparent)]
+    Revision(LaterRevision),
     /// Only the owner's node can create the group.
     #[error("only the owner's key can create the group")]
     NotOwner,

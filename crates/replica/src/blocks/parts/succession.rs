@@ -24,7 +24,7 @@ use super::local::Local;
 use super::{Out, nanoseconds};
 use crate::blocks::pool::Pool;
 use crate::executor::committee::Roster;
-use crate::executor::{Payload, read_payload};
+use crate::executor::{Payload, read_payload, revising};
 
 /// First part of the name of a secret that holds a key of a view that has not begun; its number follows.
 const NEXT_SECRET: &str = "next-view-";
@@ -117,8 +117,8 @@ impl Succession {
         if roster.silent().any(|member| member == me) {
             let next = view.number.next();
             let key = self.next_key(env, next, out).public();
-            let item =
-                CommitteeItem { view_key: key.0.to_vec(), ..item(view, CommitteeAction::Key) };
+            let (view_key, weight) = (key.0.to_vec(), revising::said_with_key(&chain.state));
+            let item = CommitteeItem { view_key, weight, ..item(view, CommitteeAction::Key) };
             return self.unless_waiting(local, pool, chain, item);
         }
         let place = view.index_of(&me)?;

@@ -92,6 +92,7 @@ impl<C: Core> Replica<C> {
         let Some(chain) = self.local.chain() else { return false };
         self.local.ledger.missing_ids().is_none()
             && chain.keys.lacks().is_none()
+            && chain.revision.unknown().is_none()
             && (chain.origin.is_none() || chain.edge.is_some())
             && !chain.is_being_taken_over()
             && self.changing.motion().is_none()

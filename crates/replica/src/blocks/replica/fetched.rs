@@ -114,6 +114,9 @@ impl<C: Core> Replica<C> {
         }
         let (mut applied, mut wrong, mut ahead) = (0, false, false);
         for block in blocks {
+            if self.local.later_revision().is_some() {
+                break;
+            }
             match self.take_block(env, journal, block, out) {
                 BlockVerdict::Applied => {
                     applied += 1;

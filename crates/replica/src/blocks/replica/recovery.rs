@@ -263,6 +263,7 @@ impl<C: Core> Replica<C> {
                 last_certificate,
             )?,
         };
+        ledger.chain().map_or(Ok(()), Chain::require_known_revision)?;
         if let Some(snapshot) = due {
             out.record(snapshot);
         }

@@ -30,6 +30,12 @@ impl<C: Core> Replica<C> {
         self.local.now = env.now;
         self.fill_history(env, journal, &mut out);
         for input in inputs {
+            if let Some(later) = self.local.later_revision() {
+                if let Input::Command(ticket, _) = input {
+                    out.output(Output::Reply(ticket, Err(later.into())));
+                }
+                continue;
+            }
             match input {
                 Input::Inbound(peer, inbound) => {
                     self.inbound(env, journal, &peer, inbound, &mut out);
@@ -216,6 +222,9 @@ impl<C: Core> Replica<C> {
         journal: &J,
         out: &mut Out,
     ) {
+        if self.local.later_revision().is_some() {
+            return;
+        }
         // Without the genesis documents no phase has anything to do.
         self.fetching.sync.fetch_genesis(env.now, out);
         // All later phases must see the head and the epoch that the inputs and timers have led to.
@@ -357,6 +366,9 @@ impl<C: Core> Replica<C> {
     /// When the replica needs the next turn, even if no input arrives.
     #[must_use]
     pub fn wake(&self) -> Option<Time> {
+        if self.local.later_revision().is_some() {
+            return None;
+        }
         earliest([
             self.changing.wake(&self.context()),
             self.succession.wake(),

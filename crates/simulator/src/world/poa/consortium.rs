@@ -7,10 +7,12 @@
 //! | module | job |
 //! |---|---|
 //! | `operators` | the people who propose and vote, and the clients that write |
+//! | `revising` | owners that raise the group's revision |
 //! | `schemes` | what a faulty owner tries |
 //! | `trading` | members that trade and cheat under rules |
 
 mod operators;
+mod revising;
 mod schemes;
 mod trading;
 
@@ -266,6 +268,7 @@ impl<C: ObservedCore> PoaWorld<C> {
     fn govern_under_faults(&mut self) -> Option<u64> {
         self.begin_faults();
         self.plan_goals();
+        self.plan_upgrade();
         self.run_until(self.now + self.plan.faulty_ms * MS, |_| false);
         self.violation.is_none().then_some(())?;
         self.heal();
@@ -283,6 +286,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             self.close_trade();
         }
         self.check_outsiders();
+        self.check_revision();
         self.violation.is_none().then_some(recovery_ms)
     }
 

@@ -7,7 +7,6 @@ use quorate_consensus::core::Env;
 use quorate_ledger::chain::trx::TrxType;
 use quorate_ledger::chain::view::View;
 use quorate_ledger::encoding::ids::{BlockId, GroupId};
-use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance::audience::{Audience, Credential};
 use quorate_replica::api::{Address, Ticket};
 use quorate_replica::blocks::api::{Command, GroupConfig, Input, Output, Reply};
@@ -158,7 +157,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 .audit
                 .map(|audit| audit.founded)
                 .or(self.plan.format.filter(|_| self.plan.consortium)),
-            genesis_revision: Revision::NEWEST,
+            genesis_revision: self.plan.revision,
             from_checkpoint: self.plan.late && place.node >= self.plan.founders(),
             anchor_head: BlockId(0),
             snapshot_blocks: if self.plan.late { LATE_SNAPSHOT_BLOCKS } else { SNAPSHOT_BLOCKS },

@@ -273,6 +273,7 @@ impl ModelSetup {
             state: ledger,
             last_nonce: nonce,
             format: Format::FIRST,
+            producers: &[],
             knows: Format::NEWEST,
             history: None,
             time: 0,

@@ -124,8 +124,9 @@ macro_rules! context {
             state: &$node.state,
             last_nonce: $node.last_nonce,
             format: Format::FIRST,
+            producers: &[],
             knows: $node.knows,
-            history: None,
+            history: Some(0),
             time: 0,
             pooled: &[],
         }

@@ -35,6 +35,7 @@ impl Chain {
         let head = genesis_head(&view, genesis.timestamp);
         let mut chain = Self {
             state: executor::genesis_state(&documents),
+            revision: documents.bundle.asked_revision(),
             documents: Arc::new(documents),
             views: vec![Arc::new(view)],
             head,
@@ -114,6 +115,11 @@ impl Chain {
         Ok(())
     }
 
+    /// Refuses a ledger whose next block only a later release can execute.
+    pub(crate) fn require_known_revision(&self) -> Result<(), OpenError> {
+        self.revision.unknown().map_or(Ok(()), |later| Err(OpenError::Revision(later)))
+    }
+
     /// Executes a block of this member's ledger again.
     fn redo<G: KeyGeneration>(
         &self,
@@ -124,6 +130,7 @@ impl Chain {
         if block.header.previous != self.head.hash || id != self.head.id.next() {
             return Err(damaged(format!("block {id} does not follow the one before it")));
         }
+        self.require_known_revision()?;
         if let Some(generation) = self.keys.lacks() {
             return Err(OpenError::NoKey { block: id, generation });
         }

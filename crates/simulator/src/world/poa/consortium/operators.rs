@@ -54,6 +54,8 @@ pub(super) enum Goal {
     Protocol,
     /// Only partners order.
     Producers,
+    /// The group has the newest revision.
+    Revision,
     /// The default quota is [`QUOTA`].
     Quota,
     /// One more setting, which shows that the owners can still act.
@@ -151,6 +153,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 self.last_view().is_some_and(|view| !view.protocol.elects_committees())
             }
             Goal::Producers => self.needs_repair().is_none(),
+            Goal::Revision => self.has_newest_revision(),
             Goal::Quota => governance::quota(state, &[0; 20]) == Some(QUOTA),
             Goal::Setting => state.get(governance::maps::APP, b"last").is_some(),
             Goal::Rule(place) => {
@@ -231,7 +234,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             *stance == Stance::Wanted(goal)
                 && consortium.model.motions.get(id).is_none_or(|it| !it.has_ended)
         };
-        let is_slow = matches!(goal, Goal::Producers | Goal::Protocol)
+        let is_slow = matches!(goal, Goal::Producers | Goal::Protocol | Goal::Revision)
             || consortium.stances.iter().any(waits);
         let pause = if is_slow && !self.faulty { PATIENCE_MS } else { HASTE_MS };
         consortium.tried.get(&goal).is_none_or(|at| at + pause * MS <= self.now)
@@ -268,6 +271,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 payload: self.setting(&self.nodes[node].member, "last"),
             },
             Goal::Protocol | Goal::Producers => Intent::Change(self.wish(goal)),
+            Goal::Revision => Intent::Change(self.upgrade(self.wish(goal))),
             Goal::Rule(place) => {
                 let (coverage, rule) = self.trading().model.parties.rules().swap_remove(place);
                 Intent::Rule { map: coverage.map, prefix: coverage.prefix, expression: Some(rule) }

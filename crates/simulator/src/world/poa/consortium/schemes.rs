@@ -20,6 +20,7 @@ use quorate_ledger::encoding::ids::TrxId;
 use quorate_ledger::encoding::proto::{
     KeyMaterial, ParallelAction, ParallelItem, Trx, TrxType, WritersItem,
 };
+use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance::keys::next_key;
 use quorate_ledger::governance::{
     self, Act, Draft, Join, Message, Owners, Proposal, Verdict, Vote,
@@ -254,7 +255,8 @@ impl<C: ObservedCore> PoaWorld<C> {
         let (state, founder) = (self.last_state(), &self.play.groups[GROUP].descriptor.owner);
         let authority = Authority { state, founder, last_nonce: last_nonce(state) };
         let mut uuid = || TrxId::from_random(rng.random()).0;
-        let (req_id, resp_id) = (uuid(), view.format.response_id(uuid()));
+        let (req_id, resp_id) =
+            (uuid(), Revision::NEWEST.response_id(view.format.response_id(uuid())));
         let params = ChangeParams {
             req_id,
             group: view.group,

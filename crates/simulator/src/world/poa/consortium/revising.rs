@@ -1,0 +1,47 @@
+//! Owners that raise their group's revision under the faults.
+
+use quorate_ledger::encoding::revision::Revision;
+use quorate_ledger::governance;
+use quorate_replica::blocks::change::Wish;
+use rand::RngExt as _;
+
+use super::{GROUP, Goal, PoaWorld};
+use crate::traitor::ObservedCore;
+use crate::world::MS;
+
+impl<C: ObservedCore> PoaWorld<C> {
+    fn revision(&self) -> Revision {
+        governance::revision(self.play.groups[GROUP].checks.states.state())
+    }
+
+    pub(super) fn has_newest_revision(&self) -> bool {
+        self.revision() == Revision::NEWEST
+    }
+
+    /// Chooses when the owners begin to want the upgrade, if the plan has one.
+    pub(super) fn plan_upgrade(&mut self) {
+        if self.plan.raises_revision {
+            let from = self.now + self.clients.random_range(0..self.plan.faulty_ms.max(1) * MS);
+            self.consortium_mut().goals.push((from, Goal::Revision));
+        }
+    }
+
+    /// Makes a wish the one of `quorate group upgrade`, which lists the present producers.
+    pub(super) fn upgrade(&self, mut wish: Wish) -> Wish {
+        let producers = self.last_view().into_iter().flat_map(|view| &view.producers);
+        wish.producers = producers.map(|producer| producer.member).collect();
+        wish.contract.revision = Some(Revision::NEWEST);
+        wish
+    }
+
+    /// The group ends with the revision that its owners have wanted, whichever other changes they have made.
+    pub(super) fn check_revision(&mut self) {
+        let (found, raises) = (self.revision(), self.plan.raises_revision);
+        let wanted = if raises { Revision::NEWEST } else { self.plan.revision };
+        if found != wanted {
+            self.fail("owners_decide", format!("the group has revision {found}, not {wanted}"));
+        } else if raises {
+            self.counts.add("revision_raised");
+        }
+    }
+}

@@ -1,0 +1,213 @@
+"""Do the clients of release 0.4.0 still read, write, follow and verify groups of the newest revision?
+
+  revised.py check NEW CLIENTS [OLD]     exit 1 and say what does not work
+
+CLIENTS has the sources of that release's clients for Python and TypeScript; `make test-compat` makes it. With OLD, its
+program, the command line takes part too, and so do its nodes. All nodes listen on 127.0.0.1 alone.
+
+A feature that needs a revision adds a function to STEPS. After each step every client does everything again, from the
+anchor of the group's first day.
+"""
+
+import json
+import os
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from common import Node, quorate, until
+from harness.api import PATIENCE
+from mixed import agreed, connect, everywhere, found_consortium, post
+
+NEWEST = 1
+MAP = "orders"
+APPLICATIONS = Path(__file__).resolve().parent / "old_clients"
+
+
+@dataclass
+class Story:
+    group: str
+    trusted: str
+    """The anchor or seed that the applications were given on the first day."""
+    partners: list[Node]
+    """The applications use the first one's node."""
+    spare: list[Node]
+    """Nodes that are not in the group, for steps that need one."""
+    written: list[str] = field(default_factory=list)
+
+    def agree(self, *command: str) -> Any:
+        """The first partner proposes, and a majority approves; what the command prints."""
+        return agreed(self.partners, self.group, *command)
+
+    def invite(self, name: str) -> None:
+        node = self.spare.pop()
+        node.run(
+            "group",
+            "join",
+            self.agree("group", "invite", self.group, "--name", name, "--role", "partner")["invitation"],
+        )
+        self.partners.append(node)
+
+
+def a_partner_joins_and_is_elected(story: Story) -> None:
+    story.invite("Firm B")
+
+
+def the_partners_set_a_rule(story: Story) -> None:
+    story.agree("kv", "rules", "set", MAP, "old == null", "--group", story.group)
+
+
+STEPS: list[Callable[[Story], None]] = [a_partner_joins_and_is_elected, the_partners_set_a_rule]
+SPARE_NODES = 1
+"""As many as the steps take from `Story.spare`."""
+
+
+@dataclass
+class OldClients:
+    folder: Path
+    program: str | None
+
+    def use(self, story: Story) -> None:
+        """Each client writes a key, and must then report all that has been written, and the group's members."""
+        node, path = story.partners[0], f"/api/v1/group/{story.group}"
+        assert status(node, story.group)["revision"] == NEWEST
+        members = sorted(member["key"] for member in node.get(f"{path}/members")["members"] if member["name"])
+        owners = sorted(owner["key"] for owner in node.get(f"{path}/owners")["owners"])
+        for client in (self._python, self._typescript, *([self._commands] if self.program else [])):
+            story.written.append(key := f"{len(story.written):04}")
+            wanted = {"value": key, "history": [key], "entries": story.written, "followed": story.written}
+            wanted |= {"members": members, "owners": owners}
+            found = client(story, key)
+            assert found == wanted, f"{client.__name__} reports {found}, and not {wanted}"
+
+    def _python(self, story: Story, key: str) -> Any:
+        source = self.folder / "clients/python/src"
+        assert (source / "quorate").is_dir(), f"without {source} the present client would run"
+        return _report([sys.executable, APPLICATIONS / "application.py"], story, key, PYTHONPATH=str(source))
+
+    def _typescript(self, story: Story, key: str) -> Any:
+        return _report(["node", APPLICATIONS / "application.mjs", (self.folder / "index.mjs").as_uri()], story, key)
+
+    def _commands(self, story: Story, key: str) -> Any:
+        def lines(*words: str) -> list[Any]:
+            said = quorate(str(self.program), "--output", "json", "--api", story.partners[0].url, *words)
+            return [json.loads(line) for line in said.splitlines()]
+
+        group, is_seed = story.group, story.trusted.startswith("rum:")
+        anchor = lines("group", "anchor", group)[0]["anchor"] if is_seed else story.trusted
+        verified = ("--group", group, "--anchor", anchor)
+        lines("kv", "put", MAP, key, key, "--group", group)
+        lines("proposal", "list", group, "--all")
+        lines("group", "status", group, "--check")
+        with tempfile.TemporaryDirectory() as scratch:
+            lines("kv", "get", MAP, key, *verified, "--prove", f"{scratch}/proof")
+            lines("verify", "value", f"{scratch}/proof", "--anchor", anchor)
+        trust = ("--seed" if is_seed else "--anchor", story.trusted)
+        followed = lines("stream", group, "--from", "genesis", "--once", "--map", MAP, *trust)
+        return {
+            "value": lines("kv", "get", MAP, key, *verified)[0]["value"],
+            "history": [change["value"] for change in lines("kv", "history", MAP, key, *verified)[0]["changes"]],
+            "entries": [entry["key"] for entry in lines("kv", "list", MAP, *verified)[0]["entries"]],
+            "followed": [event["data"]["key"] for event in followed],
+            "members": sorted(one["key"] for one in lines("group", "members", group)[0]["members"] if one["name"]),
+            "owners": sorted(one["key"] for one in lines("group", "owners", "show", group)[0]["owners"]),
+        }
+
+
+def _report(command: list[Any], story: Story, key: str, **variables: str) -> Any:
+    command = [*command, story.partners[0].url, story.trusted, MAP, key]
+    run = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, env=os.environ | variables)
+    assert run.returncode == 0, run.stderr
+    return json.loads(run.stdout)
+
+
+def status(node: Node, group: str) -> Any:
+    return node.get(f"/api/v1/group/{group}/status")
+
+
+def a_new_consortium(clients: OldClients, founder: Node, spare: list[Node]) -> None:
+    made = founder.run("group", "create", "--name", "trade", "--consortium", "--as", "Firm A")
+    story = Story(made["group_id"], made["anchor"], [founder], spare)
+    for step in STEPS:
+        step(story)
+        clients.use(story)
+        print(f"the old clients work after: {step.__name__}", flush=True)
+
+
+def an_upgraded_group(clients: OldClients, owner: Node) -> None:
+    """The row of the revision is a write of the last block of format 4."""
+    made = owner.run("group", "create", "--name", "older", "--consensus", "bft", "--block-format", "4")
+    story = Story(made["group_id"], made["seed"], [owner], [], ["0000"])
+    owner.run("kv", "put", MAP, "0000", "before", "--group", story.group)
+    assert owner.run("group", "upgrade", story.group)["revision"] == NEWEST
+    clients.use(story)
+    print("the old clients follow a group through its upgrade from format 4", flush=True)
+
+
+def an_old_producer_prevents_the_upgrade(new: Node, old: Node) -> None:
+    nodes = [new, old]
+    group = found_consortium(nodes)
+
+    def upgrade() -> Any:
+        """The result of the change that both partners approve."""
+        path = f"/api/v1/group/{group}/consensus/proof/history"
+        before = len(new.get(path)["proofs"])
+        agreed(nodes, group, "group", "upgrade", group)
+        return until(lambda: new.get(path)["proofs"][before:])[0]
+
+    view = status(new, group)["view"]
+    failed = upgrade()
+    assert (failed["result"], failed["outdated_producer"]) == (
+        "FAILED",
+        [old.get(f"/api/v1/group/{group}")["user_pubkey"]],
+    )
+    assert 'the node of "Firm B" needs an update' in new.client.text("consensus", "show", group)
+    everywhere(nodes, group, [post(node, group, "after the failure") for node in nodes])
+    assert [status(node, group)["view"] for node in nodes] == [view, view] and status(new, group)["revision"] == 0
+
+    old.restart(new.binary)
+    assert upgrade()["result"] == "SUCCESS"
+    until(lambda: all(status(node, group)["revision"] == NEWEST for node in nodes))
+    everywhere(nodes, group, [post(node, group, "after the upgrade") for node in nodes])
+    print("an upgrade fails and changes nothing while a producer is old, and succeeds after its update", flush=True)
+
+
+def an_old_reader_stops_until_its_update(new: Node, old: Node) -> None:
+    made = new.run("group", "create", "--name", "read", "--consensus", "bft", "--revision", "0")
+    group = made["group_id"]
+    old.run("group", "join", made["seed"])
+    everywhere([new, old], group, [post(old, group, "before")])
+    head = status(old, group)["head"]
+    new.run("group", "upgrade", group)
+    later = post(new, group, "after")
+    everywhere([new], group, [later])
+    until(lambda: status(old, group)["health"]["state"] != "ok")
+    assert status(old, group)["head"] == head
+    old.restart(new.binary)
+    everywhere([old], group, [later])
+    print("an old node that only reads stops before the upgrade's block, and goes on after its update", flush=True)
+
+
+def main(new: str, clients: str, old: str | None = None) -> None:
+    old_clients = OldClients(Path(clients), old)
+    with tempfile.TemporaryDirectory() as scratch, ExitStack() as running:
+
+        def start(program: str) -> Node:
+            return running.enter_context(Node(program, tempfile.mkdtemp(dir=scratch) + "/data"))
+
+        founder, *spare = (start(new) for _ in range(1 + SPARE_NODES))
+        connect(founder, *spare)
+        a_new_consortium(old_clients, founder, spare)
+        an_upgraded_group(old_clients, founder)
+        for story in (an_old_producer_prevents_the_upgrade, an_old_reader_stops_until_its_update) if old else ():
+            connect(founder, other := start(str(old)))
+            story(founder, other)
+
+
+if __name__ == "__main__":
+    main(*map(os.path.abspath, sys.argv[2:]))
