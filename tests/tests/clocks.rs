@@ -13,7 +13,7 @@ fn set_clock(dir: &Path, name: &str, ahead: i64) {
 }
 
 /// Starts nodes with clocks that are so many seconds ahead. The first one is a bootstrap node.
-async fn start(clocks: &[(&str, i64)]) -> Net {
+pub async fn start(clocks: &[(&str, i64)]) -> Net {
     let mut cluster = network();
     let dir = cluster.dir().to_owned();
     let (source, library) = (dir.join("shift.c"), dir.join("shift.so"));

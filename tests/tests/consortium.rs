@@ -14,4 +14,5 @@ mod offline;
 mod outsiders;
 mod revisions;
 mod rules;
+mod time;
 mod writes;

@@ -6,12 +6,12 @@ import unittest
 from unittest import mock
 
 import quorate
-from quorate._options import demanding, trust_in
+from quorate._options import demanding
 from quorate.verify import basis
 from quorate.verify._legacy import g2
 from quorate.verify._legacy.blake3 import blake3
 from quorate.verify.hashes import Frontier, merkle_root
-from quorate.verify.proof import KIND, read_proof
+from quorate.verify.proof import KIND
 from vectors_test import vectors
 
 RESTS_ON = {
@@ -45,8 +45,8 @@ def facts_of(case):
     trusted, options = (case["seed"], {"anchor": case["anchor"]}) if case["seed"] else (case["anchor"], {})
     options["allow_takeover"] = case["allow_takeover"]
     if "nonce" in case:
-        trust = demanding(trust_in(trusted, options.pop("anchor", None)), **options)
-        return {"time": str(read_proof(case["file"], trust, bytes.fromhex(case["nonce"])).basis.fresh_at_ns)}
+        proved = quorate.check_proof(case["file"], trusted, nonce=case["nonce"], max_age=0, **options)
+        return {"time": str(proved.basis.fresh_at_ns)}
     with mock.patch("time.time_ns", return_value=int(case.get("now", 0))):
         proved = quorate.check_proof(case["file"], trusted, max_age=case.get("max_age"), **options)
     found, receipt = proved.basis, proved.receipt
@@ -93,6 +93,19 @@ def expected(facts):
 
 
 class ProofVectors(unittest.TestCase):
+    def test_a_time_in_the_future_shows_no_age(self):
+        case = next(one for one in vectors("proofs-5")["cases"] if one["name"] == "a block of the highest age")
+
+        def check(ahead, **demands):
+            with mock.patch("time.time_ns", return_value=int(case["facts"]["time"]) - ahead * 10**9):
+                return quorate.check_proof(case["file"], case["anchor"], **demands).basis.warnings
+
+        self.assertNotIn(basis.FUTURE, check(60, max_age=1))
+        self.assertIn(basis.FUTURE, check(61))
+        self.assertRaisesRegex(quorate.StaleAnswer, "ahead", check, 61, max_age=10**9)
+        self.assertRaises(quorate.StaleAnswer, check, 5, max_age=0)
+        self.assertRaises(quorate.InvalidInput, check, 0, nonce="")
+
     def test_proofs(self):
         for case in vectors("proofs-5")["cases"]:
             with self.subTest(case["name"]):

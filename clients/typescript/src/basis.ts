@@ -2,6 +2,7 @@
 import type { Anchor } from "#verify/anchor";
 import type { Header } from "#verify/block";
 import { readPolicy } from "#verify/note";
+import { nowNs, type MaxAge } from "#verify/recent";
 import { readTrust, warningsOf, type Standing, type Trust } from "#verify/trust";
 
 import { understanding } from "./answer.js";
@@ -49,9 +50,9 @@ export const verified = (header: Header, at: Position, basis: Basis): Verified =
   time: dateOf(header.timestamp),
 });
 
-/** The earliest time that an answer may have now, in nanoseconds since 1970. */
-export const earliest = (maxAge: number | undefined): bigint | undefined =>
-  maxAge === undefined ? undefined : BigInt(Math.ceil(Math.max(0, Date.now() - 1000 * maxAge))) * 1_000_000n;
+/** The demand for an answer that is asked for now. */
+export const ageFromNow = (seconds: number | undefined): MaxAge | undefined =>
+  seconds === undefined ? undefined : { seconds, now: nowNs() };
 
 /** Reads a seed or an anchor, and the options that say what else a check demands. */
 export function givenTrust(text: string | undefined, options: TrustOptions): Trust {

@@ -2,11 +2,12 @@
 import type { Anchor } from "#verify/anchor";
 import { toHex } from "#verify/bytes";
 import { isEncrypted } from "#verify/sealed";
+import { isRecent } from "#verify/recent";
 import type { Seed } from "#verify/seed";
 import type { Trust } from "#verify/trust";
 
 import { Answer, ensure } from "./answer.js";
-import { earliest } from "./basis.js";
+import { ageFromNow } from "./basis.js";
 import { except, Shared, type Call } from "./call.js";
 import { InvalidInput, MissingHistory, NodeError, StaleAnswer, Unreachable, Unverifiable } from "./errors.js";
 import { MAX_ANSWER, type Headers, type Http, type Query } from "./http.js";
@@ -167,8 +168,10 @@ export abstract class Ledger {
 
   /** Throws unless an answer of this time is as recent as the application demands. */
   requireRecent(time: Date | null): void {
-    if (BigInt(Number(time)) * 1_000_000n >= (earliest(this.options.maxAge) ?? 0n)) return;
-    throw new StaleAnswer("the answer is older than maxAge, and only block format 5 proves that no later one exists");
+    if (isRecent(BigInt(Number(time)) * 1_000_000n, ageFromNow(this.options.maxAge))) return;
+    throw new StaleAnswer(
+      "the answer may be older than maxAge, and only block format 5 proves that no later one exists",
+    );
   }
 
   /** The newest verified block. */

@@ -1,18 +1,20 @@
 /** Checks a proof file without a node. */
-import { toHex } from "#verify/bytes";
+import { fromHex, toHex } from "#verify/bytes";
 import { POST } from "#verify/content";
 import { ONE_NODE, prove, proveInService } from "#verify/file";
 import { isObject, readJson } from "#verify/json";
 import type { History } from "#verify/past";
+import { warningsOfTime } from "#verify/recent";
 import { isServiceReceipt } from "#verify/service";
 import { standingAt, type Trust } from "#verify/trust";
 import { versionText } from "#verify/version";
 import { isServiceWrite } from "#verify/write";
 
 import { ensure, verifying } from "./answer.js";
-import { basisOf, dateOf, earliest, givenTrust, verified } from "./basis.js";
+import { ageFromNow, basisOf, dateOf, givenTrust, verified } from "./basis.js";
 import { postOf, receiptOf } from "./blocks.js";
 import { checkArguments } from "./checked.js";
+import { InvalidInput } from "./errors.js";
 import { placed, textOf } from "./position.js";
 import { changeIn, keyValueOf } from "./records.js";
 import { versionOf } from "./service.js";
@@ -25,6 +27,12 @@ const historyIn = ({ map, key, latest, next }: History): ProvedHistory => ({
   ...{ map, key, isLatest: latest },
   earlier: next.block > 0 || next.place > 0 ? versionText(next) : null,
 });
+
+function nonceOf(text: string | undefined): Uint8Array | undefined {
+  if (text === undefined) return undefined;
+  if (/^[0-9a-f]{64}$/i.test(text)) return fromHex(text.toLowerCase(), "the nonce");
+  throw new InvalidInput("the nonce is not 64 hexadecimal digits", "pass 32 random bytes in hexadecimal");
+}
 
 function ofService(proof: Json, trust: Trust, groupId: string): Proved {
   const { transaction, node, stamp, write, leaf } = verifying(() => proveInService(proof, trust));
@@ -61,7 +69,8 @@ function ofService(proof: Json, trust: Trust, groupId: string): Proved {
 export function checkProof(file: object | string, seedOrAnchor: string, options: CheckOptions = {}): Proved {
   checkArguments(CHECK_PROOF, [file, seedOrAnchor, options]);
   const given = givenTrust(seedOrAnchor, options);
-  const trust = { ...given, certificate: options.serviceCertificate, notBefore: earliest(options.maxAge) };
+  const demands = { maxAge: ageFromNow(options.maxAge), nonce: nonceOf(options.nonce) };
+  const trust = { ...given, certificate: options.serviceCertificate, ...demands };
   const proof = typeof file === "string" || file instanceof Uint8Array ? verifying(() => readJson(file)) : file;
   ensure(isObject(proof), "the file is not one JSON object");
   const groupId = trust.seed?.genesis.group ?? trust.anchor?.group ?? "";
@@ -72,6 +81,7 @@ export function checkProof(file: object | string, seedOrAnchor: string, options:
   const [block, blockHash] = [Number(header.id), toHex(header.hash)];
   const at = { view: Number(header.view), block, hash: blockHash, anchor: anchor ?? trust.anchor };
   const found = verified(header, at, basisOf(proven.standing, trust.anchor));
+  found.basis.warnings.push(...warningsOfTime(proven.standing.freshAt ?? header.timestamp));
   const common = { ...placed(at), time: found.time, basis: found.basis };
   const writes = claim.kind === "history" ? claim.writes : claim.kind === "write" ? [claim] : [];
   const facts = "entries" in claim ? claim.entries.map(keyValueOf) : [];

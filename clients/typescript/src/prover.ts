@@ -5,11 +5,12 @@ import { same, toHex } from "#verify/bytes";
 import { certifies, withinView, type Certificate } from "#verify/certificate";
 import { frontierAfter, rootOfFrontier, ZEROS } from "#verify/hash";
 import { checkProof, type Proven } from "#verify/proof";
+import { isRecent } from "#verify/recent";
 import { anchorAt, checkBeside, count, standingAt, weaken, type Standing, type Trust } from "#verify/trust";
 import type { View } from "#verify/view";
 
 import { ensure, verifying, type Answer } from "./answer.js";
-import { basisOf, earliest, verified, type Verified } from "./basis.js";
+import { ageFromNow, basisOf, verified, type Verified } from "./basis.js";
 import type { Call } from "./call.js";
 import { MissingHistory, NodeError, StaleAnswer, VerificationFailed } from "./errors.js";
 import type { Query } from "./http.js";
@@ -226,10 +227,10 @@ export class Prover {
 
   /** A proof about the latest block. It is not before `floor`, and as recent as the application demands. */
   async latest(call: Call, claim: Query, floor: number): Promise<Proved> {
-    const notBefore = earliest(this.maxAge);
+    const maxAge = ageFromNow(this.maxAge);
     // With an age of 0 no clock has a say.
     let proved = this.maxAge === 0 ? undefined : await this.ask(call, claim);
-    if (!proved || proved.block.timestamp < (notBefore ?? 0n))
+    if (!proved || !isRecent(proved.block.timestamp, maxAge))
       proved = await this.ask(call, claim, await randomBytes(32));
     return notBelow(proved, floor);
   }

@@ -18,7 +18,7 @@ export interface ClientOptions {
 export interface TrustOptions {
   /** An anchor beside the seed. */
   anchor?: string | undefined;
-  /** Seconds. `get`, `entries`, `history` and `head` accept no older answer. */
+  /** Seconds. `get`, `entries`, `history` and `head` accept no older answer. With 0 no clock has a say. */
   maxAge?: number | undefined;
   /** Accepts a view that its owners have ended without all of its producers. They and one producer can then forge. */
   allowTakeover?: boolean | undefined;
@@ -29,6 +29,8 @@ export interface TrustOptions {
 }
 
 export interface CheckOptions extends TrustOptions {
+  /** 64 hexadecimal digits that you have drawn. The producers must have signed for them that the block was their last. */
+  nonce?: string;
   /** A certificate in PEM to trust for a `cft` group. */
   serviceCertificate?: string;
 }

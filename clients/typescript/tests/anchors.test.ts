@@ -64,6 +64,7 @@ test("an auditor with an anchor and a read token checks everything, and cannot w
   );
   equal(checkProof(await group.exportProof({ map: "secret" }), anchor).wholeMap, "secret");
   throws(() => checkProof(file, anchor, { maxAge: 0 }), StaleAnswer);
+  throws(() => checkProof(file, anchor, { nonce: "0".repeat(64) }), /VerificationFailed.*"heads"/);
   const stranger = await anchorOf(await node.createGroup("twin"));
   throws(() => checkProof(file, stranger), /VerificationFailed.*another group/);
   throws(() => checkProof(file, `${anchor.slice(0, -1)}${anchor.endsWith("A") ? "B" : "A"}`), /InvalidInput.*checksum/);

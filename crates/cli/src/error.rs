@@ -159,6 +159,9 @@ impl From<ProofError> for CliError {
             ProofError::Takeover(_) => {
                 failed.hint("get a later anchor from a producer that you trust, or accept that with --allow-takeover")
             }
+            ProofError::FromFuture { .. } => failed.hint(
+                "if this machine's clock is right, the group's is ahead: have the file written with --nonce, and verify it with the same",
+            ),
             ProofError::TooOld { .. } => failed.hint("have the file written again after the group's next write"),
             _ => failed,
         }

@@ -114,6 +114,7 @@ pub struct Options {
     /// The application's key, which then signs posts and writes in the place of the node's member.
     pub signer: Option<Signer>,
     /// How old a value may be, in whole seconds. In format 5 the producers' word that no later block exists is as good.
+    /// With zero only that word counts, given for a new nonce, and no clock has a say.
     pub max_age: Option<Duration>,
     /// Whether the owners may have ended a view of two or three producers. They and one producer can then forge.
     pub allow_takeover: bool,

@@ -33,6 +33,12 @@ impl Time {
     pub const fn after(self, ms: u64) -> Self {
         Self(self.0.saturating_add(ms))
     }
+
+    /// This time moved `ms` milliseconds into the past; saturates.
+    #[must_use]
+    pub const fn before(self, ms: u64) -> Self {
+        Self(self.0.saturating_sub(ms))
+    }
 }
 
 /// What a step receives from outside: the time and a seeded random generator, nothing else.
@@ -141,6 +147,22 @@ pub struct Leadership {
     pub regency: u64,
     /// How often changes of the leader have doubled this member's timeout; 0 in a healthy group.
     pub backoff: u32,
+}
+
+/// Whether a message would make a member vote for a batch that it has to judge first.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Prospect<'a> {
+    /// No, neither now nor later.
+    NoVote,
+    /// Not yet: the message is for a later epoch or leader.
+    Later,
+    /// Yes, in the step that takes the message.
+    Vote {
+        /// The batch.
+        batch: &'a [u8],
+        /// How many other members have voted for it under the present leader.
+        votes: usize,
+    },
 }
 
 /// What a protocol has agreed on in one epoch.
@@ -674,6 +696,21 @@ pub trait Core: Sized {
 
     /// The leader, as far as this member knows. `None` if the protocol has no leader.
     fn leadership(&self) -> Option<Leadership> {
+        None
+    }
+
+    /// What a message would lead to if the member got it now. Only a protocol with a leader has batches to judge.
+    fn prospect<'a>(&self, _message: &'a Self::Message) -> Prospect<'a> {
+        Prospect::NoVote
+    }
+
+    /// Whether this member knows of a vote for a leader's batch in the epoch in progress.
+    fn has_votes(&self) -> bool {
+        false
+    }
+
+    /// The leader's batch to which this member has last agreed in the epoch in progress. Others may have decided it.
+    fn accepted(&self) -> Option<Decision> {
         None
     }
 

@@ -40,8 +40,7 @@ pub const STOP_EPOCHS: usize = 64;
 pub const FUTURE_REGENCIES: u64 = 2;
 
 /// Different values that a member votes for in one epoch. It needs one for each regency that opened
-/// and decided nothing. Then it votes for no further new value; those that it has voted for can
-/// still be decided.
+/// and decided nothing. Then it gives up an old one for each new one (SYN-9).
 pub const MAX_WRITE_SET: usize = 1_024;
 
 /// More different values than any epoch has while messages arrive in time. The simulator compares

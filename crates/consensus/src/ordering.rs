@@ -10,7 +10,10 @@ use quorate_crypto::threshold::{NodeIndex, Threshold};
 use quorate_ledger::chain::view::{Protocol, View};
 use quorate_ledger::encoding::ids::Epoch;
 
-use crate::core::{Core, Env, Event, Leadership, Message, ProposalDemand, Setup, Step, Verified};
+use crate::core::{
+    Core, Decision, Env, Event, Leadership, Message, ProposalDemand, Prospect, Setup, Step,
+    Verified,
+};
 use crate::evidence::{Evidence, Fault};
 use crate::footprint::Footprint;
 use crate::honeybadger::{HoneyBadger, HoneyBadgerMessage};
@@ -130,6 +133,27 @@ where
         match self {
             Self::HoneyBadger(core) => core.leadership(),
             Self::ModSmart(core) => core.leadership(),
+        }
+    }
+
+    fn prospect<'a>(&self, message: &'a OrderingMessage) -> Prospect<'a> {
+        match (self, message) {
+            (Self::ModSmart(core), OrderingMessage::ModSmart(message)) => core.prospect(message),
+            _ => Prospect::NoVote,
+        }
+    }
+
+    fn has_votes(&self) -> bool {
+        match self {
+            Self::HoneyBadger(core) => core.has_votes(),
+            Self::ModSmart(core) => core.has_votes(),
+        }
+    }
+
+    fn accepted(&self) -> Option<Decision> {
+        match self {
+            Self::HoneyBadger(core) => core.accepted(),
+            Self::ModSmart(core) => core.accepted(),
         }
     }
 

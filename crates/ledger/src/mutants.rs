@@ -295,6 +295,8 @@ mutants! {
         GovernApprovedStaysOpen,
         /// New owners need not show that somebody holds their keys.
         GovernNoAcceptance,
+        /// The voters of a consortium take a proposal whose time lags.
+        GovernTimeLags,
         /// The group key of a removal never comes into force.
         GovernOldKeyStays,
         /// A write that exceeds its sender's quota takes effect.

@@ -5,18 +5,21 @@
 //! |---|---|
 //! | `observe` | collects [`Facts`] from a group and the network, and tells peers this node's own state |
 //! | `lag` | decides whether the heads that peers claim show that this node is behind |
+//! | `clocks` | names the producers of a consortium whose clocks are wrong |
 //! | `judge` | turns [`Facts`] into the answer `Health` |
 //! | `gauges` | writes that as metrics |
 //!
 //! A *voter* is a producer of a `poa` or `bft` group, a trusted node of a `cft` group, or a member of a parallel
 //! chain.
 
+mod clocks;
 mod facts;
 mod gauges;
 mod judge;
 mod lag;
 mod observe;
 
+pub use clocks::Clocks;
 pub use facts::{Absence, Behind, Facts, Kind, Voter, Wait};
 pub use gauges::gauges;
 pub use judge::judge;

@@ -1,6 +1,6 @@
 //! Compares the clock of this machine with those of peers.
 //!
-//! Connected peers tell each other the time of their clocks. Ordering does not depend on it, and nodes treat
+//! Connected peers tell each other the time of their clocks. Ordering does not use these times, and nodes serve
 //! a peer with a wrong clock like any other. But users then see wrong times, and an error of more than a day
 //! keeps a member from posting. So the node reports a wrong clock in the log, the status of groups and the
 //! metrics. It also keeps the last comparison in the data directory, for `quorate doctor`.
@@ -21,9 +21,11 @@ use crate::now_ms;
 
 /// A clock counts as wrong if it differs by more than this. Message delays can explain smaller
 /// differences.
-const WRONG_MS: u64 = 10_000;
+pub const WRONG_MS: u64 = 10_000;
 /// How often the node asks peers for their time, in milliseconds.
 const ASK_EVERY_MS: i64 = 600_000;
+/// How often it asks a peer whose clock differs, in milliseconds. The last answer may have been delayed, or the clock set.
+const ASK_AGAIN_MS: i64 = 5_000;
 /// A peer that has not told its time for this long, in milliseconds, no longer counts.
 const STALE_MS: i64 = 6 * ASK_EVERY_MS;
 /// Shortest time between two log lines about a wrong clock, in milliseconds.
@@ -65,7 +67,8 @@ impl std::fmt::Display for Comparison {
 }
 
 /// A length of time for people, in its largest unit.
-fn span(ms: u64) -> String {
+#[must_use]
+pub fn span(ms: u64) -> String {
     let seconds = ms / 1000;
     match seconds {
         0..120 => format!("{seconds} s"),
@@ -83,6 +86,9 @@ struct Peers {
     /// time.
     clocks: BTreeMap<PeerId, (i64, Uptime)>,
     asked: Option<Uptime>,
+    asked_again: Option<Uptime>,
+    /// What this machine's clock would have shown at its start, when [`has_jumped`] last looked.
+    own: Option<i64>,
     /// When the log last mentioned a wrong clock.
     said: Option<Uptime>,
     /// The directory in which the last comparison is stored, and the comparison that belongs there.
@@ -115,7 +121,16 @@ fn at_start(clock_ms: u64, now: Uptime) -> i64 {
 impl Peers {
     const fn new() -> Self {
         let clocks = BTreeMap::new();
-        Self { clocks, asked: None, said: None, keep_in: None, kept: None, writing: false }
+        Self {
+            clocks,
+            asked: None,
+            asked_again: None,
+            own: None,
+            said: None,
+            keep_in: None,
+            kept: None,
+            writing: false,
+        }
     }
 
     /// Takes a comparison for the file if it says something new. Returns the directory if the caller has to start
@@ -235,6 +250,32 @@ pub(crate) fn ask_now() -> bool {
         peers.asked = Some(now);
     }
     due
+}
+
+/// The peers whose clocks differ from this machine's, if it is time to ask them again.
+pub(crate) fn ask_again() -> Vec<PeerId> {
+    let (own_ms, now) = (now_ms(), uptime());
+    let mut peers = PEERS.lock();
+    if peers.asked_again.is_some_and(|asked| now - asked < ASK_AGAIN_MS) {
+        return Vec::new();
+    }
+    peers.asked_again = Some(now);
+    let differs = |clock: i64| clock.abs_diff(at_start(own_ms, now)) > WRONG_MS;
+    peers.clocks.iter().filter(|(_, (clock, _))| differs(*clock)).map(|(peer, _)| *peer).collect()
+}
+
+/// Whether this machine's clock has been set since the last call. The caller then tells the peers.
+pub(crate) fn has_jumped() -> bool {
+    let own = at_start(now_ms(), uptime());
+    PEERS.lock().own.replace(own).is_some_and(|before| before.abs_diff(own) > WRONG_MS / 10)
+}
+
+/// How far a peer's clock is ahead of this machine's, in milliseconds. `None` if the peer has not told its time lately.
+#[must_use]
+pub fn ahead_of_own(peer: &PeerId) -> Option<i64> {
+    let (own_ms, now) = (now_ms(), uptime());
+    let (clock, heard) = *PEERS.lock().clocks.get(peer)?;
+    (now - heard < STALE_MS).then(|| clock.saturating_sub(at_start(own_ms, now)))
 }
 
 /// The present comparison. `None` if no peer has told its time.

@@ -117,6 +117,16 @@ pub const JUDGED_TRXS: usize = 8;
 /// Clocks that are synchronised over the network differ by much less.
 pub const MAX_AHEAD_MS: u64 = 10_000;
 
+/// TIM-1: how long before its arrival a proposal of a consortium may have been made, in milliseconds.
+pub const MAX_BEHIND_MS: u64 = MAX_AHEAD_MS;
+
+/// TIM-4: how far the time of a signed head is behind its producer's clock, in milliseconds. A proposal that is on its
+/// way, or whose leader's clock is a little slower, is then still later than the head.
+pub const HEAD_MARGIN_MS: u64 = 1_000;
+
+/// TIM-2: proposals of one sender that a voter holds back. A further one replaces the oldest, which its leader repeats.
+pub const MAX_HELD_PROPOSALS: usize = MAX_COMPACT_PROPOSALS;
+
 /// Pause before an own trx is sent again for the first time. Each further pause is twice as long,
 /// up to [`RESEND_MAX_MS`].
 pub const RESEND_MS: u64 = 2_000;

@@ -44,7 +44,10 @@ fn members_come_and_go_and_no_scheme_succeeds() {
 #[test]
 fn two_or_three_partners_survive_the_loss_of_one() {
     holds(&options(Protocol::Bft, 2, 0, share(96)), &["takeover", "offline_vote"]);
-    holds(&options(Protocol::Bft, 3, 0, share(80)), &["takeover", "scheme_lone_takeover"]);
+    holds(
+        &options(Protocol::Bft, 3, 0, share(80)),
+        &["takeover", "scheme_lone_takeover", "clock_slow"],
+    );
 }
 
 #[test]

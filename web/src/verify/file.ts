@@ -8,7 +8,8 @@ import { checkWithViews, proveWithViews, type Progress } from "./legacy/files";
 import { serviceOf } from "./lineage";
 import { readPolicy } from "./note";
 import { checkProof, PROOF_KIND, type Proven } from "./proof";
-import { refuse, TooOld } from "./refused";
+import { requireAge } from "./recent";
+import { refuse } from "./refused";
 import { findingOf, trustedOf, withBlock, withGroup, type Report } from "./report";
 import { checkRequestFile } from "./request";
 import { checkServiceReceipt, isServiceReceipt, type ServiceReceipt } from "./service";
@@ -39,9 +40,8 @@ export function proveInService(file: Json, trust: Trust): ServiceProven {
       "this is the receipt of a signature, which names no transaction: take the receipt of the write before it",
     );
   const stamp = write?.stamp ?? readStamp(receipt.claims);
-  if (trust.notBefore !== undefined && BigInt(stamp?.time ?? 0) * 1_000_000n < trust.notBefore) {
-    throw new TooOld(`transaction ${transaction} is older than the age that you allow`);
-  }
+  if (trust.nonce) refuse("a cft group signs no heads for a nonce");
+  requireAge(`transaction ${transaction}`, BigInt(stamp?.time ?? 0) * 1_000_000n, trust.maxAge);
   return { ...receipt, transaction, stamp, write };
 }
 

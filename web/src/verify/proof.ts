@@ -11,6 +11,7 @@ import { bytesIn, type Json } from "./json";
 import { Keyring } from "./keyring";
 import { viewSigned } from "./keys";
 import { checkCosigned } from "./note";
+import { requireAge } from "./recent";
 import { refuse, TooOld } from "./refused";
 import type { Standing, Trust } from "./trust";
 import { digestOf } from "./view";
@@ -54,21 +55,16 @@ function checkHeads(reader: Reader, { block, view }: Ground, nonce: Uint8Array):
   return heads.map(({ time }) => time).reduce((one, other) => (other < one ? other : one));
 }
 
-function requireAge({ id, timestamp }: Header, notBefore: bigint | undefined): void {
-  if (notBefore !== undefined && timestamp < notBefore)
-    throw new TooOld(`block ${id} is older than the age that you allow`);
-}
-
 /** Checks what a caller demands beside the proof itself: cosignatures and a recent time. */
 export function checkDemands(
   file: Json,
   block: Header,
   standing: Standing,
-  { witnesses, notBefore, nonce }: Trust,
+  { witnesses, maxAge, nonce }: Trust,
 ): void {
   if (nonce && standing.freshAt === undefined) refuse('the file has no "heads"');
   if (witnesses) standing.cosigners = checkCosigned(file, block, witnesses);
-  if (standing.freshAt === undefined) requireAge(block, notBefore);
+  if (standing.freshAt === undefined) requireAge(`block ${block.id}`, block.timestamp, maxAge);
 }
 
 export function checkProof(file: Json, trust: Trust): Proven {
@@ -89,6 +85,6 @@ export function checkProof(file: Json, trust: Trust): Proven {
       : claim.kind === "history" && !claim.latest
         ? claim.writes[0]?.block
         : undefined;
-  if (shown && shown.id !== block.id) requireAge(shown, trust.notBefore);
+  if (shown && shown.id !== block.id) requireAge(`block ${shown.id}`, shown.timestamp, trust.maxAge);
   return { ...ground, claim, basisBytes };
 }

@@ -9,6 +9,7 @@ import { ofBlock, ofTrx, type Covered } from "./covered";
 import { finalIn, type Final } from "./final";
 import type { KeyFact } from "./part";
 import type { History } from "./past";
+import { warningsOfTime } from "./recent";
 import { warningsOf, type Level, type Standing, type Trust } from "./trust";
 import { TRX_TYPES } from "./trx";
 import { versionText } from "./version";
@@ -207,7 +208,7 @@ export function withBlock(
   const { level, signers, producers, cosigners } = standing;
   return {
     ...finding,
-    warnings: warningsOf(standing),
+    warnings: [...warningsOf(standing), ...warningsOfTime(block.timestamp)],
     basis: { level, signers, producers, cosigners, time: timeOf(block) },
     covered: { ...ofBlock(block, votes), ...finding.covered },
     facts: [...finding.facts, ["Block hash", toHex(block.hash)], ["View", String(block.view)]],

@@ -74,11 +74,10 @@ function responseOf(value: unknown): Response {
 }
 
 export function checkRequestFile(file: Json, trust: Trust): Report {
-  const { seed, anchor, witnesses, notBefore } = trust;
+  const { seed, anchor, witnesses, maxAge } = trust;
   if (anchor && !seed)
     refuse("an anchor does not vouch for the owner: the seed of the group checks this file");
-  if (witnesses || notBefore !== undefined)
-    refuse("this file has no block, so it has no age and no cosignatures");
+  if (witnesses || maxAge) refuse("this file has no block, so it has no age and no cosignatures");
   const request = requestOf(file["req"]);
   const list = file["resps"];
   if (!Array.isArray(list) && list !== null) {

@@ -6,6 +6,7 @@ import { ownersOf, signersOf, type Committee, type Votes } from "./certificate";
 import { provesHistory } from "./formats";
 import type { Keyring } from "./keyring";
 import type { WitnessPolicy } from "./note";
+import type { MaxAge } from "./recent";
 import { refuse } from "./refused";
 import { isOfSeed, readSeed, type Seed } from "./seed";
 import { isCertificate } from "./service";
@@ -22,9 +23,9 @@ export interface Trust {
   keys?: Keyring | undefined;
   allowTakeover?: boolean | undefined;
   witnesses?: WitnessPolicy | undefined;
-  /** The earliest time that the block may have, in nanoseconds since 1970. */
-  notBefore?: bigint | undefined;
-  /** What the caller has asked the producers to sign. Their signatures then count in place of `notBefore`. */
+  /** How old the block may be. */
+  maxAge?: MaxAge | undefined;
+  /** What the caller has asked the producers to sign. Their signatures then count in place of `maxAge`. */
   nonce?: Uint8Array | undefined;
 }
 

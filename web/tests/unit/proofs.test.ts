@@ -44,7 +44,7 @@ const trustOf = ({
   ...readTrust(seed ?? "", anchor ?? ""),
   allowTakeover,
   nonce: nonce ? fromHex(nonce, "the nonce") : undefined,
-  notBefore: age === undefined ? undefined : BigInt(now) - BigInt(age) * 1_000_000_000n,
+  maxAge: age === undefined ? undefined : { seconds: age, now: BigInt(now) },
 });
 
 const pair = (version: Version | undefined): number[] | null =>

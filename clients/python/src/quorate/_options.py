@@ -14,7 +14,8 @@ from .verify.trust import Trust
 
 class Demands(TypedDict, total=False):
     max_age: float | None
-    """Seconds. An answer about the present must show all that was final so long before the call."""
+    """Seconds. An answer about the present must show all that was final so long before the call. With 0 the
+    producers must sign for a new nonce, and no clock has a say."""
     allow_takeover: bool
     """Accepts a view that the owners have ended without all of its producers."""
     witnesses: Sequence[str]

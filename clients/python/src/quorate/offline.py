@@ -1,6 +1,7 @@
 """Checks a proof file without a node."""
 
 import os
+import re
 import time
 from collections.abc import Mapping
 from dataclasses import replace
@@ -16,10 +17,11 @@ from .errors import InvalidInput, VerificationFailed
 from .results import Change, Proved, ProvedHistory, Value
 from .verify import proof, service_file
 from .verify._legacy import files as legacy_files
+from .verify.basis import FUTURE
 from .verify.codec import member, require
 from .verify.proof import Proof
 from .verify.service import version_of
-from .verify.trust import Trust
+from .verify.trust import Trust, is_in_future
 from .verify.trx import POST
 from .verify.version import NO_VERSION
 
@@ -80,13 +82,17 @@ def check_proof(
     *,
     anchor: str | None = None,
     service_certificate: str | None = None,
+    nonce: str | None = None,
     **demands: Unpack[Demands],
 ) -> Proved:
     """Checks a proof file, given as parsed JSON or by its path, from an anchor or a seed. It makes no request.
 
     The options are those of `Client.group`. Raises VerificationFailed unless the file holds, and OSError if it cannot
-    be read.
+    be read. `nonce` is 64 hexadecimal digits that the caller has drawn and given to the file's writer. The producers
+    must have signed for it that the block was their last, and no clock has a say.
     """
+    if nonce is not None and not (isinstance(nonce, str) and re.fullmatch("[0-9a-fA-F]{64}", nonce)):
+        raise InvalidInput("the nonce is not 64 hexadecimal digits", "pass `secrets.token_hex(32)`")
     trust, now = demanding(trust_in(trusted, anchor), **demands), time.time_ns()
     if isinstance(file, str | os.PathLike):
         with Path(file).open("rb") as opened:
@@ -100,13 +106,22 @@ def check_proof(
         raise InvalidInput(f"the proof is of type {type(file).__name__}", "pass its parsed JSON, or its path")
     content = dict(file) if isinstance(file, Mapping) else {}
     kind = member(content, "kind", str)
+    require(nonce is None or kind == proof.KIND, "only a proof of block format 5 has signed heads for a nonce")
+    is_fresh = False
     if kind == proof.KIND:
-        proved = _of_block(proof.read_proof(content, trust), trust)
+        found = proof.read_proof(content, trust, bytes.fromhex(nonce) if nonce else None)
+        proved = _of_block(found, trust)
+        # The heads vouch for the file's own block, and not for earlier values in it.
+        is_fresh = nonce is not None and proved.block == found.block.id
     elif kind in legacy_files.KINDS:
         proved = _of_block(legacy_files.read_with_views(content, trust), trust)
     elif kind == service_file.KIND:
         proved = _of_service(content, trust, service_certificate)
     else:
         raise VerificationFailed(f"this client does not check files of kind {kind[:40]!r}", "use `quorate verify`")
+    if is_fresh:
+        return proved
     trust.require_recent(proved.block, proved.time_ns, now)
+    if is_in_future(proved.time_ns, now):
+        return replace(proved, basis=replace(proved.basis, warnings=(*proved.basis.warnings, FUTURE)))
     return proved

@@ -4,8 +4,17 @@ use clap::Args;
 use quorate_client::At;
 use quorate_client::calls::ledger::Cosignatures;
 use quorate_ledger::chain::anchor::Anchor;
+use quorate_ledger::chain::heads::Nonce;
 
-use crate::input::anchor_flag;
+use crate::input::{anchor_flag, time};
+
+/// The parser of `--nonce`.
+pub(super) fn nonce_flag(text: &str) -> Result<Nonce, &'static str> {
+    let mut nonce = Nonce::default();
+    let read = hex::decode_to_slice(text, &mut nonce);
+    read.map(|()| nonce)
+        .map_err(|_| "a nonce is 64 hexadecimal digits: `openssl rand -hex 32` draws one")
+}
 
 /// What the verifier of a proof has and demands. The flag that names the file is in the group `proof_file`.
 #[derive(Args, Clone, Copy, Debug, Default)]
@@ -20,6 +29,9 @@ pub struct ProofFlags {
     /// How many of the node's witnesses must have cosigned; with fewer the command fails. Default: all.
     #[arg(long, value_name = "K", requires = "cosigned")]
     pub min_cosignatures: Option<Cosignatures>,
+    /// Add the producers' signatures that the block is still their last, for the verifier's 64 hexadecimal digits.
+    #[arg(long, value_name = "HEX", requires = "proof_file", value_parser = nonce_flag)]
+    pub nonce: Option<Nonce>,
 }
 
 impl ProofFlags {
@@ -49,6 +61,13 @@ pub struct ReadFlags {
     /// How many of the node's witnesses must have cosigned; with fewer the command fails. Default: all.
     #[arg(long, value_name = "K", requires = "cosigned")]
     pub min_cosignatures: Option<Cosignatures>,
+    /// Add the producers' signatures that the block is still their last, for the verifier's 64 hexadecimal digits.
+    #[arg(long, value_name = "HEX", requires = "proof_file", value_parser = nonce_flag)]
+    pub nonce: Option<Nonce>,
+    /// Demand all that was final so long ago. With 0 the producers must sign for a new nonce, and no clock has a say.
+    #[arg(long, value_name = "SECONDS", value_parser = time::seconds(..))]
+    #[arg(requires = "anchor", conflicts_with_all = ["proof_file", "at"])]
+    pub max_age: Option<u64>,
 }
 
 impl ReadFlags {
@@ -59,6 +78,7 @@ impl ReadFlags {
             anchor: self.anchor,
             cosigned: self.cosigned,
             min_cosignatures: self.min_cosignatures,
+            nonce: self.nonce,
         }
     }
 }

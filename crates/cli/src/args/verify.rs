@@ -243,6 +243,10 @@ pub struct VerifyArgs {
     /// Refuse the file if its block is older than this, by this machine's clock.
     #[arg(long, value_name = "SECONDS", value_parser = time::seconds(..))]
     pub max_age: Option<u64>,
+    /// Demand the producers' signatures that the block was their last after you drew these 64 hexadecimal digits. No
+    /// clock has a say. The command that writes the file needs the same --nonce.
+    #[arg(long, value_name = "HEX", value_parser = super::proof::nonce_flag)]
+    pub nonce: Option<quorate_ledger::chain::heads::Nonce>,
     /// Accept that the owners have ended a view of two or three producers since the anchor. They and
     /// one producer can then forge a file.
     #[arg(long)]

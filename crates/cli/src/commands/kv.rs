@@ -144,7 +144,7 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             let answer =
                 super::changes::indexed(|| kv.prove_from(proof.anchor, &map, &key, consistency));
             let mut answer = answer.await.map_err(explain)?;
-            if proof.cosigned {
+            if proof.cosigned || proof.nonce.is_some() {
                 // The first read has waited for the consistency level, and this one is no older.
                 answer = super::proof_file::value(api, args.group, (&map, &key), proof).await?;
             }

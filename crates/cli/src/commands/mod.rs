@@ -15,6 +15,7 @@ mod committee;
 pub(crate) mod consensus;
 mod consortium;
 mod doctor;
+mod future;
 mod group;
 mod idempotency;
 mod ids;

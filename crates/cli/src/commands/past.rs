@@ -251,7 +251,9 @@ impl Reader<'_> {
                 CliError::usage(format!("the anchor is of the group {}", anchor.group)).hint(hint)
             );
         }
-        let options = Options { allow_takeover: self.flags.allow_takeover, ..Options::default() };
+        let max_age = self.flags.max_age.map(std::time::Duration::from_secs);
+        let options =
+            Options { allow_takeover: self.flags.allow_takeover, max_age, ..Options::default() };
         Ok((
             Group::open(self.api.clone(), &anchor.to_string(), options).map_err(unverified)?,
             anchor,
@@ -350,6 +352,9 @@ fn standing_of(block: u64, standing: Standing) -> Verified {
     let (time, level) = (format_time(standing.time), standing.level.name());
     print_note(&format!("verified after block {block} of {time}, level {level}"));
     standing.rests_on.iter().for_each(|reliance| print_note(&format!("warning: {reliance}")));
+    super::future::warning(standing.time)
+        .iter()
+        .for_each(|it| print_note(&format!("warning: {it}")));
     for taken in &standing.takeovers {
         print_note(&format!(
             "warning: the owners have ended view {} without all of its producers",

@@ -23,7 +23,13 @@ use crate::output::{print_note, to_json};
 /// Asks for a claim with the flags of a command.
 pub fn request(claim: Claimed<'_>, flags: ProofFlags) -> ProofRequest<'_> {
     let (anchor, checkpoint, min_cosignatures) = (flags.anchor, flags.cosigned, flags.demanded());
-    ProofRequest { anchor, checkpoint, min_cosignatures, ..ProofRequest::of(claim) }
+    ProofRequest {
+        anchor,
+        checkpoint,
+        min_cosignatures,
+        nonce: flags.nonce,
+        ..ProofRequest::of(claim)
+    }
 }
 
 /// Writes the proof of a claim. A group or a node without block format 5 gives the file of `older` instead.
@@ -46,7 +52,9 @@ pub async fn fetch<T: Serialize>(
 ) -> Result<Value> {
     Ok(match api.prove(group, &request(claim, flags)).await {
         Ok(Received::<ServedProof> { json, .. }) => json,
-        Err(error) if is_older(&error) && !flags.cosigned => to_json(&older().await?),
+        Err(error) if is_older(&error) && !flags.cosigned && flags.nonce.is_none() => {
+            to_json(&older().await?)
+        }
         Err(error) => return Err(error.into()),
     })
 }
@@ -84,7 +92,7 @@ pub async fn value(
     flags: ProofFlags,
 ) -> Result<ProvedValue> {
     let group = group.ok_or_else(|| {
-        CliError::usage("only a poa or bft group has cosignatures")
+        CliError::usage("only a poa or bft group has cosignatures and signs for a nonce")
             .hint("name one with --group GROUP")
     })?;
     let served = api.prove(&group, &request(Claimed::Value(map, key.as_bytes()), flags)).await?;

@@ -47,7 +47,10 @@ impl Error {
     /// Whether the answer may be true, but is older than one before or than `max_age`.
     #[must_use]
     pub const fn is_stale(&self) -> bool {
-        matches!(self, Self::Stale(_) | Self::Proof(ProofError::TooOld { .. }))
+        matches!(
+            self,
+            Self::Stale(_) | Self::Proof(ProofError::TooOld { .. } | ProofError::FromFuture { .. })
+        )
     }
 
     /// Whether a write would take its member above its quota of the state.

@@ -12,6 +12,7 @@ use super::message::{Proof, Regency, Report, Value};
 use super::notes::Remembered;
 use crate::committee::Committee;
 use crate::image::Image;
+use crate::limits::MAX_WRITE_SET;
 
 /// A member's own votes in one epoch.
 #[derive(Default, Image)]
@@ -29,7 +30,10 @@ impl OwnVotes {
     fn recall(remembered: &Remembered, regency: Regency) -> Self {
         let mut own = Self::default();
         for (at, hash) in remembered.writes.range(..regency) {
-            own.earlier.write_set.insert(*hash, *at);
+            // SYN-9: no note has the bytes of a value that the member has given up.
+            if remembered.values.contains_key(hash) {
+                own.earlier.write_set.insert(*hash, *at);
+            }
         }
         let accept = remembered.accepts.range(..regency).next_back();
         own.earlier.quorum_write = accept.map(|(at, hash)| (*at, *hash));
@@ -152,6 +156,27 @@ impl Ballot {
         self.writes.keys().chain(self.accepts.keys()).copied()
     }
 
+    /// Whether any member has voted, this one also before a restart.
+    pub(super) fn has_votes(&self) -> bool {
+        self.voters().next().is_some() || self.own.values() > 0
+    }
+
+    /// SYN-9: gives up a value if the write set is full, and returns its only WRITE.
+    pub(super) fn make_room(&mut self) -> Option<(Regency, Digest)> {
+        let Report { write_set, quorum_write } = &self.own.earlier;
+        if write_set.len() < MAX_WRITE_SET {
+            return None;
+        }
+        let is_spare = |&(at, hash): &(Regency, Digest)| {
+            *quorum_write != Some((at, hash))
+                && self.values.get(&hash).is_some_and(|value| value.origin() == at)
+        };
+        let (at, hash) = write_set.iter().map(|(hash, at)| (*at, *hash)).filter(is_spare).min()?;
+        self.own.earlier.write_set.remove(&hash);
+        self.values.remove(&hash);
+        Some((at, hash))
+    }
+
     /// Begins a regency. The member's votes in the one before go into its next report.
     pub(super) fn begin(&mut self, before: Regency, regency: Regency) {
         if let Some(hash) = self.own.written.take() {
@@ -161,5 +186,40 @@ impl Ballot {
             self.own.earlier.quorum_write = Some((before, hash));
         }
         self.proposals = self.proposals.split_off(&regency);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_ledger::encoding::ids::ViewNumber;
+
+    use super::super::notes::{self, Note};
+    use super::*;
+    use crate::core::Record;
+
+    #[test]
+    fn a_full_write_set_makes_room_and_has_it_after_a_restart_too() {
+        let (view, epoch, next) = (ViewNumber(1), Epoch(7), Regency(MAX_WRITE_SET as u64));
+        let value = |regency| Value::new(Regency(regency), [1].into());
+        let write = |at| Note::Write(Regency(at), value(at).hash(), Some(value(at)));
+        let mut journal = Vec::from_iter((0..next.0).map(write));
+        journal.push(Note::Accept(Regency(0), value(0).hash()));
+        let open = |journal: &[Note]| {
+            let stored = journal.iter().map(|note| match note.record(view, epoch) {
+                Record::Note { key, bytes, .. } => (key, bytes),
+                other => panic!("no note: {other:?}"),
+            });
+            let stored = Vec::from_iter(BTreeMap::from_iter(stored));
+            Ballot::recall(notes::recall(&stored, view, drop).remove(&epoch).expect("noted"), next)
+        };
+        let mut ballot = open(&journal);
+        assert_eq!(
+            ballot.make_room(),
+            Some((Regency(1), value(1).hash())),
+            "the accepted one stays"
+        );
+        assert_eq!(ballot.make_room(), None);
+        journal.push(Note::Write(Regency(1), value(1).hash(), None));
+        assert_eq!(open(&journal).own.earlier, ballot.own.earlier);
     }
 }

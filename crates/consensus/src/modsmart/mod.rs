@@ -75,6 +75,9 @@
 //!   only the value that binds it; if none does, and in all later epochs, a new one. Regency 0 is
 //!   open from the beginning.
 //! * **SYN-8** The proof of a decision in regency r opens r for the epochs after it.
+//! * **SYN-9** A member whose `write_set` is full gives up its oldest value that it has neither
+//!   accepted nor written twice. Otherwise an epoch whose proposals the others refuse for days could
+//!   never end. Safety does not rest on write sets: a missing entry can only keep a value from binding.
 //!
 //! Pacemaker (`pacemaker.rs`):
 //! * **PCM-1** One timer, not one for each trx. It runs while trxs wait or a synchronization does,
@@ -169,6 +172,7 @@ mod normal;
 mod notes;
 pub mod pacemaker;
 pub mod predicates;
+mod prospect;
 pub mod signatures;
 mod synchronization;
 
@@ -195,7 +199,8 @@ use self::predicates::Choice;
 use self::synchronization::{Opening, RegencyState};
 use crate::committee::Committee;
 use crate::core::{
-    Backlog, Core, Env, Event, Leadership, ProposalDemand, Setup, Step, Target, Time,
+    Backlog, Core, Decision, Env, Event, Leadership, ProposalDemand, Prospect, Setup, Step, Target,
+    Time,
 };
 use crate::footprint::Footprint;
 use crate::image::Image;
@@ -457,6 +462,20 @@ impl<G: KeyGeneration> Core for ModSmart<G> {
         let regency = self.reign.regency;
         let leader = regency.leader(self.place.committee);
         Some(Leadership { leader, regency: regency.0, backoff: self.pacemaker.backoff() })
+    }
+
+    fn prospect<'a>(&self, message: &'a ModSmartMessage) -> Prospect<'a> {
+        self.prospect_of(message)
+    }
+
+    fn has_votes(&self) -> bool {
+        self.ballots.get(&self.epoch).is_some_and(Ballot::has_votes)
+    }
+
+    fn accepted(&self) -> Option<Decision> {
+        let ballot = self.ballots.get(&self.epoch)?;
+        let (_, hash, _) = ballot.accept_of(self.place.me)?;
+        Some(decision(self.place.committee, self.epoch, ballot.value(hash)?))
     }
 
     fn awaited(&self) -> BTreeSet<NodeIndex> {

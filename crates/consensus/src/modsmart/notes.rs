@@ -32,7 +32,8 @@ pub(super) enum NoteKind {
 
 /// One remembered statement.
 pub(super) enum Note {
-    /// WRITE; with the value, unless the member has written it in an earlier regency of the epoch.
+    /// WRITE; with the value, unless the member has written it in an earlier regency of the epoch or has given it
+    /// up (SYN-9).
     Write(Regency, Digest, Option<Value>),
     /// ACCEPT.
     Accept(Regency, Digest),

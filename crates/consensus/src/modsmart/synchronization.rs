@@ -8,6 +8,7 @@ use quorate_crypto::view::ViewSignature;
 use quorate_ledger::encoding::ids::Epoch;
 use quorate_ledger::mutants::{Mutant, mutated};
 
+use super::ballot::Ballot;
 use super::message::{Body, Collect, ModSmartMessage, Proof, Regency, Signatures};
 use super::notes::Note;
 use super::predicates::{Choice, choose, normalised};
@@ -225,6 +226,10 @@ impl<G: KeyGeneration> ModSmart<G> {
         let before = std::mem::replace(&mut self.reign.regency, regency);
         for ballot in self.ballots.values_mut() {
             ballot.begin(before, regency);
+        }
+        if let Some((at, hash)) = self.ballots.get_mut(&self.epoch).and_then(Ballot::make_room) {
+            // The note stays without the bytes, because a restarted member counts its statements.
+            self.note(self.epoch, &Note::Write(at, hash, None), step);
         }
         self.reign.opening = None;
         self.reign.warrant = None;

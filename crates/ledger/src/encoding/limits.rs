@@ -253,6 +253,10 @@ pub const MAX_EXPIRED_AT_ONCE: usize = 256;
 /// Longest file with a proposal, in bytes: the largest proposal in base64, and the names of all members.
 pub const MAX_PROPOSAL_FILE: usize = 1024 * 1024;
 
+/// How far a proved time may be ahead of a verifier's clock, in seconds. It leaves room for a leader that is 10 s ahead,
+/// and for a verifier whose clock is a little slow. A later time says nothing about the age of a proof.
+pub const MAX_PROOF_AHEAD_S: u64 = 60;
+
 /// Most segments of a state. An offer has the hashes of two states, and must fit into a packet.
 pub const MAX_SEGMENTS: usize = 32 * 1024;
 

@@ -104,6 +104,12 @@ pub enum ProofError {
         /// The highest age, in seconds.
         allowed: u64,
     },
+    /// The verifier demands an age, and the block's time has not come by its clock.
+    #[error("the proof's time is {ahead} s ahead of this machine's clock, so its age is unknown")]
+    FromFuture {
+        /// How far it is ahead, in seconds.
+        ahead: u64,
+    },
     /// The verifier demands an age, and no signature covers a time.
     #[error("the file has no signed time, so its age is unknown")]
     NoTime,

@@ -8,6 +8,7 @@ use crate::chain::header::BlockHeader;
 use crate::chain::heads::Nonce;
 use crate::chain::seed::Seed;
 use crate::encoding::ids::GroupId;
+use crate::encoding::limits::MAX_PROOF_AHEAD_S;
 use crate::mutants::{Mutant, mutated};
 use crate::proofs::tlog::{CosignedError, WitnessPolicy};
 use crate::service::root::Lineage;
@@ -35,7 +36,7 @@ pub struct Trust {
 /// The highest age of an answer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MaxAge {
-    /// The age, in seconds.
+    /// The age, in seconds. No time satisfies 0, whatever the clocks say: only heads for a nonce do.
     pub seconds: u64,
     /// The verifier's time, in nanoseconds since the Unix epoch.
     pub now_ns: i64,
@@ -193,10 +194,37 @@ impl MaxAge {
     pub fn check(self, time_ns: Option<i64>) -> Result<(), ProofError> {
         let Self { seconds, now_ns } = self;
         let age_ns = i128::from(now_ns) - i128::from(time_ns.ok_or(ProofError::NoTime)?);
+        let is_ahead = age_ns < -i128::from(MAX_PROOF_AHEAD_S) * 1_000_000_000;
+        if is_ahead || (seconds == 0 && age_ns <= 0) {
+            let ahead = u64::try_from(-age_ns / 1_000_000_000).unwrap_or(u64::MAX);
+            return Err(ProofError::FromFuture { ahead });
+        }
         if age_ns <= i128::from(seconds) * 1_000_000_000 || mutated(Mutant::AgeIgnored) {
             return Ok(());
         }
         let age = u64::try_from((age_ns + 999_999_999) / 1_000_000_000).unwrap_or(u64::MAX);
         Err(ProofError::TooOld { age, allowed: seconds })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{MaxAge, ProofError};
+
+    const SECOND: i64 = 1_000_000_000;
+
+    fn check(seconds: u64, ahead_ns: i64) -> Result<(), ProofError> {
+        MaxAge { seconds, now_ns: 1_000 * SECOND }.check(Some(1_000 * SECOND + ahead_ns))
+    }
+
+    #[test]
+    fn a_time_in_the_future_has_no_age() {
+        assert_eq!(check(1, 60 * SECOND), Ok(()));
+        assert_eq!(check(u64::MAX, 61 * SECOND), Err(ProofError::FromFuture { ahead: 61 }));
+    }
+
+    #[test]
+    fn no_time_satisfies_an_age_of_zero() {
+        assert!([-1, 0, 5 * SECOND].into_iter().all(|ahead_ns| check(0, ahead_ns).is_err()));
     }
 }

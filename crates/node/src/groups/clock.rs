@@ -69,13 +69,20 @@ pub struct Timer {
     pub env: Env,
     /// When the driver wants its next turn.
     pub wake: Option<Time>,
+    /// What the driver has last got from [`Self::set_back`], if that is certain.
+    set_back_ms: Option<u64>,
 }
 
 impl Timer {
     /// Starts at the wall clock's time, with no turn due.
     pub fn start() -> Self {
         let clock = Clock::start();
-        Self { env: Env { now: clock.now(), rng: super::rng() }, clock, wake: None }
+        Self {
+            env: Env { now: clock.now(), rng: super::rng() },
+            clock,
+            wake: None,
+            set_back_ms: Some(0),
+        }
     }
 
     /// Sets the time of a turn, and gives it a generator that no earlier turn has used. So the recording of a turn
@@ -86,6 +93,18 @@ impl Timer {
         }
         self.env.now = self.clock.now();
         self.wake.is_some_and(|time| time <= self.env.now)
+    }
+
+    /// How many milliseconds the wall clock is behind the time of this turn, if that is news.
+    pub fn set_back(&mut self) -> Option<u64> {
+        let behind_ms = self.env.now.0.saturating_sub(now_ms());
+        let behind_ms = if behind_ms > JUMP_MS { behind_ms } else { 0 };
+        (self.set_back_ms.replace(behind_ms) != Some(behind_ms)).then_some(behind_ms)
+    }
+
+    /// Makes the next [`Self::set_back`] news.
+    pub const fn forget_set_back(&mut self) {
+        self.set_back_ms = None;
     }
 
     /// How long it is until the driver wants its next turn.

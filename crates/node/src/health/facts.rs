@@ -175,6 +175,8 @@ pub struct Facts {
     pub waiting: Option<Wait>,
     /// What is wrong with this machine's clock.
     pub clock: Option<String>,
+    /// The clocks on which the time of a consortium's blocks rests.
+    pub clocks: super::Clocks,
     /// The bytes of the state for which this node's member pays, and its quota, if it has one.
     pub quota: Option<(u64, u64)>,
     /// The parallel chains that this node follows, by title.

@@ -19,7 +19,7 @@ const NEEDS_ATTENTION: &str = "works, but needs attention";
 const QUOTA_WARNING: u128 = 80;
 const START_THEM: &str = "start the missing nodes, or mend the way to them";
 
-fn finding(code: &str, level: Level, summary: &'static str, message: &str) -> Finding {
+pub(super) fn finding(code: &str, level: Level, summary: &'static str, message: &str) -> Finding {
     let (code, message) = (code.to_owned(), message.to_owned());
     Finding { code, level, message, remedy: None, member: None, summary }
 }
@@ -33,6 +33,7 @@ pub fn judge(facts: &Facts) -> Health {
     let mut findings = of_this_node(facts);
     findings.extend(voters.and_then(|voters| no_quorum(facts, voters)));
     findings.extend(facts.voters.iter().filter_map(|voter| of_voter(facts, voter)));
+    findings.extend(super::clocks::findings(facts));
     findings.extend(notes(facts));
     findings.extend(chains.iter().filter_map(|(title, chain)| of_chain(title, chain)));
     let worst = findings.iter().map(|finding| finding.level).max();

@@ -9,6 +9,7 @@ use libp2p::PeerId;
 use quorate_client::answers::own::Health;
 use quorate_p2p::{Network, Reachability, Report, Said, Unreachable, clocks};
 use quorate_replica::blocks::api::Silence;
+use quorate_replica::blocks::time;
 use quorate_replica::cft::api::NodeStatus;
 use quorate_replica::parallel::member::Reason;
 
@@ -100,7 +101,7 @@ fn of_blocks(group: &Group, network: &Network) -> Local {
         unheard: status.unheard.contains(&producer.member),
     });
     let seed = group.unreached_anchor();
-    let facts = Facts {
+    let mut facts = Facts {
         kind: Kind::Blocks,
         stopped: status.stopped(),
         other_history: seed.is_some_and(|seed| seed.is_refuted),
@@ -117,9 +118,15 @@ fn of_blocks(group: &Group, network: &Network) -> Local {
         clock: clocks::wrong(status.last_update),
         ..Facts::default()
     };
+    let seats: Vec<Seat> = seats.collect();
+    let state = group.permissions();
+    if view.zip(state).is_some_and(|(view, known)| time::is_bounded(view, known.state())) {
+        let nodes = seats.iter().map(|seat| (seat.key.as_str(), &seat.reach));
+        super::clocks::observe(&mut facts, network.peer_id(), nodes, status.last_update);
+    }
     let votes = status.producing && facts.silent.is_none();
     let report = Report { head: status.head.0, first: status.first.0, ..Report::default() };
-    Local { facts, seats: seats.collect(), votes, lacks_ids: status.lacks_ids > 0, report }
+    Local { facts, seats, votes, lacks_ids: status.lacks_ids > 0, report }
 }
 
 fn of_cft(cft: &CftGroup, network: &Network) -> Local {

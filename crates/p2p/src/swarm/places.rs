@@ -85,11 +85,16 @@ impl Task {
 
     /// Asks peers for the time of their clocks now and then. The answer to [`Task::ask`] contains it.
     pub(super) fn compare_clocks(&self) {
-        if crate::clocks::ask_now() {
+        let (asks_all, differing) = (crate::clocks::ask_now(), crate::clocks::ask_again());
+        if asks_all || !differing.is_empty() {
             for group in self.groups.keys() {
                 let peers = self.shared.groups.read().get(group).map(|member| member.peers.clone());
-                peers.iter().flatten().for_each(|peer| self.ask(*group, *peer));
+                let asked = peers.iter().flatten().filter(|it| asks_all || differing.contains(it));
+                asked.for_each(|peer| self.ask(*group, *peer));
             }
+        }
+        if crate::clocks::has_jumped() {
+            self.groups.keys().for_each(|group| self.tell_all(*group));
         }
     }
 

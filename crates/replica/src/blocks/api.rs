@@ -96,6 +96,9 @@ pub enum Input<M> {
     Links(Vec<crate::link::LinkLoad>),
     /// What the marks of the producers have shown. It comes before the packets and commands of its turn.
     Marks(crate::blocks::rest::Report),
+    /// The machine's clock has been set back, and is so many milliseconds behind the time of the turns, which never
+    /// goes back. It comes before the packets of its turn, and holds until the next such input.
+    SetBack(u64),
 }
 
 impl<M> Input<M> {

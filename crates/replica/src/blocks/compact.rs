@@ -111,6 +111,8 @@ struct SentProposal {
 #[derive(Image)]
 struct PartialProposal<M> {
     from: NodeIndex,
+    /// When it began to arrive. Its hashes fix the trxs from then on, however long these take.
+    began: Time,
     shell: M,
     time_ns: i64,
     trxs: Vec<Option<Arc<[u8]>>>,
@@ -169,7 +171,7 @@ impl<M: Message> CompactProposals<M> {
     /// Takes a message of another producer, and returns the answer if it needs one.
     pub(crate) fn receive(
         &mut self,
-        now: Time,
+        (began, now): (Time, Time),
         from: NodeIndex,
         message: CompactMessage<M>,
         is_under_way: impl Fn(&CheckedTrx) -> bool,
@@ -182,6 +184,7 @@ impl<M: Message> CompactProposals<M> {
                 }
                 self.partial.push(PartialProposal {
                     from,
+                    began,
                     shell,
                     time_ns,
                     trxs: vec![None; names.len()],
@@ -217,8 +220,9 @@ impl<M: Message> CompactProposals<M> {
         }
     }
 
-    /// CMP-2: takes out the proposals that are whole with the trxs of the pool, each with its sender.
-    pub(crate) fn complete(&mut self, pool: &Pool) -> Vec<(NodeIndex, M)> {
+    /// CMP-2: takes out the proposals that are whole with the trxs of the pool, each with its sender and the
+    /// time at which it began to arrive.
+    pub(crate) fn complete(&mut self, pool: &Pool) -> Vec<(NodeIndex, M, Time)> {
         let pooled = |id: &TrxId, leaf: &Digest| {
             pool.get(id).filter(|trx| trx.leaf == *leaf).map(|trx| &trx.bytes)
         };
@@ -228,7 +232,7 @@ impl<M: Message> CompactProposals<M> {
             let trxs: Vec<_> = held.trxs.into_iter().flatten().collect();
             let entropy = held.shell.fresh_batch()?.first_chunk();
             let batch = Proposal { time_ns: held.time_ns, trxs }.encode_with(entropy);
-            Some((held.from, held.shell.with_batch(batch)?))
+            Some((held.from, held.shell.with_batch(batch)?, held.began))
         };
         self.partial.extract_if(.., |held| held.missing.is_empty()).filter_map(whole).collect()
     }

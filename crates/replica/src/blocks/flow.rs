@@ -107,6 +107,11 @@ impl Flow {
         self.links.iter().find(|(seat, _)| *seat == Some(producer)).map(|(_, link)| link)
     }
 
+    /// For how long the packet that arrives from a producer has been on its way.
+    pub(crate) fn arriving_ms(&self, producer: NodeIndex) -> u64 {
+        self.link(producer).map_or(0, |link| link.arriving_ms)
+    }
+
     fn is_late(&self, producer: NodeIndex) -> bool {
         self.link(producer).is_some_and(LinkLoad::is_late)
     }

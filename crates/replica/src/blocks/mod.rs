@@ -20,6 +20,7 @@
 //! | `asker` | whom a fetcher asks, and when it asks again |
 //! | [`catchup`] | fetching, verifying and serving certified blocks; skipping blockless epochs |
 //! | [`rest`] | counting the epochs of an idle `poa` group without running them |
+//! | [`time`] | the bounds on the time of a consortium's blocks |
 //! | [`history`] | the tree over the hashes of all blocks, in tiles |
 //! | [`query`] | reads of certified state and blocks |
 pub mod admission;
@@ -42,6 +43,7 @@ pub mod pool;
 pub mod query;
 mod replica;
 pub mod rest;
+pub mod time;
 pub mod wire;
 
 pub use machine::{BlockDriver, Blocks, TurnOutput};

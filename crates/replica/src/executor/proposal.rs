@@ -69,6 +69,12 @@ pub fn entropy(batch: &[u8]) -> Option<&Entropy> {
     batch.strip_prefix(&[VERSION, WITH_ENTROPY])?.get(size_of::<i64>()..)?.first_chunk()
 }
 
+/// The time of an encoded proposal, without a look at its trxs.
+#[must_use]
+pub fn time_of(batch: &[u8]) -> Option<i64> {
+    Reader::new(batch.get(2..)?).i64().ok()
+}
+
 /// One producer's proposal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Proposal<B = Arc<[u8]>> {

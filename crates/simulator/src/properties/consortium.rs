@@ -70,6 +70,12 @@ pub const PROPERTIES: &[Property] = &[
         checker: "ConsortiumModel::ordered",
     },
     Property {
+        name: "time_bounded",
+        source: "docs/spec/modsmart.md#time-in-a-consortium",
+        text: "one wrong clock neither holds the time of a block back nor sets it ahead",
+        checker: "World::check_time",
+    },
+    Property {
         name: "usage_counted",
         source: "docs/spec/governance.md#quotas",
         text: "each account's usage is the sum of its entries, and a sponsor pays for its applications",

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use quorate_consensus::core::{Core, Env, Event, Leadership, ProposalDemand, Setup, Step};
+use quorate_consensus::core::{
+    Core, Decision, Env, Event, Leadership, ProposalDemand, Prospect, Setup, Step,
+};
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
 use quorate_crypto::keygen::KeyGeneration;
@@ -116,6 +118,18 @@ impl<C: Core, A: Adversary<C>> Core for Traitor<C, A> {
 
     fn leadership(&self) -> Option<Leadership> {
         self.core.leadership()
+    }
+
+    fn prospect<'a>(&self, message: &'a Self::Message) -> Prospect<'a> {
+        self.core.prospect(message)
+    }
+
+    fn has_votes(&self) -> bool {
+        self.core.has_votes()
+    }
+
+    fn accepted(&self) -> Option<Decision> {
+        self.core.accepted()
     }
 
     fn awaited(&self) -> BTreeSet<NodeIndex> {

@@ -17,11 +17,13 @@ pub(super) struct Clock {
     since: u64,
     ahead: i64,
     ppm: i64,
+    /// How far somebody has set it wrong on top of that, in milliseconds.
+    pub(super) wrong_ms: i64,
 }
 
 impl Clock {
     /// The clock's reading at the world's time `now`. Both are microseconds from the start.
-    fn shows(&self, now: u64) -> u64 {
+    pub(super) fn shows(&self, now: u64) -> u64 {
         let drift = (now - self.since) as i64 / 1_000_000 * self.ppm
             + (now - self.since) as i64 % 1_000_000 * self.ppm / 1_000_000;
         now.saturating_add_signed(self.ahead + drift)
@@ -154,12 +156,14 @@ impl<P: SimulatedProtocol> World<P> {
 
     /// The current reading of a machine's clock.
     pub(super) fn clock(&self, node: usize) -> Time {
-        Time(BEGIN + self.nodes[node].clock.shows(self.now) / MS)
+        let clock = &self.nodes[node].clock;
+        Time(BEGIN.saturating_add_signed(clock.wrong_ms) + clock.shows(self.now) / MS)
     }
 
     pub(super) fn schedule_wake(&mut self, place: MemberId) {
         if let Some(wake) = self.seat(place).wake {
-            let shown = wake.0.saturating_sub(BEGIN).saturating_mul(MS);
+            let begin = BEGIN.saturating_add_signed(self.nodes[place.node].clock.wrong_ms);
+            let shown = wake.0.saturating_sub(begin).saturating_mul(MS);
             // A wake-up in the far future means never, and needs no event.
             if shown < u64::MAX / 4 {
                 let moment = self.nodes[place.node].clock.moment(shown, self.now);

@@ -32,6 +32,7 @@ caught! {
     owners_whose_keys_are_lost: GovernNoAcceptance, (2, 7), "owners_remain";
     an_old_key_after_a_removal: GovernOldKeyStays, (2, 1), "removed_reads_nothing";
     a_new_key_for_a_removed_member: KeysForRemoved, (2, 7), "removed_reads_nothing";
+    a_leader_whose_clock_is_slow: GovernTimeLags, (3, 1), "time_bounded";
     a_write_beyond_the_quota: GovernQuotaIgnored, (2, 1), "quota_holds";
     a_value_that_is_paid_for_ever: GovernNoRefund, (2, 1), "usage_counted";
 }

@@ -133,7 +133,7 @@ function checkFinal(file: Json, passage: Passage): Found {
 }
 
 function aboutChain({ views, standings, trust }: Passage, count: number): Finding & Pick<Report, "warnings"> {
-  if (trust.witnesses || trust.notBefore !== undefined) refuse("a view chain has no age and no cosignatures");
+  if (trust.witnesses || trust.maxAge) refuse("a view chain has no age and no cosignatures");
   return {
     ...{ kind: "chain", covered: {}, warnings: warningsOf(standings.at(-1) ?? standingAt("owner")) },
     says: `${count === 1 ? "The one view holds" : `All ${count} views hold`}, each proved by the one before.`,

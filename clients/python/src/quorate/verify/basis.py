@@ -15,6 +15,7 @@ ONE_OF_SEVERAL = "a certificate has the signature of one of several producers, w
 FORMER_COMMITTEE = "this block is signed by a former committee, whose keys could have forged it since"
 TAKEOVER = "owners have ended a view without all of its producers, and with one producer could have forged this"
 ONE_NODE = "any one present or former node of a cft group could have forged this"
+FUTURE = "the signed time is ahead of this machine's clock, so it shows no age"
 
 
 @dataclass(frozen=True)
@@ -30,7 +31,7 @@ class Basis:
     producers: int | None = None
     """The size of their committee. None without signers, and in a `cft` group."""
     warnings: tuple[str, ...] = ()
-    """A sentence for each party that could have forged the answer alone."""
+    """A sentence for each party that could have forged the answer alone, and in a file for a time in the future."""
     takeover_by: tuple[str, ...] = ()
     """The owners that have signed a takeover on the way from the anchor."""
     cosigners: tuple[str, ...] = ()

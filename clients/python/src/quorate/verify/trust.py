@@ -10,6 +10,13 @@ from .cosignatures import Witness, cosigners
 from .keyring import Keyring
 from .seed import Seed
 
+_MAX_AHEAD_NS = 60 * 10**9
+"""How far a proved time may be ahead of the verifier's clock, which may be slow. A leader may be 10 s ahead."""
+
+
+def is_in_future(time_ns: int | None, now_ns: int) -> bool:
+    return time_ns is not None and time_ns - now_ns > _MAX_AHEAD_NS
+
 
 @dataclass(frozen=True)
 class Trust:
@@ -35,9 +42,19 @@ class Trust:
         return self.keys.first
 
     def is_too_old(self, time_ns: int | None, now_ns: int) -> bool:
-        return self.max_age is not None and (time_ns is None or now_ns - time_ns > self.max_age * 10**9)
+        """Whether an answer of this time can be older than `max_age`. With 0 no clock has a say."""
+        if self.max_age is None:
+            return False
+        if self.max_age == 0 or time_ns is None or is_in_future(time_ns, now_ns):
+            return True
+        return now_ns - time_ns > self.max_age * 10**9
 
     def require_recent(self, block: int, time_ns: int | None, now_ns: int) -> None:
+        if self.max_age is not None and is_in_future(time_ns, now_ns):
+            raise StaleAnswer(
+                f"the time of block {block} is ahead of this machine's clock, so its age is unknown",
+                "if this clock is right, the group's is ahead: demand a proof for a nonce",
+            )
         if self.is_too_old(time_ns, now_ns):
             raise StaleAnswer(
                 f"block {block} is older than the max_age of {self.max_age} s",

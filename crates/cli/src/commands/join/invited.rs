@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_client::Api;
 use quorate_client::answers::consortium::{Member, MemberRole, NamedKey, OpenInvitation};
-use quorate_client::answers::own::{AdmissionState, GroupStatus};
+use quorate_client::answers::own::{AdmissionState, Finding, GroupStatus};
 use quorate_client::answers::quorum::JoinedGroup;
 use quorate_ledger::chain::anchor::Anchor;
 use serde::Serialize;
@@ -32,6 +32,17 @@ struct Admitted<'a> {
     threshold: usize,
     peers: usize,
     anchor: Anchor,
+    warnings: Vec<String>,
+}
+
+/// What is wrong with the group's time. A newcomer must know it before it relies on deadlines.
+fn clock_warnings(status: &GroupStatus) -> Vec<String> {
+    let findings = status.health.iter().flat_map(|health| &health.findings);
+    let text = |found: &Finding| match &found.remedy {
+        Some(remedy) => inline(&format!("{}; {remedy}", found.message)),
+        None => inline(&found.message),
+    };
+    findings.filter(|found| found.code == "wrong_clock").map(text).collect()
 }
 
 #[derive(Serialize)]
@@ -149,6 +160,9 @@ pub async fn wait(api: &Api, joined: &JoinedGroup, limit: Option<Duration>) -> R
         consortium::members(&members),
         consortium::threshold(&owners),
     );
+    let status = api.status(group).await?;
+    let warnings = clock_warnings(&status);
+    warnings.iter().for_each(|warning| print_note(&format!("warning: {warning}")));
     let admitted = Admitted {
         answer: joined,
         name,
@@ -157,8 +171,9 @@ pub async fn wait(api: &Api, joined: &JoinedGroup, limit: Option<Duration>) -> R
         invitations: &members.invitations,
         owners: &owners.owners,
         threshold: owners.threshold,
-        peers: api.status(group).await?.peers,
+        peers: status.peers,
         anchor: api.anchor(group).await?.anchor,
+        warnings,
     };
     Ok(Report::of(&admitted, human))
 }

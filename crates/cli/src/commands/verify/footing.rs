@@ -83,6 +83,7 @@ impl<'a> Origin<'a> {
             let (view, block) = (taken.view, taken.block_id);
             format!("view {view} was ended at block {block} without all of its producers, by the owners {owners}")
         }));
+        warnings.extend(crate::commands::future::warning(standing.time));
         if self.trust.group.is_none() && self.trust.anchor.is_none() {
             warnings.push(
                 "no seed was given, and no anchor: compare owner and group with what you know"

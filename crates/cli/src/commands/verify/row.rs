@@ -59,6 +59,12 @@ struct RecordedEvent<'a> {
 /// `quorate source prove`.
 pub async fn prove(api: &Api, args: &ProveRowArgs) -> Result<Report> {
     let note = |text: String| print_note(&text);
+    if args.proof.nonce.is_some() {
+        return Err(CliError::usage(
+            "--nonce does not apply: the file of a row has no signed heads",
+        )
+        .hint("the verifier can demand a recent file with `quorate verify row --max-age`"));
+    }
     let database = match &args.url {
         Some(url) => Some(
             Database::open(url, args.ca.as_deref(), TIMEOUT, &note).await.map_err(of_database)?,

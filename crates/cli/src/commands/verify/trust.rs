@@ -37,6 +37,7 @@ fn demanding(args: &VerifyArgs, certificate: Option<&Path>) -> Result<Trust> {
     let witnesses = witnesses.map_err(|error| CliError::usage(error.to_string()))?;
     Ok(Trust {
         max_age,
+        nonce: args.nonce,
         witnesses,
         allow_takeover: args.allow_takeover,
         ..trusted(&args.trust, certificate)?

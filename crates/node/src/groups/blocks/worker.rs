@@ -59,6 +59,11 @@ impl Worker for BlockWorker {
             inputs.push(Input::Wake);
         }
         if !inputs.is_empty() {
+            // A driver whose disk is full drops its inputs.
+            if self.live.load().stalled.is_some() {
+                self.timer.forget_set_back();
+            }
+            inputs.splice(..0, self.timer.set_back().map(Input::SetBack));
             let links = link_loads(&self.network, self.group);
             if !links.is_empty() || !self.driver.replica().knows_links() {
                 inputs.insert(0, Input::Links(links));

@@ -1,12 +1,14 @@
 //! Gathers the blocks of a proof about the past, a few in each turn of the group's thread.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_ledger::chain::header::BlockHeader;
 use quorate_ledger::chain::heads::Heads;
 use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::proofs::anchored::{Claim, Goal};
 use quorate_replica::blocks::query::prover::Draft;
+use quorate_replica::limits::HEAD_MARGIN_MS;
 use tokio::time::Instant;
 
 use super::{ProveError, Proven, Question, Subject, Unproved, prove_for};
@@ -19,6 +21,9 @@ use crate::stream::index::{Locked, Salt};
 /// How often a node looks for the block of a time if new blocks come meanwhile.
 const ATTEMPTS: usize = 4;
 
+/// Pause before a node asks again for heads that have not reached a time, because a block was being ordered.
+const HEADS_PAUSE: Duration = Duration::from_millis(250);
+
 /// Proves what a key had at some point, or without a key a whole map. It sets the subject of the question.
 pub async fn prove_at(
     group: &Arc<Group>,
@@ -30,7 +35,7 @@ pub async fn prove_at(
     if !format.proves_history() {
         return Err(ProveError::OldFormat(format).into());
     }
-    for _ in 0..ATTEMPTS {
+    for attempt in 1..=ATTEMPTS {
         let (block, until) = (resolve(group, at).await?, matches!(at, At::Time(_)));
         let goal = Goal::Values { key: key.clone(), at: block, until };
         let subject = Subject::Past { map: map.clone(), goal };
@@ -39,10 +44,22 @@ pub async fn prove_at(
         let (Claim::Past(claim), At::Time(time)) = (&proof.claim, at) else { return Ok(answer) };
         let is_missed = |header: &BlockHeader| header.id == next && header.timestamp <= time;
         if !is_missed(proof.basis.block()) && !claim.blocks.iter().any(|it| is_missed(&it.header)) {
-            return Ok(answer);
+            let rests_on_heads = proof.basis.block().id == block && attempt < ATTEMPTS;
+            match answer.1.as_ref().filter(|_| rests_on_heads).and_then(|it| pause_until(time, it))
+            {
+                Some(pause) => tokio::time::sleep(pause).await,
+                None => return Ok(answer),
+            }
         }
     }
     Err(AskError::Busy.into())
+}
+
+/// How long to wait for heads that reach a time; `None` if these do. Those of a consortium lag on purpose (TIM-4).
+fn pause_until(time_ns: i64, heads: &Heads) -> Option<Duration> {
+    let signed_ns = heads.0.iter().map(|head| head.time).min().filter(|ns| *ns < time_ns)?;
+    let short_ms = time_ns.abs_diff(signed_ns).div_ceil(1_000_000);
+    Some(if short_ms <= 2 * HEAD_MARGIN_MS { Duration::from_millis(short_ms) } else { HEADS_PAUSE })
 }
 
 /// Gives a draft about the past all blocks that it needs.

@@ -57,6 +57,7 @@ impl<C: Recordable, J: Journal<Error: Display>> Observed for BlockDriver<C, J> {
             let name = match input {
                 Input::Wake => "timer",
                 Input::Lag(_) => "lag of the node",
+                Input::SetBack(_) => "clock set back",
                 Input::Links(_) => "load of the links",
                 Input::Marks(_) => "marks of producers",
                 Input::Connected(_) => "connection",

@@ -24,6 +24,7 @@ use crate::blocks::api::{CommandError, GroupConfig};
 use crate::blocks::author::Author;
 use crate::blocks::block_maker::Pending;
 use crate::blocks::pool::Pool;
+use crate::blocks::time;
 use crate::executor::{self, CheckedTrx, Payload, Planned, RuleContext};
 use crate::incident::{Question, answer};
 
@@ -35,6 +36,8 @@ pub(crate) struct Local {
     pub(crate) author: Arc<Author>,
     /// The time of the latest turn.
     pub(crate) now: Time,
+    /// See [`Input::SetBack`](crate::blocks::api::Input::SetBack).
+    pub(crate) set_back_ms: u64,
 }
 
 impl Local {
@@ -88,6 +91,16 @@ impl Local {
     /// KEY-2: the generation without which this node executes no further block.
     pub(crate) fn lacks_key(&self) -> Option<Generation> {
         self.chain()?.keys.lacks()
+    }
+
+    /// What the machine's clock shows. Unlike [`Self::now`] it can go back.
+    pub(crate) const fn wall_clock(&self) -> Time {
+        self.now.before(self.set_back_ms)
+    }
+
+    /// Whether the producers [bound the time of blocks](crate::blocks::time).
+    pub(crate) fn bounds_time(&self) -> bool {
+        self.chain().is_some_and(|chain| time::is_bounded(chain.view(), &chain.state))
     }
 
     /// The time for a trx that this member signs, in nanoseconds. It is never before the last

@@ -15,6 +15,7 @@ pub(crate) mod recall;
 pub(crate) mod resting;
 mod standstill;
 mod status;
+pub(crate) mod timely;
 pub(crate) mod view_keys;
 mod voting;
 
@@ -467,6 +468,7 @@ impl<C: Core> Ordering<C> {
         if epoch.is_none_or(|epoch| epoch >= first) {
             return false;
         }
+        self.note_abandoned();
         self.step_core(env, Event::Advance(first), out);
         self.core().map(C::epoch) > epoch
     }

@@ -24,8 +24,8 @@ use crate::executor::Planned;
 
 impl<C: Core> Replica<C> {
     /// Takes every step of the ledger that has become possible: a recorded block gets its
-    /// certificate, the core moves on to the epoch in progress, or the next decision becomes a
-    /// block. The functions that handle inputs only change what these steps depend on.
+    /// certificate, the core moves on to the epoch in progress, the next decision becomes a
+    /// block, or the core gets a proposal that was held back. The functions that handle inputs only change what these steps depend on.
     pub(super) fn advance_chain<J: Journal<Error: Display>>(
         &mut self,
         env: &mut Env,
@@ -36,6 +36,7 @@ impl<C: Core> Replica<C> {
             || self.ordering.end_forgotten_epochs(env.now, self.local.head_id(), out)
             || self.ordering.bring_core_forward(env, out)
             || self.plan_next_decision(env, journal, out)
+            || self.release_proposal(env, out)
         {}
     }
 

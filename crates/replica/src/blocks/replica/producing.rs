@@ -16,6 +16,7 @@ use super::Replica;
 use crate::api::PeerRef;
 use crate::blocks::block_maker;
 use crate::blocks::names::names_trxs;
+use crate::blocks::parts::ordering::timely::Arrival;
 use crate::blocks::parts::{Out, nanoseconds, serving};
 use crate::blocks::rest::Report;
 use crate::blocks::wire::{CommitteeFrame, CommitteeMessage, Status};
@@ -34,17 +35,23 @@ impl<C: Core> Replica<C> {
         }
     }
 
-    fn core_message(&mut self, env: &mut Env, from: NodeIndex, message: C::Message, out: &mut Out) {
+    fn core_message(&mut self, env: &mut Env, arrival: Arrival<C::Message>, out: &mut Out) {
         // TKO-1: a producer that returns would decide a block, and could not consent to the takeover any more.
         if self.changing.motion().is_none() {
-            self.ordering.receive_acceptable(&self.local, env, from, message, out);
+            self.ordering.receive_acceptable(&self.local, env, arrival, out);
         }
+    }
+
+    /// TIM-2, TKO-1: gives the core a proposal that was held back, and returns whether one was due.
+    pub(super) fn release_proposal(&mut self, env: &mut Env, out: &mut Out) -> bool {
+        self.changing.motion().is_none()
+            && self.ordering.release_proposal(&self.local, self.head_signer.promised(), env, out)
     }
 
     /// CMP-2: gives the core the compact proposals whose trxs have all arrived.
     pub(super) fn complete_proposals(&mut self, env: &mut Env, out: &mut Out) {
-        for (from, message) in self.ordering.complete_proposals(env.now, &self.pool, out) {
-            self.core_message(env, from, message, out);
+        for arrival in self.ordering.complete_proposals(env.now, &self.pool, out) {
+            self.core_message(env, arrival, out);
         }
     }
 
@@ -70,7 +77,8 @@ impl<C: Core> Replica<C> {
             let other = place.is_some_and(|me| me != frame.sender);
             match payload {
                 CommitteeMessage::Core(message) if other => {
-                    self.core_message(env, frame.sender, message, out);
+                    let began = self.ordering.began_to_arrive(env.now, frame.sender);
+                    self.core_message(env, Arrival { from: frame.sender, message, began }, out);
                 }
                 CommitteeMessage::Compact(message) if other && names => {
                     self.ordering.receive_named(&self.local, frame.sender, message, out);
@@ -115,6 +123,7 @@ impl<C: Core> Replica<C> {
                 .and_then(|()| chain.check_lineage(&block, None));
         let pooled = |id: &TrxId| self.pool.get(id).cloned();
         if follows.is_ok()
+            && self.may_take_time_of(journal, &block)
             && let Ok(Ok((mut pending, log))) = self.local.execute_block::<C::Generation, J>(
                 journal,
                 &self.local.config.descriptor,
@@ -129,6 +138,16 @@ impl<C: Core> Replica<C> {
             self.local.ledger.record_for_vote(&mut pending, log, out);
             self.ordering.made_block(self.local.head_id(), pending, out);
         }
+    }
+
+    /// TIM-5.
+    fn may_take_time_of<J: Journal>(&self, journal: &J, block: &Block) -> bool {
+        let is_its_block = |decision| {
+            let planned = self.local.plan::<C::Generation, J>(journal, &self.pool, decision, &[]);
+            planned.is_ok_and(|it| it.timestamp == block.header.timestamp && it.trxs == block.trxs)
+        };
+        self.ordering.takes_time_of(&self.local, self.head_signer.promised(), &block.header)
+            || self.ordering.abandoned(&self.local).is_some_and(is_its_block)
     }
 
     /// STA-2 and STA-3: handles a status of a producer of the view in force.

@@ -328,7 +328,8 @@ impl<C: Core> Replica<C> {
         pending: Option<Pending>,
         keeper: KeyKeeper,
     ) -> Self {
-        let local = Local { author: Arc::new(Author::new(&config)), config, ledger, now };
+        let local =
+            Local { author: Arc::new(Author::new(&config)), config, ledger, now, set_back_ms: 0 };
         Self {
             pool,
             ordering: Ordering::new(&local.config, pending),

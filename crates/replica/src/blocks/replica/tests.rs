@@ -27,6 +27,7 @@ mod seeds;
 mod state_root;
 mod takeover;
 mod takeover_by_owners;
+mod timely;
 mod upgrade;
 mod votes;
 mod waiting;

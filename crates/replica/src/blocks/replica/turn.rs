@@ -59,6 +59,7 @@ impl<C: Core> Replica<C> {
                 }
                 Input::Wake => {}
                 Input::Lag(ms) => self.ordering.note_lag(ms),
+                Input::SetBack(ms) => self.local.set_back_ms = ms,
                 Input::Marks(report) => self.take_marks(&report),
             }
         }

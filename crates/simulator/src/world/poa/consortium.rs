@@ -6,11 +6,13 @@
 //!
 //! | module | job |
 //! |---|---|
+//! | `clocks` | a partner whose clock is wrong, and the time of blocks |
 //! | `operators` | the people who propose and vote, and the clients that write |
 //! | `revising` | owners that raise the group's revision |
 //! | `schemes` | what a faulty owner tries |
 //! | `trading` | members that trade and cheat under rules |
 
+mod clocks;
 mod operators;
 mod revising;
 mod schemes;
@@ -78,6 +80,7 @@ pub(super) struct Consortium {
     /// The last final block, with its certificate.
     last: Option<(Block, Certificate)>,
     trading: Option<Trading>,
+    clocks: clocks::Clocks,
 }
 
 fn at(node: usize) -> MemberId {
@@ -124,6 +127,7 @@ impl Consortium {
             gone: None,
             schemer: None,
             last: None,
+            clocks: clocks::Clocks::new(keys),
             trading: plan.rules.then(|| Trading::new(plan.producers)),
         }
     }
@@ -271,6 +275,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.plan_upgrade();
         self.run_until(self.now + self.plan.faulty_ms * MS, |_| false);
         self.violation.is_none().then_some(())?;
+        self.set_clocks_right();
         self.heal();
         let healed = self.now;
         self.settle(self.plan.heal_ms)?;
@@ -281,6 +286,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
         self.consortium_mut().goals.push((0, Goal::Setting));
         self.settle(self.plan.heal_ms)?;
+        self.order_beside_a_wrong_clock()?;
         self.await_ends();
         if self.plan.rules {
             self.close_trade();
@@ -345,6 +351,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         for node in self.consortium().leaving.clone() {
             self.play.groups[GROUP].ledger.forgive(node);
         }
+        self.tamper_with_a_clock();
         self.pursue_goals();
         self.vote_on_proposals();
         self.sign_takeovers();
@@ -379,6 +386,9 @@ impl<C: ObservedCore> PoaWorld<C> {
         block: &Block,
         certificate: &Certificate,
     ) {
+        if let Some(view) = new.filter(|_| certificate.takeover().is_none()) {
+            self.check_time(view, block);
+        }
         if new.is_some() && self.violation.is_none() {
             self.follow_trade(block);
         }

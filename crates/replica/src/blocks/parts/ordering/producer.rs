@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::{
-    Backlog, Core, Env, Event, Message as _, ProposalDemand, Setup, Step, Target, Time, Verified,
+    Backlog, Core, Decision, Env, Event, Message as _, ProposalDemand, Setup, Step, Target, Time,
+    Verified,
 };
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
@@ -18,6 +19,7 @@ use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::state::checkpoint::Checkpoint;
 
 use super::recall::{Heard, Hold, Past};
+use super::timely::Arrival;
 use super::{JointKey, Ordering, RecoveredProducer};
 use crate::api::Address;
 use crate::blocks::api::Output;
@@ -32,7 +34,8 @@ use crate::blocks::wire::{self, CommitteeMessage, Offer, Packet, Status};
 use crate::executor::CheckedTrx;
 use crate::executor::proposal::{Entropy, Name, Proposal};
 use crate::limits::{
-    FRAME_BYTES, LAGS_PER_EPOCH, MAX_FRAME_PAYLOADS, MAX_LAG_GRACE_MS, STATUS_LATEST_MS, STATUS_MS,
+    FRAME_BYTES, LAGS_PER_EPOCH, MAX_FLOW_WAIT_MS, MAX_FRAME_PAYLOADS, MAX_HELD_PROPOSALS,
+    MAX_LAG_GRACE_MS, STATUS_LATEST_MS, STATUS_MS,
 };
 use crate::link::LinkLoad;
 use crate::packing::Capacity;
@@ -69,6 +72,10 @@ pub(super) struct Producing<C: Core> {
     pub(super) answered: BTreeMap<NodeIndex, Time>,
     /// The binding statements that this node has heard from each other producer.
     pub(super) heard: BTreeMap<NodeIndex, Heard>,
+    /// TIM-2: the proposals that the core has not got yet, oldest first.
+    pub(super) held: Vec<Arrival<C::Message>>,
+    /// TIM-5: the last value that the core has accepted in an epoch that it has left undecided.
+    pub(super) abandoned: Option<Decision>,
     compact: CompactProposals<C::Message>,
     frames: Vec<(Target, (u8, Vec<u8>))>,
 }
@@ -98,6 +105,9 @@ impl<C: Core> Producing<C> {
         let answers = self.hold.as_ref().map_or(0, Hold::answers);
         into.add("answered_challenges", answers, members);
         self.compact.footprint(members, into);
+        if !self.held.is_empty() {
+            into.add("held_proposals", self.held.len(), members * MAX_HELD_PROPOSALS);
+        }
         // All payloads of a turn must be sent by its end.
         into.add("payloads_unsent", self.frames.len(), 0);
         if let Some(core) = &self.core {
@@ -225,6 +235,8 @@ impl<C: Core> Ordering<C> {
             statuses: BTreeMap::new(),
             answered: BTreeMap::new(),
             heard: BTreeMap::new(),
+            held: Vec::new(),
+            abandoned: None,
             compact: CompactProposals::new(),
             frames: Vec::new(),
             view,
@@ -303,6 +315,12 @@ impl<C: Core> Ordering<C> {
     pub(crate) fn note_links(&mut self, now: Time, view: Option<&View>, links: Vec<LinkLoad>) {
         let leader = self.core().and_then(C::leadership).map(|led| led.leader);
         self.flow.note(now, view, self.seat().map(|(_, me)| me).zip(leader), links);
+    }
+
+    /// TIM-1: when a packet of this turn began to arrive from a producer.
+    pub(crate) fn began_to_arrive(&self, now: Time, from: NodeIndex) -> Time {
+        let lag_ms = self.producing.as_ref().map_or(0, |it| it.grace_ms / LAGS_PER_EPOCH);
+        now.before(self.flow.arriving_ms(from).saturating_add(lag_ms).min(MAX_FLOW_WAIT_MS))
     }
 
     /// FLW-5: until when this member expects to make the next blocks itself.
@@ -423,11 +441,13 @@ impl<C: Core> Ordering<C> {
         from: NodeIndex,
         message: CompactMessage<C::Message>,
     ) {
+        let began = self.began_to_arrive(now, from);
         let is_under_way = |trx: &CheckedTrx| {
             pool.accepted_at(&trx.id).is_some_and(|came| self.flow.is_under_way(now, from, came))
         };
         if let Some(producing) = &mut self.producing
-            && let Some(answer) = producing.compact.receive(now, from, message, is_under_way)
+            && let Some(answer) =
+                producing.compact.receive((began, now), from, message, is_under_way)
         {
             producing.say(Target::One(from), &CommitteeMessage::Compact(answer));
         }
@@ -439,7 +459,7 @@ impl<C: Core> Ordering<C> {
         now: Time,
         pool: &Pool,
         out: &mut Out,
-    ) -> Vec<(NodeIndex, C::Message)> {
+    ) -> Vec<Arrival<C::Message>> {
         let Some(producing) = &mut self.producing else { return Vec::new() };
         let whole = producing.compact.complete(pool);
         if self.flow.is_known()
@@ -454,7 +474,7 @@ impl<C: Core> Ordering<C> {
             out.trace(Trace::said("CMP-3", format!("asks member {leader} for proposed trxs")));
             producing.say(Target::One(leader), &CommitteeMessage::Compact(question));
         }
-        whole
+        whole.into_iter().map(|(from, message, began)| Arrival { from, message, began }).collect()
     }
 
     /// When the next timer of the ordering expires.

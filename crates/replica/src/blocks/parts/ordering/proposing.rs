@@ -6,18 +6,18 @@
 //! | RHY-2 | While the result of a consensus change waits, the interval is at most [`crate::blocks::change::limits::MIN_EPOCH_TICK`], the shortest that a group can have. The change may correct an interval that is far too long, and must not wait for the end of it. |
 //! | RHY-3 | While a full block waits, a producer does not wait for the interval, unless the last two epochs have made no block. |
 //! | LAG-1 | While packets wait on its own node, a producer gives the others [`crate::limits::LAGS_PER_EPOCH`] such waits for an epoch, at most [`crate::limits::MAX_LAG_GRACE_MS`], before it asks for another leader or for repeated messages (STA-1). Both would add to its load, and what it misses may be among the waiting packets. |
-//! | LED-1 | Where only a leader proposes, a member votes for no batch that does not decode, has no trxs, is longer than [`MAX_PROPOSAL`] before block format 5, or has a time more than [`MAX_AHEAD_MS`] ahead of the member's clock. The block would get that time, and trxs would expire by it. If the clocks of more than `f` members are slow, they replace the leader until one leads whose clock is slow enough. |
+//! | LED-1 | Where only a leader proposes, a member votes for no batch that does not decode, has no trxs, is longer than [`MAX_PROPOSAL`] before block format 5, or has a time more than [`MAX_AHEAD_MS`] ahead of the member's clock. The block would get that time, and trxs would expire by it. If the clocks of more than `f` members are slow, they replace the leader until one leads whose clock is slow enough. A consortium has [other bounds](crate::blocks::time) on the time. |
 //! | LED-2 | After two epochs in a row that made no block a leader waits an interval. A leader whose epochs make no blocks although trxs wait is replaced like one that leaves a trx out. |
 
-use quorate_consensus::core::{Backlog, Core, Env, Message, Time};
+use quorate_consensus::core::{Backlog, Core, Env, Message, Prospect, Time};
 use quorate_consensus::evidence::{Evidence, Fault};
 use quorate_consensus::limits::MAX_PROPOSAL;
-use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::Ordering;
 use super::producer::Selection;
+use super::timely::Arrival;
 use crate::blocks::parts::ledger::Chain;
 use crate::blocks::parts::local::Local;
 use crate::blocks::parts::mempool::{Judge, Mempool};
@@ -79,13 +79,18 @@ impl<C: Core> Ordering<C> {
             return false;
         };
         self.skip_alone(env, local.head_id(), out);
-        let time_ns = nanoseconds(env.now);
+        let is_bounded = local.bounds_time();
+        let time_ns = nanoseconds(if is_bounded { local.wall_clock() } else { env.now });
         // The pool compares expiry times with the last block's time and not with this machine's
         // clock, which may be ahead of the time that the next block will get.
         let (trxs, names) = match selection {
             Selection::Leader => {
                 let accounts = local.chain().and_then(Chain::accounts);
-                (pool.select_in_turn(local.ledger.block_time(), accounts), Vec::new())
+                let mut trxs = pool.select_in_turn(local.ledger.block_time(), accounts);
+                if is_bounded {
+                    trxs.truncate(self.timely_trxs());
+                }
+                (trxs, Vec::new())
             }
             Selection::Share(lot) => self.choose_share(local, pool, env, lot, out),
         };
@@ -98,16 +103,21 @@ impl<C: Core> Ordering<C> {
         &mut self,
         local: &Local,
         env: &mut Env,
-        from: NodeIndex,
-        message: C::Message,
+        arrival: Arrival<C::Message>,
         out: &mut Out,
     ) {
         let format = local.view().map_or(Format::FIRST, |view| view.format);
-        match unacceptable(env.now, format, &message) {
+        let message = &arrival.message;
+        let may_vote = self.core().is_some_and(|core| core.prospect(message) != Prospect::NoVote);
+        let is_bounded = (may_vote || message.fresh_batch().is_some()) && local.bounds_time();
+        // TIM-2: where the time is bounded, no time is a reason to accuse the leader.
+        let latest = if is_bounded { Time(u64::MAX) } else { env.now };
+        match unacceptable(latest, format, message) {
             Some(why) => {
-                out.accuse(Evidence::new(from, Fault::BadProposal, why));
+                out.accuse(Evidence::new(arrival.from, Fault::BadProposal, why));
             }
-            None => self.receive(env, from, message, out),
+            None if is_bounded && may_vote => self.hold_back(arrival),
+            None => self.receive(env, arrival.from, arrival.message, out),
         }
     }
 }

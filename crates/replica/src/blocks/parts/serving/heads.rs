@@ -12,7 +12,6 @@ use quorate_ledger::mutants::{Mutant, mutated};
 
 use crate::api::PeerRef;
 use crate::blocks::parts::local::Local;
-use crate::blocks::parts::nanoseconds;
 use crate::blocks::parts::ordering::Ordering;
 use crate::blocks::wire::HeadQuestion;
 use crate::limits::{MAX_HEADS_FOR_A_PEER, MAX_HEADS_SIGNED};
@@ -24,9 +23,15 @@ pub(crate) struct HeadSigner {
     second: u64,
     signed: usize,
     signed_for: BTreeMap<PeerRef, usize>,
+    promised: Time,
 }
 
 impl HeadSigner {
+    /// TIM-4: the latest time up to which a head of this process excludes further blocks.
+    pub(crate) const fn promised(&self) -> Time {
+        self.promised
+    }
+
     /// FRS-2: this member's head, if it is a producer that may sign one now.
     pub(crate) fn sign<C: Core>(
         &mut self,
@@ -40,7 +45,9 @@ impl HeadSigner {
         let ((view, me), key) = ordering.seat().zip(ordering.view_key())?;
         let is_due = view.number == question.view && view.format.has_full_quorum();
         (is_due && self.may_sign(local.now, peer)).then(|| {
-            let time = nanoseconds(local.now);
+            let (time, promise) = ordering.head_time(local);
+            // A promise of a clock that has been set back since does not count.
+            self.promised = self.promised.min(local.wall_clock()).max(promise);
             SignedHead::sign(&Summary::of(view), (me, key), &question.nonce, height, time)
         })
     }

@@ -11,12 +11,12 @@ const HOUR: i64 = 3_600_000;
 const DAY: i64 = 24 * HOUR;
 
 /// Moves the network's time without running any node.
-fn skip(net: &mut Net, ms: i64) {
+pub(super) fn skip(net: &mut Net, ms: i64) {
     net.now = Time(net.now.0.saturating_add_signed(ms));
 }
 
 /// Restarts a member on a machine whose clock is `ahead_ms` ahead.
-fn set_clock(net: &mut Net, index: usize, ahead_ms: i64) {
+pub(super) fn set_clock(net: &mut Net, index: usize, ahead_ms: i64) {
     net.kill(index);
     net.nodes[index].ahead_ms = ahead_ms;
     net.start(index);
