@@ -103,6 +103,8 @@ WITHOUT_THE_KEY = (
     "verify receipt secret.json --seed NOTES_SEED transaction unreadable",
 )
 """What format 5 leaves out on purpose. A group that is created with `--block-format 4` has it."""
+NOW_PROVED = ("verify proof change.json --seed SEED unproved str",)
+"""The file has the owner's signature of the result, so the list `unproved` is empty."""
 
 
 def typed(value: Any) -> Any:
@@ -164,6 +166,6 @@ if __name__ == "__main__":
         print("{", ",\n".join(f"{json.dumps(line)}: {json.dumps(have[line])}" for line in have), "}", sep="\n")
     else:
         want = json.loads(Path(sys.argv[3]).read_text())
-        gone = [field for field in missing(want, have) if not field.startswith(WITHOUT_THE_KEY)]
+        gone = [field for field in missing(want, have) if not field.startswith(WITHOUT_THE_KEY + NOW_PROVED)]
         print(f"commands of earlier manuals: {len(gone) or 'nothing'} missing", *gone, sep="\n  ")
         sys.exit(bool(gone))

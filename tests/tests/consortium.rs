@@ -12,6 +12,7 @@ mod invitations;
 mod losses;
 mod offline;
 mod outsiders;
+mod proofs;
 mod revisions;
 mod rules;
 mod time;

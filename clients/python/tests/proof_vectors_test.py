@@ -2,7 +2,9 @@
 
 import base64
 import hashlib
+import json
 import unittest
+from dataclasses import asdict
 from unittest import mock
 
 import quorate
@@ -116,6 +118,22 @@ class ProofVectors(unittest.TestCase):
                 common = sorted(found.keys() & wanted.keys())
                 self.assertEqual([(name, found[name]) for name in common], [(name, wanted[name]) for name in common])
                 self.assertTrue(common)
+
+    def test_parties(self):
+        for case in vectors("parties")["cases"]:
+            with self.subTest(case["name"]):
+                if case["facts"] is None:
+                    self.assertRaises(quorate.VerificationFailed, quorate.check_proof, case["file"], case["anchor"])
+                    continue
+                proved, wanted = quorate.check_proof(case["file"], case["anchor"]), case["facts"].get("parties")
+                shown = [] if proved.receipt else proved.values or proved.changes
+                writers = [one.writer and asdict(one.writer) for one in shown]
+                self.assertEqual(writers, case["facts"].get("writers", [None]))
+                found = proved.basis.parties and json.loads(json.dumps(asdict(proved.basis.parties)))
+                if found:
+                    found["block_id"] = found.pop("block")
+                self.assertEqual(found, wanted)
+                self.assertEqual(basis.ONE_OWNER in proved.basis.warnings, bool(wanted and wanted["threshold"] == 1))
 
     def test_cosignatures(self):
         def cosigners(case):

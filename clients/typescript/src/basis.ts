@@ -2,6 +2,8 @@
 import type { Anchor } from "#verify/anchor";
 import type { Header } from "#verify/block";
 import { readPolicy } from "#verify/note";
+import { warningsAbout } from "#verify/parties";
+import type { Proven } from "#verify/proof";
 import { nowNs, type MaxAge } from "#verify/recent";
 import { readTrust, warningsOf, type Standing, type Trust } from "#verify/trust";
 
@@ -43,6 +45,10 @@ export const basisOf = (standing: Standing, anchor: Anchor | undefined): Basis =
   freshAt: standing.freshAt === undefined ? null : dateOf(standing.freshAt),
   anchor: anchor ? textOf(anchor) : null,
 });
+
+/** Adds what a proof shows of the group's owners. Later answers of a client do not inherit that. */
+export const withParties = (basis: Basis, { parties }: Pick<Proven, "parties">): Basis =>
+  parties ? { ...basis, parties, warnings: [...basis.warnings, ...warningsAbout(parties)] } : basis;
 
 export const verified = (header: Header, at: Position, basis: Basis): Verified => ({
   at,

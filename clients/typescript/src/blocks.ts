@@ -113,6 +113,7 @@ export class BlockLedger extends Ledger {
     const read: SystemReader = async (...place) => (await systemValue(this.prover, ...place)).value;
     this.keys = new GroupKeys(new Keyring(this.seed?.cipher, true), this.id, read, options.signer);
     this.prover = new Prover(this.path, { ...this.trust, keys: this.keys.ring }, pins, options.maxAge, this.keys);
+    this.prover.wantsParties = options.parties ?? false;
     this.members = new Members(this.prover);
     this.#legacy = new LegacyReads(this, this.anchors);
     this.#catchUp();

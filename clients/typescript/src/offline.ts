@@ -11,7 +11,7 @@ import { versionText } from "#verify/version";
 import { isServiceWrite } from "#verify/write";
 
 import { ensure, verifying } from "./answer.js";
-import { ageFromNow, basisOf, dateOf, givenTrust, verified } from "./basis.js";
+import { ageFromNow, basisOf, dateOf, givenTrust, verified, withParties } from "./basis.js";
 import { postOf, receiptOf } from "./blocks.js";
 import { checkArguments } from "./checked.js";
 import { InvalidInput } from "./errors.js";
@@ -80,11 +80,12 @@ export function checkProof(file: object | string, seedOrAnchor: string, options:
   const header = claim.kind === "past" ? claim.at : proven.block;
   const [block, blockHash] = [Number(header.id), toHex(header.hash)];
   const at = { view: Number(header.view), block, hash: blockHash, anchor: anchor ?? trust.anchor };
-  const found = verified(header, at, basisOf(proven.standing, trust.anchor));
+  const found = verified(header, at, withParties(basisOf(proven.standing, trust.anchor), proven));
   found.basis.warnings.push(...warningsOfTime(proven.standing.freshAt ?? header.timestamp));
   const common = { ...placed(at), time: found.time, basis: found.basis };
   const writes = claim.kind === "history" ? claim.writes : claim.kind === "write" ? [claim] : [];
   const facts = "entries" in claim ? claim.entries.map(keyValueOf) : [];
+  const senderName = proven.parties?.sender?.name;
   const isWritten = claim.kind === "written";
   return {
     ...{ groupId, block, blockHash, time: found.time, basis: found.basis, anchor: anchor ? textOf(anchor) : null },
@@ -93,7 +94,10 @@ export function checkProof(file: object | string, seedOrAnchor: string, options:
     until: claim.kind === "past" && claim.until !== undefined ? dateOf(claim.until) : null,
     history: claim.kind === "history" ? historyIn(claim) : null,
     receipt: claim.kind === "item" ? receiptOf(claim, found, proof, header.commitments !== undefined) : null,
-    post: claim.kind === "item" && claim.trx.type === POST ? postOf(claim, found) : null,
+    post:
+      claim.kind === "item" && claim.trx.type === POST
+        ? { ...postOf(claim, found), ...(senderName && { senderName }) }
+        : null,
     changes: isWritten
       ? facts.map((fact) => ({ kind: "change", ...fact, trxId: null, sender: null, ...common }))
       : writes.map((write) => changeIn(found, write)),

@@ -4,13 +4,14 @@ import type { Header } from "#verify/block";
 import { same, toHex } from "#verify/bytes";
 import { certifies, withinView, type Certificate } from "#verify/certificate";
 import { frontierAfter, rootOfFrontier, ZEROS } from "#verify/hash";
+import { isSystemMap } from "#verify/part";
 import { checkProof, type Proven } from "#verify/proof";
 import { isRecent } from "#verify/recent";
 import { anchorAt, checkBeside, count, standingAt, weaken, type Standing, type Trust } from "#verify/trust";
 import type { View } from "#verify/view";
 
 import { ensure, verifying, type Answer } from "./answer.js";
-import { ageFromNow, basisOf, verified, type Verified } from "./basis.js";
+import { ageFromNow, basisOf, verified, withParties, type Verified } from "./basis.js";
 import type { Call } from "./call.js";
 import { MissingHistory, NodeError, StaleAnswer, VerificationFailed } from "./errors.js";
 import type { Query } from "./http.js";
@@ -56,6 +57,9 @@ export class Prover {
   #given: bigint;
   /** The application's latest anchor. `#anchor` moves on by the word of producers. */
   #vouched: Anchor | undefined;
+
+  /** Whether reads ask for their writers, signers and owners. */
+  wantsParties = false;
 
   /** `pins` are blocks that the application trusts beside the anchor. The ledger must have them, too. */
   constructor(
@@ -210,7 +214,15 @@ export class Prover {
   /** The proof of one claim, in as many steps as the node needs. */
   async ask(call: Call, claim: Query, nonce?: Uint8Array): Promise<Proved> {
     await this.#settle(call);
-    for (const query = { ...claim, ...(this.trust.witnesses && { checkpoint: "true" }) }; ;) {
+    const isNamed = this.wantsParties && typeof claim["map"] === "string" && !isSystemMap(claim["map"]);
+    for (
+      const query = {
+        ...claim,
+        ...(isNamed && { parties: "true" }),
+        ...(this.trust.witnesses && { checkpoint: "true" }),
+      };
+      ;
+    ) {
       const checked = await this.#check(call, this.#anchor, query, nonce);
       const { from, proven, answer } = checked;
       const isAdopted = this.#adopt(checked);
@@ -221,7 +233,8 @@ export class Prover {
       const file = Object.fromEntries(
         Object.entries(answer.json).filter(([name]) => name !== "heads" && name !== "more"),
       );
-      return { ...proven, ...this.#verified(block, standing, from), file };
+      const found = this.#verified(block, standing, from);
+      return { ...proven, ...found, ...(isNamed && { basis: withParties(found.basis, proven) }), file };
     }
   }
 

@@ -177,7 +177,11 @@ export async function exportedProof(
     throw new InvalidInput("a cft group has no such proofs", "take `proof` of a result");
   const { prover, trust, keys } = ledger;
   const [call, [claim, isAsked]] = [new Call(ledger.http), questionOf(subject)];
-  const { json } = await prover.fetch(call, anchor, { ...claim, ...(trust.witnesses && { checkpoint: "true" }) });
+  const { json } = await prover.fetch(call, anchor, {
+    ...claim,
+    parties: "true",
+    ...(trust.witnesses && { checkpoint: "true" }),
+  });
   const { block, claim: found } = await keys.opening(call, () =>
     checkProof(json, { ...trust, anchor: anchor ?? trust.anchor, keys: keys.ring }),
   );

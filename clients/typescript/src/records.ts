@@ -23,10 +23,11 @@ import type { Change, KeyValue } from "./types.js";
 
 type Cipher = Uint8Array | undefined;
 
-export const keyValueOf = ({ map, key, value, version }: KeyFact): KeyValue => ({
+export const keyValueOf = ({ map, key, value, version, writer }: KeyFact): KeyValue => ({
   ...{ map, key, value: value === "unreadable" ? null : value },
   ...{ unreadable: value === "unreadable", verified: true },
   ...(value === null ? { version: null } : version && { version: versionText(version) }),
+  ...(writer && { writer }),
 });
 
 /** The last write to each key of a transaction that has taken effect, by `nameOf`. */

@@ -17,7 +17,7 @@ const names = listOf(definite);
 
 const demands = { maxAge: definite, allowTakeover: optional, witnesses: names, minCosignatures: optional };
 const trust = { ...demands, anchor: definite, serviceCertificate: optional };
-const manner = { allowUnverified: optional, signer: optional, collect: optional };
+const manner = { allowUnverified: optional, signer: optional, collect: optional, parties: optional };
 const founding = { ...demands, ...manner, appKey: optional, revision: optional };
 const opening = optionsOf<types.GroupOptions>({ ...trust, ...manner, seen: optional });
 

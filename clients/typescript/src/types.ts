@@ -46,6 +46,8 @@ export interface GroupOptions extends CheckOptions {
   signer?: Signer | undefined;
   /** `false`: concurrent posts and writes never share a request. */
   collect?: boolean | undefined;
+  /** Reads also prove their `writer` and `basis.parties`, and take longer. */
+  parties?: boolean | undefined;
 }
 
 /** A group that does not exist yet has no anchor, position or certificate. */
@@ -108,6 +110,33 @@ export interface Basis {
   freshAt: Date | null;
   /** The anchor from which the check has begun. The result's `proof` holds for it. */
   anchor: string | null;
+  /** The owners, and the names of the signers. Absent if the proof does not show them. */
+  parties?: Parties;
+}
+
+/** The owners and signers that a proof shows. Several keys can have one name. */
+export interface Parties {
+  /** The block after which the group has these owners and names: that of the claim, or a later one. */
+  block: number;
+  /** Hashes lead from the anchor to that block. Otherwise producers vouch for it, also beside the level `fixed`. */
+  fixed: boolean;
+  owners: NamedKey[];
+  /** How many of them must agree to an act. */
+  threshold: number;
+  /** The block that the values or the transaction are of had other owners, or another threshold. */
+  ownersChanged: boolean;
+  signers: NamedKey[];
+  /** The sender, if the proof is of a transaction. */
+  sender: NamedKey | null;
+}
+
+/** Who has written or deleted a value. `key` is an Ethereum address if the proof has only that. */
+export interface WrittenBy extends NamedKey {
+  /**
+   * The proof has the transaction that this key has signed. Otherwise it shows only the account that pays for the value:
+   * the sender was this member, or one of its applications.
+   */
+  signed: boolean;
 }
 
 /** What a proof file shows. Only the members of its kind of claim are filled. */
@@ -245,6 +274,8 @@ export interface KeyValue {
   unreadable: boolean;
   /** An opaque text for `expectedVersion`; `null` without a value. Absent if the group has no versions. */
   version?: string | null;
+  /** Who has written or deleted it, if the proof has `basis.parties`. */
+  writer?: WrittenBy;
   verified: boolean;
 }
 

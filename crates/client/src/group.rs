@@ -37,7 +37,7 @@ use quorate_ledger::encoding::ids::GroupId;
 pub use quorate_ledger::governance::RuleRefusal;
 use quorate_ledger::proofs::Trust;
 pub use quorate_ledger::proofs::tlog::WitnessPolicy;
-pub use quorate_ledger::proofs::{Level, Standing};
+pub use quorate_ledger::proofs::{Level, Parties, Party, Standing, WrittenBy};
 use quorate_ledger::service::ccf::entry::PUBLIC;
 use quorate_ledger::state::sealed;
 use reqwest::Method;
@@ -68,6 +68,8 @@ pub struct Proved {
     pub value: Option<Vec<u8>>,
     /// For [`Write::if_version`]; `None` without a value, and before block format 5.
     pub version: Option<String>,
+    /// Who has written or deleted it, after [`Group::with_parties`].
+    pub writer: Option<WrittenBy>,
     /// The block after which the key has it. In a `cft` group, the transaction that has written it.
     pub position: Position,
     /// Its time, who has signed, and who could have forged it.
@@ -81,6 +83,8 @@ pub struct Proved {
 pub struct Entries {
     /// By their keys.
     pub values: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// Who has written them, after [`Group::with_parties`].
+    pub writers: BTreeMap<Vec<u8>, WrittenBy>,
     /// The block after which the map has these and no others.
     pub position: Position,
     /// Its time, who has signed, and who could have forged it.
@@ -192,6 +196,14 @@ impl Group {
             blocks,
             cft,
         })
+    }
+
+    /// Lets reads of values, maps and histories also prove their writers, and [`Standing::parties`]. That costs some
+    /// kilobytes, and a signature for each write. It needs block format 5, and a node after release 0.4.0.
+    #[must_use]
+    pub const fn with_parties(mut self) -> Self {
+        self.trail.wants_parties = true;
+        self
     }
 
     /// The newest verified block or entry, with the client's anchor.

@@ -35,7 +35,7 @@ mod views;
 pub mod witness;
 pub mod write_set;
 
-pub use self::anchored::ProofFile;
+pub use self::anchored::{Parties, Party, ProofFile, WrittenBy};
 pub use self::blocks::{BlockFile, ProvedBlock, ProvedTrx, ReceiptFile, ViewsFile};
 pub use self::cft::{CftReceiptFile, ProvedEntry, ProvedWrite, WriteFile};
 pub use self::cft_ledger::{IdentityChange, LedgerCheck, LedgerSummary};

@@ -5,6 +5,7 @@ import { Names } from "../consortium";
 import { plural } from "../format";
 import type { Report } from "../verify/file";
 import { Facts, Foreign, Keys, When } from "./basics";
+import { AllNamed, Named, Owners, Writer } from "./parties";
 
 const LEVELS = {
   fixed: "hashes lead from the anchor to the block, so no party could have forged it",
@@ -13,11 +14,24 @@ const LEVELS = {
   owner: "the signers follow from the owner's key",
 } as const;
 
-export function Basis({ basis, at }: { basis: NonNullable<Report["basis"]>; at: Report["at"] }): JSX.Element {
+export function Basis({
+  basis,
+  report,
+}: {
+  basis: NonNullable<Report["basis"]>;
+  report: Report;
+}): JSX.Element {
   const { level, time, signers, producers, cosigners } = basis;
+  const { at, parties, values } = report;
+  const only = values?.length === 1 ? values[0] : undefined;
   return (
     <Facts
       rows={[
+        only?.writer !== undefined && [
+          only.value === null ? "Deleted by" : "Written by",
+          <Writer writer={only.writer} />,
+        ],
+        parties?.sender ? ["Sent by", <Named party={parties.sender} />] : false,
         at ? [`Time of block ${at.block}`, <When at={at.time} />] : ["Time of the block", <When at={time} />],
         [
           "Level",
@@ -32,13 +46,18 @@ export function Basis({ basis, at }: { basis: NonNullable<Report["basis"]>; at: 
           ) : (
             <>
               {signers.length} of {plural(producers, "producer")}:{" "}
-              {/* A name is the node's word, and no part of the proof. */}
-              <Names.Provider value={new Map()}>
-                <Keys values={signers} own="" />
-              </Names.Provider>
+              {parties ? (
+                <AllNamed parties={parties.signers} />
+              ) : (
+                // The names that the page knows are the node's word.
+                <Names.Provider value={new Map()}>
+                  <Keys values={signers} own="" />
+                </Names.Provider>
+              )}
             </>
           ),
         ],
+        ["Owners", <Owners parties={parties} level={level} />],
         cosigners.length > 0 && ["Cosigned by", <Foreign>{cosigners.join(", ")}</Foreign>],
       ]}
     />

@@ -54,7 +54,9 @@ async function anchored(
   const [name, claim] = claimOf(what);
   return [
     `${name}.json`,
-    await get(path`api/v1/group/${group}/proof?` + claim + (anchor && path`&anchor=${anchor}`)),
+    await get(
+      path`api/v1/group/${group}/proof?` + claim + "&parties=true" + (anchor && path`&anchor=${anchor}`),
+    ),
   ];
 }
 

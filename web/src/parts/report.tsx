@@ -7,6 +7,7 @@ import { describeResult } from "../verify/block";
 import type { KeyFact } from "../verify/part";
 import { Facts, Foreign, Kind, Short, Table, When, Whole } from "./basics";
 import { Basis } from "./basis";
+import { Writer } from "./parties";
 import { Trxs, usePage, WholeContent } from "./payload";
 import { KeyName, MapName, WholeValue } from "./value";
 
@@ -59,10 +60,15 @@ function Values({ values }: { values: readonly KeyFact[] }): JSX.Element {
     <div class="proved">
       <Table
         caption={plural(values.length, "key")}
-        columns={["Map", "Key", "Value"]}
-        rows={shown.map(({ map, key, value }, place) => ({
+        columns={["Map", "Key", "Value", "Writer"]}
+        rows={shown.map(({ map, key, value, writer }, place) => ({
           key: place,
-          cells: [<MapName name={map} />, <KeyName name={key} />, <WholeValue value={value} raw />],
+          cells: [
+            <MapName name={map} />,
+            <KeyName name={key} />,
+            <WholeValue value={value} raw />,
+            <Writer writer={writer} />,
+          ],
         }))}
       />
       {pager}
@@ -86,14 +92,15 @@ function Changes({
       />
       <Table
         caption={`${plural(changes.length, "write")}, newest first`}
-        columns={["Block", "Time", "Transaction", "Value"]}
-        rows={shown.map(({ version, time, trxId, value }, place) => ({
+        columns={["Block", "Time", "Transaction", "Value", "Writer"]}
+        rows={shown.map(({ version, time, trxId, value, writer }, place) => ({
           key: place,
           cells: [
             number(version.block),
             <When at={time} />,
             trxId && <Short value={trxId} />,
             <WholeValue value={value} raw />,
+            <Writer writer={writer} />,
           ],
         }))}
       />
@@ -161,7 +168,7 @@ export function Says({ report, fromNode = false, children }: SaysProps): JSX.Ele
       ))}
       <p>{trustText(report, fromNode)}</p>
       {children}
-      {basis && <Basis basis={basis} at={report.at} />}
+      {basis && <Basis basis={basis} report={report} />}
       <details open={!fromNode}>
         <summary>Details</summary>
         <Facts

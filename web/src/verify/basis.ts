@@ -28,6 +28,8 @@ const NEEDS_ANCHOR = "this proof is checked by an anchor: `quorate group anchor 
 export interface Ground {
   /** The block of the claim. */
   block: Header;
+  /** The certified header, if that is later. */
+  latest?: Header | undefined;
   standing: Standing;
   /** The certificate of that block, if the check has used it. */
   votes?: Votes | undefined;
@@ -172,7 +174,7 @@ function checkCertified(reader: Reader, trust: Trust): Ground {
   const [{ standing, view }, { anchor }] = [ground, trust];
   if (earlier) {
     requireEarlier(earlier, header);
-    [ground.block, ground.votes] = [earlier.header, undefined];
+    [ground.block, ground.latest, ground.votes] = [earlier.header, header, undefined];
     checkBeside(anchor, earlier.header);
   }
   if (isHead(anchor, header)) {

@@ -3,6 +3,7 @@ import { compare, same, utf8ToBytes } from "./bytes";
 import { Reader } from "./codec";
 import type { Value } from "./content";
 import type { Keyring } from "./keyring";
+import type { WrittenBy } from "./parties";
 import { openEntry, readStateEntry, type Entry } from "./records";
 import { refuse } from "./refused";
 import { EMPTY, hashOfKey, hashOfLeaf, hashOfNode, MAX_DEPTH, turnsRight } from "./tree";
@@ -20,6 +21,10 @@ export interface KeyFact {
   version?: Version;
   /** The value as that entry has it. */
   stored?: Uint8Array;
+  /** The account in that entry. */
+  payer?: Uint8Array;
+  /** Who has written or deleted it, if the file proves its parties. */
+  writer?: WrittenBy | undefined;
 }
 
 /** A subtree. One that the proof shows only by its hash has no other field. */
@@ -34,6 +39,7 @@ interface Subtree {
 
 export const factOf = (entry: Entry, keys: Keyring): Required<KeyFact> => ({
   ...{ map: entry.map, key: entry.key, version: entry.version, stored: entry.rest },
+  ...{ payer: entry.payer, writer: undefined },
   value: openEntry(entry, keys),
 });
 

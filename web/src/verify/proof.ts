@@ -11,6 +11,7 @@ import { bytesIn, type Json } from "./json";
 import { Keyring } from "./keyring";
 import { viewSigned } from "./keys";
 import { checkCosigned } from "./note";
+import { checkParties, type Parties } from "./parties";
 import { requireAge } from "./recent";
 import { refuse, TooOld } from "./refused";
 import type { Standing, Trust } from "./trust";
@@ -22,6 +23,8 @@ export interface Proven extends Ground {
   claim: Claim;
   /** The bytes of a proof of format 5 before its claim. They hold for any claim about the same block. */
   basisBytes?: Uint8Array;
+  /** Absent if the file does not show them. */
+  parties?: Parties | undefined;
 }
 
 const readerOf = (file: Json, name: string): Reader => {
@@ -86,5 +89,7 @@ export function checkProof(file: Json, trust: Trust): Proven {
         ? claim.writes[0]?.block
         : undefined;
   if (shown && shown.id !== block.id) requireAge(`block ${shown.id}`, shown.timestamp, trust.maxAge);
-  return { ...ground, claim, basisBytes };
+  const hasParties = (file["parties"] ?? null) !== null;
+  const parties = hasParties ? checkParties(readerOf(file, "parties"), ground, claim, trust) : undefined;
+  return { ...ground, claim, basisBytes, parties };
 }

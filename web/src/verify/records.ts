@@ -23,6 +23,8 @@ export interface Entry {
   hash: Uint8Array;
   salt: Uint8Array;
   version: Version;
+  /** The address of the account that has written it; zeros for the system. */
+  payer: Uint8Array;
   kind: number;
   isDeleted: boolean;
   /** The value as the state has it. */
@@ -40,14 +42,24 @@ export function readStateEntry(outer: Reader): Entry {
   const { map, key } = readName(outer);
   const [bytes, disclosed] = [outer.string("entry", UNBOUNDED), outer.string("disclosed key", 32)];
   const reader = Reader.plain(bytes, "an entry");
-  const [salt, version] = [reader.raw(16), readVersion(reader)];
-  // The payer.
-  reader.raw(20);
+  const [salt, version, payer] = [reader.raw(16), readVersion(reader), reader.raw(20)];
   const [kind, rest] = [reader.u8(), bytes.subarray(reader.position)];
   const fits = [rest.length === 0, true, rest.length >= GENERATION + SEALING, isForMembers(rest)][kind];
   if (!fits) reader.wrong("unknown kind");
   const [keyHash, hash] = [hashOfKey(map, key), sha256(bytes)];
-  return { map, key, keyHash, hash, salt, version, kind, isDeleted: kind === TOMBSTONE, rest, disclosed };
+  return {
+    map,
+    key,
+    keyHash,
+    hash,
+    salt,
+    version,
+    payer,
+    kind,
+    isDeleted: kind === TOMBSTONE,
+    rest,
+    disclosed,
+  };
 }
 
 /** Opens an entry with its disclosed key. Without one, the group's key of its generation opens a sealed value. */

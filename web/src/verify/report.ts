@@ -2,15 +2,16 @@
 import { itemText } from "./batch";
 import { describeResult, isoOf, timeOf, type Header } from "./block";
 import { toBase64, toHex } from "./bytes";
-import type { Votes } from "./certificate";
 import type { Claim } from "./claim";
 import { trxReport, type TrxReport } from "./content";
 import { ofBlock, ofTrx, type Covered } from "./covered";
 import { finalIn, type Final } from "./final";
 import type { KeyFact } from "./part";
+import { warningsAbout, type Parties } from "./parties";
 import type { History } from "./past";
+import type { Proven } from "./proof";
 import { warningsOfTime } from "./recent";
-import { warningsOf, type Level, type Standing, type Trust } from "./trust";
+import { warningsOf, type Level, type Trust } from "./trust";
 import { TRX_TYPES } from "./trx";
 import { versionText } from "./version";
 
@@ -35,7 +36,7 @@ export interface ViewReport {
 }
 
 /** A proved write. `time` is that of its block, in milliseconds since 1970. */
-export type ChangeReport = Pick<Required<KeyFact>, "value" | "version"> & {
+export type ChangeReport = Pick<Required<KeyFact>, "value" | "version" | "writer"> & {
   trxId: string | null;
   time: number;
 };
@@ -48,6 +49,8 @@ export interface Report {
   warnings: string[];
   /** What the check of a block rests on, and the block's time in milliseconds since 1970. */
   basis?: { level: Level; time: number; signers: string[]; producers: number; cosigners: string[] };
+  /** The owners, and the names of the signers. Absent if the file does not show them. */
+  parties?: Parties | undefined;
   facts: [name: string, value: string][];
   covered: Covered;
   /** Of a block or a receipt: the transactions that it proves. */
@@ -105,9 +108,10 @@ function aboutHistory({ map, key, latest, writes, next }: History, id: bigint): 
       : next.place > 0
         ? " The key had a value when the group was upgraded."
         : "";
-  const changes = writes.map(({ entry: { value, version }, block, trxId }) => ({
+  const changes = writes.map(({ entry: { value, version, writer }, block, trxId }) => ({
     value,
     version,
+    writer,
     trxId,
     time: timeOf(block),
   }));
@@ -203,12 +207,13 @@ export function findingOf(claim: Claim, { id }: Header): Finding {
 /** Adds what a finding's block rests on. */
 export function withBlock(
   finding: Finding,
-  { block, votes, standing }: { block: Header; votes?: Votes | undefined; standing: Standing },
-): Finding & Pick<Report, "warnings" | "basis"> {
+  { block, votes, standing, parties }: Pick<Proven, "block" | "votes" | "standing" | "parties">,
+): Finding & Pick<Report, "warnings" | "basis" | "parties"> {
   const { level, signers, producers, cosigners } = standing;
   return {
     ...finding,
-    warnings: [...warningsOf(standing), ...warningsOfTime(block.timestamp)],
+    warnings: [...warningsOf(standing), ...warningsAbout(parties), ...warningsOfTime(block.timestamp)],
+    parties,
     basis: { level, signers, producers, cosigners, time: timeOf(block) },
     covered: { ...ofBlock(block, votes), ...finding.covered },
     facts: [...finding.facts, ["Block hash", toHex(block.hash)], ["View", String(block.view)]],
@@ -217,7 +222,7 @@ export function withBlock(
 
 /** Completes a report with whose file it is, and what the reader has trusted. */
 export const withGroup = (
-  report: Finding & Pick<Report, "warnings" | "basis">,
+  report: Finding & Pick<Report, "warnings" | "basis" | "parties">,
   { group, owner, views }: Pick<Report, "group" | "owner" | "views">,
   trust: Trust,
 ): Report => ({

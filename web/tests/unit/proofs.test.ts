@@ -7,9 +7,10 @@ import { expect, test } from "vitest";
 import { anchorText } from "../../src/verify/anchor";
 import { fromHex, toBase64, toHex, utf8ToBytes } from "../../src/verify/bytes";
 import type { Claim } from "../../src/verify/claim";
-import { checkFile, prove, proveInService } from "../../src/verify/file";
+import { checkFile, prove, proveInService, type Report } from "../../src/verify/file";
 import { checkCosigned, readPolicy } from "../../src/verify/note";
 import type { KeyFact } from "../../src/verify/part";
+import { ONE_OWNER } from "../../src/verify/parties";
 import { Refused } from "../../src/verify/refused";
 import { readTrust, type Trust } from "../../src/verify/trust";
 import type { Version } from "../../src/verify/version";
@@ -138,6 +139,20 @@ test("the page names each single party that could have forged a file", () => {
     const { warnings } = checkFile(utf8ToBytes(JSON.stringify(file)), seed ?? "", given);
     expect(warnings, name).toHaveLength((facts?.rests_on?.length ?? 0) + (facts?.takeovers?.length ?? 0));
   }
+});
+
+test.each(casesOf("parties") as Case[])("parties: $name", ({ file, anchor, facts }) => {
+  const check = (): Report => checkFile(utf8ToBytes(JSON.stringify(file)), anchor ?? "");
+  if (!facts) {
+    expect(check).toThrow(Refused);
+    return;
+  }
+  const { parties, values, history, warnings } = check();
+  const writers = (values ?? history?.changes ?? []).map(({ writer }) => writer ?? null);
+  expect(writers).toEqual(facts["writers"] ?? [null]);
+  const { block, ownersChanged, ...rest } = parties ?? {};
+  expect(parties && { ...rest, block_id: block, owners_changed: ownersChanged }).toEqual(facts["parties"]);
+  expect(warnings.includes(ONE_OWNER)).toBe(parties?.threshold === 1);
 });
 
 interface Cosigned extends Json {

@@ -51,6 +51,7 @@ from .rows import RowChange, RowGap, RowSource
 from .rules import APPEND_ONLY, WRITE_ONCE, Rules
 from .signer import Signer
 from .verify.basis import Basis
+from .verify.members import Parties, WrittenBy
 from .verify.rules import Coverage, Refusal
 from .writers import Writers
 
@@ -78,6 +79,7 @@ __all__ = [
     "NotAdmitted",
     "NotFinal",
     "Owners",
+    "Parties",
     "PendingPost",
     "Post",
     "Progress",
@@ -108,5 +110,6 @@ __all__ = [
     "Write",
     "WriterRule",
     "Writers",
+    "WrittenBy",
     "check_proof",
 ]

@@ -235,7 +235,7 @@ class BlockLedger(Ledger):
         prover = self._upgraded()
         checked = anchor or prover.anchor
         demands = {"checkpoint": "true"} if self.trust.witnesses else {}
-        file = prover.fetch({**query, **demands}, anchor)
+        file = prover.fetch({**query, **demands, "parties": "true"}, anchor)
         proof = self.keys.opening(lambda: read_proof(file, replace(self.trust, anchor=checked)))
         prover.require_block(proof.block.id, proof.block.hash)
         return proof

@@ -27,13 +27,14 @@ def values_of(proof: Proof, at: Position) -> list[Value]:
     past = proof.claim.past
     block, values = (past.at, past.values) if past else (proof.block, proof.claim.values)
     place = block.id, str(_position(block, at)), proof.file
-    return [Value(*one[:3], *place, one.is_closed, True, block.time, proof.basis, _version(one)) for one in values]
+    origin = True, block.time, proof.named_basis
+    return [Value(*one[:3], *place, one.is_closed, *origin, _version(one), proof.writer(one)) for one in values]
 
 
 def receipt_of(proof: Proof, item: Item, at: Position) -> Receipt:
     trx = item.trx
     place = at.block, str(at), proof.block.time
-    receipt = Receipt(trx.id, *place, trx.sender, item.status, proof.file, basis=proof.basis)
+    receipt = Receipt(trx.id, *place, trx.sender, item.status, proof.file, basis=proof.named_basis)
     has_written = (trx.type, item.status) == (MAP_WRITE, "done")
     version = str(Version(at.block, item.place)) if has_written and item.place is not None else None
     return replace(receipt, reason=item.reason, breach=item.breach, refusal=item.refusal, version=version)
@@ -41,7 +42,9 @@ def receipt_of(proof: Proof, item: Item, at: Position) -> Receipt:
 
 def post_of(item: Item, receipt: Receipt) -> Post:
     place = receipt.block, receipt.time_ns or 0, receipt.position
-    return Post(item.trx.id, item.trx.sender, item.content, *place, basis=receipt.basis)
+    sender = receipt.basis.parties.sender if receipt.basis and receipt.basis.parties else None
+    name = sender.name if sender else None
+    return Post(item.trx.id, item.trx.sender, item.content, *place, basis=receipt.basis, sender_name=name)
 
 
 def place_of_write(header: Header, index: int, at: Position) -> Position:
@@ -60,4 +63,5 @@ def change_of(record: Record, item: Item | None, header: Header, place: Position
 def change_in(proof: Proof, at: Position, write: ProvedWrite, item: Item | None = None) -> Change:
     """A write that a proof shows. `at` is the position of the proof's own block."""
     place = place_of_write(write.block, write.number, _position(write.block, at))
-    return change_of(write.record, item, write.block, place, proof.basis)
+    change = change_of(write.record, item, write.block, place, proof.named_basis)
+    return replace(change, writer=proof.writer(write.record.stored)) if proof.named else change

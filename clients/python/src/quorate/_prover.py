@@ -93,6 +93,8 @@ class Prover:
         """One answer that is tied to an anchor, and whether it only leads to a later anchor."""
         demands = {"nonce": nonce.hex()} if nonce else {}
         demands |= {"checkpoint": "true"} if self._trust.witnesses else {}
+        if self._trust.wants_parties and not str(query.get("map", "quorate.")).startswith("quorate."):
+            demands["parties"] = "true"
         file, trust = self.fetch({**query, **demands, "links": _LINKS}, anchor), replace(self._trust, anchor=anchor)
         has_more = isinstance(file, dict) and file.get("more") is True
         if has_more:

@@ -78,6 +78,7 @@ class Client:
         signer: Signer | None = None,
         allow_unverified: bool = False,
         service_certificate: str | None = None,
+        parties: bool = False,
         **demands: Unpack[Demands],
     ) -> Group:
         """Opens a group that the node has, without a request. Take seed and anchor from a source that you trust.
@@ -87,9 +88,9 @@ class Client:
         `signer` signs all posts and writes in place of the node. `allow_unverified`
         accepts answers for which no proof exists; all others are still verified. `service_certificate` (PEM) is trusted
         for a `cft` group in place of the seed. The demands are `max_age`, `allow_takeover`, `witnesses` and
-        `min_cosignatures`.
+        `min_cosignatures`. With `parties`, reads also prove their `writer` and `basis.parties`, and take longer.
         """
-        trust = demanding(trust_in(seed, anchor), **demands)
+        trust = replace(demanding(trust_in(seed, anchor), **demands), wants_parties=parties)
         position = Position.parse(seen) if seen else None
         ledger = self._ledger(trust, allow_unverified, signer, position, service_certificate)
         return Group(ledger, seed, self._post_keys)

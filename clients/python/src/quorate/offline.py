@@ -35,9 +35,8 @@ def _of_block(found: Proof, trust: Trust) -> Proved:
     receipt = receipt_of(found, claim.item, at) if claim.item else None
     if claim.item:
         written, author = claim.item.written(block.format), (claim.item.trx.id, claim.item.trx.sender)
-    changes = [
-        Change(*one[:3], *author, block.id, block.time, str(at), one.is_closed, basis=found.basis) for one in written
-    ]
+    basis = found.named_basis
+    changes = [Change(*one[:3], *author, block.id, block.time, str(at), one.is_closed, basis=basis) for one in written]
     if claim.write:
         changes = [change_in(found, at, claim.write)]
     past, history, chain = claim.past, None, claim.history
@@ -52,7 +51,7 @@ def _of_block(found: Proof, trust: Trust) -> Proved:
         block.id,
         block.hash.hex(),
         block.time,
-        found.basis,
+        basis,
         str(found.later) if found.later else None,
         values_of(found, at),
         past.map if past and past.is_whole else claim.whole_map,

@@ -15,7 +15,8 @@ from typing import Any, Final, Literal
 from ._checked import checked_calls
 from .verify.basis import Basis
 from .verify.block import Breach, Status
-from .verify.members import Role, StoredStatus
+from .verify.members import NamedKey as NamedKey
+from .verify.members import Role, StoredStatus, WrittenBy
 from .verify.rules import Refusal
 
 
@@ -103,6 +104,8 @@ class Value:
     basis: Basis | None = field(default=None, compare=False, repr=False)
     version: str | None = field(default=None, compare=False)
     """An opaque text for `expected_version`. None without a value, and in block formats 1 to 4."""
+    writer: WrittenBy | None = field(default=None, compare=False)
+    """Who has written or deleted it, if the proof has `basis.parties`."""
 
 
 @dataclass(frozen=True)
@@ -147,6 +150,8 @@ class Change:
     sender_name: str | None = field(default=None, compare=False)
     """As in `Post`."""
     version: str | None = field(default=None, compare=False)
+    """As in `Value`."""
+    writer: WrittenBy | None = field(default=None, compare=False)
     """As in `Value`."""
 
 
@@ -195,14 +200,6 @@ class Proved:
     until_ns: int | None = None
     """The time of the next block, if a file about the past shows it."""
     history: ProvedHistory | None = None
-
-
-@dataclass(frozen=True)
-class NamedKey:
-    """A key, and the name of its member if it has one."""
-
-    key: str
-    name: str | None
 
 
 @dataclass(frozen=True)

@@ -19,8 +19,8 @@ pub(super) fn nonce_flag(text: &str) -> Result<Nonce, &'static str> {
 /// What the verifier of a proof has and demands. The flag that names the file is in the group `proof_file`.
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub struct ProofFlags {
-    /// The anchor of the verifier, or a file with it. The verifier then learns that the proof continues its history. From
-    /// block format 5 on the proof has only the views after it.
+    /// The anchor of the verifier, or a file with it. The command checks the proof from it before it prints or writes
+    /// anything, and the verifier learns that the proof continues its history.
     #[arg(long, requires = "proof_file", value_parser = anchor_flag)]
     pub anchor: Option<Anchor>,
     /// Add the cosignatures of the node's witnesses, for `quorate verify --witness`. Needs block format 5.
@@ -48,8 +48,8 @@ pub struct ReadFlags {
     /// Read what was there after this block (in a cft group: seqno), or at a time such as 2026-03-31T23:59:59Z.
     #[arg(long, value_name = "BLOCK|TIME")]
     pub at: Option<At>,
-    /// Verify the answer from this anchor, or a file with it, instead of trusting the node. With --prove it is the
-    /// anchor of the file's verifier, and the command verifies nothing.
+    /// Verify the answer from this anchor, or a file with it, instead of trusting the node. With --prove it is also
+    /// the anchor of the file's verifier.
     #[arg(long, value_parser = anchor_flag)]
     pub anchor: Option<Anchor>,
     /// Go on after the owners have ended a view of two or three producers. They and one producer can then forge.

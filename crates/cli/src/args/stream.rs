@@ -95,7 +95,7 @@ pub struct HistoryArgs {
     #[arg(long, value_name = "OFFSET")]
     pub from: Option<String>,
     /// Verify from this anchor that no write is missing, and print the newest first. Needs block format 5. With --prove
-    /// it is the anchor of the file's verifier, and the command verifies nothing.
+    /// it is also the anchor of the file's verifier.
     #[arg(long, value_parser = anchor_flag)]
     pub anchor: Option<Anchor>,
     /// Go on after the owners have ended a view of two or three producers. They and one producer can then forge.

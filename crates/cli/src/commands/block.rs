@@ -2,13 +2,21 @@
 
 use quorate_client::Api;
 use quorate_client::answers::ledger::CertifiedBlock;
+use quorate_client::answers::quorum::ShownBlock;
 use quorate_client::calls::ledger::Claimed;
+use quorate_ledger::chain::anchor::Anchor;
+use quorate_ledger::chain::block::{Block, BlockInfo};
+use quorate_ledger::encoding::proto::ProtoBlock;
+use quorate_ledger::proofs::anchored::Facts;
 use quorate_ledger::proofs::{BlockFile, ViewsFile};
+use serde::Serialize;
+use serde_json::Value;
 
+use super::verified::{self, Checked, Verified};
 use super::{proof_file, sealed_block};
 use crate::args::BlockCommand;
 use crate::error::{CliError, Result};
-use crate::output::Report;
+use crate::output::{Report, to_json};
 
 pub async fn run(api: &Api, command: BlockCommand) -> Result<Report> {
     let BlockCommand::Get { group, block, bundle, proof } = command;
@@ -32,12 +40,64 @@ pub async fn run(api: &Api, command: BlockCommand) -> Result<Report> {
         let mut file =
             proof_file::fetch(api, &group, (Claimed::Block(block), proof), older).await?;
         // A file for an anchor is for a stranger, and stays small.
-        if proof.anchor.is_none() && !proof_file::has_key(&file) {
+        if let Some(anchor) = proof.anchor {
+            let report = proved(api, (&group, block), found.answer, (&file, anchor)).await?;
+            proof_file::write(&path, &file)?;
+            return Ok(report);
+        }
+        if !proof_file::has_key(&file) {
             sealed_block::add(api, &group, block, &mut file).await?;
         }
         proof_file::write(&path, &file)?;
     }
     Ok(Report::plain(found.json))
+}
+
+/// A block as the node shows it, after a check from an anchor.
+#[derive(Serialize)]
+struct ProvedBlock {
+    #[serde(flatten)]
+    block: ShownBlock,
+    #[serde(flatten)]
+    verified: Verified,
+    /// The proof leads to the block's hash, and often without the block's own certificate.
+    unproved: [&'static str; 3],
+}
+
+/// Reports the block that a file proves. Of `shown` it takes only the fields about the certificate.
+async fn proved(
+    api: &Api,
+    (group, id): (&str, u64),
+    shown: ShownBlock,
+    (file, anchor): (&Value, Anchor),
+) -> Result<Report> {
+    let Checked { block: header, standing, facts } = verified::check(api, file, anchor).await?;
+    if header.id.0 != id || !matches!(facts, Facts::Block) {
+        return Err(verified::other_proof());
+    }
+    let whole = api.certified(group, id).await?;
+    let block: Block = whole.block.decode("block").map_err(verified::refused)?;
+    if block.header != header || !block.body_fits() {
+        return Err(CliError::failed("the node's block is not the one that its proof shows")
+            .hint("ask another node with --api URL"));
+    }
+    let certificate = whole.certificate.decode("certificate").map_err(verified::refused)?;
+    let proved = ProtoBlock {
+        group_id: header.group.to_string(),
+        block_id: id,
+        epoch: header.epoch.0,
+        prev_hash: header.previous.0.to_vec(),
+        trxs: block.items().map(|item| item.stored_trx().into_owned()).collect(),
+        time_stamp: header.timestamp,
+        block_hash: header.hash().0.to_vec(),
+        producer_pubkey: shown.block.producer_pubkey,
+        producer_sign: shown.block.producer_sign,
+    };
+    Ok(Report::plain(to_json(&ProvedBlock {
+        block: ShownBlock { block: proved, info: Some(BlockInfo::new(&header, &certificate)) },
+        verified: Verified::of(id, standing),
+        unproved: ["ProducerPubkey", "ProducerSign", "Quorate.certificate"],
+    })))
 }
 
 fn of_genesis() -> CliError {

@@ -139,5 +139,5 @@ pub fn verify(path: &Path, trust: &Trust) -> Result<Report> {
         header.group, header.id
     );
     Ok(Footing::of_views(&views, (header, certificate), &standing)
-        .finish(Report::of(&state, human)))
+        .finish_with(Report::of(&state, human), ""))
 }

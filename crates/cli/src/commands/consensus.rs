@@ -1,6 +1,7 @@
 //! `quorate consensus`.
 
 mod history;
+mod proof_file;
 pub mod takeover;
 pub mod upgrade;
 
@@ -90,8 +91,7 @@ pub async fn run(api: &Api, command: ConsensusCommand) -> Result<Report> {
             let which = req_id.as_deref().unwrap_or("last");
             let proof = api.proof(&group, which).await?;
             if let Some(path) = out {
-                // Only the proof fetched by request id has the responses that verification needs.
-                write_json(&path, &api.proof(&group, proof.req_id()).await?)?;
+                write_json(&path, &proof_file::of(api, &group, proof.req_id()).await?)?;
             }
             Ok(Report::plain(proof.json))
         }

@@ -2,11 +2,13 @@
 
 use quorate_client::Api;
 use quorate_client::answers::Received;
+use quorate_client::answers::consortium::NamedKey;
 use quorate_client::answers::operations::KnownMember;
 use quorate_client::answers::own::{AdmissionState, GroupStatus, Health};
 use quorate_client::answers::quorum::{CreatedGroup, GroupInfo, UnopenedGroup};
 use quorate_client::calls::quorum::NewGroup;
 use quorate_ledger::encoding::format::Format;
+use quorate_ledger::proofs::{Parties, Party};
 use serde::Serialize;
 
 use crate::args::{self, GroupCommand};
@@ -107,6 +109,11 @@ fn founded(created: CreatedGroup, founder: &str) -> Result<Report> {
     Ok(Report::of(&created, human))
 }
 
+#[derive(Serialize)]
+struct OwnerAlone {
+    one_owner_rules: bool,
+}
+
 /// Prints only the anchor on standard output, so that scripts can take it.
 async fn anchor(api: &Api, group: &str) -> Result<Report> {
     let found = api.anchor(group).await.map_err(|error| match error.status() {
@@ -124,7 +131,15 @@ async fn anchor(api: &Api, group: &str) -> Result<Report> {
         )),
         _ => {}
     }
-    Ok(Report::of(&found, found.anchor.to_string()))
+    // A token that reads only the status still gets its anchor. In a cft group any node can do more than an owner.
+    let owners = api.owners(group).await.ok().filter(|_| found.format.is_some());
+    let warning = owners.and_then(|owners| {
+        let party = |owner: &NamedKey| Party { name: owner.name.clone(), key: owner.key.clone() };
+        Parties::warning_for(&Vec::from_iter(owners.owners.iter().map(party)), owners.threshold)
+    });
+    warning.iter().for_each(|warning| print_note(&format!("warning: {}", inline(warning))));
+    let alone = OwnerAlone { one_owner_rules: warning.is_some() };
+    Ok(Report::of(&found, found.anchor.to_string()).with(&alone))
 }
 
 #[derive(Serialize)]

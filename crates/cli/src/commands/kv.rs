@@ -13,11 +13,18 @@ use quorate_client::answers::kv::{
 use quorate_client::calls::kv::{Condition, Consistency, KeyRange, WriteOptions};
 use quorate_client::limits::MAX_TEXT;
 use quorate_client::{Api, ApiError, KvApi};
+use quorate_ledger::chain::anchor::Anchor;
+use quorate_ledger::proofs::anchored::KeyFact;
+use quorate_ledger::proofs::{Content, ProofFile, ProvedWrite, Trust, WriteFile};
+use quorate_ledger::service::request::version_of;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
 use super::idempotency::Key;
 use super::past::Reader;
+use super::tx::Certificate;
+use super::verified::{self, Checked, Verified};
+use super::verify::Marks;
 use crate::args::{Format, KvCommand, ReadFlags, WriteFlags};
 use crate::error::{CliError, ErrorKind, Result};
 use crate::input;
@@ -113,7 +120,7 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             return reader.get(&map, &key, (format, show_version)).await;
         }
         KvCommand::List { map, prefix, from, to, limit, prove, flags, consistency, target }
-            if Reader::takes(flags, &prove) =>
+            if Reader::takes(flags, &prove) || prove.is_some() =>
         {
             let range =
                 KeyRange { prefix: prefix.as_deref(), from: from.as_deref(), to: to.as_deref() };
@@ -140,18 +147,21 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             target: args,
             ..
         } => {
-            let (kv, proof) = (kv(&args.group), flags.proof());
+            let kv = kv(&args.group);
             let answer =
-                super::changes::indexed(|| kv.prove_from(proof.anchor, &map, &key, consistency));
-            let mut answer = answer.await.map_err(explain)?;
-            if proof.cosigned || proof.nonce.is_some() {
-                // The first read has waited for the consistency level, and this one is no older.
-                answer = super::proof_file::value(api, args.group, (&map, &key), proof).await?;
+                super::changes::indexed(|| kv.prove_from(flags.anchor, &map, &key, consistency));
+            let answer = answer.await.map_err(explain)?;
+            let certificate = Certificate::fetch(&kv, service_cert.as_deref()).await?;
+            if flags.cosigned || flags.nonce.is_some() || Marks::of(&answer.proof).is(ProofFile::KIND) {
+                // That read has waited for the consistency level, so the reader's proof is no older.
+                let (group, file) = (args.group, Some(file));
+                let reader = Reader { api, group, flags, consistency: None, file };
+                return reader.get(&map, &key, (format, false)).await;
             }
-            if let Some(path) = service_cert {
-                super::tx::write_certificate(&kv, &path).await?;
-            }
-            return proven(&map, &key, &answer, &file, format);
+            let trusted = (flags.anchor, certificate.as_ref());
+            let (answer, verified) = older_value(api, (&map, &key), answer, trusted).await?;
+            certificate.as_ref().map(Certificate::write).transpose()?;
+            return Ok(proven(&map, &key, &answer, &file, format)?.map(|it| it.with(&verified)));
         }
         KvCommand::Batch { ops, flags } => batch(&kv(&flags.target.group), &ops, &flags).await?,
         KvCommand::Import(args) => super::bulk::import::run(api, args).await?,
@@ -191,12 +201,6 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
         KvCommand::History(args) => {
             super::changes::history(api, &args, format).await?;
             return Ok(None);
-        }
-        KvCommand::List { map, prove: Some(file), flags, consistency, target: args, .. } => {
-            catch_up(&kv(&args.group), &map, consistency).await?;
-            let listed =
-                super::proof_file::save_map(api, args.group, &map, flags.proof(), &file).await?;
-            list(&map, &listed).with(&Detail::File(&file))
         }
         KvCommand::List { map, prefix, from, to, limit, consistency, target: args, .. } => {
             let kv = kv(&args.group);
@@ -384,6 +388,41 @@ pub(super) fn print_value(value: &[u8]) {
         // Write the raw bytes, because a value may be binary.
         let _ = out.write_all(value).and_then(|()| out.flush());
     }
+}
+
+/// A node's answer with a file of a `cft` group or of block format 4. With an anchor or a certificate, the answer has
+/// only what that file proves.
+async fn older_value(
+    api: &Api,
+    (map, key): (&str, &str),
+    answer: ProvedValue,
+    (anchor, certificate): (Option<Anchor>, Option<&Certificate<'_>>),
+) -> Result<(ProvedValue, Option<Verified>)> {
+    let (fact, version, standing) = match (anchor, certificate) {
+        (None, None) => return Ok((answer, None)),
+        (Some(anchor), None) if !answer.proves_write_only() => {
+            let Checked { block, standing, facts } =
+                verified::check(api, &answer.proof, anchor).await?;
+            verified::require_present(&block, &anchor)?;
+            let [fact] = facts.keys() else { return Err(verified::other_proof()) };
+            (fact.clone(), None, Some((block.id.0, standing)))
+        }
+        _ => {
+            let service = certificate.map(|it| it.pem.clone());
+            let file: WriteFile = verified::read(&answer.proof)?;
+            let found = file.check(&Trust { service, ..verified::trust(anchor) });
+            let ProvedWrite { map, key, content, .. } = found.map_err(verified::refused)?;
+            let version = content.plain().map(version_of);
+            (KeyFact::unversioned(&map, &key, content), version, None)
+        }
+    };
+    if fact.map != map || fact.key != key.as_bytes() {
+        return Err(verified::other_proof());
+    }
+    let value = fact.content.plain().map(|value| STANDARD.encode(value));
+    let unreadable = fact.content == Content::Unreadable;
+    let verified = standing.map(|(block, standing)| Verified::of(block, standing));
+    Ok((ProvedValue { value, unreadable, version, proof: answer.proof }, verified))
 }
 
 /// Writes the proof in a node's answer to a file, and shows the value.

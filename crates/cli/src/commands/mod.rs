@@ -48,6 +48,7 @@ mod token;
 mod trx;
 mod tx;
 mod users;
+mod verified;
 pub mod verify;
 mod witness;
 mod writers;

@@ -1,7 +1,8 @@
-//! `quorate kv get`, `list` and `history` with `--at` or `--anchor`: the past, and answers that the command verifies.
+//! `quorate kv get`, `list` and `history` with `--at`, `--anchor` or `--prove`: the past, and answers with a proof.
 
 use std::path::{Path, PathBuf};
 
+use quorate_client::answers::Received;
 use quorate_client::answers::kv::Listed;
 use quorate_client::at::Fit;
 use quorate_client::at::format_time;
@@ -13,13 +14,14 @@ use quorate_ledger::chain::anchor::AnchorKind;
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::encoding::ids::TrxId;
 use quorate_ledger::proofs::anchored::{Facts, KeyFact, WriteFact};
-use quorate_ledger::proofs::{Content, TakenOver};
+use quorate_ledger::proofs::{Content, WrittenBy};
 use serde::Serialize;
 use serde_json::Value;
 
 use super::changes::{WAITING, indexed};
 use super::kv::{self, KeyState, Stored, cell, explain};
 use super::proof_file;
+use super::verified::{self, Checked, Verified, other_proof};
 use crate::args::{Format, HistoryArgs, ReadFlags};
 use crate::error::{CliError, Result};
 use crate::output::{Detail, Report, or_blank, print_line, print_note, table};
@@ -40,6 +42,15 @@ pub struct Reader<'a> {
 /// Keys with their contents.
 type Found<'a> = (Vec<KeyFact>, Source<'a>);
 
+/// A node's file, and what it says about the node's last block.
+struct Served {
+    block: u64,
+    facts: Facts,
+    /// `None` without an anchor.
+    standing: Option<Standing>,
+    json: Value,
+}
+
 /// After which block the command has read, and what proves the answer.
 #[derive(Default, Serialize)]
 struct Source<'a> {
@@ -48,16 +59,6 @@ struct Source<'a> {
     file: Option<&'a Path>,
     #[serde(flatten)]
     verified: Option<Verified>,
-}
-
-/// How far a verified answer can be believed.
-#[derive(Serialize)]
-struct Verified {
-    verified: bool,
-    time: String,
-    level: &'static str,
-    rests_on: Vec<&'static str>,
-    takeovers: Vec<TakenOver>,
 }
 
 /// The source of a verified history, which ends with the block `head`.
@@ -80,6 +81,7 @@ struct Revision<'a> {
     block: u64,
     time: String,
     trx_id: TrxId,
+    writer: Option<&'a WrittenBy>,
     deleted: bool,
     unreadable: bool,
     #[serde(flatten)]
@@ -87,7 +89,8 @@ struct Revision<'a> {
 }
 
 impl Reader<'_> {
-    /// Whether this module answers; else the command reads the present and trusts the node.
+    /// Whether this module answers. Otherwise the command reads the present and trusts the node, or it has a file to
+    /// write, which only a group of block format 5 leaves to this module.
     pub const fn takes(flags: ReadFlags, file: &Option<PathBuf>) -> bool {
         flags.at.is_some() || (flags.anchor.is_some() && file.is_none())
     }
@@ -113,7 +116,9 @@ impl Reader<'_> {
         key: &str,
         (format, show_version): (Format, bool),
     ) -> Result<Option<Report>> {
-        let (mut unit, mut version) = ("block", None);
+        // A file of the present has the field `version` also for a key without one.
+        let is_of_present = self.file.is_some() && self.flags.at.is_none();
+        let (mut unit, mut version) = ("block", is_of_present.then_some(None));
         let (facts, source) =
             match (self.flags.at, self.file.is_some() || self.flags.anchor.is_some()) {
                 (Some(at), false) => {
@@ -204,24 +209,49 @@ impl Reader<'_> {
 
     async fn proved(&self, map: &str, key: Option<&[u8]>) -> Result<Found<'_>> {
         kv::catch_up(&self.kv(), map, self.consistency).await?;
-        match (&self.file, self.flags) {
-            (Some(file), ReadFlags { at: Some(at), .. }) => self.saved((map, key, at), file).await,
-            _ => self.verified(map, key).await,
+        match (&self.file, self.flags.at) {
+            (Some(file), Some(at)) => self.saved_at((map, key, at), file).await,
+            (Some(file), None) => self.saved(map, key, file).await,
+            (None, _) => self.verified(map, key).await,
         }
     }
 
-    async fn saved<'f>(
+    async fn saved<'f>(&self, map: &str, key: Option<&[u8]>, file: &'f Path) -> Result<Found<'f>> {
+        let claim = key.map_or(Claimed::Map(map), |key| Claimed::Value(map, key));
+        let Served { block, facts, standing, json } = self.served(claim).await?;
+        let is_asked = |fact: &KeyFact| fact.map == map && Some(&*fact.key) == key;
+        let entries = match facts {
+            Facts::Values(entries) if matches!(&entries[..], [one] if is_asked(one)) => entries,
+            Facts::Map { map: proved, entries } if proved == map && key.is_none() => entries,
+            _ => return Err(other_proof()),
+        };
+        let verified = standing.map(|standing| Verified::of(block, standing));
+        save(file, &json, "")?;
+        Ok((entries, Source { at: block, file: Some(file), verified }))
+    }
+
+    async fn saved_at<'f>(
         &self,
         (map, key, at): (&str, Option<&[u8]>, At),
         file: &'f Path,
     ) -> Result<Found<'f>> {
-        let (facts, json) = self.claimed(Claimed::Past(map, key, at)).await?;
+        let Served { block: last, facts, standing, json } =
+            self.served(Claimed::Past(map, key, at)).await?;
         let Facts::Past(past) = facts else { return Err(other_proof()) };
-        if past.map != map || past.is_whole != key.is_none() || at.fit(&past) == Fit::Other {
+        let (block, fit) = (past.at.id.0, at.fit(&past));
+        let is_asked = match key {
+            Some(key) => !past.is_whole && matches!(&past.entries[..], [one] if one.key == key),
+            None => past.is_whole,
+        };
+        if past.map != map
+            || !is_asked
+            || !(fit == Fit::Exact || (fit == Fit::Open && block == last))
+        {
             return Err(other_proof());
         }
-        let block = past.at.id.0;
-        let demand = if at.fit(&past) == Fit::Exact { at } else { At::Block(block) };
+        let time = past.at.timestamp;
+        let verified = standing.map(|standing| Verified::of(block, Standing { time, ..standing }));
+        let demand = if fit == Fit::Exact { at } else { At::Block(block) };
         if demand != at {
             print_note(&format!(
                 "warning: block {block} is the node's last, so the file cannot show that no further block precedes {at}. \
@@ -229,18 +259,26 @@ impl Reader<'_> {
             ));
         }
         save(file, &json, &format!(" --at {demand}"))?;
-        Ok((past.entries, Source { at: block, file: Some(file), verified: None }))
+        Ok((past.entries, Source { at: block, file: Some(file), verified }))
     }
 
-    /// What the node's proof claims, and its file. It does not check who has signed.
-    async fn claimed(&self, claim: Claimed<'_>) -> Result<(Facts, Value)> {
+    /// Asks for the file of a claim. Without an anchor it does not check who has signed.
+    async fn served(&self, claim: Claimed<'_>) -> Result<Served> {
         let group = self.group.clone().ok_or_else(|| {
-            CliError::usage("only a poa or bft group proves its past")
+            CliError::usage("only a poa or bft group proves a whole map or its past, or has cosignatures")
                 .hint("name one with --group ID; in a cft group `kv history` finds the write, and `tx receipt --with-writes` proves it")
         })?;
         let request = proof_file::request(claim, self.flags.proof());
-        let served = indexed(|| self.api.prove(&group, &request)).await.map_err(of_proof)?;
-        Ok((served.file.proof.decode("proof")?.claimed()?, served.json))
+        let Received { answer, json } =
+            indexed(|| self.api.prove(&group, &request)).await.map_err(of_proof)?;
+        let Some(anchor) = self.flags.anchor else {
+            let proof = answer.file.proof.decode("proof")?;
+            let (block, facts) = (proof.basis.block().id.0, proof.claimed()?);
+            return Ok(Served { block, facts, standing: None, json });
+        };
+        let Checked { block, standing, facts } = verified::check(self.api, &json, anchor, self.flags.nonce).await?;
+        verified::require_present(&block, &anchor)?;
+        Ok(Served { block: block.id.0, facts, standing: Some(standing), json })
     }
 
     fn open(&self) -> Result<(Group, Anchor)> {
@@ -294,7 +332,7 @@ impl Reader<'_> {
                 "warning: a cft group proves this write to the key, but not that no later one exists",
             );
         }
-        let verified = Some(standing_of(position.block, standing));
+        let verified = Some(Verified::of(position.block, standing));
         Ok((facts, Source { at: position.block, file: None, verified }))
     }
 
@@ -307,13 +345,16 @@ impl Reader<'_> {
             from.map_err(|error| CliError::usage(format!("--from: with a proof, {error}")))?;
         let page = |shown: usize| (limit - shown as u64).min(PAGE) as usize;
         if let Some(file) = &self.file {
-            let (facts, json) = self.claimed(Claimed::History(map, key, from, page(0))).await?;
+            let Served { block: head, facts, standing, json } =
+                self.served(Claimed::History(map, key, from, page(0))).await?;
             let Facts::History(found) = facts else { return Err(other_proof()) };
             if found.map != map || found.key != key || !group::begins_at(&found, from) {
                 return Err(other_proof());
             }
+            let head = standing.map(|it| Head { head, verified: Verified::of(head, it) });
             save(file, &json, "")?;
-            return Ok(revisions(&found.writes, group::older(&found), Detail::File(file)));
+            let report = revisions(&found.writes, group::older(&found), Detail::File(file));
+            return Ok(report.with(&head));
         }
         let (mut group, _) = self.open()?;
         let first = group.history(map, key, from, page(0)).await.map_err(unverified)?;
@@ -334,7 +375,7 @@ impl Reader<'_> {
             (next, standing) = (further.next, Standing { time: standing.time, ..further.standing });
         }
         let head = first.position.block;
-        Ok(revisions(&writes, next, Head { head, verified: standing_of(head, standing) }))
+        Ok(revisions(&writes, next, Head { head, verified: Verified::of(head, standing) }))
     }
 }
 
@@ -347,31 +388,18 @@ fn save(file: &Path, json: &Value, demand: &str) -> Result<()> {
     Ok(())
 }
 
-/// Says how far a verified answer can be believed.
-fn standing_of(block: u64, standing: Standing) -> Verified {
-    let (time, level) = (format_time(standing.time), standing.level.name());
-    print_note(&format!("verified after block {block} of {time}, level {level}"));
-    standing.rests_on.iter().for_each(|reliance| print_note(&format!("warning: {reliance}")));
-    super::future::warning(standing.time)
-        .iter()
-        .for_each(|it| print_note(&format!("warning: {it}")));
-    for taken in &standing.takeovers {
-        print_note(&format!(
-            "warning: the owners have ended view {} without all of its producers",
-            taken.view
-        ));
-    }
-    let rests_on = Vec::from_iter(standing.rests_on.iter().map(|reliance| reliance.name()));
-    Verified { verified: true, time, level, rests_on, takeovers: standing.takeovers }
-}
-
 /// Reports proved writes with the fields of their `source`. `next` is the version of the write before them.
 pub(super) fn revisions(
     writes: &[WriteFact],
     next: Option<Version>,
     source: impl Serialize,
 ) -> Report {
-    let (mut rows, mut changes) = (table(["version", "time", "trx", "value"]), Vec::new());
+    let has_writers = writes.iter().any(|write| write.entry.writer.is_some());
+    let mut rows = match has_writers {
+        true => table(["version", "time", "trx", "value", "writer"]),
+        false => table(["version", "time", "trx", "value"]),
+    };
+    let mut changes = Vec::new();
     for WriteFact { entry, item, time } in writes {
         let (version, time) = (entry.version.unwrap_or_default(), format_time(*time));
         let shown = match &entry.content {
@@ -379,12 +407,14 @@ pub(super) fn revisions(
             Content::Absent => "(deleted)".to_owned(),
             Content::Unreadable => "(unreadable)".to_owned(),
         };
-        rows.add_row([version.to_string(), time.clone(), item.to_string(), shown]);
+        let cells = [version.to_string(), time.clone(), item.to_string(), shown];
+        rows.add_row(cells.into_iter().chain(has_writers.then(|| or_blank(entry.writer.as_ref()))));
         changes.push(Revision {
             version: version.to_string(),
             block: version.block.0,
             time,
             trx_id: *item,
+            writer: entry.writer.as_ref(),
             deleted: entry.content == Content::Absent,
             unreadable: entry.content == Content::Unreadable,
             value: Stored::of(entry.content.plain()),
@@ -397,11 +427,6 @@ pub(super) fn revisions(
     };
     let human = if writes.is_empty() { end } else { format!("{rows}\n{end}") };
     Report::of(&Revisions { changes, next: next.map(|next| next.to_string()) }, human).with(&source)
-}
-
-fn other_proof() -> CliError {
-    CliError::failed("the node's proof is about something else")
-        .hint("ask another node with --api URL")
 }
 
 fn of_proof(error: ApiError) -> CliError {

@@ -9,10 +9,12 @@ use quorate_client::answers::quorum::{Outcome, ShownTrx};
 use quorate_client::answers::rules::RefusedWrite;
 use quorate_client::calls::ledger::Claimed;
 use quorate_client::{Api, ApiError, KvApi};
+use quorate_ledger::chain::anchor::Anchor;
 use quorate_ledger::chain::result::TrxResult;
 use quorate_ledger::encoding::proto::TrxType;
 use quorate_ledger::governance::RuleRefusal;
 use quorate_ledger::proofs::ReceiptFile;
+use quorate_ledger::proofs::anchored::Facts;
 use quorate_node::limits::MAX_TEXT;
 use serde::{Deserialize as _, Serialize};
 use serde_json::Value;
@@ -22,6 +24,7 @@ use super::block::{first_block, views_file};
 use super::bulk::posts;
 use super::idempotency::Key;
 use super::proof_file;
+use super::verified::{self, Checked, Verified};
 use crate::args::{CodePage, DEFAULT_API, Format, ProofFlags, TrxCommand, TrxListArgs};
 use crate::error::{CliError, ErrorKind, Result};
 use crate::input::{self, Lines};
@@ -43,8 +46,13 @@ pub async fn run(api: &Api, command: TrxCommand, format: Format) -> Result<Repor
             }
         }
         TrxCommand::Get { group, trx, receipt, proof, wait, timeout } => {
+            let limit = Duration::from_secs(timeout);
+            if let Some((path, anchor)) = receipt.as_deref().zip(proof.anchor) {
+                let wait = wait.then_some(limit);
+                return proved(api, (&group, &trx), wait, path, (anchor, proof)).await;
+            }
             if wait {
-                ordered(api, &group, &trx, Duration::from_secs(timeout)).await?;
+                ordered(api, &group, &trx, limit).await?;
             }
             get(api, &group, &trx, receipt.as_deref(), proof).await
         }
@@ -164,13 +172,20 @@ struct WithoutEffect<'a> {
     refused: Option<RefusedWrite>,
 }
 
-/// [`ordered`], without a spinner.
-pub(super) async fn taken_effect(
-    api: &Api,
-    group: &str,
-    trx: &str,
-    limit: Duration,
-) -> Result<ShownTrx> {
+impl From<WithoutEffect<'_>> for CliError {
+    fn from(trx: WithoutEffect<'_>) -> Self {
+        let why = match trx.refused.clone() {
+            Some(refused) => RuleRefusal::from(refused).to_string(),
+            None => trx.result.to_string(),
+        };
+        Self::failed(format!("trx {} is in a block, but {why}", trx.trx_id))
+            .with(trx)
+            .hint("it will never take effect; read the present state, and send a new trx")
+    }
+}
+
+/// Waits until the node says that a block has a trx, with any result.
+async fn in_block(api: &Api, group: &str, trx: &str, limit: Duration) -> Result<ShownTrx> {
     let found = until(&format!("trx {trx} in a block"), limit, || async {
         match api.held_trx(group, trx).await {
             Err(error) if error.is_dropped() || error.is_pruned() => Polled::Done(Err(error)),
@@ -178,25 +193,29 @@ pub(super) async fn taken_effect(
         }
     })
     .await;
-    let found = match found {
-        Ok(found) => found.map_err(|error| not_shown(error, trx))?,
+    match found {
+        Ok(found) => found.map_err(|error| not_shown(error, trx)),
         Err(late) => {
             let error = CliError::from(late).with(Detail::TrxId(trx));
             // A node that has not answered the wait must not prolong it.
             let hint = tokio::time::timeout(ADVICE_LIMIT, advice(api, group, trx)).await;
-            return Err(CliError { hint: hint.ok(), ..error });
+            Err(CliError { hint: hint.ok(), ..error })
         }
-    };
+    }
+}
+
+/// [`ordered`], without a spinner.
+pub(super) async fn taken_effect(
+    api: &Api,
+    group: &str,
+    trx: &str,
+    limit: Duration,
+) -> Result<ShownTrx> {
+    let found = in_block(api, group, trx, limit).await?;
     match result(api, group, &found).await? {
         Some(result) if result != Outcome::Known(TrxResult::Done) => {
             let refused = refusal(api, group, trx, Some(&result)).await;
-            let why = match refused.clone() {
-                Some(refused) => RuleRefusal::from(refused).to_string(),
-                None => result.to_string(),
-            };
-            Err(CliError::failed(format!("trx {trx} is in a block, but {why}"))
-                .with(WithoutEffect { trx_id: trx, result, refused })
-                .hint("it will never take effect; read the present state, and send a new trx"))
+            Err(WithoutEffect { trx_id: trx, result, refused }.into())
         }
         _ => Ok(found),
     }
@@ -269,15 +288,12 @@ struct Found {
     trx: ShownTrx,
     #[serde(skip_serializing_if = "Option::is_none")]
     refused: Option<RefusedWrite>,
+    #[serde(flatten)]
+    verified: Option<Verified>,
 }
 
-async fn get(
-    api: &Api,
-    group: &str,
-    trx: &str,
-    receipt: Option<&Path>,
-    proof: ProofFlags,
-) -> Result<Report> {
+/// A trx that the node has in a block.
+async fn held(api: &Api, group: &str, trx: &str) -> Result<ShownTrx> {
     let Some(found) = api.held_trx(group, trx).await.map_err(|error| not_shown(error, trx))? else {
         let message = format!("trx {trx} is not in a block of group {group}");
         return Err(match first_block(api, group).await {
@@ -292,9 +308,19 @@ async fn get(
             ),
         });
     };
+    Ok(found)
+}
+
+async fn get(
+    api: &Api,
+    group: &str,
+    trx: &str,
+    receipt: Option<&Path>,
+    proof: ProofFlags,
+) -> Result<Report> {
+    let found = held(api, group, trx).await?;
     if let Some(path) = receipt {
-        let older = async || receipt_file(api, group, trx).await;
-        proof_file::save(api, group, (Claimed::Trx(trx), proof), path, older).await?;
+        proof_file::write(path, &receipt_of(api, (group, trx), proof).await?)?;
     }
     // Only posts have a content. It is encrypted in the trx itself.
     let decrypted = match api.post_at(group, trx).await {
@@ -305,8 +331,47 @@ async fn get(
     let content = decrypted.and_then(|post| post.content);
     let result = result(api, group, &found).await?;
     let refused = refusal(api, group, trx, result.as_ref()).await;
-    let trx = to_json(&Found { trx: ShownTrx { result, ..found }, refused });
+    let trx = to_json(&Found { trx: ShownTrx { result, ..found }, refused, verified: None });
     Ok(Report::exact(&Post { trx, content }, None))
+}
+
+/// [`get`] with an anchor. It shows only what the receipt proves.
+async fn proved(
+    api: &Api,
+    (group, id): (&str, &str),
+    wait: Option<Duration>,
+    path: &Path,
+    (anchor, flags): (Anchor, ProofFlags),
+) -> Result<Report> {
+    // These calls explain a trx that the node lacks.
+    match wait {
+        Some(limit) => in_block(api, group, id, limit).await?,
+        None => held(api, group, id).await?,
+    };
+    let file = receipt_of(api, (group, id), flags).await?;
+    let Checked { block, standing, facts } = verified::check(api, &file, anchor).await?;
+    let item = match facts {
+        Facts::Item(item) if item.trx.trx_id.eq_ignore_ascii_case(id) => item,
+        _ => return Err(verified::other_proof()),
+    };
+    let sender_name = standing.parties.as_ref().and_then(|it| it.sender.clone()?.name);
+    let shown = ShownTrx { sender_name, ..ShownTrx::new(item.trx.clone(), item.result) };
+    let (refused, verified) =
+        (item.refusal().map(RefusedWrite::from), Some(Verified::of(block.id.0, standing)));
+    if let Some(result) = shown.result.clone().filter(|_| wait.is_some()) {
+        return Err(WithoutEffect { trx_id: id, result, refused }.into());
+    }
+    proof_file::write(path, &file)?;
+    let post = item.plaintext.as_deref().filter(|_| item.trx.trx_type() == Some(TrxType::Post));
+    let content = post.and_then(quorate_ledger::chain::post::json).map(RawValue::to_owned);
+    let trx = to_json(&Found { trx: shown, refused, verified });
+    Ok(Report::exact(&Post { trx, content }, None))
+}
+
+/// The file for `verify receipt`, not verified.
+async fn receipt_of(api: &Api, (group, trx): (&str, &str), flags: ProofFlags) -> Result<Value> {
+    let older = async || receipt_file(api, group, trx).await;
+    proof_file::fetch(api, group, (Claimed::Trx(trx), flags), older).await
 }
 
 /// The file for `verify receipt` in block formats 1 to 4.

@@ -6,15 +6,15 @@ use std::time::Duration;
 use quorate_client::answers::kv::{TransactionStatus, TxStatus};
 use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::governance::RuleRefusal;
-use quorate_ledger::proofs::CftReceiptFile;
+use quorate_ledger::proofs::{CftReceiptFile, Trust};
 use quorate_ledger::service::root::Lineage;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::trx::write_json;
+use super::verified;
 use crate::args::TxCommand;
 use crate::error::{CliError, Result};
-use crate::output::{Report, spinner, to_json};
+use crate::output::{Report, pretty, spinner, to_json};
 use crate::wait::{Polled, TimedOut, until};
 
 /// Timeout for the node to load the ledger entries of a receipt.
@@ -147,20 +147,26 @@ async fn receipt(
         ApiError::Refused { .. } if !error.is_pruned() => CliError::from(error).hint(error_hint),
         other => other.into(),
     });
-    match found? {
+    let bytes = match found? {
         FetchedReceipt::Json(mut receipt) => {
             for (name, field) in additions.await? {
                 receipt[name] = field;
             }
-            write_json(out, &receipt)?;
+            (pretty(&receipt) + "\n").into_bytes()
         }
-        FetchedReceipt::Cose(bytes) => {
-            std::fs::write(out, bytes).map_err(|e| CliError::file("write", out, &e))?;
+        FetchedReceipt::Cose(bytes) => bytes,
+    };
+    if let Some(certificate) = Certificate::fetch(kv, certificate).await? {
+        let file = CftReceiptFile::read(&bytes).ok_or_else(verified::other_proof)?;
+        let entry = file.check(&Trust::service(certificate.pem.clone()));
+        // The receipt of a signature names no transaction.
+        let proved = entry.map_err(verified::refused)?.proven.id;
+        if proved.is_some_and(|proved| id.parse().ok() != Some(proved)) {
+            return Err(verified::other_proof());
         }
+        certificate.write()?;
     }
-    if let Some(path) = certificate {
-        write_certificate(kv, path).await?;
-    }
+    std::fs::write(out, bytes).map_err(|e| CliError::file("write", out, &e))?;
     let human = format!(
         "wrote {}\ncheck it without any node:\n  quorate verify receipt {} --service-cert FILE",
         out.display(),
@@ -174,10 +180,22 @@ pub(super) async fn lineage(kv: &KvApi) -> Result<Lineage> {
     Ok(Lineage::new(&[], vec![kv.network().await?.service_certificate], &[]))
 }
 
-/// Writes the present certificate of a service to a file.
-pub(super) async fn write_certificate(kv: &KvApi, path: &Path) -> Result<()> {
-    let pem = kv.network().await?.service_certificate;
-    std::fs::write(path, pem).map_err(|e| CliError::file("write", path, &e))
+/// The present certificate of a service, as the node gives it, and the file that `--service-cert` names for it.
+pub(super) struct Certificate<'a> {
+    pub pem: String,
+    path: &'a Path,
+}
+
+impl<'a> Certificate<'a> {
+    /// `None` without a path.
+    pub async fn fetch(kv: &KvApi, path: Option<&'a Path>) -> Result<Option<Self>> {
+        let Some(path) = path else { return Ok(None) };
+        Ok(Some(Self { pem: kv.network().await?.service_certificate, path }))
+    }
+
+    pub fn write(&self) -> Result<()> {
+        std::fs::write(self.path, &self.pem).map_err(|e| CliError::file("write", self.path, &e))
+    }
 }
 
 enum FetchedReceipt {

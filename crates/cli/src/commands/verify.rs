@@ -8,6 +8,7 @@ mod footing;
 mod fork;
 mod history;
 mod kind;
+mod parties;
 mod past;
 mod receipt;
 mod row;
@@ -40,7 +41,7 @@ use serde_json::Value;
 use self::contents::{ShownTrx, describe};
 pub(super) use self::footing::Footing;
 use self::footing::Origin;
-use self::kind::Marks;
+pub(super) use self::kind::Marks;
 pub use self::kind::run_any;
 pub(super) use self::row::prove as prove_row;
 use super::{cft_ledger, sealed_block};
@@ -341,11 +342,12 @@ struct ChangeReport<'a> {
     key_material: bool,
     anchored: bool,
     rests_on: [&'static str; 1],
-    unproved: [&'static str; 1],
+    unproved: &'static [&'static str],
 }
 
 fn proof(trust: &Trust, file: Value) -> Result<Report> {
-    let ProvedChange { answers, has_key_material } = typed::<ChangeFile>(file)?.check(trust)?;
+    let ProvedChange { answers, is_result_signed, has_key_material } =
+        typed::<ChangeFile>(file)?.check(trust)?;
     let Answers { result, request, responders } = answers;
     let report = ChangeReport {
         ok: true,
@@ -359,20 +361,22 @@ fn proof(trust: &Trust, file: Value) -> Result<Report> {
         key_material: has_key_material,
         anchored: trust.group.is_some(),
         rests_on: [Reliance::Owner.name()],
-        unproved: ["result"],
+        unproved: if is_result_signed { &[] } else { &["result"] },
+    };
+    let end = match is_result_signed {
+        true => format!("the owner has signed the result {result}"),
+        false => "nothing proves its result".to_owned(),
     };
     let human = format!(
-        "proof {} (nonce {}) holds\n  warning: this check rests on the owner's key alone, and no anchor changes that\n  \
+        "request {} (nonce {}) and its answers hold; {end}\n  warning: this check rests on the owner's key alone, and no anchor changes that\n  \
          requested by {}\n  {} producers listed, {} participants \
-         answered and signed{}\n  not proved: the file says that the change has ended with {}; \
-         `quorate verify chain` proves which changes have made a view{}",
+         answered and signed{}\n  `quorate verify chain` proves which changes have made a view{}",
         request.req_id,
         request.nonce,
         request.owner,
         request.producers.len(),
         responders.len(),
         if has_key_material { ", with their keys of the new view" } else { "" },
-        result.as_str(),
         if trust.group.is_some() { "" } else { UNANCHORED },
     );
     Ok(Report::of(&report, human))

@@ -251,6 +251,8 @@ pub struct ProofFile {
     pub more: Option<bool>,
     /// What the producers have signed for the caller's nonce.
     pub heads: Option<Base64>,
+    /// The rows and transactions that name writers, signers and owners.
+    pub parties: Option<Base64>,
     /// A signed note with the cosignatures of witnesses.
     pub checkpoint: Option<String>,
     /// The path of the claim's block in that checkpoint.

@@ -43,6 +43,19 @@ pub enum Claimed<'a> {
     History(&'a str, &'a [u8], Option<Version>, usize),
 }
 
+impl<'a> Claimed<'a> {
+    /// The map, if the claim is about what the node's last block has in it or has had before.
+    #[must_use]
+    pub const fn read_map(self) -> Option<&'a str> {
+        match self {
+            Self::Map(map) | Self::Value(map, _) | Self::Past(map, ..) | Self::History(map, ..) => {
+                Some(map)
+            }
+            Self::Head | Self::Block(_) | Self::Trx(_) | Self::Write(..) => None,
+        }
+    }
+}
+
 /// How many of the witnesses that a node asks must have cosigned a proof. Its text is `all` or the number.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Cosignatures {
@@ -92,6 +105,8 @@ pub struct ProofRequest<'a> {
     pub checkpoint: bool,
     /// With `checkpoint`, the node refuses the request if it has fewer cosignatures.
     pub min_cosignatures: Cosignatures,
+    /// Whether the file also proves who has written, who has signed and who owns. Nodes of release 0.4.0 ignore it.
+    pub parties: bool,
 }
 
 impl<'a> ProofRequest<'a> {
@@ -99,7 +114,16 @@ impl<'a> ProofRequest<'a> {
     #[must_use]
     pub const fn of(claim: Claimed<'a>) -> Self {
         let min_cosignatures = Cosignatures::ANY;
-        Self { claim, anchor: None, links: None, nonce: None, checkpoint: false, min_cosignatures }
+        let (checkpoint, parties) = (false, false);
+        Self {
+            claim,
+            anchor: None,
+            links: None,
+            nonce: None,
+            checkpoint,
+            min_cosignatures,
+            parties,
+        }
     }
 }
 
@@ -124,6 +148,7 @@ impl fmt::Display for ProofRequest<'_> {
         self.anchor.iter().try_for_each(|anchor| write!(f, "&anchor={anchor}"))?;
         self.links.iter().try_for_each(|links| write!(f, "&links={links}"))?;
         self.nonce.iter().try_for_each(|nonce| write!(f, "&nonce={}", digits(nonce)))?;
+        f.write_str(if self.parties { "&parties=true" } else { "" })?;
         match (self.checkpoint, self.min_cosignatures) {
             (false, _) => Ok(()),
             // Nodes of release 0.4.0 refuse the second parameter.

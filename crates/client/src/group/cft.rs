@@ -283,7 +283,8 @@ impl Group {
         }
         let proof = json!(WriteFile { group_id: Some(self.id.to_string()), ..file });
         let version = value.map(|value| version_of(value));
-        Ok(Proved { value: value.map(|value| value.to_vec()), version, position, standing, proof })
+        let value = value.map(|value| value.to_vec());
+        Ok(Proved { value, version, writer: None, position, standing, proof })
     }
 
     pub(super) async fn write_entry(

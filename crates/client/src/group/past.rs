@@ -4,7 +4,7 @@ use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::proofs::anchored::{Facts, HistoryFacts, PastFacts, ProvedClaim, WriteFact};
 use serde_json::{Value, json};
 
-use super::values::{plain, values_of};
+use super::values::plain;
 use super::{Entries, Error, Group, OTHER_KEY, Position, Proved, Standing, require};
 use crate::at::{At, Fit};
 use crate::calls::ledger::Claimed;
@@ -59,19 +59,15 @@ impl Group {
         let fact = fact.ok_or(Error::False(OTHER_KEY))?;
         let value = plain(fact.content)?;
         let version = fact.version.filter(|_| value.is_some()).map(|version| version.to_string());
-        Ok(Proved { value, version, position: Position::of(&past.at), standing, proof })
+        let (writer, position) = (fact.writer, Position::of(&past.at));
+        Ok(Proved { value, version, writer, position, standing, proof })
     }
 
     /// Reads all values that a map had after a block, like [`Self::get_at`]. The proof also shows that none is missing.
     pub async fn entries_at(&mut self, map: &str, at: At) -> Result<Entries, Error> {
         let (past, standing, proof) = self.past(map, None, at).await?;
         require(past.is_whole, "the proof is not of the whole map")?;
-        Ok(Entries {
-            values: values_of(past.entries)?,
-            position: Position::of(&past.at),
-            standing,
-            proof,
-        })
+        Entries::of(past.entries, Position::of(&past.at), standing, proof)
     }
 
     /// Reads up to `limit` writes to a key, with one request: the latest ones, or those from a version back.

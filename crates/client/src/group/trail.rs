@@ -13,6 +13,7 @@ use quorate_ledger::proofs::link::Link;
 use quorate_ledger::proofs::{
     Content, Encoded, Level, MaxAge, ProofError, ProofFile, Reliance, Standing, TakenOver, Trust,
 };
+use quorate_ledger::state::SYSTEM;
 
 use super::error::{Error, require};
 use super::{OTHER_HISTORY, OTHER_KEY};
@@ -55,6 +56,8 @@ pub(crate) struct Trail {
     rests_on: Vec<Reliance>,
     takeovers: Vec<TakenOver>,
     way: Option<Way>,
+    /// Whether reads ask for their writers, signers and owners.
+    pub(super) wants_parties: bool,
 }
 
 impl Trail {
@@ -65,7 +68,18 @@ impl Trail {
         earlier.dedup();
         trust.anchor = earlier.pop();
         let (rests_on, takeovers) = (Vec::new(), Vec::new());
-        Self { group, trust, view: None, stepped: None, earlier, rests_on, takeovers, way: None }
+        let (way, wants_parties) = (None, false);
+        Self {
+            group,
+            trust,
+            view: None,
+            stepped: None,
+            earlier,
+            rests_on,
+            takeovers,
+            way,
+            wants_parties,
+        }
     }
 
     pub(crate) const fn group(&self) -> GroupId {
@@ -227,6 +241,8 @@ impl Trail {
             let links = Some(MAX_LINKS_AT_ONCE);
             let request =
                 ProofRequest { anchor, links, nonce, checkpoint, ..ProofRequest::of(claim) };
+            let is_read = claim.read_map().is_some_and(|map| !map.starts_with(SYSTEM));
+            let request = ProofRequest { parties: self.wants_parties && is_read, ..request };
             let served = api.prove(&self.group.to_string(), &request).await;
             let served = served.map_err(|error| refusal(error, floor))?.answer;
             let trust = match served.more {

@@ -8,7 +8,7 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::trail::check_age;
-use super::{Entries, Error, Group, OTHER_KEY, Position, Proved, require};
+use super::{Entries, Error, Group, OTHER_KEY, Position, Proved, Standing, require};
 use crate::ApiError;
 use crate::calls::ledger::Claimed;
 
@@ -22,12 +22,20 @@ pub(super) fn plain(content: Content) -> Result<Option<Vec<u8>>, Error> {
     }
 }
 
-pub(super) fn values_of(entries: Vec<KeyFact>) -> Result<BTreeMap<Vec<u8>, Vec<u8>>, Error> {
-    let mut values = BTreeMap::new();
-    for KeyFact { key, content, .. } in entries {
-        values.extend(plain(content)?.map(|value| (key, value)));
+impl Entries {
+    pub(super) fn of(
+        facts: Vec<KeyFact>,
+        position: Position,
+        standing: Standing,
+        proof: Value,
+    ) -> Result<Self, Error> {
+        let (mut values, mut writers) = (BTreeMap::new(), BTreeMap::new());
+        for KeyFact { key, content, writer, .. } in facts {
+            writers.extend(writer.map(|writer| (key.clone(), writer)));
+            values.extend(plain(content)?.map(|value| (key, value)));
+        }
+        Ok(Self { values, writers, position, standing, proof })
     }
-    Ok(values)
 }
 
 impl Group {
@@ -43,7 +51,7 @@ impl Group {
             Facts::Map { map: proved, entries } if proved == map => entries,
             _ => return Err(Error::False("the proof is not of the whole map")),
         };
-        Ok(Entries { values: values_of(entries)?, position, standing, proof })
+        Entries::of(entries, position, standing, proof)
     }
 
     /// Proves a claim about the state after the newest block that the client knows of.
@@ -78,10 +86,10 @@ impl Group {
             self.state(Claimed::Value(map, key)).await?;
         let Facts::Values(facts) = facts else { return Err(Error::False(OTHER_KEY)) };
         let fact = facts.into_iter().find(|fact| fact.map == map && fact.key == key);
-        let KeyFact { content, version, .. } = fact.ok_or(Error::False(OTHER_KEY))?;
+        let KeyFact { content, version, writer, .. } = fact.ok_or(Error::False(OTHER_KEY))?;
         let value = plain(content)?;
         let version = version.filter(|_| value.is_some()).map(|version| version.to_string());
-        Ok(Proved { value, version, position, standing, proof })
+        Ok(Proved { value, version, writer, position, standing, proof })
     }
 
     /// A value after a block of format 4; `None` if the group has been upgraded.
@@ -122,6 +130,7 @@ impl Group {
         Ok(Some(Proved {
             value,
             version: None,
+            writer: None,
             position,
             standing,
             proof: json!(ValueFile::new(&proof, chain)),

@@ -1,4 +1,4 @@
-//! Proofs of block format 5, checked from the anchors and seeds of `vectors/proofs-5.json`.
+//! Proofs of block format 5, checked from the anchors and seeds of `vectors/proofs-5.json` and `parties.json`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -9,7 +9,7 @@ use quorate_ledger::chain::heads::Heads;
 use quorate_ledger::chain::seed::Seed;
 use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::BlockId;
-use quorate_ledger::proofs::anchored::{Facts, Proof, ProvedClaim, Relation};
+use quorate_ledger::proofs::anchored::{Facts, PartiesProof, Proof, ProvedClaim, Relation};
 use quorate_ledger::proofs::{Content, Encoded, Level, ProofFile, ProvedItem, Trust};
 use serde_json::Value;
 
@@ -57,7 +57,8 @@ pub(super) fn cases() -> Vec<Value> {
 
 static GOLDEN: LazyLock<Golden> = LazyLock::new(|| {
     let (mut found, mut places) = (Golden::default(), BTreeMap::new());
-    for case in cases() {
+    let named = golden::json("vectors/parties.json")["cases"].as_array().cloned().expect("a list");
+    for case in cases().into_iter().chain(named) {
         let seed = case["seed"].as_str().map(|seed| Seed::parse(seed).expect("a seed"));
         let seeded = seed.as_ref().map_or(Trust::NOTHING, Trust::seed);
         let anchor = case["anchor"].as_str().map(|text| text.parse().expect("an anchor"));
@@ -80,13 +81,14 @@ static GOLDEN: LazyLock<Golden> = LazyLock::new(|| {
                 found.trusts.push(trust);
                 found.trusts.len() - 1
             });
-        let fields = ["proof", "heads"].map(|name| case["file"].get(name).map(golden::decoded));
+        let fields =
+            ["proof", "heads", "parties"].map(|name| case["file"].get(name).map(golden::decoded));
         found.cases.push((place, join(&Vec::from_iter(fields.into_iter().flatten()))));
     }
     found
 });
 
-/// The input names a trust, and has a proof and perhaps signed heads. No hash leads from an anchor to another block
+/// The input names a trust, and has a proof and perhaps signed heads or parties. No hash leads from an anchor to another block
 /// than the true one, and none from a block to another value.
 pub fn check(input: &[u8]) {
     let Some((&place, rest)) = input.split_first() else { return };
@@ -97,6 +99,8 @@ pub fn check(input: &[u8]) {
     let mut file = ProofFile::new(proof.basis.header().group, &proof);
     file.heads =
         parts.get(1).and_then(|heads| Heads::from_bytes(heads).ok()).as_ref().map(Encoded::new);
+    let parties = parts.get(1).and_then(|parties| PartiesProof::from_bytes(parties).ok());
+    file.parties = parties.as_ref().map(Encoded::new);
     let trust = Trust { nonce: file.heads.as_ref().map(|_| [5; 32]), ..trust.clone() };
     let Ok(proved) = file.check(&trust) else { return };
     if let (Level::Fixed, Some(anchor)) = (proved.standing.level, trust.anchor) {

@@ -186,7 +186,8 @@ pub const MAX_CLAIMED_KEYS: usize = 1024;
 /// Most keys in a claim about the past. They are distinct.
 pub const MAX_PAST_KEYS: usize = 65_536;
 
-/// A proved page of a key's history takes no further write once it has so many bytes.
+/// A proved page of a key's history takes no further write once it has so many bytes. The same bounds the transactions
+/// that name the writers in a proof.
 pub const MAX_PAGE_BYTES: usize = 2 * 1024 * 1024;
 
 /// Longest proof of a fork, in bytes; ample for a view chain of thousands of changes.

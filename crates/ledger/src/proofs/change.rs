@@ -2,11 +2,16 @@
 
 use serde::{Deserialize, Deserializer};
 
+use super::encoded::check_label;
 use super::{ProofError, Trust};
 use crate::chain::consensus_change::{self, Answers, ChangeResult, Contract, VerifiedChange};
+use crate::chain::group::GroupDescriptor;
+use crate::chain::trx;
+use crate::encoding::codec::decode_message;
 use crate::encoding::format::Format;
 use crate::encoding::proto::{
     ChangeConsensusReq, ChangeConsensusResp, ChangeConsensusResult, ChangeConsensusResultBundle,
+    Trx, TrxType,
 };
 
 /// Claims that the owner has requested a consensus change, and who has answered.
@@ -17,6 +22,8 @@ pub struct ChangeFile {
     #[serde(deserialize_with = "list_or_null")]
     resps: Option<Vec<ChangeConsensusResp>>,
     result: String,
+    /// The trx with which the owner has handed the result to the ledger. Files of quorum and of release 0.4.0 lack it.
+    result_trx: Option<Trx>,
 }
 
 /// Quorum writes an empty list as `null`.
@@ -29,8 +36,10 @@ fn list_or_null<'de, D: Deserializer<'de>>(
 /// A signed request with its signed answers.
 #[derive(Clone, Debug)]
 pub struct ProvedChange {
-    /// The request and who has answered. No signature covers the `result`.
+    /// The request and who has answered. They have signed before the change had a `result`.
     pub answers: Answers,
+    /// Whether the owner has signed that `result`. Otherwise it is only the file's word.
+    pub is_result_signed: bool,
     /// Whether the answers have the keys of the new view. Proofs that quorum has made lack them.
     pub has_key_material: bool,
 }
@@ -75,6 +84,34 @@ impl ChangeFile {
         } else {
             consensus_change::verify_answers(&bundle, &owner, group)?
         };
-        Ok(ProvedChange { answers, has_key_material })
+        let signed = match self.result_trx.as_ref().zip(trust.group.as_ref()) {
+            Some((trx, group)) => signed_result(trx, group, bundle.req.as_ref())?,
+            None => None,
+        };
+        if let Some(signed) = signed {
+            check_label("result", Some(result.as_str()), signed.to_string())?;
+        }
+        Ok(ProvedChange { answers, is_result_signed: signed.is_some(), has_key_material })
     }
+}
+
+/// The result of a request in the owner's trx. `None` if a later key than the seed's encrypts the trx.
+fn signed_result(
+    trx: &Trx,
+    group: &GroupDescriptor,
+    req: Option<&ChangeConsensusReq>,
+) -> Result<Option<ChangeResult>, ProofError> {
+    let is_signed = trx::check(trx, group.id).is_ok()
+        && trx.trx_type() == Some(TrxType::Consensus)
+        && trx.sender().is_some_and(|sender| sender.is(&group.owner));
+    if !is_signed {
+        return Err(ProofError::Request("result is not signed by the owner"));
+    }
+    let Ok(payload) = trx::decrypt_payload(&group.cipher_key, &trx.data) else { return Ok(None) };
+    let bundle = decode_message::<ChangeConsensusResultBundle>("result", &payload, payload.len());
+    let own = bundle.ok().filter(|bundle| bundle.req.as_ref() == req);
+    let result = own.and_then(|bundle| ChangeConsensusResult::try_from(bundle.result).ok());
+    result
+        .map(|result| Some(result.into()))
+        .ok_or(ProofError::Request("signed result is that of another request"))
 }

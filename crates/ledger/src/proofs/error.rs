@@ -87,6 +87,9 @@ pub enum ProofError {
     /// The claim does not hold, for this reason.
     #[error("the proof does not hold: {0}")]
     Claim(&'static str),
+    /// The field `parties` is false, for this reason.
+    #[error("the file's writers, signers and owners do not hold: {0}")]
+    Parties(&'static str),
     /// The part of the state tree does not prove the claim.
     #[error("the proof does not hold: {0}")]
     State(#[from] PartError),
@@ -149,7 +152,7 @@ pub enum ProofError {
     /// The proof of a consensus change lacks this part.
     #[error("the file is no complete proof: {0} is missing")]
     Incomplete(&'static str),
-    /// The request of a consensus change names no owner or no group.
+    /// The request of a consensus change names no owner or no group, or has a false result.
     #[error("the request's {0}")]
     Request(&'static str),
     /// The proof of a consensus change is wrong.

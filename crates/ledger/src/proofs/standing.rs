@@ -9,6 +9,7 @@ use crate::chain::certificate::{Takeover, Votes};
 use crate::chain::header::BlockHeader;
 use crate::chain::view::Producer;
 use crate::encoding::ids::{BlockId, ViewNumber};
+use crate::proofs::Parties;
 use crate::proofs::tlog::Cosigner;
 
 /// What a check rests on, from the weakest to the strongest.
@@ -112,6 +113,8 @@ pub struct Standing {
     pub rests_on: Vec<Reliance>,
     /// The named witnesses that have cosigned a history with the block. Empty unless the verifier demands some.
     pub cosigners: Vec<Cosigner>,
+    /// The owners and the names of the signers, if the file proves them.
+    pub parties: Option<Box<Parties>>,
 }
 
 impl Standing {
@@ -127,6 +130,7 @@ impl Standing {
             takeovers: Vec::new(),
             rests_on,
             cosigners: Vec::new(),
+            parties: None,
         }
     }
 

@@ -1,5 +1,6 @@
 //! Proofs of block format 5, made without holding up the group's thread.
 
+mod parties;
 mod past;
 
 use std::sync::Arc;
@@ -11,6 +12,7 @@ pub use quorate_replica::blocks::query::prover::{ProveError, Proven, Question, S
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+pub use self::parties::parties;
 pub use self::past::prove_at;
 use super::past::Unread;
 use super::{blocks, deadline};

@@ -39,6 +39,7 @@ const PARAMETERS: &[Field] = &[
     may("nonce", Text),
     may("checkpoint", Boolean),
     may("min_cosignatures", Text),
+    may("parties", Boolean),
 ];
 
 const ONE_CLAIM: &str = "a proof is about one of: map, or map and key, also with at; map, key and version; map, key and \
@@ -80,8 +81,10 @@ async fn proof(
     let question = Question {
         anchor: query.text("anchor")?.as_deref().map(anchor_of).transpose()?,
         links: links.transpose()?,
+        with_parties: params.flag("parties", false)?,
         ..Question::about(subject.clone())
     };
+    let (anchor, with_parties) = (question.anchor, question.with_parties);
     let demanded = query.cosignatures(params.flag("checkpoint", false)?)?;
     let nonce = query.text("nonce")?.as_deref().map(nonce_of).transpose()?;
     let answer = match (past::at_of(query.0).map_err(Refusal::into_api)?, subject.clone()) {
@@ -104,7 +107,11 @@ async fn proof(
                 file.cosigned =
                     ctx.node.witnesses().servers().cosigned(&group, block, demanded).await?;
             }
-            Ok(Json(ServedProof { file, more: proven.more }))
+            let more = proven.more;
+            if with_parties && !more {
+                file.parties = prover::parties(&group, proven, anchor).await?;
+            }
+            Ok(Json(ServedProof { file, more }))
         }
         Err(error) => Err(explain(&group, &subject, error).await),
     }

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Literal
 
+from .members import Parties
 from .view import View
 
 Level = Literal["fixed", "extends", "signed", "owner"]
@@ -14,6 +15,7 @@ ONE_PRODUCER = "a committee on the way from the anchor has a single producer, wh
 ONE_OF_SEVERAL = "a certificate has the signature of one of several producers, who alone could have forged this"
 FORMER_COMMITTEE = "this block is signed by a former committee, whose keys could have forged it since"
 TAKEOVER = "owners have ended a view without all of its producers, and with one producer could have forged this"
+ONE_OWNER = "one owner rules alone: it can change rules, members and producers"
 ONE_NODE = "any one present or former node of a cft group could have forged this"
 FUTURE = "the signed time is ahead of this machine's clock, so it shows no age"
 
@@ -40,6 +42,8 @@ class Basis:
     """When producers have signed for the client's nonce that no later block exists, by the slowest of their clocks."""
     anchor: str | None = None
     """The anchor from which the answer's proof holds."""
+    parties: Parties | None = None
+    """The owners, and the names of the signers. None if the proof does not show them."""
 
 
 def weaknesses(views: Sequence[View], signers: int, by_owner: bool) -> tuple[str, ...]:

@@ -1,5 +1,6 @@
 """The values of the system maps that have a group's owners, members and proposals."""
 
+from dataclasses import dataclass
 from typing import Literal, NamedTuple, get_args
 
 from .codec import Reader, to_base64url
@@ -10,6 +11,41 @@ StoredStatus = Literal["open", "done", "rejected", "withdrawn", "failed"]
 _ROLES: tuple[Role, ...] = get_args(Role)
 _STATUSES: tuple[StoredStatus, ...] = (*get_args(StoredStatus), "failed", "failed")
 """By the first byte of a stored proposal. It has three ways to fail."""
+
+
+@dataclass(frozen=True)
+class NamedKey:
+    """A key, and the name of its member if it has one."""
+
+    key: str
+    name: str | None
+
+
+@dataclass(frozen=True)
+class WrittenBy(NamedKey):
+    """Who has written or deleted a value. `key` is an Ethereum address if the proof has only that."""
+
+    signed: bool
+    """The proof has the transaction that this key has signed. Otherwise it shows only the account that pays for the
+    value: the sender was this member, or one of its applications."""
+
+
+@dataclass(frozen=True)
+class Parties:
+    """The owners and signers that a proof shows. Several keys can have one name."""
+
+    block: int
+    """The block after which the group has these owners and names: that of the claim, or a later one."""
+    fixed: bool
+    """The anchor's hash covers that block. Otherwise producers vouch for it, also beside a claim of level `fixed`."""
+    owners: tuple[NamedKey, ...]
+    threshold: int
+    """How many of them must agree to an act."""
+    owners_changed: bool
+    """The block that the values or the transaction are of had other owners, or another threshold."""
+    signers: tuple[NamedKey, ...]
+    sender: NamedKey | None
+    """The sender, if the proof is of a transaction."""
 
 
 class StoredMember(NamedTuple):

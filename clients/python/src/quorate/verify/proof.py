@@ -5,13 +5,16 @@ from typing import Any
 
 from ..errors import StaleAnswer
 from .anchor import Anchor
-from .basis import Basis
+from .basis import ONE_OWNER, Basis
 from .block import ZEROS, Header, reader_with_history
 from .claim import Claim, read_claim
 from .codec import binary, member, require
 from .footing import Footing, read_footing
 from .hashes import Frontier, hash_in
 from .keys import view_signed
+from .members import WrittenBy
+from .parties import Named, read_parties
+from .state import Stored
 from .trust import Trust
 from .view import View
 
@@ -32,6 +35,19 @@ class Proof:
     frontier: Frontier | None
     """That of the blocks before `block`, if the proof shows it."""
     file: dict[str, Any]
+    named: Named | None = None
+    """Its writers, signers and owners, if the file shows them."""
+
+    @property
+    def named_basis(self) -> Basis:
+        """The basis for a result. Later answers of a client inherit the warnings of `basis`, but not its owners."""
+        if not self.named:
+            return self.basis
+        alone = (ONE_OWNER,) if self.named.parties.threshold == 1 else ()
+        return replace(self.basis, parties=self.named.parties, warnings=self.basis.warnings + alone)
+
+    def writer(self, stored: Stored) -> WrittenBy | None:
+        return self.named.writers.get((stored.map, stored.key, stored.version)) if self.named else None
 
 
 def _fresh_at(heads: bytes, nonce: bytes, footing: Footing) -> int:
@@ -66,6 +82,8 @@ def read_proof(file: object, trust: Trust, nonce: bytes | None = None) -> Proof:
     if nonce:
         basis = replace(basis, fresh_at_ns=_fresh_at(binary(file, "heads"), nonce, footing))
     may_move = basis.level != "signed" and (not trust.anchor or trust.anchor.head < latest.id)
-    names = ("kind", "group_id", "proof", *(("checkpoint", "inclusion") if trust.witnesses else ()))
+    names = ("kind", "group_id", "proof", "parties", *(("checkpoint", "inclusion") if trust.witnesses else ()))
     kept = {name: file[name] for name in names if name in file}
-    return Proof(block, basis, claim, view.anchor(latest) if view and may_move else None, view, footing.frontier, kept)
+    named = None if file.get("parties") is None else read_parties(binary(file, "parties"), footing, claim, trust)
+    later = view.anchor(latest) if view and may_move else None
+    return Proof(block, basis, claim, later, view, footing.frontier, kept, named)

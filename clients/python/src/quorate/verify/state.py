@@ -47,6 +47,8 @@ class Stored(NamedTuple):
     version: Version | None = None
     for_readers: bytes | None = None
     """The age file, as the transaction has it."""
+    payer: bytes = b""
+    """The address of the account that has written it; zeros for the system."""
 
     @property
     def has_value(self) -> bool:
@@ -63,7 +65,7 @@ class _Entry:
 
     def opened(self, keys: Keyring) -> Stored:
         reader = Reader(self._encoded, "an entry")
-        salt, version, _payer = reader.raw(16), Version.read(reader), reader.raw(20)
+        salt, version, payer = reader.raw(16), Version.read(reader), reader.raw(20)
         kind, key = reader.tag("an entry", _TOMBSTONE, _PLAIN, _SEALED, _FOR_READERS), self._disclosed
         if kind == _SEALED:
             generation, sealed = reader.number(4), reader.digest() + reader.raw(reader.left)
@@ -73,14 +75,14 @@ class _Entry:
                 keys.missing(f"the node withholds the group's key of generation {generation}")
             value = unseal(key, sealed)
             require(value is not None or not key, "the disclosed key does not open the value")
-            return Stored(self.map, self.key, value, value is None, version)
+            return Stored(self.map, self.key, value, value is None, version, payer=payer)
         rest = reader.raw(reader.left)
         if kind == _FOR_READERS:
             value = open_for_readers(key, self.map, self.key, rest) if key else None
-            return Stored(self.map, self.key, value, value is None, version, rest)
+            return Stored(self.map, self.key, value, value is None, version, rest, payer)
         require(not key, "a key is disclosed for a value that is not encrypted")
         reader.require(kind == _PLAIN or not rest, "a tombstone has a value")
-        return Stored(self.map, self.key, rest if kind == _PLAIN else None, False, version)
+        return Stored(self.map, self.key, rest if kind == _PLAIN else None, False, version, payer=payer)
 
 
 @dataclass(frozen=True)

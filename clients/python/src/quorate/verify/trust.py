@@ -31,6 +31,8 @@ class Trust:
     min_cosignatures: int = 0
     ring: Keyring | None = None
     """That of a client, which gets further generations from its node."""
+    wants_parties: bool = False
+    """Whether a client's reads ask for their writers, signers and owners."""
 
     @property
     def keys(self) -> Keyring:

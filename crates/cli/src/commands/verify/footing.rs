@@ -10,9 +10,10 @@ use quorate_ledger::chain::header::BlockHeader;
 use quorate_ledger::encoding::ids::{BlockId, GroupId, ViewNumber};
 use quorate_ledger::proofs::anchored::ProvedClaim;
 use quorate_ledger::proofs::tlog::Cosigner;
-use quorate_ledger::proofs::{Level, Standing, TakenOver, Trust, VerifiedViews};
+use quorate_ledger::proofs::{Level, Parties, Standing, TakenOver, Trust, VerifiedViews};
 use serde::Serialize;
 
+use super::parties;
 use crate::output::{Report, utc};
 
 /// What a result rests on.
@@ -50,6 +51,7 @@ struct SignedBlock<'a> {
     signers: &'a [MemberPublicKey],
     producers: usize,
     next_anchor: Option<Anchor>,
+    parties: Option<&'a Parties>,
 }
 
 /// What a check has started from.
@@ -84,6 +86,7 @@ impl<'a> Origin<'a> {
             format!("view {view} was ended at block {block} without all of its producers, by the owners {owners}")
         }));
         warnings.extend(crate::commands::future::warning(standing.time));
+        warnings.extend(standing.parties.as_ref().and_then(|parties| parties.warning()));
         if self.trust.group.is_none() && self.trust.anchor.is_none() {
             warnings.push(
                 "no seed was given, and no anchor: compare owner and group with what you know"
@@ -171,8 +174,17 @@ impl<'a> Footing<'a> {
         Self { origin, block, certified: header, signatures, standing, next: *anchor }
     }
 
-    /// Adds the block, its time and its signers to a report.
-    pub fn finish(&self, mut report: Report) -> Report {
+    pub fn parties(&self) -> Option<&'a Parties> {
+        self.standing.parties.as_deref()
+    }
+
+    /// Adds the block, its time, its signers and the group's owners to a report.
+    pub fn finish(&self, report: Report) -> Report {
+        self.finish_with(report, &parties::owners(self.standing, self.block.id))
+    }
+
+    /// As [`Self::finish`], with these lines about the owners.
+    pub fn finish_with(&self, mut report: Report, owners: &str) -> Report {
         let Self { block, certified, standing, .. } = *self;
         let time = format_time(block.timestamp);
         report.human += &format!("\n  the block's time is {time}");
@@ -183,8 +195,9 @@ impl<'a> Footing<'a> {
             };
             let (signed, producers) = (standing.signers.len(), standing.producers);
             report.human += &format!("\n  {signed} of {producers} producers signed {what}");
-            report.human.extend(standing.signers.iter().map(|signer| format!("\n    {signer}")));
+            report.human += &parties::signers(standing);
         }
+        report.human += owners;
         let block = SignedBlock {
             group_id: block.group,
             block_id: block.id,
@@ -197,6 +210,7 @@ impl<'a> Footing<'a> {
             signers: &standing.signers,
             producers: standing.producers,
             next_anchor: self.next,
+            parties: self.parties(),
         };
         self.origin.finish(standing, report.with(&block))
     }

@@ -52,7 +52,7 @@ impl Kind {
     const CHAIN: Self = Self::new("chain", "a view chain", "which committees a group has had");
     const CHANGE: Self = Self {
         unused: &["anchor", "allow-takeover"],
-        ..Self::new("proof", "a consensus change", "who has asked and answered, not the result")
+        ..Self::new("proof", "a consensus change", "who has asked and who has answered")
     };
     const FORK: Self = Self::new("fork", "a proof of a fork", "that the group has two histories");
     const LEDGER: Self =
@@ -192,7 +192,7 @@ impl Kind {
 /// The fields by which the kinds of JSON files differ.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Marks {
+pub struct Marks {
     kind: Value,
     receipt: Value,
     req: Option<IgnoredAny>,

@@ -29,6 +29,7 @@ struct TrxReport<'a> {
     transaction: ShownTrx,
     trx_id: &'a str,
     sender: &'a str,
+    sender_name: Option<&'a str>,
     result: Option<TrxResult>,
 }
 
@@ -144,7 +145,10 @@ pub(super) fn entry_report(entry: &ProvedEntry) -> Report {
 fn of_item(footing: &Footing<'_>, item: &ProvedItem, claim: &WrittenArgs) -> Result<Report> {
     let (transaction, lines) = describe(item, footing.origin.genesis());
     let (id, sender, block) = (&item.trx.trx_id, &item.trx.sender_pubkey, footing.block);
-    let report = TrxReport { transaction, trx_id: id, sender, result: item.result };
+    let party = footing.parties().and_then(|parties| parties.sender.as_ref());
+    let sender_name = party.and_then(|party| party.name.as_deref());
+    let report = TrxReport { transaction, trx_id: id, sender, sender_name, result: item.result };
+    let sender = sender_name.map_or_else(|| sender.clone(), |name| format!("{name} ({sender})"));
     let human =
         format!("trx {id} of {sender} is in block {} of group {}\n{lines}", block.id, block.group);
     proves(footing.finish(Report::of(&report, human)), claim, |map, key| {

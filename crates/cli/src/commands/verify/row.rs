@@ -10,7 +10,6 @@ use quorate_connect::source::event::{Event, Op};
 use quorate_connect::source::prove::{self, ProvedRow, Request, Revision, RowFile};
 use quorate_connect::source::record::{Gap, TableState};
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
-use quorate_ledger::proofs::Trust;
 use serde::Serialize;
 
 use super::footing::Footing;
@@ -20,6 +19,7 @@ use crate::args::{ProveRowArgs, VerifyArgs};
 use crate::commands::audit::{of_database, values};
 use crate::commands::source::with_schema;
 use crate::commands::trx::write_json;
+use crate::commands::verified;
 use crate::error::{CliError, Result};
 use crate::output::{Report, count, inline, print_note, utc};
 
@@ -84,9 +84,12 @@ pub async fn prove(api: &Api, args: &ProveRowArgs) -> Result<Report> {
         values: &args.values,
     };
     let file = request.file().await.map_err(failure)?;
-    // Whether a takeover is acceptable is the verifier's decision.
-    let trust = Trust { anchor: args.proof.anchor, allow_takeover: true, ..Trust::NOTHING };
-    let events = file.check(&trust).map_err(failure)?.revisions.len() as u64;
+    let row = file.check(&verified::trust(args.proof.anchor)).map_err(failure)?;
+    if let Some(anchor) = &args.proof.anchor {
+        verified::require_tied(&row.claim.standing, anchor)?;
+        verified::require_present(&row.claim.block, anchor)?;
+    }
+    let events = row.revisions.len() as u64;
     write_json(&args.out, &file)?;
     let (path, number) = (args.out.display(), count(events, "event"));
     let mut text = format!(

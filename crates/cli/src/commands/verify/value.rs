@@ -9,7 +9,7 @@ use quorate_client::at::format_time;
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::encoding::ids::TrxId;
 use quorate_ledger::proofs::anchored::{Facts, KeyFact};
-use quorate_ledger::proofs::{Content, ProvedValue, ProvedWrite, ValueFile, WriteFile};
+use quorate_ledger::proofs::{Content, ProvedValue, ProvedWrite, ValueFile, WriteFile, WrittenBy};
 use serde::Serialize;
 
 use super::footing::Footing;
@@ -29,6 +29,7 @@ struct ShownKey<'a> {
     present: bool,
     unreadable: bool,
     version: Option<String>,
+    writer: Option<&'a WrittenBy>,
     #[serde(flatten)]
     value: Stored<'a>,
 }
@@ -42,6 +43,7 @@ impl<'a> ShownKey<'a> {
             present: fact.content != Content::Absent,
             unreadable: fact.content == Content::Unreadable,
             version: fact.version.map(|version| version.to_string()),
+            writer: fact.writer.as_ref(),
             value: Stored::of(fact.content.plain()),
         }
     }
@@ -178,6 +180,13 @@ fn sentence(fact: &KeyFact, says: Verb) -> String {
     format!("key {:?} of map {:?} {}", name_of(&fact.key), fact.map, says(&fact.content))
 }
 
+/// The sentence, and after `separator` who has written the key.
+fn with_writer(fact: &KeyFact, says: Verb, separator: &str) -> String {
+    let verb = if fact.content == Content::Absent { "deleted" } else { "written" };
+    let by = fact.writer.as_ref().map(|writer| format!("{separator}{verb} by {writer}"));
+    sentence(fact, says) + &by.unwrap_or_default()
+}
+
 /// Reports the key that `expected` names, or else all. `whole` is the map of which these are all keys.
 fn keys(
     all: &[KeyFact],
@@ -209,8 +218,8 @@ fn keys(
         _ => None,
     };
     let Some(fact) = one else {
-        let lines =
-            String::from_iter(all.iter().map(|fact| format!("\n  {}", sentence(fact, says))));
+        let line = |fact| format!("\n  {}", with_writer(fact, says, ", "));
+        let lines = String::from_iter(all.iter().map(line));
         let entries = all.iter().map(ShownKey::of).collect();
         return Ok(Report::of(
             &KeysReport::Values { whole_map: whole, entries },
@@ -221,5 +230,5 @@ fn keys(
     {
         return Err(other(&sentence(&fact, says)));
     }
-    Ok(Report::of(&KeysReport::Value(ShownKey::of(&fact)), sentence(&fact, says)))
+    Ok(Report::of(&KeysReport::Value(ShownKey::of(&fact)), with_writer(&fact, says, "\n  ")))
 }

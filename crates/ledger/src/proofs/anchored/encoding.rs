@@ -39,7 +39,7 @@ impl Canonical for Proof {
 }
 
 impl Basis {
-    fn write(&self, writer: &mut Writer) {
+    pub(super) fn write(&self, writer: &mut Writer) {
         match self {
             Self::Certified { start, links, header, certificate, tie, earlier } => {
                 writer.u8(0);
@@ -63,7 +63,7 @@ impl Basis {
         }
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+    pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         match reader.u8()? {
             0 => Ok(Self::Certified {
                 start: Start::read(reader)?,

@@ -6,7 +6,7 @@ use crate::chain::header::BlockHeader;
 use crate::chain::map_write::Version;
 use crate::chain::summary::Summary;
 use crate::encoding::ids::{Address, TrxId};
-use crate::proofs::{Content, ProvedItem, Standing};
+use crate::proofs::{Content, ProvedItem, Standing, WrittenBy};
 
 /// A claim that holds.
 #[derive(Clone, Debug)]
@@ -114,13 +114,16 @@ pub struct KeyFact {
     pub version: Option<Version>,
     /// The account that has written the value, if it has a version.
     pub payer: Option<Address>,
+    /// Who has written or deleted it, if the file proves its [parties](Standing::parties).
+    pub writer: Option<WrittenBy>,
 }
 
 impl KeyFact {
     /// The fact about a key without an entry.
     #[must_use]
     pub fn unversioned(map: &str, key: &[u8], content: Content) -> Self {
-        Self { map: map.to_owned(), key: key.to_vec(), content, version: None, payer: None }
+        let (map, key) = (map.to_owned(), key.to_vec());
+        Self { map, key, content, version: None, payer: None, writer: None }
     }
 }
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::basis::Ground;
-use super::{Facts, Proof, ProvedClaim};
+use super::{Facts, PartiesProof, Proof, ProvedClaim};
 use crate::chain::anchor::{Anchor, AnchorKind};
 use crate::chain::heads::{Heads, HeadsError};
 use crate::encoding::ids::GroupId;
@@ -29,6 +29,9 @@ pub struct ProofFile {
     /// The producers' heads for a verifier's nonce. They mean nothing to another verifier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heads: Option<Encoded<Heads>>,
+    /// The rows that name writers, signers and owners, if the file was asked for with them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parties: Option<Encoded<PartiesProof>>,
     /// A checkpoint that witnesses have cosigned, and the place of the claim's block in it.
     #[serde(flatten)]
     pub cosigned: Cosigned,
@@ -42,7 +45,8 @@ impl ProofFile {
     #[must_use]
     pub fn new(group: GroupId, proof: &Proof) -> Self {
         let (group_id, proof) = (Some(group.to_string()), Encoded::new(proof));
-        Self { kind: Kind::Proof, group_id, proof, heads: None, cosigned: Cosigned::default() }
+        let cosigned = Cosigned::default();
+        Self { kind: Kind::Proof, group_id, proof, heads: None, parties: None, cosigned }
     }
 
     /// Verifies the proof, and opens what it discloses.
@@ -55,6 +59,9 @@ impl ProofFile {
             let block = &proved.block;
             proved.standing.cosigners =
                 witnesses.check(&self.cosigned, block.group, (block.id, &block.hash()))?;
+        }
+        if let Some(parties) = &self.parties {
+            parties.decode("parties")?.check(trust, &mut proved)?;
         }
         Ok(proved)
     }

@@ -4,6 +4,7 @@ mod cases;
 mod claims;
 mod histories;
 mod older;
+mod parties;
 mod past;
 mod sizes;
 mod world;
@@ -67,19 +68,23 @@ fn all_cases() -> Cases {
 
 #[test]
 fn the_vectors_are_those_that_this_module_makes_and_give_their_facts() {
-    let cases = all_cases();
+    assert_stored(&all_cases(), "proofs-5.json");
+}
+
+/// Compares cases with their file in `vectors`, and checks those of the file.
+fn assert_stored(cases: &Cases, name: &str) {
     assert!(cases.surprises.is_empty(), "{:#?}", cases.surprises);
 
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let stored = std::fs::read(root.join("vectors/proofs-5.json")).unwrap_or_default();
+    let stored = std::fs::read(root.join("vectors").join(name)).unwrap_or_default();
     let stored: Value = serde_json::from_slice(&stored).unwrap_or_default();
     let stored = stored["cases"].as_array().cloned().unwrap_or_default();
     if !stored.iter().map(outline).eq(cases.all.iter().map(outline)) {
         let lines = Vec::from_iter(cases.all.iter().map(Value::to_string));
         std::fs::create_dir_all(root.join("target")).unwrap();
         let text = format!("{{\"cases\":[\n{}\n]}}\n", lines.join(",\n"));
-        std::fs::write(root.join("target/proofs-5.json"), text).unwrap();
-        panic!("copy proofs-5.json from target to vectors");
+        std::fs::write(root.join("target").join(name), text).unwrap();
+        panic!("copy {name} from target to vectors");
     }
     for case in &stored {
         assert_eq!(json!(cases::check(case).ok()), case["facts"], "{}", case["name"]);

@@ -99,8 +99,8 @@ async fn plan(group: &Arc<Group>, mut draft: Draft) -> Result<Draft, Unproved> {
     Ok(planned.await??)
 }
 
-async fn aside(
-    work: impl FnOnce() -> Result<Draft, ProveError> + Send + 'static,
-) -> Result<Draft, Unproved> {
+pub(super) async fn aside<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, ProveError> + Send + 'static,
+) -> Result<T, Unproved> {
     Ok(tokio::task::spawn_blocking(work).await.map_err(|_| AskError::Stopped)??)
 }

@@ -13,6 +13,7 @@
 
 mod basis;
 mod claim;
+mod parties;
 mod past;
 
 use std::fmt::Display;
@@ -29,6 +30,7 @@ use quorate_ledger::state::State;
 
 use self::basis::Route;
 use self::claim::{Keys, Material};
+pub use self::parties::Present;
 use super::BlockLedger;
 use super::anchors::Passage;
 use crate::api::QueryError;
@@ -76,13 +78,15 @@ pub struct Question {
     pub links: Option<NonZeroUsize>,
     /// Whether the proof must show the view in force, as signed heads need, also where the anchor alone would do.
     pub with_view: bool,
+    /// Whether the answer keeps [what names the proof's parties](Proven::present).
+    pub with_parties: bool,
 }
 
 impl Question {
     /// Asks without an anchor, and for all links.
     #[must_use]
     pub const fn about(subject: Subject) -> Self {
-        Self { subject, anchor: None, links: None, with_view: false }
+        Self { subject, anchor: None, links: None, with_view: false, with_parties: false }
     }
 }
 
@@ -97,6 +101,8 @@ pub struct Proven {
     pub view: ViewNumber,
     /// The state after the block of the claim, if the claim is about values.
     pub state: Option<State>,
+    /// What names the parties, if the question asks for them and the proof's header is the node's head.
+    pub present: Option<Present>,
 }
 
 /// Why a node cannot prove something.
@@ -179,6 +185,7 @@ pub struct Draft {
     route: Route,
     material: Material,
     keys: Keys,
+    present: Option<Present>,
 }
 
 impl Draft {
@@ -211,7 +218,7 @@ impl Draft {
         assert!(!self.lacks_links(), "the caller has added all links");
         let Route { basis, more, view, .. } = self.route;
         let (claim, state) = self.material.into_claim(&self.keys)?;
-        Ok(Proven { proof: Proof { basis, claim }, more, view, state })
+        Ok(Proven { proof: Proof { basis, claim }, more, view, state, present: self.present })
     }
 }
 
@@ -251,10 +258,9 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         let (header, material) = self.material(&question.subject)?;
         let route = self.route(&question, header)?;
         let material = if route.more { Material::Block } else { material };
-        self.add_links(Draft {
-            route,
-            material,
-            keys: Keys::of(&self.replica.local().config, self.key_ring()?.clone()),
-        })
+        let keys = Keys::of(&self.replica.local().config, self.key_ring()?.clone());
+        let is_present = question.with_parties && route.basis.header().id == chain.head.id;
+        let present = is_present.then(|| self.present(&keys)).transpose()?;
+        self.add_links(Draft { route, material, keys, present })
     }
 }

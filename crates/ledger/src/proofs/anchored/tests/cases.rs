@@ -101,6 +101,20 @@ fn gist(facts: &Value) -> String {
         let content = text(&facts["content"]);
         gist += &format!(" {status} {}", if content.contains('\n') { "writes" } else { &content });
     }
+    if let Some(writers) = facts["writers"].as_array() {
+        let name = |writer: &Value| {
+            let name = writer["name"].as_str().unwrap_or(if writer.is_null() { "-" } else { "?" });
+            format!("{}{name}", if writer["signed"] == false { "account " } else { "" })
+        };
+        let (parties, sender) = (&facts["parties"], &facts["parties"]["sender"]);
+        let writers = writers.iter().chain(sender.is_object().then_some(sender));
+        gist += &format!(" by {}; ", Vec::from_iter(writers.map(name)).join(", "));
+        gist += &format!("{} after {}", parties["threshold"], parties["block_id"]);
+        gist.extend(["fixed", "owners_changed"].map(|it| match parties[it] == true {
+            true => format!(" {it}"),
+            false => String::new(),
+        }));
+    }
     gist
 }
 
@@ -225,6 +239,12 @@ fn facts(block: &BlockHeader, standing: &Standing, anchor: Option<Anchor>, facts
         "rests_on": Vec::from_iter(standing.rests_on.iter().map(|reliance| reliance.name())),
         "anchor": anchor,
     });
+    if let Some(parties) = &standing.parties {
+        let writes = if let Facts::History(page) = facts { &page.writes[..] } else { &[] };
+        let entries = facts.keys().iter().chain(writes.iter().map(|write| &write.entry));
+        all["writers"] = entries.map(|entry| json!(entry.writer)).collect();
+        all["parties"] = json!(parties);
+    }
     all.as_object_mut().unwrap().extend(common.as_object().unwrap().clone());
     all
 }

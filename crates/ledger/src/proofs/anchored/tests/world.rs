@@ -36,13 +36,15 @@ pub struct World {
     pub reader: EncryptKey,
     /// That of the blocks that it executes.
     pub time: i64,
+    /// The rows of system maps that the next block writes.
+    pub rows: Vec<(&'static str, Vec<u8>, Vec<u8>)>,
 }
 
 impl World {
     pub fn founded_in(format: Format) -> Self {
         let (group, state) = (GroupFixture::owned_by(member(1), Some(format)), State::new());
         let (tree, reader) = (StateTree::of(&state), EncryptKey::generate(&mut rng(3)));
-        Self { group, state, tree, blocks: BTreeMap::new(), reader, time: NOW }
+        Self { group, state, tree, blocks: BTreeMap::new(), reader, time: NOW, rows: Vec::new() }
     }
 
     /// The owner makes a `bft` view of so many members.
@@ -125,6 +127,9 @@ impl World {
                 TrxResult::Done
             });
         }
+        for (map, key, value) in self.rows.drain(..) {
+            view.put(map, &key, value.as_slice()).unwrap();
+        }
         let (plain, log) = view.into_logged();
         let writes = match is_salted {
             true => recorder.record(base, log, &ends).0.with_converted(converted),
@@ -140,6 +145,10 @@ impl World {
             block.header.roots.as_mut().unwrap().checkpoint_root = self.tree.root();
         }
         block.header.timestamp = self.time;
+        if let Some(owners) = crate::governance::owners(&self.state) {
+            let roots = block.header.roots.as_mut().unwrap();
+            roots.commitments.as_mut().unwrap().owners = owners.digest();
+        }
         self.append(block.header.clone());
         self.blocks.insert(id.0, (block, writes));
     }
@@ -221,7 +230,7 @@ impl World {
         Proof { basis: Basis::Fixed { head, digest, earlier: self.earlier(block, head.0) }, claim }
     }
 
-    fn discloser(&self) -> Discloser {
+    pub fn discloser(&self) -> Discloser {
         Discloser::new(&self.group.cipher, Some(&self.reader))
     }
 

@@ -27,9 +27,15 @@ use crate::limits::{
 pub(super) type Stored = (Earlier, Option<Arc<[u8]>>);
 
 /// Keeps the roots that the paths of one turn share. Each takes hundreds of hashes.
-struct Shared<T> {
+pub(super) struct Shared<T> {
     tree: T,
     roots: RefCell<BTreeMap<(u32, u64), Option<Digest>>>,
+}
+
+impl<T> Shared<T> {
+    pub(super) fn new(tree: T) -> Self {
+        Self { tree, roots: RefCell::default() }
+    }
 }
 
 impl<T: Subtrees> Subtrees for Shared<T> {
@@ -160,7 +166,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     /// ones itself, and saves a turn for each.
     pub fn add_blocks(&self, mut draft: Draft) -> Result<Draft, ProveError> {
         let tree = self.history()?.ok_or(ProveError::NoHashes)?;
-        let (tree, mut size) = (Shared { tree, roots: RefCell::default() }, 0);
+        let (tree, mut size) = (Shared::new(tree), 0);
         for _ in 0..MAX_PAST_BLOCKS_AT_ONCE {
             let Material::Past { gatherer, undecoded, .. } = &mut draft.material else { break };
             let next = gatherer.wanted().nth(undecoded.len());

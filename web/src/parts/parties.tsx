@@ -1,0 +1,49 @@
+/** The writers, signers and owners that a checked file proves. */
+import type { JSX } from "preact";
+
+import { plural } from "../format";
+import type { Parties, Party, WrittenBy } from "../verify/parties";
+import { Foreign, Short } from "./basics";
+
+export function Named({ party: { key, name } }: { party: Party }): JSX.Element {
+  return (
+    <span>
+      {name !== null && <Foreign>{name}</Foreign>} <Short value={key} />
+    </span>
+  );
+}
+
+export function AllNamed({ parties }: { parties: readonly Party[] }): JSX.Element {
+  return (
+    <span class="keys">
+      {parties.map((party) => (
+        <Named key={party.key} party={party} />
+      ))}
+    </span>
+  );
+}
+
+export function Writer({ writer }: { writer: WrittenBy | undefined }): JSX.Element {
+  if (!writer) return <>not shown</>;
+  return (
+    <>
+      {!writer.signed && "the account of "}
+      <Named party={writer} />
+    </>
+  );
+}
+
+export function Owners({ parties, level }: { parties: Parties | undefined; level: string }): JSX.Element {
+  if (!parties) return <>The file does not show the names of writers and signers, or the owners.</>;
+  const { block, fixed, owners, threshold, ownersChanged } = parties;
+  return (
+    <>
+      After block {block}, {threshold} of {plural(owners.length, "owner")} must agree to a change:{" "}
+      <AllNamed parties={owners} />
+      {ownersChanged && " The proved block had other owners or another threshold."}
+      {level === "fixed" &&
+        !fixed &&
+        " Producers vouch for these names, because their block follows the anchor."}
+    </>
+  );
+}
