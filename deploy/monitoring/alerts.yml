@@ -145,6 +145,25 @@ groups:
             the old one.
           manual: docs/operate/access.md#renew-the-certificate
 
+      - alert: QuorateTokenExpires
+        expr: quorate_tokens_expiring > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A token of {{ $labels.instance }} expires soon
+          description: >-
+            `quorate token list` on that node shows which. Give its user a new token, and then revoke the old one.
+          manual: docs/operate/health.md#backups-and-tokens
+
+      - alert: QuorateBackupOutdated
+        expr: quorate_backup_outdated == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The last backup of {{ $labels.instance }} lacks keys of group {{ $labels.group }}
+          description: Run `quorate backup` on that node, or `quorate archive` if it has an archive.
+          manual: docs/operate/health.md#backups-and-tokens
+
   - name: quorate-sources
     rules:
       # A second source waits for the slot, so only the smallest lag counts.

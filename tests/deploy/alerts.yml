@@ -180,6 +180,30 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorateCertificateExpires",instance="a"}', value: 1}
 
+  - name: QuorateTokenExpires
+    interval: 1m
+    input_series:
+      - {series: 'quorate_tokens_expiring{instance="a"}', values: 0x5 2x20}
+      - {series: 'quorate_tokens_expiring{instance="well"}', values: 1x5 0x20}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 12m, exp_samples: []}
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="QuorateTokenExpires",instance="a"}', value: 1}
+
+  - name: QuorateBackupOutdated
+    interval: 1m
+    input_series:
+      - {series: 'quorate_backup_outdated{group="g",instance="a"}', values: 0x5 1x20}
+      - {series: 'quorate_backup_outdated{group="g",instance="well"}', values: 1x5 0x20}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 12m, exp_samples: []}
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="QuorateBackupOutdated",group="g",instance="a"}', value: 1}
+
   - name: QuorateSourceLags
     interval: 1m
     input_series:

@@ -14,6 +14,7 @@ mod offline;
 mod outsiders;
 mod proofs;
 mod revisions;
+mod restores;
 mod rules;
 mod time;
 mod writes;

@@ -297,16 +297,18 @@ impl Archive {
         file: &str,
     ) -> Result<(), ArchiveError> {
         let failed = |why: String| ArchiveError::Place { to: place.name().to_owned(), why };
-        let (archive, node) = (Arc::clone(self), node.clone());
+        let (archive, last, node) = (Arc::clone(self), Arc::clone(&node.last_backup), node.clone());
         let saved = tokio::task::spawn_blocking(move || {
             let groups = Groups::read(&node.config.data_dir, &node.keystore)?;
             let mut bytes = Vec::new();
             node.write(&groups, &|id| archive.archived(id), Ledgers::None, &mut bytes)
-                .map(|()| bytes)
+                .map(|inventory| (bytes, inventory))
         });
         let saved = saved.await.map_err(|error| failed(error.to_string()))?;
-        let bytes = saved.map_err(|error: BackupError| failed(error.to_string()))?;
-        place.put(file, bytes).await
+        let (bytes, inventory) = saved.map_err(|error: BackupError| failed(error.to_string()))?;
+        place.put(file, bytes).await?;
+        let noted = tokio::task::spawn_blocking(move || last.note(inventory));
+        noted.await.map_err(|error| failed(error.to_string()))
     }
 }
 

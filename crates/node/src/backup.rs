@@ -6,6 +6,7 @@
 //! | [`file`] | the format of the file |
 //! | [`save`] | collects: from a running node, or from the data directory of a stopped one |
 //! | `cft` | the ledger of a `cft` group of one node |
+//! | [`last`] | remembers which keys the last backup has |
 //! | [`restore`] | checks the whole file, then makes a data directory |
 //!
 //! A backup never contains the journal notes that bind a producer, because they would soon be
@@ -14,6 +15,7 @@
 
 pub(crate) mod cft;
 pub mod file;
+pub mod last;
 pub mod restore;
 pub mod save;
 
@@ -21,6 +23,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use crate::data_dir::StoredAnchor;
 use crate::keystore::KeystoreError;
 
 /// Name of the item that describes the others.
@@ -132,6 +135,9 @@ pub struct Saved {
     /// The last block that the node's archive had; for a `cft` group the last entry in a complete file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archived: Option<u64>,
+    /// The last block that the node had seen. A restored node takes no ledger without it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seen: Option<StoredAnchor>,
     /// Why a restored node cannot use the stored state and executes all blocks again.
     #[serde(skip)]
     pub without_state: Option<String>,

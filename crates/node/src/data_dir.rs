@@ -4,11 +4,13 @@
 //! <data>/lock                      held while a node runs
 //! <data>/keystore/                 see [`crate::keystore`] (unless configured elsewhere)
 //! <data>/descriptors/<gid>.json    sealed seed of a group, and whether this node is in it
+//! <data>/descriptors/<gid>.anchor  the last block of the group that this node has seen
 //! <data>/groups/<gid>/             the group's store
 //! ```
 
 pub(crate) mod list_file;
 mod record;
+mod seen;
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _};
@@ -26,6 +28,8 @@ use rustix::fs::{FlockOperation, flock};
 use self::record::RecordFile;
 pub use self::record::StoredGroup;
 pub(crate) use self::record::{GroupRecord, NEVER_OPEN};
+pub(crate) use self::seen::AnchorFile;
+pub use self::seen::StoredAnchor;
 use crate::keystore::Keystore;
 
 /// The directory of the records.
@@ -296,6 +300,8 @@ impl Files {
             Err(source) if source.kind() == io::ErrorKind::NotFound => {}
             Err(source) => return Err(DataDirError::Io { path: store, source }),
         }
+        let anchor = AnchorFile::new(&self.root, id);
+        anchor.remove().map_err(error(&anchor.path()))?;
         let path = self.descriptor(id);
         fs::remove_file(&path).map_err(error(&path))
     }

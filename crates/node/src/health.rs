@@ -7,6 +7,7 @@
 //! | `lag` | decides whether the heads that peers claim show that this node is behind |
 //! | `clocks` | names the producers of a consortium whose clocks are wrong |
 //! | `judge` | turns [`Facts`] into the answer `Health` |
+//! | `upkeep` | the findings about a restore, backups and tokens |
 //! | `gauges` | writes that as metrics |
 //!
 //! A *voter* is a producer of a `poa` or `bft` group, a trusted node of a `cft` group, or a member of a parallel
@@ -18,9 +19,12 @@ mod gauges;
 mod judge;
 mod lag;
 mod observe;
+mod upkeep;
 
 pub use clocks::Clocks;
 pub use facts::{Absence, Behind, Facts, Kind, Voter, Wait};
 pub use gauges::gauges;
 pub use judge::judge;
 pub use observe::Observer;
+pub(crate) use upkeep::Upkeep;
+pub use upkeep::{Due, Renewal};

@@ -29,6 +29,7 @@ use tokio::sync::{SetOnce, broadcast};
 pub use self::address::address_of;
 use self::groups::stop_group;
 use crate::archive::Archive;
+use crate::backup::last::LastBackup;
 use crate::config::NodeConfig;
 use crate::cosigner::Cosigner;
 use crate::data_dir::{self, DataDirError, Files};
@@ -37,7 +38,7 @@ use crate::groups::blocks::{Committed, GroupError, events};
 use crate::groups::cft::{CftError, CftGroup};
 use crate::groups::parallel::{Followers, Recorder};
 use crate::groups::{Hosted, Registry, ReservedError};
-use crate::health::Observer;
+use crate::health::{Observer, Upkeep};
 use crate::incident::{Ring, Subject};
 use crate::keystore::{Keystore, KeystoreError, password_of};
 use crate::limits::MAX_GROUPS;
@@ -187,7 +188,8 @@ struct Inner {
     kind: NodeKind,
     config: Arc<NodeConfig>,
     network: Network,
-    tokens: Tokens,
+    tokens: Arc<Tokens>,
+    last_backup: Arc<LastBackup>,
     identity: MemberKey,
     events: broadcast::Sender<Committed>,
     drops: Drops,
@@ -272,7 +274,7 @@ impl Node {
         files.seal_earlier_seeds(&keystore);
         let identity = keystore.node_key()?;
         tracing::debug!("the keystore is open");
-        let tokens = Tokens::of(&config, Arc::clone(&keystore))?;
+        let tokens = Arc::new(Tokens::of(&config, Arc::clone(&keystore))?);
         let network = Network::start(settings(&config, kind), &identity).await?;
         network.remember(&config.data_dir).await?;
         let verifier =
@@ -287,7 +289,14 @@ impl Node {
         let parallel =
             Followers::new(config.parallel.clone(), recorder, Arc::clone(&memory), stop.clone());
         let parallel = Arc::new(parallel);
-        let health = Observer::new(network.clone(), Arc::clone(&forks), Arc::clone(&parallel));
+        let last_backup = Arc::new(LastBackup::open(&config.data_dir));
+        let upkeep = Upkeep {
+            backup: Arc::clone(&last_backup),
+            has_archive: archive.name().is_some(),
+            tokens: Arc::clone(&tokens),
+        };
+        let health =
+            Observer::new(network.clone(), Arc::clone(&forks), Arc::clone(&parallel), upkeep);
         let inner = Arc::new(Inner {
             kind,
             disk: DiskMonitor::start(&config),
@@ -295,6 +304,7 @@ impl Node {
             config: Arc::new(config),
             network,
             tokens,
+            last_backup,
             identity,
             events: events(),
             drops: Drops::default(),

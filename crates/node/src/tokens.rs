@@ -5,6 +5,7 @@
 //! listed, because every seed has a new one. No token outlives the token with which its caller made it.
 
 mod claims;
+mod ending;
 mod register;
 
 use std::io;
@@ -19,6 +20,7 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 pub use claims::{Claims, Role};
+pub use ending::{EndingTokens, ending_in};
 use register::{Content, Register, Restore};
 pub use register::{Holder, Membership, TokenEntry};
 

@@ -95,6 +95,8 @@ pub fn config(index: u64) -> GroupConfig {
         from_checkpoint: false,
         anchor_head: Default::default(),
         snapshot_blocks: SNAPSHOT_BLOCKS,
+        seen: None,
+        key_source: None,
     }
 }
 

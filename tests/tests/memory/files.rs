@@ -136,6 +136,8 @@ async fn a_start_distrusts_the_file(protocol: &str) {
     // It is ahead of the ledger.
     cluster.stop_node("p1").await;
     copy(&early, &dir);
+    // The record of a `bft` group would hold the node to the later blocks.
+    let _ = fs::remove_file(cluster.node("p1").dir().join(format!("descriptors/{group}.anchor")));
     copy(&late, &state);
     cluster.restart("p1").await;
     has_all(&api, &group, 8).await;

@@ -67,6 +67,7 @@ pub struct RestoreArgs {
     /// Let the running node, the only producer of this group, resume ordering after a restore. Use
     /// this only if its old disk is permanently lost and every member that may have newer blocks is
     /// connected. Otherwise the node produces blocks that conflict with those of an absent member.
+    /// On any node this also gives up the blocks that it has seen and that no peer offers.
     #[arg(long, value_name = "GROUP")]
     pub resume: Option<String>,
 }

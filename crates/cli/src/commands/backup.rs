@@ -220,7 +220,7 @@ fn of_stopped(args: &BackupArgs, dir: &Path, out: impl Write) -> Result<Vec<Stri
 pub async fn restore(api: &Api, args: &RestoreArgs) -> Result<Report> {
     if let Some(group) = &args.resume {
         let answer = api.resume(group).await?;
-        let human = "the node goes on as the only producer as soon as its ledger is complete";
+        let human = "the node goes on as soon as it has the blocks of its peers and its archive";
         return Ok(Report::of(&answer, human));
     }
     let Some(dir) = &args.data_dir else {
@@ -277,8 +277,8 @@ fn next(group: &Saved, dir: &Path) -> (&'static str, Option<String>) {
         _ if !group.joined => ("was left before the backup", None),
         GroupRole::User => ("goes on by itself", None),
         GroupRole::Producer => (
-            "follows by itself, but cannot vote: the group is one producer short until it has new keys. When \
-             the node has caught up, on the owner's node",
+            "follows by itself, but cannot vote: the group is one producer short until it has new keys. A bft \
+             consortium elects them by itself. In other groups, when the node has caught up, on the owner's node",
             Some(format!("quorate consensus renew {id}")),
         ),
         GroupRole::SmallCommittee => {
@@ -330,6 +330,8 @@ struct RestoredGroup<'a> {
     name: &'a str,
     role: GroupRole,
     blocks: Option<u64>,
+    /// The last block that the node had seen.
+    seen: Option<u64>,
     without_state: Option<&'a str>,
     next: &'static str,
     command: Option<String>,
@@ -341,17 +343,25 @@ fn report(contents: &Contents, dir: &Path) -> Report {
     for group in &contents.groups {
         let (text, command) = next(group, dir);
         human.push_str(&format!("{} {}\n  {text}\n", group.id, group.name));
+        let seen = group.seen.map(|seen| seen.anchor.head.0);
         if let Some(why) = &group.without_state {
             human.push_str(&format!("  the node executes all blocks again: {why}\n"));
         }
         if let Some(command) = &command {
             human.push_str(&format!("  {command}\n"));
         }
+        if let Some(block) = seen.filter(|block| group.joined && *block > group.ledger.unwrap_or(0))
+        {
+            human.push_str(&format!(
+                "  the node shows and signs nothing until it has the ledger that it had seen, up to block {block}\n"
+            ));
+        }
         groups.push(RestoredGroup {
             group_id: &group.id,
             name: &group.name,
             role: group.role,
             blocks: group.ledger,
+            seen,
             without_state: group.without_state.as_deref(),
             next: text,
             command,

@@ -2,6 +2,7 @@
 
 mod history;
 mod proof_file;
+mod renewal;
 pub mod takeover;
 pub mod upgrade;
 
@@ -81,6 +82,7 @@ pub async fn run(api: &Api, command: ConsensusCommand) -> Result<Report> {
         ConsensusCommand::Show { group } => show_current(api, &group).await,
         ConsensusCommand::Change(args) => change(api, args, None).await,
         ConsensusCommand::Renew { group, agreement_tick, owners } => {
+            renewal::warn_of_takeover(api, &group).await;
             // A later format would cut off members that run an earlier release.
             let format = block_format(api, &group).await?;
             keep_committee(api, &group, (format, None), agreement_tick, owners).await

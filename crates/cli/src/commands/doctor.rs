@@ -9,6 +9,7 @@ use quorate_ledger::proofs::checkpoint::StateError;
 use quorate_node::data_dir::{StoredGroup, lock, stored_groups};
 use quorate_node::keystore::{KeystoreError, password_of};
 use quorate_node::memory::Scratch;
+use quorate_node::tokens::ending_in;
 use quorate_p2p::clocks::{self, Comparison};
 use quorate_replica::blocks::{AuditError, audit_state};
 use quorate_storage::check::{
@@ -76,7 +77,12 @@ pub fn run(args: &DoctorArgs) -> Result<Report> {
     for what in &clock {
         print_note(&format!("clock: {what}"));
     }
-    let diagnosis = Diagnosis { ok: broken == 0, repaired: args.repair, groups: found, clock };
+    let tokens = tokens(&args.data_dir);
+    for what in &tokens {
+        print_note(&format!("tokens: {what}"));
+    }
+    let diagnosis =
+        Diagnosis { ok: broken == 0, repaired: args.repair, groups: found, clock, tokens };
     if rows.is_empty() {
         return Ok(Report::of(
             &diagnosis,
@@ -110,6 +116,14 @@ fn clock(data_dir: &Path) -> Vec<String> {
         found.push(what.to_owned());
     }
     found
+}
+
+/// Warnings about the node's tokens, which are no part of a group's data.
+fn tokens(data_dir: &Path) -> Vec<String> {
+    match ending_in(data_dir) {
+        Ok(ending) => Vec::from_iter(ending.map(|it| format!("{}; {}", it.message(), it.remedy()))),
+        Err(error) => vec![error.to_string()],
+    }
 }
 
 /// The latest modification time in a directory, down to `depth` levels.
@@ -149,6 +163,7 @@ struct Diagnosis {
     repaired: bool,
     groups: Vec<GroupDiagnosis>,
     clock: Vec<String>,
+    tokens: Vec<String>,
 }
 
 /// The problems found in one group, and the repairs made.

@@ -402,7 +402,7 @@ async fn older_value(
         (None, None) => return Ok((answer, None)),
         (Some(anchor), None) if !answer.proves_write_only() => {
             let Checked { block, standing, facts } =
-                verified::check(api, &answer.proof, anchor).await?;
+                verified::check(api, &answer.proof, anchor, None).await?;
             verified::require_present(&block, &anchor)?;
             let [fact] = facts.keys() else { return Err(verified::other_proof()) };
             (fact.clone(), None, Some((block.id.0, standing)))

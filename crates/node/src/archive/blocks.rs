@@ -8,10 +8,10 @@ use quorate_ledger::chain::generation::Generations as _;
 use quorate_ledger::chain::group::GenesisDocuments;
 use quorate_ledger::encoding::codec::{Canonical as _, Reader, Writer};
 use quorate_ledger::encoding::ids::{BlockId, GroupId};
-use quorate_replica::api::PeerRef;
 use quorate_replica::blocks::admission::Admission;
 use quorate_replica::blocks::api::Input;
 use quorate_replica::blocks::query::Certified;
+use quorate_replica::blocks::seen::archive_peer;
 use quorate_replica::blocks::wire::{CertifiedBytes, Inbound, InboundBlock};
 use quorate_replica::limits::{FETCH_BYTES, MAX_FETCH_BLOCKS, MAX_PACKET};
 use tokio::time::{Instant, sleep};
@@ -128,7 +128,7 @@ pub async fn fetch(place: &ArchiveStore, group: &Group) -> Result<(), ArchiveErr
     if parts.last() <= group.live().status.head.0 || is_shut_out(group) {
         return Ok(());
     }
-    let peer = PeerRef(Arc::from(&b"archive"[..]));
+    let peer = archive_peer();
     if !group.live().status.ready {
         let (documents, size) = documents(place, group.id()).await?;
         let documents = Inbound::Genesis(Box::new(documents));

@@ -25,9 +25,10 @@ use quorate_storage::disk::RealDisk;
 use quorate_storage::store::{GroupStore, Options};
 
 use super::file::{MAX_ITEM, Opener};
+use super::last::{Inventory, LastBackup};
 use super::{BackupError, CONTENTS, Contents, FORMAT, cft, io};
 use crate::config::Secret;
-use crate::data_dir::{Files, GroupRecord, group_dir, make_private};
+use crate::data_dir::{AnchorFile, Files, GroupRecord, group_dir, make_private};
 use crate::groups::blocks::{Ordering, trx_ids};
 use crate::groups::rng;
 use crate::keystore::{Keystore, open_backup_key};
@@ -106,7 +107,7 @@ pub fn restore_with<E: From<BackupError>>(
     }
     let half = dir.join(HALF);
     make_private(dir).and_then(|()| make_private(&half)).map_err(io(&half))?;
-    let done = write(file, password, &half)
+    let done = write(file, password, &half, &contents)
         .map_err(E::from)
         .and_then(|()| add(&half, &mut contents))
         .and_then(|()| Ok(note_restore(&half, &contents)?))
@@ -127,7 +128,12 @@ fn note_restore(half: &Path, contents: &Contents) -> Result<(), BackupError> {
     audit::store_command(half, "restore backup", details).map_err(io(half))
 }
 
-fn write(file: &Path, password: &Secret, half: &Path) -> Result<(), BackupError> {
+fn write(
+    file: &Path,
+    password: &Secret,
+    half: &Path,
+    contents: &Contents,
+) -> Result<(), BackupError> {
     let mut items = open(file, password)?;
     let keystore = OnceCell::new();
     // In a backup, all files of the keystore come before the first descriptor or ledger.
@@ -166,6 +172,16 @@ fn write(file: &Path, password: &Secret, half: &Path) -> Result<(), BackupError>
     for group in services {
         cft::adopt(&group_dir(half, group), keys()?, group)?;
     }
+    for seen in contents.groups.iter().filter_map(|group| group.seen) {
+        let file = AnchorFile::new(half, seen.anchor.group);
+        file.create(seen.into()).map_err(io(file.path()))?;
+    }
+    // This file is the last backup of the restored node.
+    let inventory = match keystore.get() {
+        Some(keys) => Inventory::take(keys, &contents.groups)?,
+        None => Inventory::default(),
+    };
+    LastBackup::open(half).note(inventory);
     Ok(())
 }
 

@@ -15,17 +15,19 @@ use quorate_ledger::chain::seed::Seed;
 use quorate_ledger::encoding::codec::{Canonical as _, Writer};
 use quorate_ledger::encoding::ids::{BlockId, GroupId};
 use quorate_replica::blocks::genesis_of;
+use quorate_replica::blocks::seen::Seen;
 use quorate_storage::disk::RealDisk;
 use quorate_storage::error::StoreError;
 use quorate_storage::store::{GroupStore, Options};
 
 use super::file::{MAGIC, Sealer};
+use super::last::{self, Inventory, LastBackup};
 use super::{
     BackupError, CONTENTS, Contents, FORMAT, GroupRole, Ledgers, SETTINGS, Saved, cft, io,
 };
 use crate::clock::now_ns;
 use crate::config::NodeConfig;
-use crate::data_dir::{Files, GroupRecord, group_dir};
+use crate::data_dir::{AnchorFile, Files, GroupRecord, StoredAnchor, group_dir};
 use crate::groups::blocks::{Group, trx_ids};
 use crate::groups::{Hosted, Registry, rng};
 use crate::keystore::{Keystore, ProducerKeys};
@@ -92,17 +94,18 @@ pub(crate) struct Running {
     pub config: Arc<NodeConfig>,
     pub keystore: Arc<Keystore>,
     pub groups: Arc<Registry>,
+    pub last_backup: Arc<LastBackup>,
 }
 
 impl Running {
-    /// Writes a backup. Blocks the calling thread, which must not be one of the runtime.
+    /// Writes a backup, and returns which keys it has. Blocks the calling thread, which must not be one of the runtime.
     pub fn write(
         &self,
         groups: &Groups,
         archived: &dyn Fn(GroupId) -> Archived,
         ledgers: Ledgers,
         out: impl Write,
-    ) -> Result<(), BackupError> {
+    ) -> Result<Inventory, BackupError> {
         let runtime = tokio::runtime::Handle::current();
         let read = |id: GroupId| -> Result<Option<LedgerReader>, String> {
             loop {
@@ -137,7 +140,14 @@ impl Running {
             Some(Hosted::Group(group)) => Some(group.live().status.producing),
             _ => None,
         };
-        let source = LedgerSource { read: &read, producing: &role, archived, knows_settings: true };
+        let seen = |id: GroupId| self.groups.get(id)?.blocks()?.seen();
+        let source = LedgerSource {
+            read: &read,
+            producing: &role,
+            seen: &seen,
+            archived,
+            knows_settings: true,
+        };
         write(&self.config, &self.keystore, groups, &source, ledgers, out)
     }
 }
@@ -215,7 +225,7 @@ pub fn stopped(
     groups: &Groups,
     knows_settings: bool,
     ledgers: Ledgers,
-    out: impl Write,
+    mut out: impl Write,
 ) -> Result<(), BackupError> {
     let read = |id: GroupId| of_files(&config.data_dir, keystore, id);
     let producing = |id: GroupId| {
@@ -223,15 +233,25 @@ pub fn stopped(
         Some(found.secrets.keys().any(|name| name.starts_with("view-")))
     };
     let archived = |_| (None, None);
-    let source =
-        LedgerSource { read: &read, producing: &producing, archived: &archived, knows_settings };
-    write(config, keystore, groups, &source, ledgers, out)
+    let source = LedgerSource {
+        read: &read,
+        producing: &producing,
+        seen: &|_| None,
+        archived: &archived,
+        knows_settings,
+    };
+    let inventory = write(config, keystore, groups, &source, ledgers, &mut out)?;
+    out.flush().map_err(BackupError::Write)?;
+    LastBackup::open(&config.data_dir).note(inventory);
+    Ok(())
 }
 
 /// The source of the ledgers.
 struct LedgerSource<'a> {
     read: &'a dyn Fn(GroupId) -> Result<Option<LedgerReader>, String>,
     producing: &'a dyn Fn(GroupId) -> Option<bool>,
+    /// The latest anchor of a group whose thread may be writing it into the record.
+    seen: &'a dyn Fn(GroupId) -> Option<Seen>,
     /// What the node's archive has of a group.
     archived: &'a dyn Fn(GroupId) -> Archived,
     /// Whether the configuration is the one that the node runs with.
@@ -245,7 +265,7 @@ fn write(
     source: &LedgerSource<'_>,
     ledgers: Ledgers,
     out: impl Write,
-) -> Result<(), BackupError> {
+) -> Result<Inventory, BackupError> {
     let root = &config.data_dir;
     let mut sealer = Sealer::begin(out, &keystore.master_file()?, |salt| keystore.backup_key(salt))
         .map_err(BackupError::Write)?;
@@ -261,6 +281,8 @@ fn write(
             true => GroupRole::Service,
             false => role(keys.as_ref(), (source.producing)(*id)),
         };
+        // Before the ledger, which must reach this anchor.
+        let seen = (source.seen)(*id).or_else(|| AnchorFile::new(root, *id).read());
         let mut ledger = None;
         let mut last = None;
         if is_cft && ledgers.has(role) {
@@ -279,10 +301,12 @@ fn write(
             ledger: ledger.as_ref().map(|(_, head, _)| *head).or(last),
             state,
             archived,
+            seen: seen.map(StoredAnchor::from),
             without_state: None,
         });
         open.extend(ledger.map(|ledger| (*id, ledger)));
     }
+    let inventory = Inventory::take(keystore, &groups)?;
     let release = crate::release::version().to_owned();
     let left_out = from.left_out();
     let (settings, settings_left_out) = source.knows_settings.then(|| config.for_backup()).unzip();
@@ -320,7 +344,8 @@ fn write(
         let add = |name: &str, bytes: &[u8]| sealer.item(&format!("groups/{id}/{name}"), bytes);
         cft::files(&group_dir(root, id), add).map_err(BackupError::Write)?;
     }
-    sealer.end().map_err(BackupError::Write)
+    sealer.end().map_err(BackupError::Write)?;
+    Ok(inventory)
 }
 
 fn role(keys: Option<&ProducerKeys>, producing: Option<bool>) -> GroupRole {
@@ -363,7 +388,7 @@ fn small_files(root: &Path) -> Result<Vec<(String, Vec<u8>)>, BackupError> {
         let entry = entry.map_err(io(root))?;
         let path = entry.path();
         let Ok(name) = entry.file_name().into_string() else { continue };
-        let passing = ["lock", SETTINGS].contains(&name.as_str())
+        let passing = ["lock", SETTINGS, last::NAME].contains(&name.as_str())
             || [".new", ".tmp", ".log", ".part"].iter().any(|end| name.ends_with(end));
         let small = |meta: fs::Metadata| meta.is_file() && meta.len() <= MAX_SMALL_FILE;
         if passing || !fs::symlink_metadata(&path).is_ok_and(small) {

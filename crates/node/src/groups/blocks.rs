@@ -15,6 +15,7 @@ mod proposing;
 mod pulse;
 mod recent;
 mod seed_anchor;
+mod seen;
 mod signing;
 mod telling;
 mod waiters;
@@ -266,6 +267,9 @@ impl Group {
 
     /// See [`Command::Resume`].
     pub async fn resume(&self) -> Result<(), AskError> {
+        if self.regain().await.is_err() {
+            return self.resume_without_seen().await;
+        }
         self.command(Command::Resume, |_| Some(())).await
     }
 

@@ -147,6 +147,12 @@ pub struct Facts {
     pub forked: bool,
     /// Whether this node's ledger does not pass through the anchor of its seed.
     pub other_history: bool,
+    /// The last block that this node has seen, while its ledger ends before it.
+    pub regaining: Option<quorate_replica::blocks::seen::Regaining>,
+    /// How a producer without its keys gets new ones.
+    pub renewal: super::Renewal,
+    /// The backup and the tokens that the operator has to renew.
+    pub due: super::Due,
     /// Why the group or chain has stopped on this node.
     pub stopped: Option<String>,
     /// Why this node cannot write to its disk.

@@ -14,7 +14,7 @@ use quorate_replica::blocks::api::REFUSED;
 use super::{Absence, Behind, Facts, Kind, Voter, Wait};
 
 const AT_RISK: &str = "works, but is at risk";
-const NEEDS_ATTENTION: &str = "works, but needs attention";
+pub(super) const NEEDS_ATTENTION: &str = "works, but needs attention";
 /// The percentage of its quota from which a member is warned, while it still has time to ask the owners.
 const QUOTA_WARNING: u128 = 80;
 const START_THEM: &str = "start the missing nodes, or mend the way to them";
@@ -36,6 +36,7 @@ pub fn judge(facts: &Facts) -> Health {
     findings.extend(super::clocks::findings(facts));
     findings.extend(notes(facts));
     findings.extend(chains.iter().filter_map(|(title, chain)| of_chain(title, chain)));
+    findings.extend(super::upkeep::warnings(&facts.due));
     let worst = findings.iter().map(|finding| finding.level).max();
     let (state, summary) = match findings.first() {
         None => ("ok", "works"),
@@ -128,6 +129,7 @@ fn of_this_node(facts: &Facts) -> Vec<Finding> {
         facts.stalled.as_deref().map(stalled),
         facts.retired.then(retired),
         facts.wrong_seed.as_deref().map(wrong_seed),
+        super::upkeep::of_lost_blocks(facts),
         facts.refused.then(refused),
         facts.lacks_key.filter(|_| !is_removed).map(no_key),
         facts.admission.as_ref().filter(|why| why.has_failed()).map(turned_away),
@@ -260,7 +262,7 @@ fn of_voter(facts: &Facts, voter: &Voter) -> Option<Finding> {
             "cannot vote: it lacks its keys of the present view, as after a restore",
             format!(
                 "on the owner's node, while all producers run: `quorate consensus renew {group}`"
-            ),
+            ) + facts.renewal.caveat(),
         ),
         Absence::HeldBack => ("voter_held_back", "cannot vote: it runs from old data", ask_it()),
         Absence::NewIdentity => (

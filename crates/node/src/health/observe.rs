@@ -14,6 +14,7 @@ use quorate_replica::cft::api::NodeStatus;
 use quorate_replica::parallel::member::Reason;
 
 use super::lag::{self, Claim, Own};
+use super::upkeep::{Renewal, Upkeep};
 use super::{Absence, Behind, Facts, Kind, Voter, Wait, judge};
 use crate::govern::Governance;
 use crate::groups::blocks::{Group, with_names};
@@ -32,11 +33,17 @@ pub struct Observer {
     network: Network,
     forks: Arc<Forks>,
     parallel: Arc<Followers>,
+    pub(super) upkeep: Upkeep,
 }
 
 impl Observer {
-    pub(crate) fn new(network: Network, forks: Arc<Forks>, parallel: Arc<Followers>) -> Self {
-        Self { network, forks, parallel }
+    pub(crate) fn new(
+        network: Network,
+        forks: Arc<Forks>,
+        parallel: Arc<Followers>,
+        upkeep: Upkeep,
+    ) -> Self {
+        Self { network, forks, parallel, upkeep }
     }
 
     /// The health of a group on this node.
@@ -49,6 +56,7 @@ impl Observer {
         });
         let quota = quota.map(|quota| (usage, quota));
         let facts = Facts { quota, barred, waiting_key, ..observe(self, group).0 };
+        let facts = Facts { due: self.upkeep.due(group), ..facts };
         let mut health = judge(&facts);
         let of_chains = health.chains.values_mut().flat_map(|chain| &mut chain.findings);
         for finding in health.findings.iter_mut().chain(of_chains) {
@@ -100,6 +108,7 @@ fn of_blocks(group: &Group, network: &Network) -> Local {
         reach: network.reachability(group.id(), &producer.member),
         unheard: status.unheard.contains(&producer.member),
     });
+    let is_closed = group.permissions().is_some_and(|it| it.is_closed());
     let seed = group.unreached_anchor();
     let mut facts = Facts {
         kind: Kind::Blocks,
@@ -109,6 +118,8 @@ fn of_blocks(group: &Group, network: &Network) -> Local {
             .filter(|seed| status.ready && seed.anchor.head > status.head)
             .map(|seed| Behind { own: status.head.0, head: seed.anchor.head.0, pruned_to: None }),
         stalled: live.stalled.clone(),
+        regaining: status.regaining,
+        renewal: view.map(|view| Renewal::of(view, is_closed)).unwrap_or_default(),
         joining: !status.ready,
         refused: status.refused,
         lacks_key: status.lacks_key.map(|generation| generation.0),
@@ -154,7 +165,10 @@ fn of_cft(cft: &CftGroup, network: &Network) -> Local {
 }
 
 /// The facts about a group, and this node's report about it.
-fn observe(Observer { network, forks, parallel }: &Observer, group: &Hosted) -> (Facts, Report) {
+fn observe(
+    Observer { network, forks, parallel, .. }: &Observer,
+    group: &Hosted,
+) -> (Facts, Report) {
     let id = group.id();
     let Local { mut facts, seats, votes, lacks_ids, mut report } = match group {
         Hosted::Group(group) => of_blocks(group, network),
@@ -207,6 +221,7 @@ fn obstacle(facts: &Facts) -> Option<Absence> {
         (facts.stopped.is_some() || facts.other_history, Absence::Failing),
         (facts.stalled.is_some(), Absence::Stalled),
         (facts.joining || facts.behind.is_some(), Absence::Behind),
+        (facts.regaining.is_some(), Absence::Behind),
         (facts.silent.is_some(), Absence::HeldBack),
     ];
     obstacles.into_iter().find_map(|(holds, absence)| holds.then_some(absence))

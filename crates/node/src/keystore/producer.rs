@@ -7,9 +7,10 @@
 //! keys. One of three or fewer cannot. So the keystore, which operators back up, also has these
 //! keys as long as the view lasts.
 
-use quorate_crypto::hash::Digest;
+use quorate_crypto::hash::{Digest, Hasher};
+use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::encoding::ids::{BlockId, GroupId, ViewNumber};
-use quorate_replica::blocks::LastWord;
+use quorate_replica::blocks::{KeySource, LastWord};
 use serde::{Deserialize, Serialize};
 
 use super::{Keystore, KeystoreError, hexadecimal};
@@ -49,6 +50,12 @@ impl ProducerKeys {
 }
 
 impl Keystore {
+    /// From what a member derives its keys of small `bft` views. It follows from the master key, so every backup has it.
+    pub(crate) fn key_source(&self, group: GroupId, member: &MemberPublicKey) -> KeySource {
+        let hasher = Hasher::new("quorate.keystore.views.v1").field(self.master.as_bytes());
+        KeySource::new(hasher.field(group.0.as_bytes()).field(member.as_bytes()).finish().0)
+    }
+
     /// The keys of a view in which the group can order nothing without this node, if there is one.
     pub fn producer_keys(&self, group: GroupId) -> Result<Option<ProducerKeys>, KeystoreError> {
         let name = producer_file(group);

@@ -11,7 +11,7 @@ use quorate_p2p::{Delivery, Sink};
 
 use super::groups::{stop_group, unsupported};
 use super::{Node, NodeError};
-use crate::data_dir::{GroupRecord, NEVER_OPEN};
+use crate::data_dir::{AnchorFile, GroupRecord, NEVER_OPEN};
 use crate::groups::blocks::{Group, Opening};
 use crate::groups::cft::{self, CftGroup};
 use crate::groups::parallel::Changes;
@@ -110,6 +110,7 @@ impl Node {
                 let opening = Opening {
                     descriptor,
                     anchor: Seed::parse(&record.seed).ok().and_then(|seed| seed.anchor),
+                    anchor_file: AnchorFile::new(&inner.config.data_dir, id),
                     invitation: InvitationTicket::of(&record.seed)?,
                     keys,
                     create,

@@ -158,7 +158,9 @@ impl Node {
         ledgers: Ledgers,
         out: impl Write,
     ) -> Result<(), BackupError> {
-        self.backup_source().write(groups, &|id| self.inner.archive.archived(id), ledgers, out)
+        let archived = |id| self.inner.archive.archived(id);
+        self.inner.last_backup.note(self.backup_source().write(groups, &archived, ledgers, out)?);
+        Ok(())
     }
 
     pub(super) fn backup_source(&self) -> save::Running {
@@ -166,6 +168,7 @@ impl Node {
             config: Arc::clone(&self.inner.config),
             keystore: Arc::clone(&self.inner.keystore),
             groups: Arc::clone(&self.inner.groups),
+            last_backup: Arc::clone(&self.inner.last_backup),
         }
     }
 }

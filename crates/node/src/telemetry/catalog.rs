@@ -17,6 +17,8 @@ pub const METRICS: &[(&str, &str)] = &[
     ("quorate_quota_bytes", "The limit of these bytes; absent if the member has none."),
     ("quorate_proposals_open", "Stored proposals of the group's owners that wait for votes."),
     ("quorate_proposals_waiting", "Those of them that wait for the vote of this node's member."),
+    ("quorate_backup_outdated", "1 while the node's last backup lacks keys that the group needs."),
+    ("quorate_tokens_expiring", "Valid tokens of the node that expire soon."),
     ("quorate_waiting", "1 while the group waits for what the label names."),
     ("quorate_members_missing", "Members for which a group without progress waits."),
     ("quorate_stalled", "1 while the node cannot write the group to its disk."),

@@ -226,7 +226,7 @@ impl Register {
 
     /// Reads the file if it has changed since it was last read. If the file has been deleted, the
     /// last content stays valid, because revoked tokens would otherwise be accepted again.
-    fn look(&self) -> Result<Arc<Content>, TokenError> {
+    pub(super) fn look(&self) -> Result<Arc<Content>, TokenError> {
         let seen = self.seen.load();
         let stamp = match fs::metadata(self.path()) {
             Ok(file) => Some(Stamp(file.ino(), file.size(), file.mtime(), file.mtime_nsec())),

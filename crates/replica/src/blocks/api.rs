@@ -24,8 +24,10 @@ use quorate_ledger::encoding::revision::{LaterRevision, Revision};
 use quorate_ledger::governance::audience::{Audience, Credential};
 
 use crate::api::{Address, PeerRef, Ticket, WaitingFor};
+use crate::blocks::KeySource;
 use crate::blocks::admission::Admission;
 use crate::blocks::dropped::Dropped;
+use crate::blocks::seen::{Regaining, Seen};
 use crate::blocks::wire::{Inbound, Knock, Packet};
 use crate::executor::users::UserError;
 
@@ -54,6 +56,10 @@ pub struct GroupConfig {
     /// How many blocks lie at most between two snapshots of a small state. All nodes must have the same:
     /// usually [`SNAPSHOT_BLOCKS`](crate::limits::SNAPSHOT_BLOCKS). The bytes between them scale with it.
     pub snapshot_blocks: u64,
+    /// The ledger that this node has had. The member takes no other, and does nothing else until it has that one again.
+    pub seen: Option<Seen>,
+    /// From what the member derives its keys of small views. Without a source it draws them.
+    pub key_source: Option<KeySource>,
 }
 
 impl GroupConfig {
@@ -161,7 +167,8 @@ pub enum Command {
     /// the takeover of another one (TKO-10).
     GiveUpVote(Digest),
     /// The operator confirms that this member has no newer data than those that were restored, and that the
-    /// ledger is complete. A sole producer that waits for this confirmation goes on (REC-4).
+    /// ledger is complete. A sole producer that waits for this confirmation goes on (REC-4). A node that has seen
+    /// later blocks gives them up, if no peer has offered any (SEN-6).
     Resume,
     /// Remove the old blocks that this node can do without.
     Prune {
@@ -322,6 +329,9 @@ pub enum CommandError {
     /// The group's genesis documents have not been fetched yet.
     #[error("the group is not synchronised yet")]
     NotReady,
+    /// The node has lost blocks, and has yet to get them back.
+    #[error("{0}")]
+    Regaining(Regaining),
     /// A block has a trx with this id, or else another one with this id waits in the pool. Clients of earlier
     /// releases know these texts.
     #[error("{}", if *is_ordered { "trx is on the ledger already" } else { "another trx has this id" })]
@@ -429,6 +439,8 @@ pub enum Notice {
 pub struct GroupStatus {
     /// First block in the ledger of this node.
     pub first: BlockId,
+    /// `Some` while the ledger ends before the last block that this node has seen.
+    pub regaining: Option<Regaining>,
     /// Of how many earlier blocks this node still lacks the trx ids. It can order only if that is 0.
     pub lacks_ids: u64,
     /// Of up to how many blocks this node still lacks the hashes, which proofs of format 5 and an upgrade to it need.

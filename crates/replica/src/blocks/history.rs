@@ -7,6 +7,7 @@
 //! The edge gives the root, and each full tile has its own root in the tile above. A [`Tree`] checks every tile that
 //! it reads in this way, so a node need trust neither its disk nor the peer that has sent a tile.
 
+mod earlier;
 mod edge;
 mod tree;
 
@@ -21,6 +22,7 @@ use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer};
 use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::encoding::merkle::{MerkleTree, leaf_hash};
 
+pub use self::earlier::{EarlierHashes, NoHashes};
 pub use self::edge::Edge;
 pub use self::tree::Tree;
 

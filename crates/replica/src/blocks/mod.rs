@@ -22,6 +22,7 @@
 //! | [`rest`] | counting the epochs of an idle `poa` group without running them |
 //! | [`time`] | the bounds on the time of a consortium's blocks |
 //! | [`history`] | the tree over the hashes of all blocks, in tiles |
+//! | [`seen`], `key_source` | what a restored node has in place of its ledger and its keys |
 //! | [`query`] | reads of certified state and blocks |
 pub mod admission;
 pub mod api;
@@ -36,6 +37,7 @@ pub mod dropped;
 mod flow;
 pub mod govern;
 pub mod history;
+mod key_source;
 mod machine;
 pub mod names;
 pub(crate) mod parts;
@@ -43,9 +45,11 @@ pub mod pool;
 pub mod query;
 mod replica;
 pub mod rest;
+pub mod seen;
 pub mod time;
 pub mod wire;
 
+pub use key_source::KeySource;
 pub use machine::{BlockDriver, Blocks, TurnOutput};
 pub use parts::genesis::{genesis_note, genesis_of};
 pub use parts::keys::KEYS_SECRET;

@@ -12,6 +12,7 @@
 //! | [`blocks`] | a decision becomes a block, and a block becomes final |
 //! | [`fetched`] | this node asks its peers, or gets an answer |
 //! | [`changing`] | the view is to be replaced |
+//! | [`regaining`] | this node has lost blocks or keys |
 
 mod blocks;
 mod changing;
@@ -19,6 +20,7 @@ mod commands;
 mod fetched;
 mod producing;
 mod recovery;
+mod regaining;
 mod turn;
 
 use std::collections::BTreeMap;
@@ -89,6 +91,7 @@ impl<C: Core> Replica<C> {
         let head_hash = self.local.chain().map_or_else(|| genesis.hash(), |c| c.head.hash);
         let mut status = GroupStatus {
             first: self.local.ledger.first(),
+            regaining: self.regaining(),
             lacks_ids: self
                 .local
                 .ledger
@@ -225,7 +228,7 @@ impl<C: Core> Replica<C> {
     /// What the member's [`Heartbeat`](crate::blocks::rest::Heartbeat) gets once the last turn is durable.
     #[must_use]
     pub fn stance(&self) -> Option<Stance> {
-        self.ordering.stance(self.local.now)
+        self.ordering.stance(self.local.now).filter(|_| self.regaining().is_none())
     }
 
     /// Settings, ledger and clock, for queries.

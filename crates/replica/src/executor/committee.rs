@@ -447,7 +447,7 @@ pub(super) fn execute(
     // COM-6: after the deadline one producer is enough to elect a committee without the silent
     // members.
     let overdue = roster.elected.as_ref().is_some_and(|e| position.timestamp > e.deadline);
-    let vote = Hasher::new("quorate.committee.vote.v1").field(&item.encode_to_vec()).finish();
+    let vote = vote_of(item);
     if view.index_of(&member).is_some() {
         roster.votes.insert(member, vote);
     }
@@ -465,6 +465,12 @@ pub(super) fn execute(
         }
     }
     roster.save(state)
+}
+
+/// What [`Roster::votes`] has for a producer that has sent this item.
+#[must_use]
+pub fn vote_of(item: &CommitteeItem) -> Digest {
+    Hasher::new("quorate.committee.vote.v1").field(&item.encode_to_vec()).finish()
 }
 
 /// COM-2: carries out what has been agreed on.

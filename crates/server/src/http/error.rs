@@ -410,6 +410,8 @@ impl From<CommandError> for ApiError {
                 .cause(Cause::OldKeyGeneration)
                 .hint("GET /api/v1/group/{group_id}/keys has the key in force"),
             CommandError::NotFresh(_) => Self::unavailable("not_fresh", message).retry(1),
+            CommandError::Regaining(_) => Self::unavailable("not_ready", message)
+                .hint("ask another node meanwhile; `quorate group status` says what this one needs"),
             CommandError::NotReady => Self::unavailable("not_ready", message)
                 .hint("the node is looking for members of the group; check its peers"),
         }

@@ -34,7 +34,7 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(POST "/api/v1/archive", Archive, archive_now, "Sends what is new to the archive";
             act("run archive")),
         endpoint!(POST "/api/v1/group/{gid}/resume", Operate, resume,
-            "Lets the only producer of a group go on after its data were lost or set back";
+            "Lets the only producer of a group go on after its data were lost or set back, or any node without blocks that no peer has any more";
             act("resume group").tag(Tag::Groups)
             .note("only if nothing newer than the present ledger exists anywhere")),
     ]

@@ -24,11 +24,13 @@ use tokio::sync::broadcast;
 
 use super::generations::GenerationStore;
 use super::keeper::ProducerKeyStore;
+use super::seen::SeenWriter;
 use super::signing::BatchSigner;
 use super::{
     BlockWorker, Committed, Group, GroupDriver, Lag, Live, Port, Retention, UnreachedAnchor, limit,
     trx_ids,
 };
+use crate::data_dir::AnchorFile;
 use crate::dropped::Drops;
 use crate::groups::parallel::Followers;
 use crate::groups::{Callers, Died, Timer, rng, waiting};
@@ -84,6 +86,8 @@ pub(crate) struct Opening {
     pub descriptor: GroupDescriptor,
     /// The anchor of the seed with which this node has joined.
     pub anchor: Option<Anchor>,
+    /// The file with the anchor of the last block that this node has seen.
+    pub anchor_file: AnchorFile,
     /// The invitation, if the seed has one.
     pub invitation: Option<InvitationTicket>,
     /// The member's keys.
@@ -154,6 +158,8 @@ impl Group {
         };
         let (mut store, mut recovered) = GroupStore::open(disk, options()).map_err(damaged)?;
         let generations = GenerationStore::new(Arc::clone(&opening.keystore), group)?;
+        let key_source = opening.keystore.key_source(group, &opening.keys.member.public());
+        let seen = SeenWriter::open(opening.anchor_file);
         let mut keeper = ProducerKeyStore::new(opening.keystore, group)?;
         if keeper.give_back(&mut store, &recovered).map_err(|error| damaged(error.into()))? {
             (store, recovered) = GroupStore::open(store.into_disk(), options()).map_err(damaged)?;
@@ -172,6 +178,8 @@ impl Group {
             from_checkpoint: opening.from_checkpoint,
             anchor_head: with_history.map_or(BlockId(0), |anchor| anchor.head),
             snapshot_blocks: SNAPSHOT_BLOCKS,
+            seen: seen.found(),
+            key_source: Some(key_source),
         };
         let mut timer = Timer::start();
         let (mut driver, first) = GroupDriver::open(&mut timer.env, config, recovered, store)
@@ -204,6 +212,7 @@ impl Group {
             network: opening.network,
             keeper,
             generations,
+            seen,
             events: opening.events,
             drops: opening.drops,
             lag: opening.lag,

@@ -24,6 +24,7 @@ use quorate_replica::executor::CheckedTrx;
 
 use super::pulse::Pulse;
 use super::recent::Recent;
+use super::seen::Remembered;
 use super::{BlockWorker, Message, Permissions, UnreachedAnchor, door, waiters, writes};
 use crate::clock::now_ms;
 use crate::groups::{AtOnce, Class, Host, QueueLimits, Sightings};
@@ -54,6 +55,7 @@ pub struct Port {
     pub(super) context: ArcSwap<VerifyContext>,
     pub(super) permissions: ArcSwapOption<Permissions>,
     pub(super) unreached: ArcSwapOption<UnreachedAnchor>,
+    pub(super) remembered: Remembered,
     /// See [`Port::behind`]. May be stale. A stale value costs time, never correctness.
     pub(super) behind: AtomicU64,
     /// See [`Port::keeps_trxs`]. May be stale. Then trxs are checked without need, or have to be
@@ -89,6 +91,7 @@ impl Port {
             context: ArcSwap::from_pointee(context),
             permissions: ArcSwapOption::empty(),
             unreached: ArcSwapOption::empty(),
+            remembered: Remembered::default(),
             behind: AtomicU64::new(NOT_BEHIND),
             keeps_trxs: AtomicBool::new(false),
             full_until: AtomicU64::new(0),

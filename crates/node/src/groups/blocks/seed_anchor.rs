@@ -17,7 +17,7 @@ use super::{BlockWorker, Group, Port};
 use crate::groups::AskError;
 
 /// How long a command or read waits for the anchor's head. A node that has just joined a short ledger needs less.
-const CATCH_UP: Duration = Duration::from_secs(10);
+pub(super) const CATCH_UP: Duration = Duration::from_secs(10);
 
 /// The seed's anchor, while the ledger has not passed through it.
 #[derive(Clone, Copy, Debug)]
@@ -29,17 +29,18 @@ pub struct UnreachedAnchor {
 }
 
 impl Port {
-    /// Whether the ledger may be another than that of the seed, and so must not be shown.
+    /// Whether the ledger must not be shown: it may be another than that of the seed, or lacks blocks that this node has
+    /// [seen](super::seen).
     pub(super) fn holds_back(&self) -> bool {
         let unreached = self.unreached.load();
-        unreached
-            .as_ref()
-            .is_some_and(|it| it.is_refuted || it.anchor.kind != AnchorKind::WholeView)
+        let is_unsure =
+            |it: &Arc<UnreachedAnchor>| it.is_refuted || it.anchor.kind != AnchorKind::WholeView;
+        unreached.as_ref().is_some_and(is_unsure) || self.remembered.is_regaining()
     }
 }
 
 impl Group {
-    /// Whether the node shows nothing of the ledger, because that has not passed through the seed's anchor.
+    /// Whether the node shows nothing of the ledger, because that has not passed through the seed's anchor or its own.
     #[must_use]
     pub fn holds_back(&self) -> bool {
         self.port.holds_back()
@@ -63,6 +64,7 @@ impl Group {
     /// Waits until this member may answer reads and send transactions.
     pub async fn reach_anchor(&self) -> Result<(), AskError> {
         self.check_seed()?;
+        self.regain().await?;
         let Some(UnreachedAnchor { anchor, .. }) = self.unreached_anchor() else { return Ok(()) };
         if !self.holds_back() {
             return Ok(());

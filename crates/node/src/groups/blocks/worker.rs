@@ -15,6 +15,7 @@ use tokio::sync::{broadcast, watch};
 use super::generations::GenerationStore;
 use super::keeper::{self, ProducerKeyStore};
 use super::port::NOT_BEHIND;
+use super::seen::SeenWriter;
 use super::telling::Untold;
 use super::{CommandAnswer, Committed, GroupDriver, Lag, Live, Message, Port, limit};
 use crate::dropped::Drops;
@@ -35,6 +36,7 @@ pub(super) struct BlockWorker {
     pub(super) network: Network,
     pub(super) keeper: ProducerKeyStore,
     pub(super) generations: GenerationStore,
+    pub(super) seen: SeenWriter,
     pub(super) events: broadcast::Sender<Committed>,
     pub(super) drops: Drops,
     pub(super) lag: Arc<Lag>,
@@ -89,6 +91,7 @@ impl Worker for BlockWorker {
         self.take_turn(vec![Input::Command(Ticket(0), Command::Leave)]);
         self.port.waiters.close();
         self.keeper.end(&self.driver);
+        self.seen.end();
         tracing::info!(group = %self.group, "group stopped");
     }
 }
@@ -107,6 +110,7 @@ impl BlockWorker {
         self.publish_permissions();
         self.publish_audience(false);
         self.compare_with_anchor();
+        self.remember();
         for trace in &turn.trace {
             tracing::trace!(group = %self.group, line = trace.line, "{}", trace.text);
         }

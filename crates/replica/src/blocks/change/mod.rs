@@ -14,7 +14,7 @@
 //!   the trx that a SUCCESS will have, records all three, and sends REQUEST to every participant.
 //! * CHG-2: A participant takes part if the owner signed the request, the request id is unknown and
 //!   the nonce is above every one it knows. A listed producer draws the seeds of its view key and
-//!   of its dealer, and stores them as a secret before it sends anything.
+//!   of its dealer, and stores them as a secret before it sends anything. It derives its key of a small `bft` view.
 //! * CHG-3: A listed producer sends OFFER (request, view key) to every participant. Only the first
 //!   offer of a producer counts, and its receiver records it.
 //! * CHG-4: When a producer has the offers of all listed producers, its key generation opens. It
@@ -97,6 +97,7 @@ use quorate_ledger::state::State;
 pub use message::ChangeMessage;
 pub use owner::Wish;
 
+use crate::blocks::KeySource;
 use limits::{MAX_ATTEMPTS, MAX_UNSETTLED};
 use notes::{NoteKind, RoundStart};
 use round::{Phase, Round};
@@ -112,6 +113,8 @@ pub struct ChangeContext<'a> {
     pub member: &'a MemberKey,
     /// This node's encryption key, which it has announced.
     pub encrypt: &'a EncryptKey,
+    /// From what this member derives its keys of small views, and the protocol of the view in force.
+    pub key_source: Option<(&'a KeySource, quorate_ledger::chain::view::Protocol)>,
     /// Certified state, with the announcements and the results that are on the ledger.
     pub state: &'a State,
     /// Highest nonce of a result on the ledger.
@@ -481,7 +484,11 @@ impl<G: KeyGeneration> Change<G> {
         let keys = round.key_generation()?;
         let own = keys.view_key().public();
         let listed = view.producers.iter().any(|producer| producer.view_key == own);
-        if round.request.req_id != view.req_id || !listed {
+        // A restored member derives the same key if a peer repeats an old request, and may have voted with that key.
+        let is_of_this_journal = round.response().is_some_and(|own| {
+            bundle.resps.iter().any(|agreed| agreed.key_material == own.key_material)
+        });
+        if round.request.req_id != view.req_id || !listed || !is_of_this_journal {
             return None;
         }
         let made = match keys.finish(&proof::logs(bundle, &round.checked)) {

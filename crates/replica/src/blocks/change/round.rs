@@ -31,6 +31,7 @@ use super::limits::{ASK_PAUSE, ASK_PAUSE_PER_PARTICIPANT};
 use super::message::ChangeMessage;
 use super::notes::{self, NoteKind, Publication, RecoveredRound, RoundStart, Tick};
 use super::{ChangeOutput, StepContext, proof};
+use crate::blocks::KeySource;
 
 /// The state of a round at this participant.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
@@ -132,6 +133,14 @@ impl<G: KeyGeneration> Round<G> {
             let (mut view, mut dealer) = ([0; 32], [0; 32]);
             turn.env.rng.fill_bytes(&mut view);
             turn.env.rng.fill_bytes(&mut dealer);
+            if let Some((source, in_force)) = turn.ctx.key_source
+                && KeySource::serves(
+                    round.checked.contract.protocol.unwrap_or(in_force),
+                    round.listed(),
+                )
+            {
+                view = *source.for_change(round.nonce(), &round.request.req_id).to_bytes();
+            }
             turn.step.record(notes::keep_seeds(round.nonce(), &view, &dealer));
             round.keys = Some(round.key_part(&view, dealer));
         }

@@ -69,6 +69,7 @@ fn change_context<'a>(
         descriptor: &config.descriptor,
         member: &config.member,
         encrypt: &config.encrypt,
+        key_source: config.key_source.as_ref().map(|source| (source, chain.view().protocol)),
         state: &chain.state,
         last_nonce: executor::last_nonce(&chain.state),
         format: chain.view().format,

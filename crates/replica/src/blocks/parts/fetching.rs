@@ -10,12 +10,14 @@
 //! | [`earlier_ids`] | the ids of the trxs before that state | `f + 1` producers have signed their digest |
 //! | [`backfill`] | the hashes of all blocks, in tiles | they lead to the root in a certified header |
 //! | [`keys`] | generations of the group's key | the state commits to them |
+//! | [`seen`] | after a loss, the hashes of the blocks that this node has had | they lead to its own anchor |
 //! | [`heads`] | the producers' heads, for a fresh read | its producer has signed it with the caller's nonce |
 
 pub(crate) mod backfill;
 mod earlier_ids;
 mod heads;
 mod keys;
+pub(crate) mod seen;
 mod sync;
 
 use quorate_consensus::core::Time;
@@ -29,6 +31,7 @@ use backfill::Backfill;
 use earlier_ids::IdFetch;
 use heads::FreshHeads;
 use keys::KeyFetch;
+use seen::SeenFetch;
 use sync::Syncer;
 
 /// The fetchers of a replica.
@@ -39,6 +42,7 @@ pub(crate) struct Fetching {
     pub(crate) history: Backfill,
     pub(crate) keys: KeyFetch,
     pub(crate) heads: FreshHeads,
+    pub(crate) seen: SeenFetch,
 }
 
 impl Fetching {
@@ -49,6 +53,7 @@ impl Fetching {
             history: Backfill::default(),
             keys: KeyFetch::default(),
             heads: FreshHeads::default(),
+            seen: SeenFetch::new(local),
         }
     }
 
@@ -74,7 +79,8 @@ impl Fetching {
         }
     }
 
-    /// When the next question is due. [`Syncer::wake`] is left out, because it depends on the ordering.
+    /// When the next question is due. [`Syncer::wake`] is left out, because it depends on the ordering, and so is
+    /// [`SeenFetch::wake`], which counts only before the anchor.
     pub(crate) fn wake(&self) -> Option<Time> {
         earliest([self.ids.wake(), self.history.wake(), self.keys.wake(), self.heads.wake()])
     }

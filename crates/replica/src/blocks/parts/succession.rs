@@ -7,6 +7,10 @@
 //! | SUC-2 | When the view begins, the key becomes the member's key of the view. If the view does not list the member, the member erases the key. |
 //! | SUC-3 | If keys of other members are missing after the deadline, a producer has the committee elected anew. Producers try this one after the other, so that usually only one of them sends a trx. |
 //! | SUC-4 | A producer asks for no election that cannot succeed because too few members could stand in. In an idle group it also counts out the members that were silent in earlier elections of the view. So an idle group makes no blocks while it waits. The election ends when the missing keys arrive. |
+//! | SUC-5 | For a committee of up to three a member [derives](KeySource) its key. A restored member derives the same key when it passes an old election, and may have voted with it. So the key counts as unused only if a block has ordered a COMMITTEE trx that this journal has sent. |
+//! | SUC-6 | In a closed group a producer of four or more that has lost its keys asks for an election. The other producers support that, once a day for each member. |
+
+mod renewal;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +18,7 @@ use quorate_consensus::core::{Env, Record, Time};
 use quorate_consensus::image::Image;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::view::ViewKey;
+use quorate_ledger::chain::block::Block;
 use quorate_ledger::chain::trx::TrxType;
 use quorate_ledger::chain::view::View;
 use quorate_ledger::encoding::ids::{BlockId, TrxId, ViewNumber};
@@ -22,6 +27,7 @@ use quorate_ledger::encoding::proto::{CommitteeAction, CommitteeItem};
 use super::ledger::Chain;
 use super::local::Local;
 use super::{Out, nanoseconds};
+use crate::blocks::KeySource;
 use crate::blocks::pool::Pool;
 use crate::executor::committee::Roster;
 use crate::executor::{Payload, read_payload, revising};
@@ -40,6 +46,9 @@ fn secret(number: ViewNumber) -> String {
 pub(crate) struct Succession {
     /// Its key of the next view, which has not begun.
     key: Option<(ViewNumber, ViewKey)>,
+    /// SUC-5: a derived key of that view, until it counts as unused.
+    derived: Option<(ViewNumber, ViewKey)>,
+    renewal: renewal::Renewal,
     /// Its COMMITTEE trxs that may still wait in the pool.
     sent: BTreeSet<TrxId>,
     /// The members that have been elected in this view and have named no key.
@@ -75,9 +84,18 @@ impl Succession {
         self.sent.insert(id);
     }
 
+    /// SUC-5: stores the derived key if this block has a COMMITTEE trx of this member.
+    pub(crate) fn note_block(&mut self, block: &Block, out: &mut Out) {
+        let mut ids = block.trxs.iter().filter_map(|trx| trx.id());
+        if let Some((next, key)) = self.derived.take_if(|_| ids.any(|id| self.sent.contains(&id))) {
+            self.keep_key(next, key, out);
+        }
+    }
+
     /// SUC-2: takes this member's key of a view that begins.
     pub(crate) fn take_next_key(&mut self, view: &View, out: &mut Out) -> Option<ViewKey> {
         self.silent.clear();
+        self.derived = None;
         let (number, key) = self.key.take_if(|(number, _)| *number <= view.number)?;
         out.record(Record::Secret { name: secret(number), bytes: None });
         let public = key.public();
@@ -90,6 +108,7 @@ impl Succession {
         &mut self,
         local: &Local,
         pool: &Pool,
+        has_keys: bool,
         env: &mut Env,
         out: &mut Out,
     ) -> Option<CommitteeItem> {
@@ -112,9 +131,10 @@ impl Succession {
         let me = local.me();
         let Some(elected) = &roster.elected else {
             self.silent.clear();
-            return None;
+            return self.renewal.due_vote(local, &roster, has_keys);
         };
         if roster.silent().any(|member| member == me) {
+            self.derive_next_key(local, view, elected.committee.len());
             let next = view.number.next();
             let key = self.next_key(env, next, out).public();
             let (view_key, weight) = (key.0.to_vec(), revising::said_with_key(&chain.state));
@@ -147,14 +167,35 @@ impl Succession {
         }
     }
 
+    /// The key that this member has made for the next view.
+    fn key_for(&self, next: ViewNumber) -> Option<&ViewKey> {
+        let mut keys = self.key.iter().chain(&self.derived);
+        keys.find(|(number, _)| *number == next).map(|(_, key)| key)
+    }
+
+    /// SUC-5: derives the key for a committee of this size, unless the member has made one.
+    fn derive_next_key(&mut self, local: &Local, view: &View, size: usize) {
+        let next = view.number.next();
+        if let Some(source) = &local.config.key_source
+            && KeySource::serves(view.protocol, size)
+            && self.key_for(next).is_none()
+        {
+            self.derived = Some((next, source.for_election(view)));
+        }
+    }
+
+    fn keep_key(&mut self, next: ViewNumber, key: ViewKey, out: &mut Out) {
+        out.record(Record::Secret { name: secret(next), bytes: Some(key.to_bytes().to_vec()) });
+        self.key = Some((next, key));
+    }
+
     /// SUC-1: this member's key of the next view, made if there is none yet.
     fn next_key(&mut self, env: &mut Env, next: ViewNumber, out: &mut Out) -> ViewKey {
-        if let Some((_, key)) = self.key.as_ref().filter(|(number, _)| *number == next) {
+        if let Some(key) = self.key_for(next) {
             return key.clone();
         }
         let key = ViewKey::generate(&mut env.rng);
-        out.record(Record::Secret { name: secret(next), bytes: Some(key.to_bytes().to_vec()) });
-        self.key = Some((next, key.clone()));
+        self.keep_key(next, key.clone(), out);
         key
     }
 

@@ -15,6 +15,7 @@ use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
 use super::{BlockLedger, block_bytes, certificate, storage};
 use crate::api::QueryError;
 use crate::blocks::parts::ledger::Chain;
+use crate::blocks::seen::Seen;
 
 /// Where an anchor lies for a ledger.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -62,6 +63,13 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
             (head, hash) = (BlockId(head.0 - 1), self.bare_header(head)?.previous);
         }
         Ok((chain.anchor_at(head, hash), Arc::clone(chain.view_after(head))))
+    }
+
+    /// What the node has to remember of this ledger. `earlier` is a former result, which saves work.
+    pub fn seen(&self, earlier: Option<&Seen>) -> Result<Seen, QueryError> {
+        let chain = self.chain()?;
+        let genesis = earlier.map_or_else(|| chain.genesis_root(), |seen| seen.genesis);
+        Ok(Seen { anchor: chain.anchor_at(chain.head.id, chain.head.hash), genesis })
     }
 
     /// Compares an anchor with the ledger.

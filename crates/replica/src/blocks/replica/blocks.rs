@@ -156,6 +156,7 @@ impl<C: Core> Replica<C> {
         self.joining.carry_audience(&self.local, &writes, next_view.is_some());
         self.fetching.sync.progress(env.now, head.id);
         self.pool.remove_ordered(env.now, &block, out);
+        self.succession.note_block(&block, out);
         self.follow_keys(env, out);
         let certificate = Arc::new(certificate);
         out.output(Output::Notice(Notice::Committed { block: Arc::clone(&block), certificate }));
@@ -188,6 +189,7 @@ impl<C: Core> Replica<C> {
         let view = Arc::clone(self.local.view().expect("the block has made a view"));
         self.changing.end_view();
         let was_producing = self.ordering.is_producer();
+        self.stays_silent();
         self.ordering.end_view(&view, out);
         if self.unreached.is_none() {
             out.record(Record::Forget { topic: Topic::Vote, prefix: Vec::new() });
@@ -207,7 +209,7 @@ impl<C: Core> Replica<C> {
                 self.open_core(env, keys, RecoveredProducer::fresh(view.start_epoch), out);
             }
             None if self.regain(env, &view, out) => {}
-            None => self.without_keys(&view, out),
+            None => self.without_keys(env, &view, out),
         }
         if was_producing && !self.ordering.is_producer() {
             self.pool.clear_gossiped();
@@ -236,14 +238,17 @@ impl<C: Core> Replica<C> {
         elected.map(|key| (key, None)).or_else(|| self.changing.take_keys(view))
     }
 
-    /// Logs an error if this member is a producer of the view but has lost its keys. It then only
+    /// Logs an error if this member is a producer of the view but has lost its keys, and cannot derive them. It then only
     /// follows the group.
-    pub(super) fn without_keys(&self, view: &View, out: &mut Out) {
-        if view.index_of(&self.local.me()).is_some() {
+    pub(super) fn without_keys(&mut self, env: &mut Env, view: &View, out: &mut Out) {
+        let is_listed = view.index_of(&self.local.me()).is_some();
+        // The views that a restored node passes on the way to its anchor are over.
+        let is_over = self.local.config.seen.is_some_and(|seen| seen.anchor.view > view.number);
+        if is_listed && !self.derive_keys(env, view, out) && !is_over {
             tracing::error!(
                 group = %self.local.group(), view = %view.number,
                 "this node is a producer but has lost its keys: it only follows the group; \
-                 `quorate consensus renew` on the owner's node gives it new ones"
+                 `quorate group status` says how it gets new ones"
             );
             let text = format!("listed in view {} without its keys: follows", view.number);
             out.trace(Trace::said("VIEW", text));

@@ -191,7 +191,9 @@ impl<C: Core> Replica<C> {
         journal: &J,
         out: &mut Out,
     ) {
-        let Some(item) = self.succession.due_item(&self.local, &self.pool, env, out) else {
+        let has_keys = self.ordering.is_producer();
+        let Some(item) = self.succession.due_item(&self.local, &self.pool, has_keys, env, out)
+        else {
             return;
         };
         let text = match self.send_own(env, journal, TrxType::Committee, &item.encode_to_vec(), out)

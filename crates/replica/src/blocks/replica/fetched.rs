@@ -22,6 +22,7 @@ use crate::blocks::api::{Notice, Output};
 use crate::blocks::block_maker;
 use crate::blocks::parts::Out;
 use crate::blocks::parts::fetching::backfill::Demand;
+use crate::blocks::parts::fetching::seen::Match;
 use crate::blocks::parts::genesis::is_original;
 use crate::blocks::parts::joining::seed;
 use crate::blocks::parts::ledger::Chain;
@@ -35,7 +36,7 @@ enum BlockVerdict {
     Applied,
     /// This node had the block already.
     Known,
-    /// The block does not follow the head, but a later block.
+    /// The block does not follow the head, but a later block; or the node has yet to learn its hash (SEN-3).
     Ahead(BlockId),
     /// The block could not be checked now, because the journal cannot be read.
     Unread(String),
@@ -69,6 +70,7 @@ impl<C: Core> Replica<C> {
                     self.joining.refuse_seed(&self.local, error);
                 }
             }
+            Ok(chain) if !self.fetching.seen.fits_genesis(&chain, out) => {}
             Ok(chain) => {
                 self.local.ledger.begin(chain, out);
                 self.ready(env, out);
@@ -89,7 +91,7 @@ impl<C: Core> Replica<C> {
         self.local.ledger.announce_views(out);
         out.output(Output::Notice(Notice::ViewInstalled(Arc::clone(&view))));
         if !self.regain(env, &view, out) {
-            self.without_keys(&view, out);
+            self.without_keys(env, &view, out);
         }
         self.changed(env, step, out);
     }
@@ -117,7 +119,7 @@ impl<C: Core> Replica<C> {
             if self.local.later_revision().is_some() {
                 break;
             }
-            match self.take_block(env, journal, block, out) {
+            match self.take_block(env, journal, (peer, block), out) {
                 BlockVerdict::Applied => {
                     applied += 1;
                     self.advance_chain(env, journal, out);
@@ -182,6 +184,7 @@ impl<C: Core> Replica<C> {
         let Some(chain) = self.local.chain() else { return };
         if let Some(downloaded) =
             self.fetching.sync.fetch_state(env.now, &self.local.config, chain, out)
+            && self.fetching.seen.fits_views(&self.local, &downloaded)
         {
             self.local.ledger.take_over(downloaded, out);
             self.joining.compare_seed(&self.local);
@@ -193,7 +196,7 @@ impl<C: Core> Replica<C> {
         &mut self,
         env: &mut Env,
         journal: &J,
-        inbound: &InboundBlock,
+        (peer, inbound): (&PeerRef, &InboundBlock),
         out: &mut Out,
     ) -> BlockVerdict {
         let Some(chain) = self.local.chain() else { return BlockVerdict::Known };
@@ -211,6 +214,13 @@ impl<C: Core> Replica<C> {
         let id = block.header.id;
         if id > chain.head.id.next() {
             return BlockVerdict::Ahead(id);
+        }
+        match self.fetching.seen.compare_block(&self.local, peer, &block.header, out) {
+            Match::Fits => {}
+            Match::Unknown => return BlockVerdict::Ahead(id),
+            Match::Other => {
+                return BlockVerdict::Wrong("this node has seen another one".to_owned());
+            }
         }
         if chain.keys.lacks().is_some() {
             return BlockVerdict::Sealed(id);
@@ -276,6 +286,7 @@ impl<C: Core> Replica<C> {
     /// RST-1: whether this node fetches blocks. The marks of a quorum show a resting producer that it lacks none.
     pub(super) fn asks_for_blocks(&self) -> bool {
         self.local.lacks_key().is_none()
+            && self.fetching.seen.knows_next(&self.local)
             && (self.fetching.sync.is_busy() || !self.ordering.rests(&self.pool))
     }
 

@@ -390,7 +390,7 @@ impl<C: Core> Replica<C> {
                 }
                 self.ordering.vote_for_pending(head.id, out);
             }
-            None => self.without_keys(&view, out),
+            None => self.without_keys(env, &view, out),
         }
         self.advance_chain(env, journal, out);
         let text = format!("opened at block {}, view {}", head.id, view.number);

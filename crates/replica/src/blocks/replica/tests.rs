@@ -22,6 +22,7 @@ mod private;
 mod protocols;
 mod prover;
 mod refusal;
+mod restored;
 mod revisions;
 mod seeds;
 mod state_root;

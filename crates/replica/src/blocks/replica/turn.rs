@@ -37,6 +37,14 @@ impl<C: Core> Replica<C> {
                 continue;
             }
             match input {
+                Input::Inbound(..)
+                | Input::Shown(..)
+                | Input::Command(..)
+                | Input::Connected(_)
+                    if self.regaining().is_some() =>
+                {
+                    self.take_while_regaining(env, journal, input, &mut out);
+                }
                 Input::Inbound(peer, inbound) => {
                     self.inbound(env, journal, &peer, inbound, &mut out);
                 }
@@ -112,7 +120,7 @@ impl<C: Core> Replica<C> {
     }
 
     /// Hands a packet to the part that it is for.
-    fn inbound<J: Journal<Error: Display>>(
+    pub(super) fn inbound<J: Journal<Error: Display>>(
         &mut self,
         env: &mut Env,
         journal: &J,
@@ -228,6 +236,9 @@ impl<C: Core> Replica<C> {
         }
         // Without the genesis documents no phase has anything to do.
         self.fetching.sync.fetch_genesis(env.now, out);
+        if self.only_fetches(env, out) {
+            return;
+        }
         // All later phases must see the head and the epoch that the inputs and timers have led to.
         self.finish_epochs(env, journal, out);
         // A view is given up only if the phase above has made no progress in it.
@@ -330,7 +341,7 @@ impl<C: Core> Replica<C> {
     }
 
     /// Asks peers for what this node lacks.
-    fn fetch_missing(&mut self, env: &mut Env, out: &mut Out) {
+    pub(super) fn fetch_missing(&mut self, env: &mut Env, out: &mut Out) {
         // A download that ends or fails lets the next line ask for blocks in the same turn.
         self.fetch_state(env, out);
         // The head moves no more, so this node asks for no block that it has.
@@ -369,6 +380,9 @@ impl<C: Core> Replica<C> {
     pub fn wake(&self) -> Option<Time> {
         if self.local.later_revision().is_some() {
             return None;
+        }
+        if self.regaining().is_some() {
+            return self.wake_for_fetching();
         }
         earliest([
             self.changing.wake(&self.context()),

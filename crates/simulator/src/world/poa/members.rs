@@ -161,6 +161,8 @@ impl<C: ObservedCore> PoaWorld<C> {
             from_checkpoint: self.plan.late && place.node >= self.plan.founders(),
             anchor_head: BlockId(0),
             snapshot_blocks: if self.plan.late { LATE_SNAPSHOT_BLOCKS } else { SNAPSHOT_BLOCKS },
+            seen: None,
+            key_source: None,
         };
         let seat = &mut machine.seats[place.group];
         seat.env = Env { now, rng: ChaCha20Rng::seed_from_u64(seed) };

@@ -141,6 +141,8 @@ pub(super) fn config(
         from_checkpoint: false,
         anchor_head: BlockId(0),
         snapshot_blocks: SNAPSHOT_BLOCKS,
+        seen: None,
+        key_source: None,
     }
 }
 

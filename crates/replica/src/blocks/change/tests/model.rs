@@ -270,6 +270,7 @@ impl ModelSetup {
             descriptor: &self.descriptor,
             member: &self.keys[who],
             encrypt: &self.encrypt[who],
+            key_source: None,
             state: ledger,
             last_nonce: nonce,
             format: Format::FIRST,

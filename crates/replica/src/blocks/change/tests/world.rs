@@ -121,6 +121,7 @@ macro_rules! context {
             descriptor: &$world.descriptor,
             member: &$node.key,
             encrypt: &$node.encrypt,
+            key_source: None,
             state: &$node.state,
             last_nonce: $node.last_nonce,
             format: Format::FIRST,

@@ -12,6 +12,7 @@ use quorate_ledger::chain::history::is_blanked;
 use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::encoding::proto::{Trx, TrxType};
+use quorate_ledger::state::StateTree;
 
 use super::{Chain, Ledger};
 use crate::blocks::block_maker::{Lineage, LinkError};
@@ -63,6 +64,11 @@ impl Chain {
         let Some(edge) = &mut self.edge else { return Vec::new() };
         let leaf = if is_blank { Digest::default() } else { hash };
         edge.push(leaf, header.digest().unwrap_or_default())
+    }
+
+    /// The root of the state before block 1, which follows from the genesis documents.
+    pub(crate) fn genesis_root(&self) -> Digest {
+        StateTree::of(&executor::genesis_state(&self.documents)).root()
     }
 
     fn last_takeover(&self) -> BlockId {

@@ -500,6 +500,13 @@ impl<C: Core> Ordering<C> {
         Some(wire::encode_offer(&self.group, &offer, &producing.key))
     }
 
+    /// Drops the committee messages of this turn before they are signed.
+    pub(crate) fn drop_frames(&mut self) {
+        if let Some(producing) = &mut self.producing {
+            producing.frames.clear();
+        }
+    }
+
     /// Packs all committee messages of this turn into one frame for each receiver, so that each is
     /// signed once.
     pub(crate) fn flush_frames(&mut self, out: &mut Out) {

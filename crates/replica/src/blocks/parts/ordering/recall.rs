@@ -10,7 +10,7 @@
 //! | REC-2 | Its journal is old if a certified block carries its signature, from an epoch in which the journal has no vote; or if `f + 1` others have heard it in a later epoch, or have heard more statements in the last one than the journal has. The producer records that durably and stops sending protocol messages at once. |
 //! | REC-3 | A sole producer has no other producers to ask. It waits [`LISTEN_MS`] for followers that claim a later head. |
 //! | REC-4 | A sole producer that may have sent more than its journal holds cannot learn it from other nodes: the last blocks may be known only to a member that is away. It goes on by itself only if the node's last orderly stop was recorded with the keys, the ledger has reached exactly that block, and no peer claims a later one. Otherwise it waits for the operator's confirmation ([`crate::blocks::api::Command::Resume`]). |
-//! | AMN-1 | A producer of a committee that has lost its record of what it sent stays silent until `n - f` others (with `f = 0` all others) have reported their epochs, and then begins two epochs later. Its statuses carry a challenge, drawn when it began to wait, and only answers to this challenge count: they were sent after the loss. |
+//! | AMN-1 | A producer of a committee that has lost its record of what it sent stays silent until `n - f` others (with `f = 0` all others) have reported their epochs, and then begins two epochs later. With `f = 0` its ledger must first have reached their heads. Its statuses carry a challenge, drawn when it began to wait, and only answers to this challenge count: they were sent after the loss. |
 //! | AMN-2 | It begins two epochs after the second highest epoch reported, which at least two of the others have reached (with `f = 0` after the highest). It may have voted in epoch e only if `n - f` producers proposed in the epoch before. At least `n - 2f` correct others are among them (it is one of the `f` faulty itself), and at least two of these are among the `n - f` that answered. A single producer that reports a false epoch cannot hold it back for ever. |
 //!
 //! The producer records the epoch in which it begins anew, and never takes part in an earlier one, whatever
@@ -304,7 +304,9 @@ impl<C: Core> Ordering<C> {
             }
             Silence::Forgotten => {
                 let needed = committee.correct().min(committee.size() - 1);
-                let enough = hold.said.len() >= needed;
+                // The others would follow it into its epoch, and it would put the decision after an old head.
+                let lags = committee.faulty() == 0 && producing.is_behind(head.id);
+                let enough = hold.said.len() >= needed && !lags;
                 enough.then(|| SilenceEnd::Anew(hold.after(committee, self.next_epoch)))
             }
             Silence::Returning(_) | Silence::Unsure => {

@@ -373,7 +373,7 @@ impl Bootstrap {
     }
 
     /// BST-4: whether these blocks begin with the last one in the state, which has not arrived yet.
-    pub(super) fn awaits(&self, blocks: &[InboundBlock]) -> bool {
+    pub(crate) fn awaits(&self, blocks: &[InboundBlock]) -> bool {
         let first = blocks.first().and_then(|block| Block::peek(&block.bytes().0).ok());
         let target = self.target.as_ref().filter(|target| target.block.is_none());
         target.zip(first).is_some_and(|(target, first)| first.hash() == target.checkpoint.hash)
