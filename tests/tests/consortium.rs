@@ -1,5 +1,6 @@
 //! Consortia of real nodes: what their partners can do together, and what no single one can.
 
+mod advice;
 mod cft;
 mod chains;
 mod closed;

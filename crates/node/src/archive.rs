@@ -209,6 +209,10 @@ impl Archive {
 }
 
 impl Retention for Archive {
+    fn keeps_copies(&self) -> bool {
+        self.name().is_some()
+    }
+
     fn last_removable(
         &self,
         group: GroupId,

@@ -7,6 +7,8 @@
 //! | `lag` | decides whether the heads that peers claim show that this node is behind |
 //! | `clocks` | names the producers of a consortium whose clocks are wrong |
 //! | `judge` | turns [`Facts`] into the answer `Health` |
+//! | `members` | the group's members as advice needs them, and what to do about missing ones |
+//! | `removal` | judges a removal, for the removed member and for those that stay |
 //! | `upkeep` | the findings about a restore, backups and tokens |
 //! | `gauges` | writes that as metrics |
 //!
@@ -18,13 +20,16 @@ mod facts;
 mod gauges;
 mod judge;
 mod lag;
+mod members;
 mod observe;
+mod removal;
 mod upkeep;
 
 pub use clocks::Clocks;
 pub use facts::{Absence, Behind, Facts, Kind, Voter, Wait};
 pub use gauges::gauges;
 pub use judge::judge;
+pub use members::{Election, Members};
 pub use observe::Observer;
 pub(crate) use upkeep::Upkeep;
 pub use upkeep::{Due, Renewal};

@@ -5,6 +5,7 @@
 //! <dir>/node.key          the node's libp2p identity (secp256k1)
 //! <dir>/jwt.key           HMAC key of access tokens
 //! <dir>/group-<gid>.key   member key and encryption key of one group
+//! <dir>/members-<gid>.key all such keys that the node has had, once it has left a group as a member
 //! <dir>/service-<gid>.key node key of one `cft` group, and the secrets that its service gave this
 //! node
 //! <dir>/producer-<gid>.key keys of a view without which a group can order nothing
@@ -34,10 +35,12 @@ use crate::config::{NodeConfig, Secret, text};
 mod backup;
 mod generations;
 mod import;
+mod members;
 mod notes;
 mod producer;
 
 pub use backup::open_backup_key;
+pub(crate) use members::KeyStanding;
 pub use producer::ProducerKeys;
 
 const MASTER: &str = "master.age";

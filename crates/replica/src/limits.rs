@@ -206,6 +206,10 @@ pub const OFFER_MS: u64 = 1_000;
 /// If the producers offer no state for so long, a node that joins late tries the first blocks for as long.
 pub const OFFER_PATIENCE_MS: u64 = 30_000;
 
+/// How long a node waits for a peer with its next block when all that it knows have removed that block, in
+/// milliseconds. Further peers connect within this time after a start.
+pub const PRUNED_MS: u64 = 3_000;
+
 /// Of how many peers a node that joins late remembers the offered states. It ignores further peers until its next
 /// attempt.
 pub const MAX_OFFERING_PEERS: usize = 64;

@@ -94,6 +94,7 @@ pub fn config(index: u64) -> GroupConfig {
         genesis_revision: Revision::NEWEST,
         from_checkpoint: false,
         anchor_head: Default::default(),
+        anchor_hash: None,
         snapshot_blocks: SNAPSHOT_BLOCKS,
         seen: None,
         key_source: None,
@@ -565,6 +566,7 @@ impl Node {
                 assert_eq!(block.header.id, next, "blocks are committed in order, once");
                 self.committed.push((certificate.hash, block));
             }
+            Notice::Began(_) => self.committed.clear(),
             Notice::Views(views) => self.views = views,
             Notice::Evidence(evidence) => self.evidence.push(evidence),
             _ => {}

@@ -65,7 +65,8 @@ async fn a_node_that_opens_its_groups_is_alive_and_asks_callers_to_wait() {
 #[tokio::test]
 async fn a_node_whose_peers_have_pruned_is_not_ready_until_it_follows_the_remedy() {
     let mut cluster = bootstrapped(1, 1).await;
-    let group = cluster.group("bft", "long", &["p1"]).await;
+    // From block format 5 on, the node takes a state by itself.
+    let group = cluster.group_in(Some(4), "bft", "long", &["p1"]).await;
     let (id, owner, late) = (&group.id, cluster.api("p1"), cluster.api("u1"));
     // Two stored states, and a file of blocks (4 MiB) before the first of them.
     let post = json!({ "text": "x".repeat(20_000) });

@@ -55,6 +55,8 @@ pub enum GroupCommand {
         seed: String,
         /// Take the group's state from other nodes instead of executing all its blocks. This is quick also if
         /// the ledger is long, but the node lacks the earlier posts. It can be a producer from block format 4 on.
+        /// Without the flag the node takes a state only if its peers have removed the blocks, and if it has neither an
+        /// archive nor parallel chains.
         #[arg(long)]
         from_checkpoint: bool,
         /// How long to wait with an invitation, in seconds. Default: until it expires. The node goes on without
@@ -114,14 +116,14 @@ pub enum GroupCommand {
         group: String,
     },
     /// Leave a group and keep its data. If the group depends on this node, the command explains the
-    /// consequences and, on a terminal, asks for confirmation.
+    /// consequences and, on a terminal, asks for confirmation. Elsewhere it refuses to stop a consortium.
     Leave {
         /// Id or name of the group.
         group: String,
         /// Remove its data as well.
         #[arg(long)]
         clear: bool,
-        /// Do not ask for confirmation.
+        /// Do not ask for confirmation, and leave also if that stops a consortium.
         #[arg(long)]
         yes: bool,
     },

@@ -1,12 +1,14 @@
 //! `quorate group join`.
 
 pub mod invited;
+mod returning;
 
 use std::cell::Cell;
 use std::time::Duration;
 
 use quorate_client::Api;
 use quorate_client::answers::operations::{AskedSeed, KnownMember};
+use quorate_client::answers::own::{Finding, GroupStatus};
 use quorate_client::answers::quorum::JoinedGroup;
 use quorate_ledger::chain::invitation::InvitationTicket;
 use serde::Serialize;
@@ -14,7 +16,7 @@ use serde::Serialize;
 use crate::commands::peer;
 use crate::error::{CliError, Result};
 use crate::input;
-use crate::output::{Report, inline, spinner};
+use crate::output::{Report, inline, or_blank, spinner};
 use crate::wait::{Polled, until};
 
 /// How long the command waits for a peer of the group. The node goes on looking after that.
@@ -50,7 +52,10 @@ pub async fn run(
     let ticket = InvitationTicket::of(&seed).map_err(|error| {
         CliError::usage(error.to_string()).hint("copy the invitation to its last character")
     })?;
-    let answer = api.join_group(&seed, from_checkpoint).await?;
+    let answer = match ticket {
+        Some(_) => returning::join(api, &seed, from_checkpoint, timeout).await?,
+        None => api.join_group(&seed, from_checkpoint).await?,
+    };
     if ticket.is_some() {
         return invited::wait(api, &answer, timeout.map(Duration::from_secs)).await;
     }
@@ -59,8 +64,8 @@ pub async fn run(
     let wait = spinner("looking for the group's nodes");
     let peers = reached(api, group).await;
     wait.finish_and_clear();
-    if let Some(refusal) = api.status(group).await.ok().and_then(|status| invited::refusal(&status))
-    {
+    let status = api.status(group).await.ok().map(|status| status.answer);
+    if let Some(refusal) = status.as_ref().and_then(invited::refusal) {
         return Err(refusal);
     }
     let mut joined = Joined { answer: &answer, peers, hint: None, members: None, seeds: None };
@@ -86,7 +91,23 @@ pub async fn run(
     } else if peers > 0 {
         human.push_str(&format!("; {peers} of its nodes connected"));
     }
+    human.extend(status.as_ref().and_then(pruning).map(|what| format!("\n{what}")));
     Ok(Report::of(&joined, human))
+}
+
+/// The first finding of a status that has one of these codes.
+fn finding<'a>(status: &'a GroupStatus, codes: &[&str]) -> Option<&'a Finding> {
+    status.health.as_ref()?.findings.iter().find(|finding| codes.contains(&&*finding.code))
+}
+
+/// A finding with its remedy.
+fn in_words(finding: &Finding) -> String {
+    format!("{}\n  {}", inline(&finding.message), or_blank(finding.remedy.as_ref()))
+}
+
+/// What the node does about blocks that its peers have removed.
+fn pruning(status: &GroupStatus) -> Option<String> {
+    finding(status, &["takes_state", "pruned"]).map(in_words)
 }
 
 /// Waits up to [`LIMIT`] until the group has a peer and is usable. Returns the number of connected

@@ -1,7 +1,9 @@
-//! `quorate group leave`: warns of the consequences for the group and asks for confirmation.
+//! `quorate group leave`: warns of the consequences for the group, asks for confirmation, and stops no consortium
+//! without one.
 
 use std::io::IsTerminal as _;
 
+use quorate_client::answers::own::{GroupStatus, Voters, command_line};
 use quorate_client::answers::quorum::LeftGroup;
 use quorate_client::{Api, KvApi};
 use serde::Serialize;
@@ -9,7 +11,7 @@ use serde::Serialize;
 use super::member::confirm;
 use super::standing::tolerated;
 use crate::args::Format;
-use crate::error::Result;
+use crate::error::{CliError, Result};
 use crate::output::{Report, print_note};
 
 #[derive(Serialize)]
@@ -20,13 +22,25 @@ struct Left {
 }
 
 pub async fn run(api: &Api, group: &str, clear: bool, yes: bool) -> Result<Report> {
-    let warnings = [ownership(api, group).await, consequence(api, group, clear).await];
+    let status = api.status(group).await.ok().map(|status| status.answer);
+    // A removed member's ledger may end before its removal.
+    let status = status.filter(|status| !is_let_go(status));
+    let warnings = match &status {
+        Some(status) => [ownership(api, status).await, consequence(api, status, clear).await],
+        None => [None, None],
+    };
     if warnings.iter().any(Option::is_some) {
         warnings.iter().flatten().for_each(|warning| print_note(warning));
         // Ask only on a terminal, so that scripts do not block.
         let asks = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
         if asks && !yes {
             confirm("leave all the same?", Format::Human)?;
+        } else if !yes && status.as_ref().is_some_and(stops_consortium) {
+            return Err(CliError::failed("the group would stop without this node, so it has not left")
+                .hint(format!(
+                    "keep it running until `quorate group status {group}` says that it can leave, or that one more \
+                     producer may fail; --yes leaves all the same"
+                )));
         }
     }
     let answer = api.leave_group(group).await?;
@@ -37,10 +51,55 @@ pub async fn run(api: &Api, group: &str, clear: bool, yes: bool) -> Result<Repor
     Ok(Report::of(&Left { answer, cleared: clear }, format!("left group {group}; {rest}")))
 }
 
+/// Whether the node itself advises to leave.
+fn is_let_go(status: &GroupStatus) -> bool {
+    let mut findings = status.health.iter().flat_map(|health| &health.findings);
+    findings.any(|finding| finding.code == "retired" && finding.command.is_some())
+}
+
+/// How many producers a committee has, and how many can vote without this node.
+#[derive(Clone, Copy)]
+struct Seats {
+    total: u64,
+    others: u64,
+    /// Whether this node can vote.
+    votes: bool,
+}
+
+impl Seats {
+    /// `None` if the node counts no voters.
+    fn of(status: &GroupStatus) -> Option<Self> {
+        let Voters { total, available, own, .. } = status.health.as_ref()?.voters?;
+        let votes = own.unwrap_or(status.producing);
+        let others = available.saturating_sub(votes.into()) as u64;
+        Some(Self { total: total as u64, others, votes })
+    }
+
+    /// A committee whose producers can all vote.
+    const fn whole(total: u64) -> Self {
+        Self { total, others: total - 1, votes: true }
+    }
+
+    /// How many of the others may fail after this node has left; `None` if they are too few.
+    const fn spare(self) -> Option<u64> {
+        self.others.checked_sub(self.total - tolerated(self.total))
+    }
+}
+
+/// Whether the other members of a consortium need this node's vote now. Scripts leave other groups node by node.
+fn stops_consortium(status: &GroupStatus) -> bool {
+    let membership = status.membership.as_ref().filter(|own| own.closed);
+    membership.zip(Seats::of(status)).is_some_and(|(own, seats)| {
+        seats.votes && seats.spare().is_none() && (seats.total > 1 || own.removed)
+    })
+}
+
 /// The warning for a node whose member is an owner.
-async fn ownership(api: &Api, group: &str) -> Option<String> {
-    let status =
-        api.status(group).await.ok().filter(|status| status.owner && status.cft().is_none())?;
+async fn ownership(api: &Api, status: &GroupStatus) -> Option<String> {
+    let group = status.group_id.as_str();
+    if !status.owner || status.cft().is_some() {
+        return None;
+    }
     // Before block format 5 the founder is the only owner.
     let (all, needed) =
         api.owners(group).await.map_or((1, 1), |now| (now.owners.len(), now.threshold));
@@ -50,8 +109,10 @@ async fn ownership(api: &Api, group: &str) -> Option<String> {
             format!("quorate group upgrade {group}; quorate group owners set {group} --owner KEY")
         }
         Some(name) if all > 1 => {
-            format!("quorate group remove {group} {name:?} --wait    # on another owner's node")
+            let line = command_line(&["group", "remove", group, name, "--wait"]);
+            format!("{line}    # on another owner's node")
         }
+        Some(_) => format!("quorate group invite {group} --name NAME --role partner"),
         _ => format!("quorate group owners set {group} --owner KEY ... --wait"),
     };
     Some(format!("{}\n  to hand the ownership over first:\n  {first}", owners_lose(all, needed)))
@@ -68,8 +129,9 @@ fn owners_lose(all: usize, needed: usize) -> String {
 }
 
 /// The warning for a group that depends on this node; `None` if it does not, or if a request fails.
-async fn consequence(api: &Api, group: &str, clear: bool) -> Option<String> {
-    if let Some(cft) = api.status(group).await.ok()?.cft() {
+async fn consequence(api: &Api, status: &GroupStatus, clear: bool) -> Option<String> {
+    let group = status.group_id.as_str();
+    if let Some(cft) = status.cft() {
         return service_loses(api, group, &cft.node_id).await;
     }
     let own = api.group(group).await.ok()?.user_pubkey;
@@ -77,7 +139,8 @@ async fn consequence(api: &Api, group: &str, clear: bool) -> Option<String> {
     let producers = now.keys();
     producers.contains(&own).then(|| {
         let rest: Vec<&String> = producers.iter().filter(|key| **key != own).collect();
-        let mut warning = group_loses(producers.len() as u64);
+        let whole = || Seats::whole(producers.len() as u64);
+        let mut warning = group_loses(Seats::of(status).unwrap_or_else(whole));
         // A member with a name is taken out by `group remove`.
         if !rest.is_empty() && !now.names.contains_key(&own) {
             warning.push_str(
@@ -94,13 +157,24 @@ async fn consequence(api: &Api, group: &str, clear: bool) -> Option<String> {
     })
 }
 
-/// The warning for a producer that leaves a committee of `n`.
-fn group_loses(n: u64) -> String {
-    let after = match (n, tolerated(n)) {
+/// The warning for a producer that leaves its committee.
+fn group_loses(seats: Seats) -> String {
+    let after = match (seats.total, seats.spare()) {
         (1, _) => "the only one: nobody orders the group's trxs afterwards".to_owned(),
-        (n, 0) => format!("one of {n}, and all of them are needed: the group stops"),
-        (n, 1) => format!("one of {n}: afterwards the group stops as soon as another one fails"),
-        (n, f) => format!("one of {n}: afterwards {} of the others may fail instead of {f}", f - 1),
+        (n @ (2 | 3), _) => format!("one of {n}, and all of them are needed: the group stops"),
+        (n, None) => {
+            format!(
+                "one of {n}, and only {} of the others can vote now: the group stops",
+                seats.others
+            )
+        }
+        (n, Some(0)) => {
+            format!("one of {n}: afterwards the group stops as soon as another one fails")
+        }
+        (n, Some(spare)) => {
+            let before = spare + u64::from(seats.votes);
+            format!("one of {n}: afterwards {spare} of the others may fail instead of {before}")
+        }
     };
     format!("warning: this node is a producer of the group, {after}")
 }
@@ -112,8 +186,8 @@ const fn clear_loses(n: u64) -> &'static str {
         (1, _) => "\n  --clear removes the ledger: it is lost, unless another member has it",
         (_, 0) => "",
         _ => {
-            "\n  without its keys, which --clear removes, this node cannot produce again until the owner \
-             changes the consensus"
+            "\n  without its keys, which --clear removes, this node cannot produce again until an owner \
+             runs `quorate consensus renew`"
         }
     }
 }
@@ -137,7 +211,7 @@ async fn service_loses(api: &Api, group: &str, own: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{clear_loses, group_loses};
+    use super::{Seats, clear_loses, group_loses};
 
     #[test]
     fn the_warning_says_how_many_may_fail_afterwards() {
@@ -148,8 +222,14 @@ mod tests {
             (4, "stops as soon as another one fails"),
             (7, "1 of the others may fail instead of 2"),
         ] {
-            assert!(group_loses(n).contains(part), "{n}: {}", group_loses(n));
+            let warning = group_loses(Seats::whole(n));
+            assert!(warning.contains(part), "{n}: {warning}");
         }
+        let warning = group_loses(Seats { others: 2, ..Seats::whole(4) });
+        assert!(
+            warning.ends_with("only 2 of the others can vote now: the group stops"),
+            "{warning}"
+        );
     }
 
     #[test]

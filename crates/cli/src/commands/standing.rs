@@ -65,7 +65,7 @@ pub fn findings(
     absent: &[KnownMember],
 ) -> String {
     let mut lines = String::new();
-    if let Some(Voters { total, available, unknown, needed, spare }) =
+    if let Some(Voters { total, available, unknown, needed, spare, .. }) =
         health.and_then(|of| of.voters)
     {
         lines += &format!("\ncan vote now: {available} of {total}, needed: {needed}");

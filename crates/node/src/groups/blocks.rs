@@ -1,5 +1,6 @@
 //! A `poa` or `bft` group on this node: its handle, which gives commands and reads to the group's thread.
 
+mod all_blocks;
 mod bulk;
 mod door;
 mod generations;
@@ -119,6 +120,7 @@ pub struct Group {
     batches_posts: bool,
     /// See [`Opening::from_checkpoint`].
     pub(crate) from_checkpoint: bool,
+    block_users: all_blocks::BlockUsers,
     /// The invitation with which this node has joined.
     pub invitation: Option<InvitationTicket>,
     port: Arc<Port>,

@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use quorate_client::answers::own::Standstill;
 use quorate_consensus::committee::Committee;
 use quorate_replica::api::Awaited;
+use quorate_replica::blocks::admission::Removal;
+
+use super::Members;
 
 /// Who the voters are.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -140,6 +143,8 @@ pub struct Facts {
     pub kind: Kind,
     /// Empty while this node does not know them.
     pub voters: Vec<Voter>,
+    /// What advice has to know about members and owners.
+    pub members: Members,
     /// Whether this node may get the group's ledger through other peers than the voters. Then it does not show
     /// much that it cannot reach them.
     pub relayed: bool,
@@ -167,10 +172,16 @@ pub struct Facts {
     pub lacks_key: Option<u32>,
     /// How far this node's join is, or why the members do not serve it.
     pub admission: Option<quorate_replica::blocks::admission::Admission>,
+    /// How far the removal of this node's member is.
+    pub removal: Option<Removal>,
     /// What this node's seed says against the group's charter.
     pub wrong_seed: Option<String>,
     /// What this node lacks of the ledger.
     pub behind: Option<Behind>,
+    /// Whether this node can take a state in place of blocks that its peers have removed.
+    pub can_skip: bool,
+    /// Why it does not do that.
+    pub keeps_blocks: Option<&'static str>,
     /// Why this producer sends no protocol messages.
     pub silent: Option<String>,
     /// The keys of the producers that may not order any more, and still do.

@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 
 use quorate_client::answers::own::Level::{self, Fault, Unready, Warning};
-use quorate_client::answers::own::{Finding, Health, Voters};
+use quorate_client::answers::own::{Finding, Health, RunBy, Voters};
 use quorate_replica::api::Awaited;
-use quorate_replica::blocks::admission::Admission;
+use quorate_replica::blocks::admission::{Admission, Removal};
 use quorate_replica::blocks::api::REFUSED;
 
+use super::removal::{after_removal, of_barred, of_election, of_removed, retired};
 use super::{Absence, Behind, Facts, Kind, Voter, Wait};
 
 const AT_RISK: &str = "works, but is at risk";
@@ -21,12 +22,23 @@ const START_THEM: &str = "start the missing nodes, or mend the way to them";
 
 pub(super) fn finding(code: &str, level: Level, summary: &'static str, message: &str) -> Finding {
     let (code, message) = (code.to_owned(), message.to_owned());
-    Finding { code, level, message, remedy: None, member: None, summary }
+    Finding {
+        code,
+        level,
+        message,
+        remedy: None,
+        command: None,
+        run_by: None,
+        member: None,
+        summary,
+    }
 }
 
 /// The health of a group or parallel chain.
 #[must_use]
 pub fn judge(facts: &Facts) -> Health {
+    let removed = after_removal(facts);
+    let facts = removed.as_ref().unwrap_or(facts);
     let voters = count(facts);
     let chains: BTreeMap<String, Health> =
         facts.chains.iter().map(|(title, chain)| (title.clone(), judge(chain))).collect();
@@ -61,7 +73,8 @@ fn count(facts: &Facts) -> Option<Voters> {
     let available = facts.voters.iter().filter(|voter| voter.absence.is_none()).count();
     let unknown = facts.voters.iter().filter(|voter| voter.unknown).count();
     let needed = facts.kind.needed(total);
-    Some(Voters { total, available, unknown, needed, spare: available as i64 - needed as i64 })
+    let own = Some(facts.voters.iter().any(|voter| voter.own && voter.absence.is_none()));
+    Some(Voters { total, available, unknown, needed, spare: available as i64 - needed as i64, own })
 }
 
 /// What the group waits for, if it orders nothing meanwhile.
@@ -88,10 +101,7 @@ fn of_this_node(facts: &Facts) -> Vec<Finding> {
         finding("stalled", Unready, "cannot write on this node", why)
             .remedy("make room on the disk, or repair it; the node goes on by itself")
     };
-    let retired = || {
-        finding("retired", Fault, "has removed this node", "this node gets no more writes")
-            .remedy(format!("`quorate group leave {group}`"))
-    };
+    let retired = || retired(facts, "this node gets no more writes");
     // Any peer can refuse, so a refusal alone must not take the node out of service.
     let refused = || finding("refused", Fault, "lacks blocks on this node", REFUSED);
     let wrong_seed = |why| {
@@ -112,10 +122,7 @@ fn of_this_node(facts: &Facts) -> Vec<Finding> {
         finding("joining", Unready, "is being fetched", &message)
     };
     let turned_away = |why: &Admission| match why {
-        Admission::Removed(_) => {
-            finding("retired", Fault, "has removed this node", &why.to_string())
-                .remedy(format!("`quorate group leave {group}`"))
-        }
+        Admission::Removed(_) => of_removed(facts, &why.to_string()),
         _ => finding("refused", Fault, "does not serve this node", &why.to_string()),
     };
     let silent = |why| finding("held_back", Unready, "orders nothing on this node", why);
@@ -156,11 +163,24 @@ fn of_lag(facts: &Facts, Behind { own, head, pruned_to }: Behind) -> Finding {
     );
     if let Some(first) = pruned_to {
         let message = format!("{has}, and its peers have removed the blocks before {first}");
-        return finding("pruned", Unready, "cannot catch up on this node", &message)
-            .remedy(find_blocks);
+        let pruned = || finding("pruned", Unready, "cannot catch up on this node", &message);
+        return match facts.keeps_blocks {
+            _ if !facts.can_skip => pruned().remedy(find_blocks),
+            Some(why) => pruned().remedy(format!(
+                "this node takes no state in their place, because {why}. Connect it to a node that has all blocks \
+                 (`quorate peer add`), or give it an archive that has them. To give them up, join again with the \
+                 invitation or any member's seed: `quorate group join SEED --from-checkpoint`"
+            )),
+            None => finding("takes_state", Unready, "is behind on this node", &message)
+                .remedy("wait: the node takes a certified state in their place, and then the later blocks"),
+        };
     }
     let behind = finding("behind", Unready, "is behind on this node", &has);
     match facts.kind {
+        Kind::Blocks if facts.can_skip => behind.remedy(
+            "wait: the node fetches what it lacks. If it makes no progress, connect it to a node that has the \
+             blocks (`quorate peer add`)",
+        ),
         Kind::Blocks => behind.remedy(format!(
             "wait: the node fetches what it lacks. If it makes no progress, {find_blocks}"
         )),
@@ -171,17 +191,11 @@ fn of_lag(facts: &Facts, Behind { own, head, pruned_to }: Behind) -> Finding {
 fn of_wait(facts: &Facts, wait: &Wait) -> Finding {
     let group = &facts.group;
     let again = format!("{START_THEM}: the group then goes on by itself");
-    let for_producers = || {
-        let remedy = format!("{again}, and nothing that was accepted is lost");
+    let if_gone = || {
         let members = wait.there.unwrap_or_default() + wait.missing.len();
-        if members > Kind::Blocks.needed(members.max(1)) {
-            return remedy;
-        }
-        format!(
-            "{remedy}. If one is gone for ever, remove it on an owner's node: \
-             `quorate consensus change {group} --remove KEY --wait`"
-        )
+        facts.if_gone(&wait.missing, members.max(facts.voters.len()))
     };
+    let for_producers = || format!("{again}, and nothing that was accepted is lost{}", if_gone());
     let for_nodes = || {
         format!(
             "{again}, and nothing that was committed is lost. If so many are gone for ever that no quorum is \
@@ -197,13 +211,18 @@ fn of_wait(facts: &Facts, wait: &Wait) -> Finding {
         ),
         Awaited::ConsensusChange => (
             "answers to a change of the consensus",
-            format!("{START_THEM}, or change the consensus without them"),
+            match facts.members.is_closed {
+                true => format!("{START_THEM}{}", if_gone()),
+                false => format!("{START_THEM}, or change the consensus without them"),
+            },
         ),
         Awaited::Commit => ("the commit of transactions", for_nodes()),
         Awaited::Election => ("the election of a leader", for_nodes()),
         Awaited::Join if facts.kind == Kind::Cft => {
             ("being let in", "let it in on a node of the group: `quorate member add`".to_owned())
         }
+        // A producer that has lost its votes needs the answers of the others.
+        Awaited::Join if !facts.voters.is_empty() => ("the other producers", for_producers()),
         Awaited::Join => (
             "being let in",
             "connect this node to one of the group: `quorate peer list` shows its peers".to_owned(),
@@ -244,6 +263,14 @@ fn of_voter(facts: &Facts, voter: &Voter) -> Option<Finding> {
         Absence::Stalled | Absence::Behind | Absence::HeldBack | Absence::Failing if described => {
             return None;
         }
+        Absence::Unreachable if facts.members.is_closed => (
+            "voter_unreachable",
+            "cannot be reached",
+            format!(
+                "start its node, or mend the way to it{}",
+                facts.if_gone(std::slice::from_ref(key), facts.voters.len())
+            ),
+        ),
         Absence::Unreachable => (
             "voter_unreachable",
             "cannot be reached",
@@ -261,7 +288,7 @@ fn of_voter(facts: &Facts, voter: &Voter) -> Option<Finding> {
             "voter_without_keys",
             "cannot vote: it lacks its keys of the present view, as after a restore",
             format!(
-                "on the owner's node, while all producers run: `quorate consensus renew {group}`"
+                "on an owner's node, while all producers run: `quorate consensus renew {group}`"
             ) + facts.renewal.caveat(),
         ),
         Absence::HeldBack => ("voter_held_back", "cannot vote: it runs from old data", ask_it()),
@@ -276,7 +303,21 @@ fn of_voter(facts: &Facts, voter: &Voter) -> Option<Finding> {
     let reason = voter.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
     let message = format!("{} {key}{own} {what}{reason}", facts.kind.voter());
     let found = finding(code, Warning, AT_RISK, &message).remedy(remedy);
-    Some(Finding { member: Some(key.clone()), ..found })
+    let found = Finding { member: Some(key.clone()), ..found };
+    if *absence == Absence::NoKeys && can_renew(facts) {
+        let words = ["consensus", "renew", group];
+        return Some(found.command("give all producers new keys", RunBy::AnOwner, &words));
+    }
+    Some(found)
+}
+
+/// Whether a renewal of the keys would succeed, and without a takeover: all producers answer, and enough can vote.
+fn can_renew(facts: &Facts) -> bool {
+    let answers = |voter: &Voter| matches!(voter.absence, None | Some(Absence::NoKeys));
+    facts.barred.is_empty()
+        && !facts.members.is_changing
+        && facts.voters.iter().all(answers)
+        && count(facts).is_some_and(|voters| voters.spare >= 0)
 }
 
 /// The warnings that are about no voter.
@@ -284,21 +325,10 @@ fn notes(facts: &Facts) -> impl Iterator<Item = Finding> {
     let change = facts.waiting.as_ref().filter(|wait| !wait.what.stops_group());
     let clock = |what| finding("wrong_clock", Warning, NEEDS_ATTENTION, what);
     let change = change.map(|wait| of_wait(facts, wait));
-    let removal = of_barred(facts).or_else(|| of_waiting_key(facts));
+    let removal = of_barred(facts).or_else(|| of_election(facts)).or_else(|| of_waiting_key(facts));
+    // `still_needed` says the same to the removed member.
+    let removal = removal.filter(|_| facts.removal != Some(Removal::Pending));
     [change, removal, facts.clock.as_deref().map(clock), of_quota(facts)].into_iter().flatten()
-}
-
-/// The change or election that a removal begins can fail, and the new group key waits for it.
-fn of_barred(facts: &Facts) -> Option<Finding> {
-    let (first, all) = (facts.barred.first()?, facts.barred.join(", "));
-    let message = format!(
-        "the owners have removed a producer, which still orders and reads new blocks: {all}"
-    );
-    Some(finding("removed_producer", Warning, NEEDS_ATTENTION, &message).remedy(format!(
-        "if that lasts, start the nodes of the other producers, and propose the change again: \
-         `quorate consensus change {} --remove {first}`",
-        facts.group
-    )))
 }
 
 fn of_waiting_key(facts: &Facts) -> Option<Finding> {
@@ -308,8 +338,9 @@ fn of_waiting_key(facts: &Facts) -> Option<Finding> {
          know; these producers are not known to hold it: {}",
         awaited.join(", ")
     );
+    let admit = if facts.members.is_closed { "" } else { ", and admit those that are no members" };
     Some(finding("key_waits", Warning, NEEDS_ATTENTION, &message).remedy(format!(
-        "start their nodes, and admit those that are no members. If it lasts, the node that has drafted the key \
+        "start their nodes{admit}. If it lasts, the node that has drafted the key \
          withholds it: on another owner's node, repeat the removal or remove the drafter, which makes another key: \
          `quorate group remove {group} NAME`"
     )))
@@ -319,10 +350,10 @@ fn of_quota(facts: &Facts) -> Option<Finding> {
     let (usage, quota) = facts.quota?;
     (usage > 0 && u128::from(usage) * 100 >= u128::from(quota) * QUOTA_WARNING).then(|| {
         let message = format!("this node's member uses {usage} of its {quota} bytes of the state");
-        finding("quota", Warning, NEEDS_ATTENTION, &message).remedy(format!(
-            "delete values, or have the owners raise the quota: `quorate group quota {} SIZE --member NAME`",
-            facts.group
-        ))
+        let (size, own) = (usage.max(quota).saturating_mul(2).to_string(), &facts.members.own);
+        let words = ["group", "quota", &facts.group, &size, "--member", facts.members.word(own)];
+        let found = finding("quota", Warning, NEEDS_ATTENTION, &message);
+        found.command("delete values, or raise the quota", RunBy::AnOwner, &words)
     })
 }
 
@@ -331,7 +362,8 @@ fn of_chain(title: &str, chain: &Health) -> Option<Finding> {
     let first = chain.findings.first()?;
     let message = format!("parallel chain {title} {}: {}", chain.summary, first.message);
     let found = finding("parallel_chain", Warning, NEEDS_ATTENTION, &message);
-    Some(Finding { remedy: first.remedy.clone(), ..found })
+    let Finding { remedy, command, run_by, .. } = first.clone();
+    Some(Finding { remedy, command, run_by, ..found })
 }
 
 #[cfg(test)]

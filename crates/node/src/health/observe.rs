@@ -15,7 +15,7 @@ use quorate_replica::parallel::member::Reason;
 
 use super::lag::{self, Claim, Own};
 use super::upkeep::{Renewal, Upkeep};
-use super::{Absence, Behind, Facts, Kind, Voter, Wait, judge};
+use super::{Absence, Behind, Facts, Kind, Members, Voter, Wait, judge};
 use crate::govern::Governance;
 use crate::groups::blocks::{Group, with_names};
 use crate::groups::cft::CftGroup;
@@ -57,7 +57,7 @@ impl Observer {
         let quota = quota.map(|quota| (usage, quota));
         let facts = Facts { quota, barred, waiting_key, ..observe(self, group).0 };
         let facts = Facts { due: self.upkeep.due(group), ..facts };
-        let mut health = judge(&facts);
+        let mut health = judge(&Facts { members: Members::of(group, &governance), ..facts });
         let of_chains = health.chains.values_mut().flat_map(|chain| &mut chain.findings);
         for finding in health.findings.iter_mut().chain(of_chains) {
             finding.message = with_names(governance.state(), &finding.message);
@@ -124,6 +124,9 @@ fn of_blocks(group: &Group, network: &Network) -> Local {
         refused: status.refused,
         lacks_key: status.lacks_key.map(|generation| generation.0),
         admission: status.admission.clone(),
+        removal: status.removal,
+        can_skip: status.needs_state || view.is_some_and(|view| view.format.has_full_quorum()),
+        keeps_blocks: group.keeps_blocks(),
         wrong_seed: status.wrong_seed.map(|error| error.to_string()),
         silent: status.silence.and_then(Silence::reason),
         clock: clocks::wrong(status.last_update),
@@ -185,11 +188,6 @@ fn observe(
     }
     // Only an update lets such a node catch up.
     facts.behind.take_if(|_| facts.kind == Kind::Blocks && facts.stopped.is_some());
-    if let Some(behind) = &mut facts.behind {
-        // Such a node takes a later state by itself.
-        let is_late = matches!(group, Hosted::Group(group) if group.from_checkpoint);
-        behind.pruned_to.take_if(|_| !has_seat && is_late);
-    }
     let in_seat = if votes { lacks_ids.then_some(Absence::Behind) } else { Some(Absence::NoKeys) };
     let obstacle = obstacle(&facts).or(in_seat.filter(|_| has_seat));
     report.obstacle = obstacle.map_or(0, |absence| absence.number());

@@ -18,7 +18,7 @@ use quorate_ledger::encoding::ids::GroupId;
 use quorate_ledger::encoding::revision::Revision;
 use uuid::Uuid;
 
-use super::invitation::Use;
+use super::invitation::{Use, standing_in};
 use super::unopened::{needs_recovery, reason_of};
 use super::{NewGroup, Node, NodeError};
 use crate::clock::now_ns;
@@ -166,7 +166,8 @@ impl Node {
 
     /// Joins the group of a seed URL or an invitation, or joins it again. If an earlier attempt could not open the
     /// group, this tries again. With `from_checkpoint` a node without blocks of the group takes the
-    /// state from the producers instead of executing all blocks.
+    /// state from the producers instead of executing all blocks. A node whose key has been a member's takes a fresh
+    /// one for a new invitation.
     ///
     /// # Errors
     /// [`NodeError`]. After [`NodeError::NotOpen`] the group is listed as unopened: the operator can repair
@@ -191,7 +192,7 @@ impl Node {
         let id = seed.group.id;
         let ticket = InvitationTicket::of(&url)?;
         if let Some(group) = self.group(id) {
-            match super::invitation::use_of(ticket.as_ref(), &seed, &group) {
+            match super::invitation::use_of(ticket.as_ref(), (&seed, from_checkpoint), &group) {
                 Use::Repeats => return Ok(group),
                 Use::Replaces => self.leave_alone(id).await?,
                 Use::None => return Err(NodeError::AlreadyExists(id)),
@@ -205,6 +206,7 @@ impl Node {
             // The record has no seed if the node left the group without understanding its descriptor.
             Some((record, Seed::parse_verified(&record.seed).ok()?))
         });
+        let invitation = ticket.as_ref().map(|ticket| ticket.secret.public().to_string());
         // Existing data were made with the stored seed, so keep that one.
         let (create, descriptor, url) = match known {
             Some((record, old)) if old.group.genesis == seed.group.genesis => {
@@ -224,6 +226,8 @@ impl Node {
             }
             None => (false, seed.group, url),
         };
+        let is_private = descriptor.encryption == Encryption::Private;
+        self.inner.keystore.choose_keys(id, invitation.as_deref(), is_private)?;
         let place = match &before {
             Some(record) if self.unopened(id).is_some() => record.place,
             _ => NEVER_OPEN,
@@ -266,6 +270,9 @@ impl Node {
     pub(super) async fn leave_alone(&self, id: GroupId) -> Result<(), NodeError> {
         if !self.inner.groups.has(id) {
             return Err(NodeError::NotFound(id));
+        }
+        if let Some(standing) = self.group(id).and_then(|it| standing_in(it.blocks()?)) {
+            self.inner.keystore.note_standing(id, standing)?;
         }
         let record = self.inner.files.read_or_put_aside(id)?.unwrap_or_default();
         self.inner.files.write(id, &GroupRecord { joined: false, ..record })?;

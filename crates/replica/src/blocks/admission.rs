@@ -40,6 +40,17 @@ pub enum Admission {
     WrongKey,
 }
 
+/// How far the removal of a node's member is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Removal {
+    /// Peers say so, but too few producers to rule out a lie.
+    Claimed,
+    /// The ledger says so, and the node orders until the next committee begins.
+    Pending,
+    /// The group does not need the node any more.
+    Complete,
+}
+
 impl Admission {
     /// Whether waiting is of no use.
     #[must_use]
@@ -81,7 +92,7 @@ impl fmt::Display for Admission {
             ),
             Self::Removed(block) => write!(
                 f,
-                "the group has removed this member in block {block}; this node gets nothing new, and to be invited again it needs a new data directory"
+                "the group has removed this member in block {block}; this node gets nothing new until it joins with a new invitation"
             ),
             Self::WrongKey => f.write_str(
                 "peers say that this node's seed has another key than the group; leave and clear the group, and join with the true seed",

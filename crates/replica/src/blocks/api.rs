@@ -25,7 +25,7 @@ use quorate_ledger::governance::audience::{Audience, Credential};
 
 use crate::api::{Address, PeerRef, Ticket, WaitingFor};
 use crate::blocks::KeySource;
-use crate::blocks::admission::Admission;
+use crate::blocks::admission::{Admission, Removal};
 use crate::blocks::dropped::Dropped;
 use crate::blocks::seen::{Regaining, Seen};
 use crate::blocks::wire::{Inbound, Knock, Packet};
@@ -49,10 +49,12 @@ pub struct GroupConfig {
     /// The revision with which the group begins, if that format has revisions.
     pub genesis_revision: Revision,
     /// Whether a node without blocks takes a stored state of its peers, instead of executing all
-    /// blocks. The owner's node ignores this.
+    /// blocks. The owner's node ignores this. Any node takes a state in place of blocks that its peers have removed.
     pub from_checkpoint: bool,
     /// The head of the seed's anchor, if that names a block of format 5; otherwise 0.
     pub anchor_head: BlockId,
+    /// The hash of that block, which a later state must have in its history.
+    pub anchor_hash: Option<Digest>,
     /// How many blocks lie at most between two snapshots of a small state. All nodes must have the same:
     /// usually [`SNAPSHOT_BLOCKS`](crate::limits::SNAPSHOT_BLOCKS). The bytes between them scale with it.
     pub snapshot_blocks: u64,
@@ -105,6 +107,9 @@ pub enum Input<M> {
     /// The machine's clock has been set back, and is so many milliseconds behind the time of the turns, which never
     /// goes back. It comes before the packets of its turn, and holds until the next such input.
     SetBack(u64),
+    /// Whether this node must not give its blocks up for a state. The host tells it in each turn while
+    /// [`GroupStatus::needs_state`] holds.
+    KeepsBlocks(bool),
 }
 
 impl<M> Input<M> {
@@ -483,6 +488,10 @@ pub struct GroupStatus {
     pub refused: bool,
     /// Why this node's member does not take part in a group of format 5.
     pub admission: Option<Admission>,
+    /// How far the removal of this node's member is.
+    pub removal: Option<Removal>,
+    /// Whether this node looks for a state, or peers offer one in place of its next block.
+    pub needs_state: bool,
 }
 
 impl GroupStatus {

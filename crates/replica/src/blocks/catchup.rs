@@ -200,6 +200,11 @@ impl Catchup {
         self.claims.values().any(|claim| *claim > id)
     }
 
+    /// The peers that claim a later head.
+    pub fn claimants(&self) -> impl Iterator<Item = &PeerRef> {
+        self.claims.keys()
+    }
+
     /// Whether blocks are known to be missing.
     #[must_use]
     pub fn syncing(&self) -> bool {

@@ -9,6 +9,7 @@
 
 mod earlier;
 mod edge;
+mod path;
 mod tree;
 
 use std::ops::Range;
@@ -24,6 +25,7 @@ use quorate_ledger::encoding::merkle::{MerkleTree, leaf_hash};
 
 pub use self::earlier::{EarlierHashes, NoHashes};
 pub use self::edge::Edge;
+pub use self::path::{leaf_in, path_tiles};
 pub use self::tree::Tree;
 
 /// How many levels of the tree one tile spans.

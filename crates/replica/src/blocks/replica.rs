@@ -11,6 +11,7 @@
 //! | [`producing`] | a producer proposes, or gets a frame |
 //! | [`blocks`] | a decision becomes a block, and a block becomes final |
 //! | [`fetched`] | this node asks its peers, or gets an answer |
+//! | [`skipping`] | this node takes a state in place of blocks |
 //! | [`changing`] | the view is to be replaced |
 //! | [`regaining`] | this node has lost blocks or keys |
 
@@ -21,6 +22,7 @@ mod fetched;
 mod producing;
 mod recovery;
 mod regaining;
+mod skipping;
 mod turn;
 
 use std::collections::BTreeMap;
@@ -116,6 +118,8 @@ impl<C: Core> Replica<C> {
             unheard: self.ordering.unheard(self.local.now, &self.watch).map(|m| m.member).collect(),
             refused: self.watch.is_refused(),
             admission: self.joining.admission(&self.local),
+            removal: self.joining.removal(&self.local, self.ordering.is_producer()),
+            needs_state: self.fetching.sync.needs_state(),
         };
         if let Some(chain) = self.local.chain() {
             status.head = chain.head.id;
@@ -264,7 +268,7 @@ impl<C: Core> Replica<C> {
         } else {
             self.watch.awaited_by_follower(now, chain)
         };
-        order.or_else(|| self.changing.awaited_answers(now))
+        order.or_else(|| self.changing.awaited_answers(local))
     }
 }
 

@@ -133,7 +133,9 @@ fn check(name: &str, health: &Health) -> HealthCheck {
     let mut findings = health.findings.iter().filter(|finding| !is_stall(finding));
     if let Some(finding) = findings.find(|finding| finding.level == Level::Unready) {
         let says = match finding.code.as_str() {
-            "stands_still" | "waits_to_join" | "behind" | "pruned" => finding.message.clone(),
+            "stands_still" | "waits_to_join" | "behind" | "takes_state" | "pruned" => {
+                finding.message.clone()
+            }
             _ => format!("{}: see its status", finding.summary),
         };
         return HealthCheck::bad(name, says);

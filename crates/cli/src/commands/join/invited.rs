@@ -10,13 +10,13 @@ use quorate_ledger::chain::anchor::Anchor;
 use serde::Serialize;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{HINT, LIMIT};
+use super::{HINT, LIMIT, finding, pruning};
 use crate::commands::consortium;
 use crate::error::{CliError, Result};
 use crate::output::{Detail, Report, inline, or_blank, print_note};
 
 /// Polling interval. An approval can take days.
-const INTERVAL: Duration = Duration::from_millis(200);
+pub(super) const INTERVAL: Duration = Duration::from_millis(200);
 /// How long a step lasts before the command says what it waits for.
 const QUIET: Duration = Duration::from_secs(1);
 
@@ -32,6 +32,8 @@ struct Admitted<'a> {
     threshold: usize,
     peers: usize,
     anchor: Anchor,
+    /// The first block that this node has.
+    first: u64,
     warnings: Vec<String>,
 }
 
@@ -59,9 +61,18 @@ pub fn refusal(status: &GroupStatus) -> Option<CliError> {
     }
     let admission = status.blocks()?.admission.as_ref().filter(|admission| admission.failed)?;
     let group = &status.group_id;
-    let hint = format!(
-        "join again with a new invitation, or forget the group with `quorate group leave {group} --clear`"
-    );
+    let removal = finding(status, &["retired", "still_needed"]);
+    let hint = match removal.and_then(|it| it.remedy.as_ref().filter(|_| it.command.is_none())) {
+        Some(remedy) if status.producing => inline(remedy),
+        _ if removal.is_some() => {
+            "run `quorate group join` with an invitation from after the removal, also if you just have: the node \
+             then takes a fresh key"
+                .to_owned()
+        }
+        _ => format!(
+            "join again with a new invitation, or forget the group with `quorate group leave {group} --clear`"
+        ),
+    };
     let fields = NotAdmitted::Refused {
         group_id: group,
         user_pubkey: &admission.member,
@@ -91,6 +102,9 @@ pub async fn explain(api: &Api, group: &str, error: CliError) -> CliError {
 /// What the join waits for; `None` if the group can be used.
 async fn obstacle(api: &Api, status: &GroupStatus, waited: Duration) -> Result<Option<String>> {
     let group = &status.group_id;
+    if let Some(pruning) = pruning(status) {
+        return Ok(Some(pruning));
+    }
     if let Some(admission) = status.blocks().and_then(|blocks| blocks.admission.as_ref()) {
         let message = inline(&admission.message);
         return Ok(Some(match (admission.state, &admission.proposal_id) {
@@ -152,7 +166,9 @@ pub async fn wait(api: &Api, joined: &JoinedGroup, limit: Option<Duration>) -> R
     let (members, owners) = (api.group_members(group).await?, api.owners(group).await?);
     let own = members.members.iter().find(|member| member.own);
     let (name, role) = (own.and_then(|own| own.name.as_ref()), own.and_then(|own| own.role));
-    let human = format!(
+    let status = api.status(group).await?;
+    let first = status.blocks().map_or(1, |blocks| blocks.first);
+    let mut human = format!(
         "joined group {group} ({}) as the {} {}\n{}\n{}",
         inline(&joined.group_name),
         or_blank(role.map(MemberRole::name)),
@@ -160,10 +176,15 @@ pub async fn wait(api: &Api, joined: &JoinedGroup, limit: Option<Duration>) -> R
         consortium::members(&members),
         consortium::threshold(&owners),
     );
+    if first > 1 {
+        human +=
+            &format!("\nthis node has begun with a state, and lacks the blocks before {first}");
+    }
     let status = api.status(group).await?;
     let warnings = clock_warnings(&status);
     warnings.iter().for_each(|warning| print_note(&format!("warning: {warning}")));
     let admitted = Admitted {
+        first,
         answer: joined,
         name,
         role,

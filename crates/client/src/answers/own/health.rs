@@ -20,6 +20,30 @@ pub enum Level {
     Unready,
 }
 
+/// On which node a command has to run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum RunBy {
+    /// The node that has made the finding.
+    ThisNode,
+    /// The node of any owner. The other owners may have to approve its proposal.
+    // A place of a later release must not count as this node.
+    #[serde(other)]
+    AnOwner,
+}
+
+/// A call of `quorate` with these arguments, quoted for a POSIX shell.
+#[must_use]
+pub fn command_line(words: &[&str]) -> String {
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_./:=".contains(letter);
+    let quoted = words.iter().map(|word| match *word {
+        word if !word.is_empty() && word.chars().all(is_plain) => format!(" {word}"),
+        word if !word.contains(['"', '$', '`', '\\', '!']) => format!(" \"{word}\""),
+        word => format!(" '{}'", word.replace('\'', r"'\''")),
+    });
+    quoted.fold("quorate".to_owned(), |line, word| line + &word)
+}
+
 /// One thing that is wrong.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Finding {
@@ -29,7 +53,14 @@ pub struct Finding {
     pub message: String,
     /// What to do, if the message does not say it.
     pub remedy: Option<String>,
-    /// The voter that it is about.
+    /// The words after `quorate` of a command that ends the finding. Absent if no command helps now, or if a person
+    /// has to decide.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command: Option<Vec<String>>,
+    /// Where that command has to run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run_by: Option<RunBy>,
+    /// The key of the voter that it is about.
     pub member: Option<String>,
     /// A few words that follow "the group". They name no member, path or address.
     #[serde(skip)]
@@ -41,6 +72,18 @@ impl Finding {
     #[must_use]
     pub fn remedy(self, remedy: impl Into<String>) -> Self {
         Self { remedy: Some(remedy.into()), ..self }
+    }
+
+    /// The same finding with a command, and a remedy that says what the command is for.
+    #[must_use]
+    pub fn command(self, purpose: &str, run_by: RunBy, words: &[&str]) -> Self {
+        let place = match run_by {
+            RunBy::ThisNode => "",
+            RunBy::AnOwner => ", on an owner's node",
+        };
+        let command = Some(words.iter().map(ToString::to_string).collect());
+        let remedy = format!("{purpose}{place}: `{}`", command_line(words));
+        Self { command, run_by: Some(run_by), ..self.remedy(remedy) }
     }
 }
 
@@ -56,6 +99,9 @@ pub struct Voters {
     pub needed: usize,
     /// How many more may fail. Negative if the group lacks some.
     pub spare: i64,
+    /// Whether this node is among the available ones. Release 0.4.0 does not tell.
+    #[serde(default)]
+    pub own: Option<bool>,
 }
 
 /// The judgement of a group or parallel chain.

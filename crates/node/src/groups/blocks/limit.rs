@@ -39,6 +39,9 @@ pub(super) struct Extent {
 
 /// Says which blocks have a copy elsewhere, so that a group may remove them.
 pub trait Retention: Send + Sync {
+    /// Whether there is such a place, which then has to get every block.
+    fn keeps_copies(&self) -> bool;
+
     /// The last block that may be removed from a ledger that begins with `first`, or why that is not known.
     fn last_removable(
         &self,

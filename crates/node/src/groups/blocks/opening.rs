@@ -22,6 +22,7 @@ use quorate_storage::error::OpenError as StoreError;
 use quorate_storage::store::{GroupStore, Options};
 use tokio::sync::broadcast;
 
+use super::all_blocks::BlockUsers;
 use super::generations::GenerationStore;
 use super::keeper::ProducerKeyStore;
 use super::seen::SeenWriter;
@@ -177,6 +178,7 @@ impl Group {
             genesis_revision: opening.genesis_revision,
             from_checkpoint: opening.from_checkpoint,
             anchor_head: with_history.map_or(BlockId(0), |anchor| anchor.head),
+            anchor_hash: with_history.map(|anchor| anchor.head_hash),
             snapshot_blocks: SNAPSHOT_BLOCKS,
             seen: seen.found(),
             key_source: Some(key_source),
@@ -202,7 +204,13 @@ impl Group {
         let live = Live { status, stalled: None };
         quorate_p2p::clocks::check_block(group, live.status.last_update);
         let live = Arc::new(ArcSwap::from_pointee(live));
+        let block_users = BlockUsers {
+            dir: opening.dir.clone(),
+            has_archive: opening.archive.keeps_copies(),
+            from_checkpoint: opening.from_checkpoint,
+        };
         let mut worker = BlockWorker {
+            block_users: block_users.clone(),
             group,
             label: group.to_string(),
             driver,
@@ -248,6 +256,7 @@ impl Group {
             intake: super::bulk::Intake::default(),
             batches_posts: opening.batch_signatures,
             from_checkpoint: opening.from_checkpoint,
+            block_users,
             invitation: opening.invitation,
             key_index: Arc::default(),
             sent_proposals: Mutex::default(),

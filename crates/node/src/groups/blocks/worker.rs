@@ -12,6 +12,7 @@ use quorate_replica::blocks::TurnOutput;
 use quorate_replica::blocks::api::{Command, Input, Output, REFUSED};
 use tokio::sync::{broadcast, watch};
 
+use super::all_blocks::BlockUsers;
 use super::generations::GenerationStore;
 use super::keeper::{self, ProducerKeyStore};
 use super::port::NOT_BEHIND;
@@ -41,6 +42,7 @@ pub(super) struct BlockWorker {
     pub(super) drops: Drops,
     pub(super) lag: Arc<Lag>,
     pub(super) memory: Arc<Share>,
+    pub(super) block_users: BlockUsers,
     /// Whether the last turn has told the replica of a lag.
     pub(super) lagged: bool,
     pub(super) untold: Option<Untold>,
@@ -73,6 +75,9 @@ impl Worker for BlockWorker {
             let lag_ms = self.lag.ms(Instant::now());
             if std::mem::replace(&mut self.lagged, lag_ms > 0) || lag_ms > 0 {
                 inputs.push(Input::Lag(lag_ms));
+            }
+            if self.live.load().status.needs_state {
+                inputs.push(Input::KeepsBlocks(self.block_users.need().is_some()));
             }
             self.take_turn(inputs);
             self.limit_ledger();

@@ -129,9 +129,17 @@ pub struct Followers {
     stop: Stop,
 }
 
-/// The directory with a group's parallel chains.
+/// The name of the directory with a group's parallel chains.
+const DIR: &str = "parallel";
+
 fn dir_of(group: &Hosted) -> PathBuf {
-    group.dir().join("parallel")
+    group.dir().join(DIR)
+}
+
+/// Whether the group with this directory has the data of a chain.
+pub(super) fn follows_chains(group_dir: &Path) -> bool {
+    let mut entries = std::fs::read_dir(group_dir.join(DIR)).into_iter().flatten().flatten();
+    entries.any(|entry| entry.file_name().to_str().is_some_and(|it| it.parse::<Title>().is_ok()))
 }
 
 /// Whether this node should follow a chain.
@@ -247,9 +255,13 @@ impl Followers {
     }
 
     async fn watch(&self, group: &Hosted, key: &SymmetricKey, mut changes: Changes) {
+        let first_block = || group.blocks().map(|group| group.live().status.first);
+        let mut first = first_block();
         self.look(group, key).await;
         while let Some(changed) = changes.next(group.id()).await {
-            if changed {
+            // Blocks that the node has skipped may have made it a member of a chain.
+            let has_skipped = std::mem::replace(&mut first, first_block()) != first;
+            if changed || has_skipped {
                 self.look(group, key).await;
             }
             if let Some(watched) = self.groups.lock().get(&group.id()) {

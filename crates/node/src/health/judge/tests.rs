@@ -1,11 +1,14 @@
 //! The judgement, case by case.
 
+use quorate_client::answers::own::command_line;
+use quorate_ledger::encoding::ids::BlockId;
 use quorate_replica::api::Awaited;
+use quorate_replica::blocks::admission::{Admission, Removal};
 
 use super::judge;
 use crate::health::Absence::{self, HeldBack, NewIdentity, NoKeys, Stalled, Unheard, Unreachable};
 use crate::health::Kind::{self, Blocks, Cft, Chain};
-use crate::health::{Behind, Facts, Voter, Wait};
+use crate::health::{Behind, Election, Facts, Members, Voter, Wait};
 
 /// A group of `total` voters `v0`, `v1`, ..., the last ones absent. This node is `v0`.
 fn group(kind: Kind, total: usize, absent: &[Absence]) -> Facts {
@@ -95,7 +98,7 @@ fn remedies_name_their_commands() {
     let cases = [
         (group(Blocks, 4, &[NoKeys]), "`quorate consensus renew G`"),
         (group(Cft, 3, &[NewIdentity]), "`quorate member replace v2 NEW --group G`"),
-        (waits(Awaited::Epoch, group(Blocks, 2, &[Unreachable])), "change G --remove KEY"),
+        (waits(Awaited::Epoch, group(Blocks, 2, &[Unreachable])), "change G --remove v1"),
         (Facts { behind: pruned, ..Facts::default() }, "--from-checkpoint"),
     ];
     for (facts, command) in cases {
@@ -106,6 +109,100 @@ fn remedies_name_their_commands() {
         };
         assert!(remedy.contains(command), "{remedy}");
     }
+}
+
+/// The same group as a consortium of these partners, of whom a majority decides.
+fn consortium(facts: Facts) -> Facts {
+    let owners = Vec::from_iter(facts.voters.iter().map(|voter| voter.key.clone()));
+    let names = ["Alice", "Bob Ltd", "O'Brien (UK)", "Dave"].map(str::to_owned);
+    let members = Members {
+        is_closed: true,
+        own: "v0".to_owned(),
+        names: owners.iter().cloned().zip(names).collect(),
+        threshold: owners.len() / 2 + 1,
+        owners,
+        ..Members::default()
+    };
+    Facts { members, ..facts }
+}
+
+/// A consortium of four that has removed `v2`, and whose election waits for these members.
+fn removing(absent: &[Absence], silent: Option<&[&str]>) -> Facts {
+    let mut facts = consortium(group(Blocks, 4, absent));
+    facts.barred = vec!["v2".to_owned()];
+    facts.members.owners.remove(2);
+    facts.members.threshold = 2;
+    facts.members.election = silent.map(|silent| Election {
+        silent: silent.iter().map(ToString::to_string).collect(),
+        is_overdue: false,
+    });
+    facts
+}
+
+#[test]
+fn advice_is_a_command_only_if_that_helps_now_and_destroys_nothing() {
+    let firms = |total, absent: &[Absence]| consortium(group(Blocks, total, absent));
+    let removed = |removal, facts| Facts {
+        admission: Some(Admission::Removed(BlockId(9))),
+        removal: Some(removal),
+        ..facts
+    };
+    let waits_for_dave = || removing(&[Unreachable], Some(&["v3"]));
+    let mut joined = firms(3, &[]);
+    joined.members.election = Some(Election { silent: vec!["v3".to_owned()], is_overdue: true });
+    let pruned = || Facts {
+        behind: Some(Behind { own: 0, head: 530, pruned_to: Some(512) }),
+        can_skip: true,
+        ..firms(4, &[])
+    };
+    // The code of a finding, a part of its remedy, and its command.
+    let cases = [
+        (firms(4, &[NoKeys]), "voter_without_keys", "an owner's node", "consensus renew G"),
+        (firms(4, &[NoKeys, Unreachable]), "voter_without_keys", "all producers run", ""),
+        (firms(3, &[NoKeys]), "voter_without_keys", "renew", ""),
+        (firms(4, &[Unreachable]), "voter_unreachable", "`quorate group remove G Dave`", ""),
+        (
+            waits(Awaited::Epoch, firms(3, &[Unreachable])),
+            "stands_still",
+            "G \"O'Brien (UK)\"`",
+            "",
+        ),
+        (waits(Awaited::Epoch, firms(2, &[Unreachable])), "stands_still", "without Bob Ltd", ""),
+        (waits_for_dave(), "removed_producer", "cannot begin without Dave", ""),
+        (waits_for_dave(), "removed_producer", "`quorate group remove G Dave`", ""),
+        (removing(&[], Some(&["v3"])), "removed_producer", "wait", ""),
+        (removing(&[], None), "removed_producer", "change", "consensus change G --remove v2"),
+        (joined, "election_waits", "`quorate group remove G v3`", ""),
+        (removed(Removal::Pending, waits_for_dave()), "still_needed", "keep this node", ""),
+        (removed(Removal::Claimed, firms(3, &[])), "retired", "keep this node", ""),
+        (removed(Removal::Complete, waits_for_dave()), "retired", "not need", "group leave G"),
+        (
+            Facts { quota: Some((90, 100)), ..firms(2, &[]) },
+            "quota",
+            "delete values",
+            "group quota G 200 --member Alice",
+        ),
+        (pruned(), "takes_state", "wait", ""),
+        (Facts { keeps_blocks: Some("why"), ..pruned() }, "pruned", "because why", ""),
+    ];
+    for (facts, code, part, command) in cases {
+        let findings = judge(&facts).findings;
+        let found = findings.iter().find(|finding| finding.code == code).expect(code);
+        let remedy = found.remedy.as_deref().unwrap_or_default();
+        assert!(remedy.contains(part), "{remedy}");
+        assert_eq!(found.command.clone().unwrap_or_default().join(" "), command, "{remedy}");
+        assert_eq!(found.run_by.is_some(), remedy.ends_with(&format!("`quorate {command}`")));
+    }
+    assert_eq!(judge(&removed(Removal::Complete, waits_for_dave())).findings.len(), 1);
+}
+
+#[test]
+fn a_shell_reads_the_words_of_a_command_back() {
+    let words =
+        ["plain-1", "Bob Ltd", "O'Brien (UK) & Müller", "$HOME `id` \"a\" \\ it's!", "", "*"];
+    let script = format!("quorate() {{ printf '%s\\n' \"$@\"; }}; {}", command_line(&words));
+    let output = std::process::Command::new("sh").args(["-c", &script]).output().expect("a shell");
+    assert_eq!(Vec::from_iter(String::from_utf8_lossy(&output.stdout).lines()), words);
 }
 
 #[test]

@@ -64,6 +64,13 @@ impl<G: KeyGeneration> Change<G> {
         self.rounds.last_key_value().map_or(0, |(nonce, _)| *nonce)
     }
 
+    /// Whether the owners stand behind the newest change. It runs on if its approvals have left the pool, but the
+    /// group does not wait for it.
+    #[must_use]
+    pub fn is_wanted(&self, ctx: &ChangeContext<'_>) -> bool {
+        self.rounds.last_key_value().is_some_and(|(_, round)| ctx.allows(&round.request))
+    }
+
     /// Begins the last approved change, if this member has signed its request.
     pub(super) fn begin_approved(&mut self, turn: &mut StepContext<'_, '_>) {
         let ctx = turn.ctx;
@@ -73,7 +80,8 @@ impl<G: KeyGeneration> Change<G> {
         let last = ctx.pooled.last().cloned().or_else(|| ctx.authority().approved(ctx.time));
         let Some(request) = last.filter(|request| {
             ctx.signer(request) == ctx.member.public()
-                && request.nonce > self.newest_nonce()
+                // The approvals in the pool are counted again only after the block with the result.
+                && request.nonce > self.newest_nonce().max(ctx.last_nonce)
                 && ctx.allows(request)
                 && proof::check_request(ctx, request).is_ok()
         }) else {

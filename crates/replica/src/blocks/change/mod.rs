@@ -439,6 +439,15 @@ impl<G: KeyGeneration> Change<G> {
         self.finish(turn)
     }
 
+    /// Applies the results in blocks that this node has skipped, which only the state has.
+    pub fn on_skip(&mut self, env: &mut Env, ctx: &ChangeContext<'_>) -> ChangeStep {
+        let mut turn = StepContext { env, ctx, step: Step::new() };
+        self.settle_known(&mut turn);
+        self.drop_taken(&turn, &BTreeMap::new());
+        self.drop_hopeless(&mut turn);
+        self.finish(turn)
+    }
+
     /// CHG-14: applies a result that is final on the ledger.
     fn settle(&mut self, turn: &mut StepContext<'_, '_>, bundle: &ChangeConsensusResultBundle) {
         let Some(request) = &bundle.req else { return };

@@ -115,8 +115,12 @@ impl<C: Core> Changing<C> {
     }
 
     /// The participants whose answers a consensus change lacks: it needs one from each.
-    pub(crate) fn awaited_answers(&self, now: Time) -> Option<WaitingFor> {
-        let lacking = self.change.as_ref()?.unanswered(now)?;
+    pub(crate) fn awaited_answers(&self, local: &Local) -> Option<WaitingFor> {
+        let change = self.change.as_ref()?;
+        let lacking = change.unanswered(local.now)?;
+        if !change.is_wanted(&change_context(local, local.chain()?, &self.approvals)) {
+            return None;
+        }
         let there = lacking.participants - lacking.members.len();
         let members = lacking.members.into_iter();
         Some(WaitingFor {
@@ -227,6 +231,12 @@ impl<C: Core> Changing<C> {
     ) -> Option<ChangeStep> {
         let (change, ctx) = self.change(local)?;
         Some(change.receive(env, &ctx, frame.from, Verified::assume(frame.message)))
+    }
+
+    /// Tells the consensus change that the ledger has skipped blocks.
+    pub(crate) fn skip(&mut self, local: &Local, env: &mut Env) -> Option<ChangeStep> {
+        let (change, ctx) = self.change(local)?;
+        Some(change.on_skip(env, &ctx))
     }
 
     /// Tells the consensus change that a result is final.

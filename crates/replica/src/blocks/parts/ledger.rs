@@ -451,6 +451,11 @@ impl Ledger {
         Ok(journal.find_trx(id.0.as_bytes())?.is_some_and(|(found, _)| found < block))
     }
 
+    /// Whether this turn has recorded a block.
+    pub(crate) fn has_fresh_block(&self) -> bool {
+        !self.fresh.is_empty()
+    }
+
     /// Notes that all earlier records are durable. The driver begins a turn only then.
     pub(crate) fn begin_turn(&mut self) {
         self.fresh.clear();

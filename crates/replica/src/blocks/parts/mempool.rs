@@ -202,6 +202,9 @@ impl Mempool {
 
     /// Removes a trx that is in a block which this node has skipped, and its note.
     pub(crate) fn remove_earlier(&mut self, id: &TrxId, out: &mut Out) {
+        if let Some(record) = self.dropped.remove(id) {
+            out.record(record);
+        }
         if self.pool.is_own(id) {
             out.record(note_trx(id, Arc::from([])));
         }

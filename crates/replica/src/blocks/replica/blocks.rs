@@ -11,6 +11,7 @@ use quorate_crypto::view::ViewKey;
 use quorate_ledger::chain::block::Block;
 use quorate_ledger::chain::certificate::Certificate;
 use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::ViewNumber;
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::Replica;
@@ -161,7 +162,7 @@ impl<C: Core> Replica<C> {
         let certificate = Arc::new(certificate);
         out.output(Output::Notice(Notice::Committed { block: Arc::clone(&block), certificate }));
         if next_view.is_some() {
-            self.end_view(env, &block, out);
+            self.end_view(env, block.header.view, &block, out);
         } else {
             self.settle_results(env, &block, out);
             self.ordering.follow_head(env.now, &head, out);
@@ -184,8 +185,14 @@ impl<C: Core> Replica<C> {
         self.local.author.set_key_ring(keys.clone());
     }
 
-    /// Ends the view after its last block: its producers stop, and those of the next view begin.
-    fn end_view(&mut self, env: &mut Env, block: &Block, out: &mut Out) {
+    /// Ends the view `ended`, because `block` has put a later one in force: its producers stop, and the new ones begin.
+    pub(super) fn end_view(
+        &mut self,
+        env: &mut Env,
+        ended: ViewNumber,
+        block: &Block,
+        out: &mut Out,
+    ) {
         let view = Arc::clone(self.local.view().expect("the block has made a view"));
         self.changing.end_view();
         let was_producing = self.ordering.is_producer();
@@ -194,7 +201,7 @@ impl<C: Core> Replica<C> {
         if self.unreached.is_none() {
             out.record(Record::Forget { topic: Topic::Vote, prefix: Vec::new() });
         }
-        out.record(Record::Secret { name: view_secret(block.header.view), bytes: None });
+        out.record(Record::Secret { name: view_secret(ended), bytes: None });
         let text = format!("view {} begins with epoch {}", view.number, view.start_epoch);
         out.trace(Trace::said("VIEW", text));
         self.local.ledger.announce_views(out);

@@ -285,6 +285,11 @@ impl<C: Core> Replica<C> {
 
     /// DRP-3: drops the own trxs that the rules refuse, unless this node lacks blocks.
     pub(super) fn drop_refused(&mut self, out: &mut Out) {
+        // BST-11: a block that this node has skipped may have the trx.
+        let fetches_ids = self.local.view().is_some_and(|view| view.format.expires_ids());
+        if fetches_ids && self.local.ledger.missing_ids().is_some() {
+            return;
+        }
         let is_behind = |since: Time| {
             if self.ordering.is_producer() {
                 self.ordering.is_behind(self.local.head_id())

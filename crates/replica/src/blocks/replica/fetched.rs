@@ -181,14 +181,16 @@ impl<C: Core> Replica<C> {
     /// BST-1 to BST-5: continues the download of a state, and follows the ledger from there once it is
     /// whole.
     pub(super) fn fetch_state(&mut self, env: &mut Env, out: &mut Out) {
+        // The journal cannot append a block and skip in one step.
+        if self.local.ledger.has_fresh_block() {
+            return;
+        }
         let Some(chain) = self.local.chain() else { return };
         if let Some(downloaded) =
             self.fetching.sync.fetch_state(env.now, &self.local.config, chain, out)
             && self.fetching.seen.fits_views(&self.local, &downloaded)
         {
-            self.local.ledger.take_over(downloaded, out);
-            self.joining.compare_seed(&self.local);
-            self.ready(env, out);
+            self.skip_to(env, downloaded, out);
         }
     }
 

@@ -69,6 +69,7 @@ impl<C: Core> Replica<C> {
                 Input::Lag(ms) => self.ordering.note_lag(ms),
                 Input::SetBack(ms) => self.local.set_back_ms = ms,
                 Input::Marks(report) => self.take_marks(&report),
+                Input::KeepsBlocks(keeps) => self.fetching.sync.keep_blocks(keeps),
             }
         }
         self.drive(env, journal, &mut out);
@@ -194,7 +195,7 @@ impl<C: Core> Replica<C> {
             }
             Inbound::States(states) => {
                 if let Some(chain) = local.chain() {
-                    sync.states(env.now, chain, peer, &states, out);
+                    sync.states(env.now, (&local.config, chain), peer, &states, out);
                 }
             }
             Inbound::Segment { block, index, bytes } => {
@@ -204,6 +205,9 @@ impl<C: Core> Replica<C> {
             }
             Inbound::Ids(page) => self.take_ids(*page.into_inner(), out),
             Inbound::Tiles(tiles) => {
+                if let Some(bootstrap) = sync.bootstrap() {
+                    bootstrap.tiles(env.now, &tiles, out);
+                }
                 self.fetching.history.take_tiles(local, journal, peer, &tiles, out)
             }
             Inbound::Keys(wraps) => self.take_wraps(env, &wraps, out),

@@ -160,6 +160,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             genesis_revision: self.plan.revision,
             from_checkpoint: self.plan.late && place.node >= self.plan.founders(),
             anchor_head: BlockId(0),
+            anchor_hash: None,
             snapshot_blocks: if self.plan.late { LATE_SNAPSHOT_BLOCKS } else { SNAPSHOT_BLOCKS },
             seen: None,
             key_source: None,

@@ -140,6 +140,7 @@ pub(super) fn config(
         genesis_revision: Revision::NEWEST,
         from_checkpoint: false,
         anchor_head: BlockId(0),
+        anchor_hash: None,
         snapshot_blocks: SNAPSHOT_BLOCKS,
         seen: None,
         key_source: None,

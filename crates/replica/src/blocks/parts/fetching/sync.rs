@@ -5,11 +5,14 @@
 
 mod bootstrap;
 mod offers;
+mod pruned;
+mod trusted;
 
 use quorate_consensus::core::Time;
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
+use quorate_ledger::chain::header::BlockHeader;
 use quorate_ledger::encoding::ids::{BlockId, GroupId};
 use quorate_ledger::proofs::checkpoint::CertifiedCheckpoint;
 
@@ -22,6 +25,7 @@ use crate::blocks::parts::{Out, earliest, send};
 use crate::blocks::wire::{self, Inbound};
 use crate::limits::{GENESIS_MS, OFFER_PATIENCE_MS};
 use bootstrap::Bootstrap;
+use pruned::Pruned;
 
 /// What this node asks its peers for.
 #[derive(Image)]
@@ -30,33 +34,32 @@ enum Phase {
     Genesis(Asker<GENESIS_MS>),
     /// A state, instead of the blocks that have led to it.
     State(Box<Bootstrap>),
-    /// Blocks. If none arrives by `state_at`, it asks for a state again (BST-5, BST-7).
+    /// Blocks. If none arrives by `state_at`, it asks for a state again (BST-5).
     Blocks { state_at: Option<Time> },
 }
 
 impl Phase {
     /// The phase of a node that has this chain.
     fn of(now: Time, config: &GroupConfig, chain: &Chain) -> Self {
-        if chain.head.id == BlockId(0) {
-            Self::seek_state(now, config, chain)
-        } else {
-            Self::Blocks { state_at: None }
-        }
-    }
-
-    /// Looks for a state after the head, if this node may skip blocks.
-    fn seek_state(now: Time, config: &GroupConfig, chain: &Chain) -> Self {
-        if may_skip_blocks(config, chain) {
-            Self::State(Box::new(Bootstrap::new(now, chain)))
+        if chain.head.id == BlockId(0) && prefers_state(config, chain) {
+            Self::State(Box::new(Bootstrap::new(now, chain, None)))
         } else {
             Self::Blocks { state_at: None }
         }
     }
 }
 
-fn may_skip_blocks(config: &GroupConfig, chain: &Chain) -> bool {
+/// Whether the operator has asked for a state, and this node can do with one of any block format.
+fn prefers_state(config: &GroupConfig, chain: &Chain) -> bool {
     let has_seat = chain.view().index_of(&config.member.public()).is_some();
     config.from_checkpoint && !config.is_owner() && !has_seat
+}
+
+/// BST-7: whether this node may take the state after the block with this header. Before format 5 one of two or three
+/// producers certifies a root alone. A node that waits for a key gets no blocks, whether or not its peers have them.
+fn may_skip_to(config: &GroupConfig, chain: &Chain, header: &BlockHeader) -> bool {
+    prefers_state(config, chain)
+        || (header.format().has_full_quorum() && chain.keys.lacks().is_none())
 }
 
 /// Fetches what the ledger of this node lacks.
@@ -65,6 +68,9 @@ pub(crate) struct Syncer {
     group: GroupId,
     phase: Phase,
     catchup: Catchup,
+    pruned: Option<Pruned>,
+    /// See [`Input::KeepsBlocks`](crate::blocks::api::Input::KeepsBlocks).
+    keeps_blocks: bool,
 }
 
 impl Syncer {
@@ -72,7 +78,30 @@ impl Syncer {
     pub(crate) fn new(now: Time, config: &GroupConfig, chain: Option<&Chain>) -> Self {
         let phase =
             chain.map_or(Phase::Genesis(Asker::due_at(now)), |chain| Phase::of(now, config, chain));
-        Self { group: config.descriptor.id, phase, catchup: Catchup::new(now) }
+        let (group, catchup) = (config.descriptor.id, Catchup::new(now));
+        Self { group, phase, catchup, pruned: None, keeps_blocks: false }
+    }
+
+    /// Notes whether this node must not give its blocks up for a state.
+    pub(crate) const fn keep_blocks(&mut self, keeps: bool) {
+        self.keeps_blocks = keeps;
+    }
+
+    /// Whether this node looks for a state, or peers offer one in place of its next block.
+    pub(crate) const fn needs_state(&self) -> bool {
+        self.pruned.is_some() || matches!(self.phase, Phase::State(_))
+    }
+
+    /// BST-5, BST-7: when this node begins to look for a state, unless a block arrives before.
+    fn state_at(&self) -> Option<Time> {
+        let Phase::Blocks { state_at } = self.phase else { return None };
+        let pruned = self.pruned.as_ref().filter(|_| !self.keeps_blocks);
+        earliest([state_at, pruned.map(|pruned| pruned.state_at(&self.catchup))])
+    }
+
+    /// Ends the search for a state.
+    fn go_on_with_blocks(&mut self, state_at: Option<Time>) {
+        (self.phase, self.pruned) = (Phase::Blocks { state_at }, None);
     }
 
     /// Whether a peer claims a later head.
@@ -109,20 +138,26 @@ impl Syncer {
         inbound: &Inbound<M>,
     ) -> bool {
         match (inbound, &self.phase) {
-            (Inbound::States(_), _) => may_skip_blocks(config, chain),
-            (Inbound::Links(..) | Inbound::Offer(_) | Inbound::Segment { .. }, Phase::State(_)) => {
-                true
+            (Inbound::States(states), _) => {
+                states.last().is_some_and(|state| may_skip_to(config, chain, &state.header))
             }
+            (
+                Inbound::Links(..)
+                | Inbound::Offer(_)
+                | Inbound::Segment { .. }
+                | Inbound::Tiles(_),
+                Phase::State(_),
+            ) => true,
             (Inbound::Blocks(blocks), Phase::State(bootstrap)) => bootstrap.awaits(blocks),
             _ => false,
         }
     }
 
-    /// Whether this node takes the blocks after its head. Only one without blocks waits for a state instead.
+    /// Whether this node takes the blocks after its head. Only one that begins with a state waits for that instead.
     pub(crate) fn follows_blocks(&self) -> bool {
         match &self.phase {
             Phase::Genesis(_) => false,
-            Phase::State(bootstrap) => bootstrap.skips_ahead(),
+            Phase::State(bootstrap) => bootstrap.follows_blocks(),
             Phase::Blocks { .. } => true,
         }
     }
@@ -131,19 +166,24 @@ impl Syncer {
     pub(crate) fn states(
         &mut self,
         now: Time,
-        chain: &Chain,
+        (config, chain): (&GroupConfig, &Chain),
         peer: &PeerRef,
         states: &[CertifiedCheckpoint],
         out: &mut Out,
     ) {
-        let Some(latest) = states.last().filter(|state| state.header.id > chain.head.id) else {
-            return;
+        let is_of_use = |state: &&CertifiedCheckpoint| {
+            state.header.id > chain.head.id && may_skip_to(config, chain, &state.header)
         };
+        let Some(latest) = states.last().filter(is_of_use) else { return };
         match &mut self.phase {
             Phase::Genesis(_) => {}
             Phase::State(bootstrap) => bootstrap.offered_by_peer(peer, latest, out),
-            Phase::Blocks { state_at } => {
-                *state_at = state_at.or(Some(now.after(OFFER_PATIENCE_MS)))
+            Phase::Blocks { .. } => {
+                let pruned = self.pruned.get_or_insert_with(|| Pruned::new(now, config, chain));
+                // The next peer is asked at once. A repeated answer waits for the timeout, or the two would never rest.
+                if pruned.add(peer) {
+                    self.catchup.answered(peer, 0, false, chain.head.id);
+                }
             }
         }
     }
@@ -180,7 +220,7 @@ impl Syncer {
     /// Notes a new head, which settles the claims up to it and ends the search for a state.
     pub(crate) fn progress(&mut self, now: Time, head: BlockId) {
         self.catchup.progress(now, head);
-        self.phase = Phase::Blocks { state_at: None };
+        self.go_on_with_blocks(None);
     }
 
     /// Asks for the genesis documents again and again until they have arrived.
@@ -201,16 +241,18 @@ impl Syncer {
         chain: &Chain,
         out: &mut Out,
     ) -> Option<Downloaded> {
-        if matches!(self.phase, Phase::Blocks { state_at: Some(at) } if at <= now) {
-            self.phase = Phase::seek_state(now, config, chain);
+        if self.state_at().is_some_and(|at| at <= now) {
+            let pruned = self.pruned.as_ref().filter(|_| !prefers_state(config, chain));
+            let peers = pruned.map(|pruned| pruned.peers().cloned().collect());
+            self.phase = Phase::State(Box::new(Bootstrap::new(now, chain, peers)));
         }
         let Phase::State(bootstrap) = &mut self.phase else { return None };
         let is_late = bootstrap.is_late(now);
         if is_late || bootstrap.is_in_vain(&config.member.public()) {
             let text = "no peer offers a usable state: goes on with blocks";
             out.trace(Trace::said("BST-5", text.to_owned()));
-            let again = is_late && !bootstrap.skips_ahead();
-            self.phase = Phase::Blocks { state_at: again.then(|| now.after(OFFER_PATIENCE_MS)) };
+            let again = is_late && !bootstrap.follows_blocks();
+            self.go_on_with_blocks(again.then(|| now.after(OFFER_PATIENCE_MS)));
             return None;
         }
         bootstrap.ask(now, self.group, out);
@@ -218,7 +260,7 @@ impl Syncer {
         if finished.is_err() && bootstrap.reject_peers(out) {
             return None;
         }
-        self.phase = Phase::Blocks { state_at: None };
+        self.go_on_with_blocks(None);
         if finished.is_err() {
             tracing::error!(group = %self.group, "the producers agree on a state that is wrong");
         }
@@ -252,7 +294,7 @@ impl Syncer {
             Phase::State(bootstrap) => {
                 earliest([bootstrap.wake(), self.follows_blocks().then_some(blocks)])
             }
-            Phase::Blocks { state_at } => earliest([Some(blocks), *state_at]),
+            Phase::Blocks { .. } => earliest([Some(blocks), self.state_at()]),
         }
     }
 

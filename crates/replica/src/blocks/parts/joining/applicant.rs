@@ -16,7 +16,7 @@ use quorate_ledger::governance::{self, Role};
 
 use super::Joining;
 use crate::api::{Address, PeerRef};
-use crate::blocks::admission::Admission;
+use crate::blocks::admission::{Admission, Removal};
 use crate::blocks::parts::local::Local;
 use crate::blocks::parts::{Out, nanoseconds, send};
 use crate::blocks::wire::{self, Knock};
@@ -143,7 +143,10 @@ impl Joining {
         let is_credible = match admission {
             // A node that has found its key in the charter knows better.
             Admission::WrongKey => !has_key && audience == Audience::Anybody,
-            Admission::Removed(block) => is_member && Some(*block) > head,
+            // A removed producer is turned away only after its view, whose last block it may never get.
+            Admission::Removed(block) => {
+                is_member && (Some(*block) > head || local.removal_of(&local.me()) == Some(*block))
+            }
             // Otherwise the peer is behind.
             Admission::NotInvited => is_member && !is_listed(local),
             _ => false,
@@ -174,6 +177,24 @@ impl Joining {
         let joining = || self.applicant.joining.as_ref().map(|it| it.admission(local.now));
         let refused = || self.refusal(local).map(|refusal| refusal.why.clone());
         removed.map(Admission::Removed).or_else(joining).or_else(refused)
+    }
+
+    /// How far the removal of this node's member is. `is_producer` tells that the node orders in its view.
+    pub(crate) fn removal(&self, local: &Local, is_producer: bool) -> Option<Removal> {
+        let Admission::Removed(_) = self.admission(local)? else { return None };
+        let all = local.view().map_or(1, |view| view.producers.len());
+        let mut needed = Committee::new(all).one_correct();
+        if is_producer && all > 2 {
+            // Otherwise one of three could talk another one into leaving, which stops the group.
+            needed = needed.max(2);
+        }
+        let refusal = self.refusal(local).filter(|it| matches!(it.why, Admission::Removed(_)));
+        Some(match local.removal_of(&local.me()) {
+            _ if refusal.is_some_and(|it| it.producers.len() >= needed) => Removal::Complete,
+            Some(_) if is_producer => Removal::Pending,
+            Some(_) => Removal::Complete,
+            None => Removal::Claimed,
+        })
     }
 
     /// Whether this node can speak for the members. One that joins itself, or is removed, knows less than they do.

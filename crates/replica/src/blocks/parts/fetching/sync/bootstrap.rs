@@ -8,9 +8,11 @@
 //! | BST-4 | The node fetches the last block in the state with its certificate, and stores block, state and links in one step. From there on it follows the ledger like any other member. |
 //! | BST-5 | If the producers have stored no state, the node begins with the first block. If they do not answer, it also tries that for a while, and then asks for a state again. |
 //! | BST-6 | From block format 4 on the node compares the state with the root in the block's certified header. So while no state counts by BST-2, it tries those that single peers offer ([`super::offers`]). |
-//! | BST-7 | A peer that has removed the blocks which the node asks for offers its states instead. If no block arrives for a while, a node that has joined with a state and has no seat takes a later one. So a peer cannot strand it with an old state. |
+//! | BST-7 | A peer that has removed the blocks which the node asks for offers its states instead. If no block arrives for a while ([`super::pruned`]), the node takes a later state by BST-6, unless its host keeps the blocks. Before block format 5 only a node does that which has joined with a state and has no seat. |
 //! | BST-8 | The founder can sign a second history with its key of view 0. So the state's block must be of the view that has its height, and the views must continue those that the node has. |
 //! | BST-9 | A takeover has the owners of its base, and the block after that may have replaced them. If this block is the node's head, the node compares its owners. If it is the head of the seed's anchor, the node takes no link or state on the word of that takeover; it goes on with blocks (BST-5), which it executes. |
+//! | BST-10 | From block format 5 on the history in the state's block must have the node's head, and that of its anchor ([`super::trusted`]). So even a whole committee cannot give the node another past. |
+//! | BST-11 | A producer keeps its seat and its votes, and only moves on to a later epoch or view. Own trxs keep waiting until the earlier ids show which of them were ordered. |
 //!
 //! Before the node can order, it needs the ids of the earlier trxs (`earlier_ids.rs`).
 
@@ -36,14 +38,16 @@ use quorate_ledger::state::checkpoint::Checkpoint;
 use quorate_ledger::state::file::StateFiles;
 use quorate_ledger::state::{StateDecoder, StateTree};
 
+use super::may_skip_to;
 use super::offers::PeerOffers;
+use super::trusted::{OtherPast, Trusted};
 use crate::api::{Address, PeerRef};
 use crate::blocks::api::{GroupConfig, Notice, Output};
 use crate::blocks::asker::Asker;
 use crate::blocks::download::{Download, Received};
 use crate::blocks::parts::ledger::{Chain, Downloaded};
 use crate::blocks::parts::{Out, earliest, send};
-use crate::blocks::wire::{self, InboundBlock, Offer};
+use crate::blocks::wire::{self, InboundBlock, Offer, Tiles};
 use crate::executor;
 use crate::limits::{OFFER_MS, OFFER_PATIENCE_MS};
 
@@ -57,6 +61,8 @@ struct TargetState {
     /// The peers that have offered it (BST-6). Empty if enough producers have named it.
     untrusted: Vec<PeerRef>,
     block: Option<(Arc<Block>, Certificate)>,
+    /// BST-10: what the history in that block has yet to show.
+    unproved: Option<Trusted>,
     /// If nothing arrives until then, the producers may have replaced the state by a later one.
     until: Time,
 }
@@ -69,8 +75,14 @@ impl TargetState {
             checkpoint,
             untrusted: if is_trusted { Vec::new() } else { sources },
             block: None,
+            unproved: None,
             until: now.after(OFFER_PATIENCE_MS),
         }
+    }
+
+    /// Whether its block has arrived, and continues what this node trusts.
+    fn is_proved(&self) -> bool {
+        self.unproved.as_ref().is_some_and(Trusted::are_found)
     }
 
     fn is_lost(&self, now: Time) -> bool {
@@ -104,6 +116,9 @@ pub(crate) struct Bootstrap {
     /// What producers of the last view have said, and through which peers.
     offers: BTreeMap<NodeIndex, (PeerRef, Vec<Checkpoint>)>,
     peer_offers: PeerOffers,
+    /// BST-7: the peers that have removed the next block, if the node takes a state only for that reason. It then
+    /// ignores the word of producers (BST-2), because one of two or three could keep it out for ever.
+    pruned_by: Option<Vec<PeerRef>>,
     /// The head of this node. Only later states are of use.
     head: BlockId,
     /// The view in force at that head.
@@ -118,8 +133,9 @@ pub(crate) struct Bootstrap {
 }
 
 impl Bootstrap {
-    pub(super) fn new(now: Time, chain: &Chain) -> Self {
+    pub(super) fn new(now: Time, chain: &Chain, pruned_by: Option<Vec<PeerRef>>) -> Self {
         Self {
+            pruned_by,
             views: vec![Arc::clone(&chain.views[0])],
             peer_offers: PeerOffers::default(),
             head: chain.head.id,
@@ -134,8 +150,13 @@ impl Bootstrap {
     }
 
     /// BST-7: whether this node has blocks already.
-    pub(super) fn skips_ahead(&self) -> bool {
+    fn skips_ahead(&self) -> bool {
         self.head > BlockId(0)
+    }
+
+    /// BST-7: whether this node would rather have the next block.
+    pub(super) fn follows_blocks(&self) -> bool {
+        self.skips_ahead() || self.pruned_by.is_some()
     }
 
     /// An estimate of the bytes of memory that the download takes.
@@ -168,7 +189,9 @@ impl Bootstrap {
     /// BST-5: whether a correct producer says that it has stored no state, or `me` is the only producer, which
     /// no other could tell the earlier ids.
     pub(super) fn is_in_vain(&self, me: &MemberPublicKey) -> bool {
-        if matches!(&self.view().producers[..], [only] if only.member == *me) {
+        // The founder is the only producer of view 0, whose link may not have arrived yet.
+        let is_last = self.views.len() > 1 || self.target.is_some();
+        if is_last && matches!(&self.view().producers[..], [only] if only.member == *me) {
             return true;
         }
         let committee = Committee::new(self.view().producers.len());
@@ -223,11 +246,16 @@ impl Bootstrap {
                 packets.push((Address::Somebody, wire::encode_fetch_links(&group, view.number)));
                 let producers =
                     view.producers.iter().map(|producer| Address::Member(producer.member));
-                let asked = producers.chain([Address::Somebody]);
+                let peers = self.pruned_by.iter().flatten().cloned().map(Address::Peer);
+                let asked = producers.chain([Address::Somebody]).chain(peers);
                 packets.extend(asked.map(|to| (to, wire::encode_fetch_offer(&group))));
             }
-            if let Some(target) = self.target.as_ref().filter(|target| target.block.is_none()) {
-                let packet = wire::encode_fetch_blocks(&group, target.checkpoint.block, 1);
+            if let Some(target) = self.target.as_ref().filter(|target| !target.is_proved()) {
+                let block = target.checkpoint.block;
+                let packet = match &target.unproved {
+                    Some(trusted) => wire::encode_fetch_tiles(&group, &trusted.tiles(block)),
+                    None => wire::encode_fetch_blocks(&group, block, 1),
+                };
                 let sources = target.download.sources();
                 packets.extend(sources.map(|peer| (Address::Peer(peer.clone()), packet.clone())));
             }
@@ -288,7 +316,11 @@ impl Bootstrap {
             self.offers.clear();
             self.asker.wake_at(now);
         }
-        if self.views.len() > known && self.view().number > self.in_force {
+        // BST-2 needs the keys of that view for the offers of its producers.
+        if self.views.len() > known
+            && self.view().number > self.in_force
+            && self.pruned_by.is_none()
+        {
             let recent = self.views[self.views.len().saturating_sub(2)..].to_vec();
             out.output(Output::Notice(Notice::Views(recent)));
         }
@@ -297,7 +329,8 @@ impl Bootstrap {
     /// BST-2: notes what a producer has stored.
     pub(crate) fn offered(&mut self, peer: &PeerRef, mut offer: Offer) {
         let may_take = !self.skips_ahead() || self.view().format.has_state_root();
-        if offer.view == self.view().number && !self.has_agreed_target() {
+        if offer.view == self.view().number && !self.has_agreed_target() && self.pruned_by.is_none()
+        {
             offer.checkpoints.retain(|checkpoint| may_take && checkpoint.block > self.head);
             self.offers.insert(offer.sender, (peer.clone(), offer.checkpoints));
         }
@@ -385,7 +418,7 @@ impl Bootstrap {
         (config, chain): (&GroupConfig, &Chain),
         blocks: &[InboundBlock],
     ) {
-        let Some(target) = &mut self.target else { return };
+        let Some(target) = self.target.as_mut().filter(|it| it.block.is_none()) else { return };
         for inbound in blocks {
             let (block, certificate) = inbound.bytes();
             let (Ok(block), Ok(certificate)) =
@@ -399,15 +432,42 @@ impl Bootstrap {
                 .is_some_and(|view| certificate.certifies_for_node(&block.header, view).is_ok())
                 && !may_be_of_former_owners(&certificate, config, chain);
             let has_rival = self.views.iter().any(|it| it.parent.0 == id && it.parent.1 != hash);
-            if is_certified && !has_rival && block.header.id == id && block.hash() == hash {
+            let mut trusted = Trusted::of(config, chain);
+            // The journal may have another block after the head, for which this node has voted.
+            let may_skip = id > chain.head.id.next()
+                && may_skip_to(config, chain, &block.header)
+                && trusted.may_lead_to(&block.header);
+            if is_certified
+                && !has_rival
+                && may_skip
+                && block.header.id == id
+                && block.hash() == hash
+            {
                 target.block = Some((Arc::new(block), certificate));
+                target.unproved = Some(trusted);
             }
+        }
+    }
+
+    /// BST-10: takes tiles of the history in the state's block.
+    pub(crate) fn tiles(&mut self, now: Time, tiles: &Tiles, out: &mut Out) {
+        let Some(TargetState { block: Some((block, _)), unproved: Some(trusted), until, .. }) =
+            &mut self.target
+        else {
+            return;
+        };
+        if let Err(OtherPast(id)) = trusted.find(&block.header, tiles) {
+            let text = format!("peers offer a state whose history has another block {id}");
+            tracing::error!(group = %block.header.group, "{text}");
+            out.trace(Trace::said("BST-10", text));
+            *until = now;
         }
     }
 
     /// BST-4: the state with its block and views, once all have arrived.
     pub(super) fn finished(&mut self, chain: &Chain) -> Option<Result<Downloaded, Unreadable>> {
-        let target = self.target.as_mut().filter(|target| target.download.is_complete())?;
+        let target =
+            self.target.as_mut().filter(|it| it.download.is_complete() && it.is_proved())?;
         let (block, certificate) = target.block.as_ref()?;
         let (state, bytes) =
             (std::mem::take(&mut target.decoder).finish(), target.checkpoint.segments.size());

@@ -1,0 +1,47 @@
+//! Decides when a node gives up on its next block, and looks for a state instead (BST-7).
+//!
+//! A state costs the node the blocks that it has. So one peer's word is not enough while others may have that block.
+
+use std::collections::BTreeSet;
+
+use quorate_consensus::core::Time;
+use quorate_consensus::image::Image;
+
+use crate::api::PeerRef;
+use crate::blocks::api::GroupConfig;
+use crate::blocks::catchup::Catchup;
+use crate::blocks::parts::ledger::Chain;
+use crate::limits::{MAX_OFFERING_PEERS, OFFER_PATIENCE_MS, PRUNED_MS};
+
+/// The peers that have offered a state in place of the block after the head.
+#[derive(Image)]
+pub(super) struct Pruned {
+    since: Time,
+    peers: BTreeSet<PeerRef>,
+    /// How many other producers this node knows. Some of them may not have connected yet.
+    expected: usize,
+}
+
+impl Pruned {
+    pub(super) fn new(now: Time, config: &GroupConfig, chain: &Chain) -> Self {
+        let me = config.member.public();
+        let expected = chain.view().producers.iter().filter(|it| it.member != me).count();
+        Self { since: now, peers: BTreeSet::new(), expected }
+    }
+
+    /// Returns whether the peer is new.
+    pub(super) fn add(&mut self, peer: &PeerRef) -> bool {
+        self.peers.len() < MAX_OFFERING_PEERS && self.peers.insert(peer.clone())
+    }
+
+    pub(super) fn peers(&self) -> impl Iterator<Item = &PeerRef> {
+        self.peers.iter()
+    }
+
+    /// When to look for a state. A peer that claims later blocks and sends none cannot put that off for ever.
+    pub(super) fn state_at(&self, catchup: &Catchup) -> Time {
+        let have_all_answered = self.peers.len() >= self.expected
+            && catchup.claimants().all(|peer| self.peers.contains(peer));
+        self.since.after(if have_all_answered { PRUNED_MS } else { OFFER_PATIENCE_MS })
+    }
+}
