@@ -114,7 +114,7 @@ class Document(unittest.TestCase):
         self.names |= self.call(f"{GROUP}/invitations", {"name": "Bob Ltd", "role": "partner"})
         self.call(GROUP + "/proposals/{proposal_id}", until="ended")
         self.call(f"{GROUP}/writers", {"action": "set", "map": "m", "writers": ["Alice GmbH"], "draft": True})
-        for path in ("owners", "members", "names", "proposals", "status", "committee", "writers"):
+        for path in ("owners", "members", "applications", "names", "proposals", "status", "committee", "writers"):
             self.call(f"{GROUP}/{path}")
         self.call("/api/v1/group/leave", {"group_id": self.names["gid"]})
 

@@ -19,3 +19,4 @@ mod restores;
 mod rules;
 mod time;
 mod writes;
+mod years;

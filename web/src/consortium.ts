@@ -26,6 +26,11 @@ export interface RosterMember extends NamedKey {
   own: boolean;
   usage: number;
   quota: number | null;
+  /** The bytes of its deleted keys; `null` if `usage` has them. */
+  deleted: number | null;
+  deleted_allowance: number | null;
+  /** How many applications it has, also those that the list lacks. */
+  applications: number;
   /** The block that has removed it. */
   removed: number | null;
   sponsor: NamedKey | null;
@@ -71,9 +76,12 @@ export const GroupOwners = createContext<Owners | undefined>(undefined);
 /** The longest time for which an answer stands while no block comes, in milliseconds. Proposals expire without one. */
 const REFRESH = 10_000;
 
+/** A page asks again after each block, so it gets only the first applications of each member. */
+const SOME_APPLICATIONS = "?applications=100";
+
 /** What a path of the group answers; `null` if the group has no such thing. */
-function useGoverned<T>(status: Status, what: string): Polled<T | null> {
-  const from = path`api/v1/group/${status.group_id}/${what}`;
+function useGoverned<T>(status: Status, what: string, query = ""): Polled<T | null> {
+  const from = path`api/v1/group/${status.group_id}/${what}` + query;
   const version = `${status.head} ${status.pool} ${status.membership?.proposals_open} ${Math.floor(Date.now() / REFRESH)}`;
   return useLive(status.membership && from, version, (signal) =>
     get<T>(from, signal).catch((error: unknown) => {
@@ -86,7 +94,8 @@ function useGoverned<T>(status: Status, what: string): Polled<T | null> {
 export const useProposals = (status: Status): Polled<{ proposals: Proposal[] } | null> =>
   useGoverned(status, "proposals");
 
-export const useRoster = (status: Status): Polled<Roster | null> => useGoverned(status, "members");
+export const useRoster = (status: Status): Polled<Roster | null> =>
+  useGoverned(status, "members", SOME_APPLICATIONS);
 
 export function useOwners(status: Status): Owners | undefined {
   const { data } = useGoverned<Owners>(status, "owners");
@@ -94,4 +103,4 @@ export function useOwners(status: Status): Owners | undefined {
 }
 
 export const useNames = (status: Status): Record<string, string> | undefined =>
-  useGoverned<{ names: Record<string, string> }>(status, "names").data?.names;
+  useGoverned<{ names: Record<string, string> }>(status, "names", SOME_APPLICATIONS).data?.names;

@@ -60,6 +60,11 @@ class Consortium(Case):
         made = command("token", "create", "--name", role, "--role", role, "--for-group", self.group.id, *more)
         return self.client(f"{LIAR}/remote", token=made["token"])
 
+    def test_names_are_proved_as_they_are_spelled(self):
+        group, signer = self.client().create_consortium("real", "Mærsk A/S"), quorate.Signer.generate()
+        self.assertEqual(group.governance.register(signer, "Büro (Nord) 10"), "Mærsk A/S/Büro (Nord) 10")
+        self.assertEqual([one.name for one in group.governance.members()], ["Mærsk A/S", "Mærsk A/S/Büro (Nord) 10"])
+
     def test_an_anchor_and_a_token_read_and_write_under_every_key(self):
         anchor, signer, bob = self.group.seen, quorate.Signer.generate(), self.join("writer")
         shop = self.client().group(anchor, signer=signer)

@@ -156,7 +156,8 @@ export class Governance {
   async register(signer: Signer, name: string): Promise<string> {
     const call = new Call(this.#ledger.http);
     const { members, id } = await this.#withMembers(call);
-    const own = (await this.#ledger.read(call, "members")).list("members").find((one) => one.has("own"));
+    const listed = await this.#ledger.read(call, "members", { applications: "0" });
+    const own = listed.list("members").find((one) => one.has("own"));
     if (!own)
       throw new InvalidInput("the node's member has no name in this group", "use the node of a partner or writer");
     const consent = hashIn("application", fromUuid(id, "the group"), addressBytes(own.text("key")), utf8ToBytes(name));

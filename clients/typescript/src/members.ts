@@ -11,6 +11,7 @@ import { factIn } from "./records.js";
 import type { Member, Owners, Role } from "./types.js";
 
 const MEMBERS = "quorate.members";
+const SPELLINGS = "quorate.spellings";
 const ROLES: readonly Role[] = ["partner", "writer", "reader", "application"];
 /** Senders without a name that the client remembers. An open group has any number. */
 const MAX_NAMELESS = 4096;
@@ -46,9 +47,16 @@ export async function countOf(prover: Prover, call: Call, map: string): Promise<
   return { count: value ? Number(verifying(() => Reader.plain(value, "a count").u64())) : 0, block };
 }
 
+/** The key in the map of spellings for the name in a member's row. */
+function skeleton(plain: string): string {
+  const letters = plain.toLowerCase().replace(/[^a-z0-9]/g, "");
+  return letters.replace(/[i1]/g, "l").replaceAll("0", "o").replaceAll("rn", "m").replaceAll("vv", "w");
+}
+
 export class Members {
   /** By sender. A member keeps its name, also after its removal. */
   readonly #names = new Map<string, string>();
+  readonly #spellings = new Map<string, string>();
   /** What holds up to the block `upTo`: whether the group has members at all, and which senders are none. */
   #known = { upTo: -1, hasMembers: false, nameless: new Set<string>() };
 
@@ -58,10 +66,37 @@ export class Members {
     return countOf(this.prover, call, MEMBERS);
   }
 
-  async get(call: Call, address: Uint8Array, isSponsor = false): Promise<Admitted | undefined> {
+  async get(call: Call, address: Uint8Array): Promise<Admitted | undefined> {
+    const row = await this.#row(call, address);
+    if (!row) return undefined;
+    const { sponsorAt, ...member } = row;
+    if (member.role !== "application")
+      return { ...member, name: await this.#spelled(call, member.name), sponsor: null };
+    const sponsor = await this.#row(call, sponsorAt);
+    ensure(sponsor, `the application 0x${toHex(address)} has no sponsor`);
+    const name = `${await this.#spelled(call, sponsor.name)}/${await this.#spelled(call, member.name, sponsor.name)}`;
+    return { ...member, name, sponsor: sponsor.key };
+  }
+
+  /** How a member spells the name in its row. `sponsor` is the name in the row of an application's sponsor. */
+  async #spelled(call: Call, plain: string, sponsor?: string): Promise<string> {
+    const key = (sponsor === undefined ? [plain] : [sponsor, plain]).map(skeleton).join("/");
+    let name = this.#spellings.get(key);
+    if (name === undefined) {
+      const { value } = await systemValue(this.prover, call, SPELLINGS, utf8ToBytes(key));
+      name = value ? new TextDecoder().decode(value) : plain;
+      this.#spellings.set(key, name);
+    }
+    return name;
+  }
+
+  async #row(
+    call: Call,
+    address: Uint8Array,
+  ): Promise<(Omit<Admitted, "sponsor"> & { sponsorAt: Uint8Array }) | undefined> {
     const { value } = await systemValue(this.prover, call, MEMBERS, address);
     if (!value) return undefined;
-    const { sponsorAt, ...member } = verifying(() => {
+    return verifying(() => {
       const reader = Reader.plain(value, "a member");
       const key = toBase64Url(reader.raw(33));
       // Its X25519 key.
@@ -69,10 +104,6 @@ export class Members {
       const [role, sponsorAt] = [ROLES[reader.u8()] ?? reader.wrong("unknown role"), reader.raw(20)];
       return { key, role, sponsorAt, name: reader.text("a name", UNBOUNDED), removed: Number(reader.u64()) || null };
     });
-    if (member.role !== "application") return { ...member, sponsor: null };
-    const sponsor = isSponsor ? undefined : await this.get(call, sponsorAt, true);
-    ensure(sponsor, `the application 0x${toHex(address)} has no sponsor`);
-    return { ...member, name: `${sponsor.name}/${member.name}`, sponsor: sponsor.key };
   }
 
   /** The name of the sender of something in this block. */

@@ -31,6 +31,13 @@ async function changing(wanted: string, change: (answer: Record<string, unknown[
   );
 }
 
+test("names are proved as they are spelled", async () => {
+  const { governance } = await node.createConsortium("real", "Mærsk A/S");
+  equal(await governance.register(await Signer.generate(), "Büro (Nord) 10"), "Mærsk A/S/Büro (Nord) 10");
+  const names = (await governance.members()).map(({ name }) => name);
+  deepEqual(names, ["Mærsk A/S", "Mærsk A/S/Büro (Nord) 10"]);
+});
+
 test("an anchor and a token read and write under every key of a consortium", async () => {
   const group = await node.createConsortium("trade", ALICE);
   const [anchor, signer, bob] = [group.seen, await Signer.generate(), await join(group, "writer")];

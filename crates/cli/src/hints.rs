@@ -118,13 +118,11 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
         Cause::UnknownProposal | Cause::ProposalEnded | Cause::AlreadyVoted => {
             "`quorate proposal list GROUP --all` shows the proposals"
         }
-        Cause::OverQuota => {
-            "delete keys that this member has written, or ask the owners for `quorate group quota GROUP SIZE --member NAME`"
-        }
         Cause::NoSuchKey => "`quorate kv list MAP` lists the keys of a map",
         Cause::UnknownToken => "`quorate token list` shows the tokens",
         // The node's own hints serve users of commands, too.
         Cause::SuspendedToken
+        | Cause::OverQuota
         | Cause::TrxIdTaken
         | Cause::Pruned
         | Cause::OldKeyGeneration

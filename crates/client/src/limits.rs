@@ -43,3 +43,6 @@ pub const MAX_COLLECTED_CALLS: usize = 4096;
 /// Longest text that the program reads from a file or from standard input, in bytes: settings, a password,
 /// a certificate, a seed, a post or a value. The largest request fits, also in UTF-16.
 pub const MAX_TEXT: u64 = 4 * 1024 * 1024;
+
+/// Most senders without a name that a verified stream remembers. An open group has any number.
+pub const MAX_NAMELESS: usize = 4096;

@@ -35,7 +35,10 @@ mod quote;
 mod readers;
 mod record;
 mod refusal;
+pub mod retention;
 mod rule;
+pub mod spellings;
+pub mod sponsors;
 mod words;
 
 pub use self::act::{Act, OwnerItem, WrappedKey};

@@ -6,6 +6,7 @@ mod cft;
 mod members;
 mod names;
 mod proposals;
+mod quota;
 
 use std::collections::BTreeMap;
 
@@ -20,6 +21,7 @@ use quorate_replica::blocks::govern::Request;
 
 pub use self::cft::propose_nodes;
 pub use self::proposals::Until;
+pub use self::quota::quota_words;
 use crate::groups::{AskError, Hosted};
 
 /// Who owns a group, who belongs to it and what is proposed, after one block.

@@ -486,7 +486,7 @@ where
     if block.trxs.is_empty() {
         return Ok(Err(ReplayError::Size));
     }
-    let (mut load, mut requests) = (BlockUsage::new(view), Requests::default());
+    let (mut load, mut requests) = (BlockUsage::new(ground.state, view), Requests::default());
     let mut admitted: Vec<Arc<Admitted>> = Vec::with_capacity(block.trxs.len());
     let mut next_view = None;
     let draw = block.header.commitments().map(|commitments| commitments.draw);

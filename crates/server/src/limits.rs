@@ -184,3 +184,6 @@ pub const MAX_POSTED_LINES: usize = 4096;
 /// Most independent writes in one request. A request with more is answered with 413. Before block format 5 each waits
 /// for its signature, and two such requests fill that queue.
 pub const MAX_WRITTEN_LINES: usize = 1024;
+
+/// Most applications on one page of their list. An answer then has half a megabyte.
+pub const MAX_LISTED_APPLICATIONS: usize = 1000;

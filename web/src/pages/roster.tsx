@@ -26,6 +26,11 @@ function Usage({ member: { usage, quota, sponsor } }: { member: RosterMember }):
   );
 }
 
+function deletedOf({ deleted, deleted_allowance: allowance, sponsor }: RosterMember): string {
+  if (sponsor || !deleted) return "";
+  return `, and ${bytes(deleted)}${allowance === null ? "" : ` of ${bytes(allowance)}`} in deleted keys`;
+}
+
 const rolesOf = ({ role, owner, producer }: RosterMember): string =>
   [role, owner && "owner", producer && "producer"].filter(Boolean).join(", ");
 
@@ -34,6 +39,7 @@ export function RosterParts({ group, roster }: { group: Group; roster: Roster })
   const peers = useApi<Peers>("api/v1/peers", 3000).data?.members.filter((one) => one.group_id === id);
   const present = roster.members.filter(({ removed }) => removed === null);
   const removed = roster.members.filter(({ removed }) => removed !== null);
+  const unlisted = roster.members.reduce((sum, one) => sum + one.applications - (one.sponsor ? 1 : 0), 0);
   const who = ({ key, name, own }: RosterMember): JSX.Element => <Key value={key} name={name} own={own} />;
   return (
     <>
@@ -50,7 +56,10 @@ export function RosterParts({ group, roster }: { group: Group; roster: Roster })
           cells: [
             who(member),
             rolesOf(member),
-            <Usage member={member} />,
+            <>
+              <Usage member={member} />
+              {deletedOf(member)}
+            </>,
             member.sponsor ? (
               "has no node"
             ) : (
@@ -59,6 +68,12 @@ export function RosterParts({ group, roster }: { group: Group; roster: Roster })
           ],
         }))}
       />
+      {unlisted > 0 && (
+        <p class="note">
+          The tables lack {plural(unlisted, "application")}: <code>quorate group application list</code> has
+          all.
+        </p>
+      )}
       {roster.invitations.length > 0 && (
         <Part title="Open invitations" note="The owners have approved them. Each admits one key, once.">
           <Table

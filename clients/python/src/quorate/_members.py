@@ -7,7 +7,7 @@ from ._ledger import Step
 from .results import Change, Member
 from .verify.codec import require
 from .verify.keys import address_of
-from .verify.members import MEMBERS, read_member
+from .verify.members import MEMBERS, SPELLINGS, read_member, skeleton
 from .verify.state import COUNTS, count_in
 
 _MAX_NAMELESS = 4096
@@ -31,6 +31,7 @@ class Members:
         self._read = read
         self._names: dict[str, str] = {}
         """By sender. A member keeps its name, also after its removal."""
+        self._spellings: dict[str, str] = {}
         self._known = _Known()
 
     def count(self) -> tuple[int, int]:
@@ -44,11 +45,20 @@ class Members:
             return None
         found = read_member(value)
         if found.role != "application":
-            return Member(found.key, found.name, found.role, None, found.removed)
+            return Member(found.key, self._spelled(found.name), found.role, None, found.removed)
         value, _ = self._read(MEMBERS, found.sponsor)
         require(value, f"the application {found.key} has no sponsor")
         sponsor = read_member(value or b"")
-        return Member(found.key, f"{sponsor.name}/{found.name}", found.role, sponsor.key, found.removed)
+        name = f"{self._spelled(sponsor.name)}/{self._spelled(sponsor.name, found.name)}"
+        return Member(found.key, name, found.role, sponsor.key, found.removed)
+
+    def _spelled(self, *plain: str) -> str:
+        """How a member spells the name in its row. That of an application follows its sponsor's."""
+        key = "/".join(map(skeleton, plain))
+        if key not in self._spellings:
+            value, _ = self._read(SPELLINGS, key.encode())
+            self._spellings[key] = value.decode(errors="replace") if value else plain[-1]
+        return self._spellings[key]
 
     def name_of(self, sender: str, block: int) -> str | None:
         """The name of the sender of something in this block."""

@@ -208,11 +208,11 @@ class Governance:
 
     def register(self, signer: Signer, name: str) -> str:
         """Lets a signer write in a closed group, on the quota of the node's member. Returns its name, SPONSOR/NAME."""
-        if not isinstance(signer, Signer) or not isinstance(name, str) or not name.isascii():
-            raise InvalidInput("an application needs a signer and a name", "pass a Signer and an ASCII text")
+        if not isinstance(signer, Signer) or not isinstance(name, str) or not name.isprintable():
+            raise InvalidInput("an application needs a signer and a name", "pass a Signer and a printable text")
         with self._ledger.http.call():
             ledger = self._with_members()
-            everybody = member(self._get("members"), "members", list)
+            everybody = member(ledger.http.get(f"{ledger.path}/members", {"applications": 0}), "members", list)
             own = next((member(one, "key", str) for one in everybody if member(one, "own", bool)), None)
             if not own:
                 raise InvalidInput("the node's member has no name in this group", "use the node of a partner or writer")

@@ -89,7 +89,7 @@ pub enum MembersCommand {
     Invite {
         /// Id or name of the group.
         group: String,
-        /// The member's name: ASCII letters, digits, `.`, `-`, `&` and single spaces.
+        /// The member's name: Latin letters, digits, `. , - & + ' ( )` and single spaces.
         #[arg(long)]
         name: String,
         /// What the member may do.
@@ -266,6 +266,14 @@ pub enum ApplicationCommand {
         /// The consent that its client has signed, in hexadecimal.
         #[arg(long, value_name = "HEX", requires = "key")]
         signature: Option<String>,
+    },
+    /// List all applications of a member, also the removed ones.
+    List {
+        /// Id or name of the group.
+        group: String,
+        /// Name or key of the member. Without it: this node's.
+        #[arg(long)]
+        member: Option<String>,
     },
     /// Remove an application. What it has signed stays valid.
     Remove {

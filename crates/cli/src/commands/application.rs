@@ -3,12 +3,13 @@
 use quorate_client::Api;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::encoding::ids::GroupId;
-use quorate_ledger::governance::{Application, Name};
+use quorate_ledger::encoding::limits::MAX_SPONSORED;
+use quorate_ledger::governance::{Application, Name, NameError};
 
 use super::keys;
 use crate::args::{ApplicationCommand, WaitFlags};
 use crate::error::{CliError, Result};
-use crate::output::{Report, inline};
+use crate::output::{Report, inline, or_blank, table};
 
 pub async fn run(api: &Api, command: ApplicationCommand) -> Result<Report> {
     let (group, change, done) = match command {
@@ -16,8 +17,11 @@ pub async fn run(api: &Api, command: ApplicationCommand) -> Result<Report> {
             let (key, signature) = match (key_file, key.zip(signature)) {
                 (Some(path), _) => {
                     let (id, sponsor) = sponsor(api, &group).await?;
-                    let name =
-                        name.parse::<Name>().map_err(|error| CliError::usage(error.to_string()))?;
+                    let name = name.parse::<Name>().map_err(|error| {
+                        let hint = NameError::hint(&name);
+                        CliError::usage(error.to_string())
+                            .hint(hint.as_deref().unwrap_or("a name like shop is allowed"))
+                    })?;
                     let key = keys::file::open(&path, None)?;
                     let consent = Application::sign(id, &sponsor.address(), &key, name);
                     (consent.key, hex::encode(consent.signature))
@@ -29,6 +33,9 @@ pub async fn run(api: &Api, command: ApplicationCommand) -> Result<Report> {
             let change =
                 api.register_application(&group, &name, &key.to_string(), &signature).await?;
             (group, change, "registered")
+        }
+        ApplicationCommand::List { group, member } => {
+            return list(api, &group, member.as_deref()).await;
         }
         ApplicationCommand::Remove { group, name } => {
             let change = api.remove_application(&group, &name).await?;
@@ -42,6 +49,27 @@ pub async fn run(api: &Api, command: ApplicationCommand) -> Result<Report> {
         inline(&change.key)
     );
     Ok(Report::of(&change, human))
+}
+
+/// All pages of a member's applications.
+async fn list(api: &Api, group: &str, member: Option<&str>) -> Result<Report> {
+    let mut all = api.applications(group, member, None).await?.answer;
+    while let Some(after) = all.next.take() {
+        let page = api.applications(group, member, Some(&after)).await?.answer;
+        all.applications.extend(page.applications);
+        all.next = page.next;
+        if all.applications.len() as u64 > MAX_SPONSORED
+            || all.next.as_ref().is_some_and(|next| *next <= after)
+        {
+            return Err(CliError::failed("the node's list of applications does not end"));
+        }
+    }
+    all.applications.sort_by(|one, next| one.name.cmp(&next.name));
+    let mut rows = table(["application", "removed in block", "key"]).with_ids(&["key"]);
+    for one in &all.applications {
+        rows.add_row([or_blank(one.name.as_ref()), or_blank(one.removed), inline(&one.key)]);
+    }
+    Ok(Report::of(&all, rows.to_string()))
 }
 
 /// The group, and the key of this node's member in it.

@@ -3,11 +3,15 @@
 use quorate_client::Api;
 use quorate_client::answers::consortium::{Member, MemberRole, Members, Owners};
 use quorate_client::calls::consortium::{Admission, NewOwners};
+use quorate_ledger::governance::MAX_APPLICATIONS_EVER;
 
 use super::proposal::{made, made_with, options};
 use crate::args::{CloseArgs, Format, MembersCommand, OwnersArgs, OwnersCommand, Quota, Threshold};
 use crate::error::{CliError, Result};
 use crate::output::{Report, inline, or_blank, print_line, print_note, table};
+
+/// How many applications of each member a table has.
+pub const SHOWN_APPLICATIONS: usize = 20;
 
 /// Runs the command; `None` if it has already printed its output.
 pub async fn run(api: &Api, command: MembersCommand, format: Format) -> Result<Option<Report>> {
@@ -30,7 +34,10 @@ pub async fn run(api: &Api, command: MembersCommand, format: Format) -> Result<O
             made_with(api, &group, &invited, &invited.act.proposed, &flags).await?
         }
         MembersCommand::Members { group } | MembersCommand::Quota { group, size: None, .. } => {
-            let answer = api.group_members(&group).await?;
+            // A program gets all applications that a group of revision 0 can have.
+            let most =
+                if format == Format::Human { SHOWN_APPLICATIONS } else { MAX_APPLICATIONS_EVER };
+            let answer = api.some_members(&group, most).await?;
             Report::of(&answer, members(&answer))
         }
         MembersCommand::Remove { group, member, flags } => {
@@ -132,6 +139,32 @@ pub fn usage(usage: u64, quota: Option<u64>) -> String {
     quota.map_or_else(|| size(usage), |quota| format!("{} of {}", size(usage), size(quota)))
 }
 
+/// What the deleted keys of a member take, if it has any.
+pub fn deleted(bytes: Option<u64>, allowance: Option<u64>) -> String {
+    let bytes = bytes.filter(|bytes| *bytes > 0);
+    bytes
+        .map(|bytes| format!(", and {} in deleted keys", usage(bytes, allowance)))
+        .unwrap_or_default()
+}
+
+/// A line for each member of whose applications the answer lacks some.
+fn unlisted(group: &Members) -> String {
+    let line = |firm: &Member| {
+        let is_own =
+            |it: &&Member| it.sponsor.as_ref().is_some_and(|sponsor| sponsor.name == firm.name);
+        let (id, all) = (inline(&group.group_id), firm.applications);
+        let name = firm
+            .name
+            .as_ref()
+            .filter(|_| all > 0 && all > group.members.iter().filter(is_own).count() as u64)?;
+        Some(format!(
+            "\n{} has {all} applications: `quorate group application list {id} --member {name:?}`",
+            inline(name)
+        ))
+    };
+    group.members.iter().filter_map(line).collect()
+}
+
 /// A table of the members, and the open invitations.
 pub fn members(group: &Members) -> String {
     let mut rows = table(["member", "role", "owns", "orders", "stores", "key"])
@@ -143,7 +176,7 @@ pub fn members(group: &Members) -> String {
         let stores = if *role == Some(MemberRole::Application) {
             String::new()
         } else {
-            usage(member.usage, member.quota)
+            usage(member.usage, member.quota) + &deleted(member.deleted, member.deleted_allowance)
         };
         let role = removed.map_or_else(
             || or_blank(role.map(MemberRole::name)),
@@ -166,6 +199,7 @@ pub fn members(group: &Members) -> String {
     };
     let quota = group.default_quota.map_or_else(|| "none".to_owned(), size);
     let mut text = format!("{rows}\nthe group is {who}; default quota: {quota}");
+    text += &unlisted(group);
     for invitation in &group.invitations {
         let (name, role, until) =
             (inline(&invitation.name), invitation.role.name(), inline(&invitation.expires_at));

@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate_client::Api;
 use quorate_client::answers::consortium::Names;
 use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::governance::MAX_APPLICATIONS_EVER;
 
 use crate::error::CliError;
 use crate::output::inline;
@@ -12,9 +13,9 @@ use crate::output::inline;
 /// How long a command waits for the names, which it can do without.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The names in a group; none if the node does not tell them.
+/// The names in a group, without those of a member's later thousands of applications; none if the node does not tell them.
 pub async fn fetch(api: &Api, group: &str) -> Names {
-    tokio::time::timeout(TIMEOUT, api.names(group))
+    tokio::time::timeout(TIMEOUT, api.some_names(group, MAX_APPLICATIONS_EVER))
         .await
         .ok()
         .and_then(Result::ok)

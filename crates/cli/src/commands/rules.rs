@@ -116,7 +116,12 @@ fn eval(EvalArgs { expression, old, new, key, sender }: &EvalArgs) -> Result<Rep
         Rule::parse(expression).map_err(|error| marked(ErrorKind::Usage, expression, &error))?;
     let [old, new] = [old, new].map(|value| value.as_deref().map(str::as_bytes));
     let writes = &[Write { map: "", key: key.as_bytes(), old, new }];
-    let member = sender.split('/').next().unwrap_or_default();
+    // The name of a firm can have a word like `A/S`.
+    let is_firm = sender.parse::<quorate_ledger::governance::Name>().is_ok();
+    let member = sender
+        .rsplit_once('/')
+        .filter(|_| !is_firm)
+        .map_or(sender.as_str(), |(sponsor, _)| sponsor);
     let (sender, time_ns) =
         (Sender { key: "", name: sender, role: "", member }, quorate_node::clock::now_ns());
     let mut scope = Scope::new(Transaction { sender, time_ns, writes, store: &() });

@@ -22,7 +22,7 @@ const FIELD: &str = "sealed_block";
 
 /// Adds the part to a proof, unless the group is closed or the caller may not have its key.
 pub async fn add(api: &Api, group: &str, block: u64, proof: &mut Value) -> Result<()> {
-    if api.group_members(group).await?.closed
+    if api.some_members(group, 0).await?.closed
         || api.views(group).await.is_err_and(|error| error.status() == Some(403))
     {
         return Ok(());

@@ -96,7 +96,8 @@ pub fn findings(
 fn membership(own: &Membership, group: &str) -> String {
     let mut lines = String::new();
     if let (Some(name), Some(role), false) = (&own.name, own.role, own.removed) {
-        let usage = consortium::usage(own.usage, own.quota);
+        let usage = consortium::usage(own.usage, own.quota)
+            + &consortium::deleted(own.deleted, own.deleted_allowance);
         lines +=
             &format!("\nthis node is the {} {}, and stores {usage}", role.name(), inline(name));
     }

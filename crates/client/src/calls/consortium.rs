@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use crate::answers::Received;
 use crate::answers::consortium::{
-    ApplicationChange, Invited, MemberNames, MemberRole, Members, Names, Owners, OwnersAct,
-    Proposal, ProposalFile, Proposals, TakeoverFile, Takeovers, Verdict, Voted,
+    ApplicationChange, Applications, Invited, MemberNames, MemberRole, Members, Names, Owners,
+    OwnersAct, Proposal, ProposalFile, Proposals, TakeoverFile, Takeovers, Verdict, Voted,
 };
 use crate::answers::quorum::CreatedGroup;
 use crate::{Api, ApiError};
@@ -190,9 +190,39 @@ impl Api {
         self.get(&format!("/api/v1/group/{group}/members")).await
     }
 
+    /// As [`Self::group_members`], with at most so many applications of each member.
+    pub async fn some_members(
+        &self,
+        group: &str,
+        applications: usize,
+    ) -> Result<Received<Members>, ApiError> {
+        self.get(&format!("/api/v1/group/{group}/members?applications={applications}")).await
+    }
+
+    /// A page of the applications of a member, or else of the node's. `after` is the `next` of the page before.
+    pub async fn applications(
+        &self,
+        group: &str,
+        member: Option<&str>,
+        after: Option<&str>,
+    ) -> Result<Received<Applications>, ApiError> {
+        let [member, after] =
+            [member, after].map(|it| utf8_percent_encode(it.unwrap_or_default(), NON_ALPHANUMERIC));
+        self.get(&format!("/api/v1/group/{group}/applications?member={member}&after={after}")).await
+    }
+
     /// The names of a group's members. It is empty for a group without names, and on a node of a release without them.
     pub async fn names(&self, group: &str) -> Result<Names, ApiError> {
-        match self.get::<MemberNames>(&format!("/api/v1/group/{group}/names")).await {
+        self.names_at(&format!("/api/v1/group/{group}/names")).await
+    }
+
+    /// As [`Self::names`], with at most so many applications of each member.
+    pub async fn some_names(&self, group: &str, applications: usize) -> Result<Names, ApiError> {
+        self.names_at(&format!("/api/v1/group/{group}/names?applications={applications}")).await
+    }
+
+    async fn names_at(&self, path: &str) -> Result<Names, ApiError> {
+        match self.get::<MemberNames>(path).await {
             Err(error) if error.status() == Some(404) => Ok(Names::new()),
             answer => Ok(answer?.names),
         }

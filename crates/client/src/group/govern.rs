@@ -65,9 +65,7 @@ impl Group {
     pub async fn name_of(&mut self, sender: &str) -> Result<Option<String>, Error> {
         self.require_blocks()?;
         let Some(address) = Sender::parse(sender).as_ref().map(address_of) else { return Ok(None) };
-        if governance::name_of(self.roll.state(), &address).is_none() {
-            self.roll.complete(&self.api, &mut self.trail).await?;
-        }
+        self.roll.prove(&self.api, &mut self.trail, &address).await?;
         Ok(governance::name_of(self.roll.state(), &address))
     }
 
@@ -76,7 +74,7 @@ impl Group {
         let Some(record) = self.system_value::<Record>(PROPOSALS, &id.0).await? else {
             return Ok(None);
         };
-        self.roll.complete(&self.api, &mut self.trail).await?;
+        self.roll.prove_named(&self.api, &mut self.trail, &record).await?;
         let words = governance::words(&record.proposal, &Names::State(self.roll.state()));
         Ok(Some(ProvedProposal { record, words }))
     }
@@ -102,7 +100,7 @@ impl Group {
     pub async fn register(&mut self, Signer(key): &Signer, name: Name) -> Result<Committed, Error> {
         self.require_blocks()?;
         let group = self.id.to_string();
-        let members = self.api.group_members(&group).await?.answer.members;
+        let members = self.api.some_members(&group, 0).await?.answer.members;
         let own = members.iter().find(|member| member.own).and_then(|own| Sender::parse(&own.key));
         let own = own.ok_or(Error::Unverifiable("the node's member has no name in this group"))?;
         let consent = Application::sign(self.id, &address_of(&own), key, name);

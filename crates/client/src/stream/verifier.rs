@@ -289,7 +289,7 @@ impl BlockVerifier {
                 prove(&mut self.trail, api, header).await?;
                 return Err(error.into());
             }
-            self.roll.reach(api, &mut self.trail, (header.id, &whole.writes)).await?;
+            self.roll.reach(api, &mut self.trail, (&whole.block, &whole.writes)).await?;
         } else if self.trail.trust().group.is_none() {
             return Err(FollowError::NeedsSeed(header.id));
         }

@@ -56,7 +56,11 @@ fn file(bytes: &[u8]) {
 }
 
 fn assert_printable(words: &[String]) {
-    assert!(words.concat().bytes().all(|byte| (b' '..=b'~').contains(&byte)), "{words:?}");
+    let is_of_names = |letter: char| format!("a{letter}").parse::<governance::Name>().is_ok();
+    assert!(
+        words.concat().chars().all(|it| (' '..='~').contains(&it) || is_of_names(it)),
+        "{words:?}"
+    );
 }
 
 /// The sole owner of a `poa` and of a `bft` group approves these acts.
@@ -123,11 +127,13 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let items = parallel_items().iter().map(|one| vec![item(one)]).collect::<Vec<_>>();
     let join = Join::sign(GROUP, &member_key(5), &member_key(6), encrypt_key);
     let application = Application::sign(GROUP, &[0; 20], &member_key(6), name("till"));
+    let spelled = Application::sign(GROUP, &[0; 20], &member_key(6), name("Größe (A) K/S"));
     let vote =
         governance::Vote::sign(&member_key(0), &Digest::default(), governance::Verdict::Reject);
     let mut seeds = vec![
         tagged(0, Message::Join(Box::new(join)).to_bytes()),
         tagged(0, Message::Register(Box::new(application)).to_bytes()),
+        tagged(0, Message::Register(Box::new(spelled)).to_bytes()),
         tagged(0, Message::Unregister([1; 20]).to_bytes()),
         tagged(0, Message::Vote { proposal: Digest::default(), vote }.to_bytes()),
     ];

@@ -215,11 +215,24 @@ pub const MAX_MEMBER_NAME: usize = 64;
 /// Most members of a group that are not removed, without applications. A new group key is wrapped for each.
 pub const MAX_GROUP_MEMBERS: usize = 256;
 
-/// Most applications of one sponsor that are not removed.
+/// Most applications of one sponsor that are not removed, in revision 0.
 pub const MAX_APPLICATIONS: usize = 64;
 
-/// Most applications of one sponsor, with the removed ones. It bounds each walk over the members.
+/// Most applications of one sponsor, with the removed ones, in revision 0.
 pub const MAX_APPLICATIONS_EVER: usize = 1024;
+
+/// Most applications of one sponsor, with the removed ones, from revision 1 on. It bounds the list of all members.
+pub const MAX_SPONSORED: u64 = 32_768;
+
+/// Most applications into whose rows one block copies the removal of their sponsor.
+pub const MAX_MARKED_AT_ONCE: usize = 1024;
+
+/// How many times its quota the deleted keys of an account may take beside it. With the default quota these are 30
+/// million short keys, and the state still has a bound.
+pub const MAX_DELETED_QUOTAS: u64 = 16;
+
+/// Most deleted keys from before revision 1 that one block counts. That frees a megabyte, and takes milliseconds.
+pub const MAX_COUNTED_AT_ONCE: usize = 8192;
 
 /// Most open invitations of a group.
 pub const MAX_INVITATIONS: usize = 256;
@@ -239,7 +252,8 @@ pub const MAX_PROPOSAL_MEMO: usize = 1024;
 /// Most open proposals of one proposer. No limit is shared, so no owner can use up that of another.
 pub const MAX_OPEN_PROPOSALS: usize = 16;
 
-/// Most proposals of one proposer that the state has, open or ended, until they expire.
+/// Most proposals of one proposer that the state has until they expire. In revision 0 it refuses further ones. From
+/// revision 1 on it forgets the oldest ended ones instead.
 pub const MAX_STORED_PROPOSALS: usize = 1024;
 
 /// Most bytes of these.
@@ -250,6 +264,9 @@ pub const MAX_LIFETIME_NS: i64 = 30 * 24 * 3_600 * 1_000_000_000;
 
 /// Most expired proposals and invitations that one block deletes.
 pub const MAX_EXPIRED_AT_ONCE: usize = 256;
+
+/// Most stored proposals among which one block looks for ended ones that have expired, from revision 1 on.
+pub const MAX_SAMPLED_PROPOSALS: usize = 64;
 
 /// Longest file with a proposal, in bytes: the largest proposal in base64, and the names of all members.
 pub const MAX_PROPOSAL_FILE: usize = 1024 * 1024;

@@ -52,6 +52,9 @@ super::format::properties! {
 
         /// Whether only open proposals count towards a proposer's limit.
         spares_ended_proposals,
+
+        /// Whether a firm can have thousands of applications, whose rows several blocks then mark after its removal.
+        has_many_applications,
     }
 }
 

@@ -199,7 +199,7 @@ impl Canonical for Act {
             }
             Self::Admit(member) => {
                 writer.u8(4);
-                member.write(writer);
+                member.write_spelled(writer);
             }
             Self::Remove(address) => {
                 writer.u8(5);
@@ -238,7 +238,7 @@ impl Canonical for Act {
                 invitation: Invitation::read(reader)?,
             },
             4 => {
-                let member = Some(Member::read(reader)?).filter(Member::holds_keys);
+                let member = Some(Member::read_spelled(reader)?).filter(Member::holds_keys);
                 Self::Admit(member.ok_or(CodecError::Invalid("member to admit"))?)
             }
             5 => Self::Remove(reader.array()?),

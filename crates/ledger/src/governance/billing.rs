@@ -7,21 +7,27 @@
 //! | USE-3 | In a system map only a [billed](StateView::bill) write takes its writer as payer. Others keep the payer that the entry has, if any. |
 //! | USE-4 | A map's first writer pays for its count, unless it is a system map. |
 //! | USE-5 | Writes that wait for a chain also cost the most that their release can, so that no quota has to refuse it. |
+//! | USE-6 | From revision 1 on, an account's tombstones count towards its quota only as far as they exceed an [allowance](Usage::allowance). |
+//! | USE-7 | A group that gets revision 1 counts its tombstones over several blocks, in the order of map and key. USE-6 holds for those that it has reached. |
 //!
 //! The [`Recorder`] writes the usage after a block. A [`Meter`] tells it at each place.
 
+mod deleted;
 pub(crate) mod recorder;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+pub use self::deleted::Usage;
+use self::deleted::{Tombstones, charged};
 pub use self::recorder::Recorder;
+use super::maps::{DELETED, USAGE};
 use super::readers;
 use crate::chain::trx::Sender;
 use crate::encoding::ids::Address;
 use crate::state::entry::{Entry, Kind, MAPS, MapCount};
 use crate::state::write_log::{Author, WriteLog};
-use crate::state::{Key, MapName, SYSTEM, State, StateView, Value};
+use crate::state::{Key, MapName, Maps, SYSTEM, State, StateView, Value};
 
 /// The payer of the system's entries.
 pub const NOBODY: Address = [0; 20];
@@ -76,7 +82,12 @@ impl Charge {
     }
 }
 
-/// By how many bytes the usage of each account changes.
+/// The bytes that [`USAGE`] or [`DELETED`] has for an account.
+fn stored(state: &dyn Maps, map: &str, account: &Address) -> u64 {
+    state.get(map, account).and_then(|row| row.first_chunk().copied()).map_or(0, u64::from_be_bytes)
+}
+
+/// By how many bytes the row of each account in one of these maps changes.
 #[derive(Debug, Default)]
 struct Changes(BTreeMap<Address, i64>);
 
@@ -93,15 +104,23 @@ impl Changes {
         self.0.get(account).copied().unwrap_or_default()
     }
 
-    fn usage(&self, base: &State, account: &Address) -> u64 {
-        let usage = readers::usage(base, account).checked_add_signed(self.of(account));
-        usage.expect("an account has paid for what it is refunded")
+    fn add(&mut self, later: Self) {
+        for (account, change) in later.0 {
+            *self.0.entry(account).or_default() += change;
+        }
     }
 
-    /// The accounts whose usage is not that of `base`, each with its new one.
-    fn over(&self, base: &State) -> impl Iterator<Item = (Address, u64)> {
-        let changed = self.0.iter().filter(|(_, change)| **change != 0);
-        changed.map(move |(account, _)| (*account, self.usage(base, account)))
+    fn bytes(&self, base: &State, map: &str, account: &Address) -> u64 {
+        let bytes = stored(base, map, account).checked_add_signed(self.of(account));
+        bytes.expect("an account has paid for what it is refunded")
+    }
+
+    /// The rows of a map that are not those of `base`. An account without bytes has none.
+    fn rows(&self, base: &State, map: &str) -> impl Iterator<Item = (Key, Option<Value>)> {
+        self.0.iter().filter(|(_, change)| **change != 0).map(move |(account, _)| {
+            let bytes = self.bytes(base, map, account);
+            (account[..].into(), (bytes > 0).then(|| bytes.to_be_bytes().into()))
+        })
     }
 }
 
@@ -143,12 +162,20 @@ struct Held {
     has_value: bool,
 }
 
+impl Held {
+    /// Its charge, if it is a tombstone.
+    fn as_tombstone(self) -> Charge {
+        if self.has_value { Charge::default() } else { self.charge }
+    }
+}
+
 /// What one item changes.
 #[derive(Default)]
 struct Bill {
     held: Vec<((MapName, Key), Held)>,
     counted: BTreeSet<MapName>,
     changes: Changes,
+    deleted: Changes,
 }
 
 /// Follows the usage while a block is executed. It reads the log only when it is asked, so a group without quotas
@@ -164,6 +191,7 @@ pub struct Meter<'a> {
     /// The maps that have had no count before the block.
     counted: BTreeSet<MapName>,
     changes: Changes,
+    tombstones: Tombstones,
 }
 
 impl<'a> Meter<'a> {
@@ -171,7 +199,17 @@ impl<'a> Meter<'a> {
     #[must_use]
     pub fn new(base: &'a State, private: bool) -> Self {
         let (held, counted, changes) = Default::default();
-        Self { base, private, payers: Payers::new(base), items: 0, held, counted, changes }
+        let tombstones = Tombstones::after(base, readers::revision(base));
+        Self {
+            base,
+            private,
+            payers: Payers::new(base),
+            items: 0,
+            held,
+            counted,
+            changes,
+            tombstones,
+        }
     }
 
     /// Whether the item that `view` has just executed lowers its account's usage, or leaves it within the quota.
@@ -190,13 +228,28 @@ impl<'a> Meter<'a> {
         let Some((.., write)) = log.writes[own.clone()].last() else { return true };
         let account = self.payers.account(&log.authors[write.author.expect("it has an author")]);
         let bill = self.bill(log, own);
-        let rise = bill.changes.of(&account);
-        let usage = self.changes.usage(self.base, &account).saturating_add_signed(rise);
-        if rise > 0 && readers::quota(view, &account).is_some_and(|quota| usage > quota) {
+        if self.exceeds(view, &account, &bill) {
             return false;
         }
         self.pay(bill);
         true
+    }
+
+    /// Whether a bill raises what counts towards an account's quota, and leaves it above that.
+    fn exceeds(&self, view: &StateView<'_>, account: &Address, bill: &Bill) -> bool {
+        let (rise, of_deleted) = (bill.changes.of(account), bill.deleted.of(account));
+        let may_rise = rise > 0 || of_deleted < 0;
+        let Some(quota) = may_rise.then(|| readers::quota(view, account)).flatten() else {
+            return false;
+        };
+        let all = self.changes.bytes(self.base, USAGE, account);
+        // Nearly all writes end here, and need not read what the deleted keys take.
+        if all.saturating_add_signed(rise) <= quota {
+            return false;
+        }
+        let deleted = self.tombstones.changes.bytes(self.base, DELETED, account);
+        let after = (all.saturating_add_signed(rise), deleted.saturating_add_signed(of_deleted));
+        charged(after, Some(quota)) > charged((all, deleted), Some(quota)).max(quota)
     }
 
     fn bill(&mut self, log: &WriteLog, writes: Range<usize>) -> Bill {
@@ -224,7 +277,11 @@ impl<'a> Meter<'a> {
             let charge =
                 if stays { Charge::new(payer, map, key, length) } else { Charge::default() };
             bill.changes.replace(before.charge, charge);
-            bill.held.push((name, Held { charge, has_value: value.is_some() }));
+            let held = Held { charge, has_value: value.is_some() };
+            if self.tombstones.counts(map, key) {
+                bill.deleted.replace(before.as_tombstone(), held.as_tombstone());
+            }
+            bill.held.push((name, held));
             let has_count =
                 self.counted.contains(map) || self.base.get(MAPS, map.as_bytes()).is_some();
             if !is_system && !has_count && bill.counted.insert(map.clone()) {
@@ -238,9 +295,8 @@ impl<'a> Meter<'a> {
         self.items += 1;
         self.held.extend(bill.held);
         self.counted.extend(bill.counted);
-        for (account, change) in bill.changes.0 {
-            *self.changes.0.entry(account).or_default() += change;
-        }
+        self.changes.add(bill.changes);
+        self.tombstones.changes.add(bill.deleted);
     }
 }
 

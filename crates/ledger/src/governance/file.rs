@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use serde::{Deserialize, Serialize};
 
-use super::{Message, Name, Names, Proposal, Record, Verdict, Vote, readers, words};
+use super::{Message, Name, Names, Proposal, Record, Verdict, Vote, sponsors, words};
 use crate::chain::result::Reason;
 use crate::encoding::codec::{Canonical, CodecError};
 use crate::encoding::limits::MAX_PROPOSAL_FILE;
@@ -51,7 +51,7 @@ impl ProposalFile {
     /// The field `kind` of the file.
     pub const KIND: &str = "quorate.proposal.v5";
 
-    /// The file of a proposal, with the names in `state`.
+    /// The file of a proposal, with the names in `state`. They have their plain form, which each release reads.
     #[must_use]
     pub fn new(proposal: Proposal, votes: &[Vote], state: &dyn Maps) -> Self {
         let mut record = Record::new(proposal);
@@ -59,8 +59,8 @@ impl ProposalFile {
             // A vote that cannot count need not travel.
             let _ = record.add(*vote);
         }
-        let named = readers::members(state).filter(|member| member.sponsor.is_none());
-        Self { record, names: named.map(|member| (member.key, member.name)).collect() }
+        let named = sponsors::firms(state).map(|member| (member.key, member.name.plain()));
+        Self { record, names: named.collect() }
     }
 
     /// Reads a file, and checks its votes.

@@ -17,14 +17,26 @@ pub const GENERATIONS: &str = "quorate.generations";
 pub const MEMBERS: &str = "quorate.members";
 /// The address for each [skeleton](super::Name::skeleton) that a member has or had.
 pub const NAMES: &str = "quorate.names";
+/// The text of a member's own name, by its key in [`NAMES`], if the member's row has another form of it.
+pub const SPELLINGS: &str = "quorate.spellings";
+/// How many applications (8) a sponsor has or had, by its skeleton.
+pub const SPONSORS: &str = "quorate.sponsors";
+/// A [`Leaving`](super::sponsors::Leaving) for the skeleton of each removed sponsor whose applications' rows lack the removal.
+pub const LEAVING: &str = "quorate.leaving";
 /// An [`Invitation`](super::Invitation) for each invitation's key.
 pub const INVITATIONS: &str = "quorate.invitations";
 /// A [`Record`](super::Record) for each id of a proposal.
 pub const PROPOSALS: &str = "quorate.proposals";
+/// An empty value for the id of each open proposal. The empty key says that none is missing.
+pub const OPEN: &str = "quorate.open";
+/// The [`Ended`](super::retention::Ended) proposals of each proposer's key.
+pub const ENDED: &str = "quorate.ended";
 /// The bytes (8) that an account may use; the default quota has the empty key.
 pub const QUOTAS: &str = "quorate.quotas";
 /// The bytes (8) that an account uses.
 pub const USAGE: &str = "quorate.usage";
+/// The part (8) of these bytes that deleted keys take. The empty key says up to where they are counted.
+pub const DELETED: &str = "quorate.deleted";
 /// Approved users of a private group.
 pub const USERS: &str = "quorate.users";
 /// Permission modes.

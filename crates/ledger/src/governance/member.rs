@@ -138,10 +138,23 @@ pub(super) fn read_encrypt_key(bytes: [u8; 32]) -> Result<EncryptPublicKey, Code
     EncryptPublicKey::from_bytes(bytes).map_err(|_| CodecError::Invalid("encryption key"))
 }
 
+/// A row of [`MEMBERS`](super::maps::MEMBERS). It has the plain form of the name, the only one that all verifiers read.
 impl Canonical for Member {
     of_format_5!(33 + 32 + 1 + 20 + Name::MAX_BYTES + 8);
 
     fn write(&self, writer: &mut Writer) {
+        Self { name: self.name.plain(), ..*self }.write_spelled(writer);
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+        let member = Self::read_spelled(reader)?;
+        if member.name.is_plain() { Ok(member) } else { Err(CodecError::Invalid("name")) }
+    }
+}
+
+/// The encoding in an act, which has the name as it is spelled.
+impl Member {
+    pub(super) fn write_spelled(&self, writer: &mut Writer) {
         self.key.write(writer);
         writer.raw(&self.encrypt_key.map_or([0; 32], |key| *key.as_bytes()));
         writer.u8(self.role as u8);
@@ -150,7 +163,7 @@ impl Canonical for Member {
         writer.u64(self.removed.map_or(0, |block| block.0));
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+    pub(super) fn read_spelled(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         let (key, encrypt_key) = (MemberPublicKey::read(reader)?, Some(reader.array()?));
         let encrypt_key =
             encrypt_key.filter(|key| *key != [0; 32]).map(read_encrypt_key).transpose()?;

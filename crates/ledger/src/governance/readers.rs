@@ -9,7 +9,8 @@ use super::maps::{
     CHANGE, CLOSED, GENERATIONS, INVITATIONS, KEYS, MEMBERS, NAMES, PROPOSALS, QUOTAS, REVISION,
     USAGE,
 };
-use super::{Act, Invitation, Member, Name, Owners, Record, Role, Standing, WrappedKey};
+use super::spellings::spelled;
+use super::{Act, Invitation, Member, Name, Owners, Record, Role, Standing, WrappedKey, sponsors};
 use crate::chain::trx::Sender;
 use crate::encoding::codec::Canonical;
 use crate::encoding::ids::Address;
@@ -115,7 +116,19 @@ pub fn address_of(sender: &Sender) -> Address {
 /// The member with this address, also if it was removed.
 #[must_use]
 pub fn member(state: &dyn Maps, address: &Address) -> Option<Member> {
-    read(state, MEMBERS, address)
+    Some(completed(state, read(state, MEMBERS, address)?))
+}
+
+/// A member's row with what other rows say: how it spells its name, and that its sponsor was removed.
+fn completed(state: &dyn Maps, row: Member) -> Member {
+    let removed = row.removed.or_else(|| sponsors::removal(state, row.sponsor));
+    Member { name: spelled(state, row.name, row.sponsor), removed, ..row }
+}
+
+/// The standing in a member's row, with the removal of its sponsor.
+fn standing_in(state: &dyn Maps, row: &[u8]) -> Option<Standing> {
+    let (own, _) = Standing::of(row).ok()?;
+    Some(Standing { removed: own.removed.or_else(|| sponsors::removal(state, own.sponsor)), ..own })
 }
 
 /// The member with this key, also if it was removed.
@@ -127,17 +140,15 @@ pub fn member_by_key(state: &dyn Maps, key: &MemberPublicKey) -> Option<Member> 
 /// The member whose name looks like this one, also if it was removed. That of an application is `sponsor/name`.
 #[must_use]
 pub fn member_by_name(state: &dyn Maps, name: &str) -> Option<Member> {
-    let skeleton = match name.split_once('/') {
-        Some((sponsor, own)) => own.parse::<Name>().ok()?.skeleton_under(&sponsor.parse().ok()?),
-        None => name.parse::<Name>().ok()?.skeleton(),
-    };
-    member(state, state.get(NAMES, skeleton.as_bytes())?.first_chunk()?)
+    let of_firm = || state.get(NAMES, name.parse::<Name>().ok()?.skeleton().as_bytes());
+    let of_application = || state.get(NAMES, Name::skeleton_of_application(name)?.as_bytes());
+    member(state, of_application().or_else(of_firm)?.first_chunk()?)
 }
 
 /// Role, sponsor and removal of the member with this address. Much cheaper than [`member`].
 #[must_use]
 pub fn standing(state: &dyn Maps, address: &Address) -> Option<Standing> {
-    Some(Standing::of(&state.get(MEMBERS, address)?).ok()?.0)
+    standing_in(state, &state.get(MEMBERS, address)?)
 }
 
 /// Whether the member with this address was removed.
@@ -159,10 +170,12 @@ pub fn may_order(state: &dyn Maps, key: &MemberPublicKey) -> bool {
 /// The name under which people know an address, also after a removal. That of an application is `sponsor/name`.
 #[must_use]
 pub fn name_of(state: &dyn Maps, address: &Address) -> Option<String> {
-    let named = |address: &Address| Standing::of(&state.get(MEMBERS, address)?).ok();
-    let (standing, name) = named(address)?;
+    let (standing, name) = Standing::of(&state.get(MEMBERS, address)?).ok()?;
+    let name = spelled(state, name, standing.sponsor);
     Some(match standing.sponsor {
-        Some(sponsor) => format!("{}/{name}", named(&sponsor)?.1),
+        Some(sponsor) => {
+            format!("{}/{name}", spelled(state, sponsors::plain_name(state, &sponsor)?, None))
+        }
         None => name.to_string(),
     })
 }
@@ -173,24 +186,23 @@ pub fn account(state: &dyn Maps, address: &Address) -> Address {
     standing(state, address).and_then(|standing| standing.sponsor).unwrap_or(*address)
 }
 
-/// All members by address, with applications and removed ones.
+/// All members by address, with applications and removed ones. [`sponsors::firms`] takes less work.
 pub fn members(state: &dyn Maps) -> impl Iterator<Item = Member> {
-    state.range(MEMBERS, &[]).filter_map(|(_, value)| super::from_bare(&value).ok())
+    let rows = state.range(MEMBERS, &[]);
+    rows.filter_map(|(_, value)| Some(completed(state, super::from_bare(&value).ok()?)))
 }
 
 /// The address and the standing of all [`members`].
 pub fn standings(state: &dyn Maps) -> impl Iterator<Item = (Address, Standing)> {
     let rows = state.range(MEMBERS, &[]);
-    rows.filter_map(|(key, value)| Some((*key.first_chunk()?, Standing::of(&value).ok()?.0)))
+    rows.filter_map(|(key, value)| Some((*key.first_chunk()?, standing_in(state, &value)?)))
 }
 
 /// The addresses of the applications of the sponsor with this name, also of removed ones.
 #[must_use]
 pub fn applications(state: &dyn Maps, sponsor: &Name) -> Vec<Address> {
-    let prefix = format!("{}/", sponsor.skeleton());
-    let own = state.range(NAMES, prefix.as_bytes());
-    let own = own.take_while(|(skeleton, _)| skeleton.starts_with(prefix.as_bytes()));
-    own.filter_map(|(_, address)| address.first_chunk().copied()).collect()
+    let own = sponsors::applications_after(state, sponsor.skeleton().as_bytes(), &[]);
+    own.map(|(_, address)| address).collect()
 }
 
 /// The approved and unused invitation with this key. It may have expired since the last block.
@@ -242,7 +254,7 @@ pub fn quotas(state: &dyn Maps) -> impl Iterator<Item = (Option<Address>, u64)> 
     rows.filter_map(|(account, bytes)| Some((account.first_chunk().copied(), number(&bytes)?)))
 }
 
-/// The bytes that an account uses.
+/// The bytes for which an account pays, with its deleted keys. [`Usage`](super::billing::Usage) has what meets the quota.
 #[must_use]
 pub fn usage(state: &dyn Maps, account: &Address) -> u64 {
     state.get(USAGE, account).and_then(|value| number(&value)).unwrap_or_default()

@@ -6,7 +6,7 @@
 //! | VOT-2 | An owner approves or rejects, and a key that the proposal makes an owner accepts or rejects, once each. The proposer can also withdraw. |
 //! | VOT-3 | A proposal is approved when the threshold of the owners has approved it. If it changes the owners, the new threshold of the new owners must also have approved or accepted it. So no proposal hands a group to keys that nobody holds. |
 //! | VOT-4 | It is rejected when too few keys are left to approve it, and fails when the owners or a listed entry have changed. |
-//! | VOT-5 | A proposal that has ended or expired takes no vote. The state keeps it until its expiry, so none takes effect twice. |
+//! | VOT-5 | A proposal that has ended or expired takes no vote. The state [keeps](super::retention) enough of it until its expiry, so none takes effect twice. |
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 
 use super::proposal::MAX_VOTES;
-use super::{Listed, Owners, Proposal, Verdict, Vote, maps};
+use super::{Listed, Owners, Proposal, Verdict, Vote, maps, retention};
 use crate::chain::result::Reason;
 use crate::encoding::codec::{Canonical, CodecError, Reader, Writer};
 use crate::encoding::limits::{
@@ -114,7 +114,7 @@ pub enum Tally {
     Withdrawn,
 }
 
-/// The beginning of a stored [`Record`]. Each block reads that of every proposal, so it costs no arithmetic on
+/// The beginning of a stored [`Record`]. Each block reads that of every open proposal, so it costs no arithmetic on
 /// curves, and the acts stay unread.
 #[derive(Clone, Debug)]
 pub struct Head<'a> {
@@ -124,6 +124,8 @@ pub struct Head<'a> {
     pub proposer: [u8; 33],
     /// The proposal's expiry.
     pub expiry: i64,
+    /// See [`retention`].
+    pub(super) date: i64,
     rest: &'a [u8],
 }
 
@@ -133,9 +135,11 @@ impl<'a> Head<'a> {
     pub fn of(value: &'a [u8]) -> Option<Self> {
         let mut reader = Reader::new(value);
         let status = Status::read(&mut reader).ok()?;
-        reader.raw(16 + 16).ok()?;
+        reader.raw(16).ok()?;
+        let nonce = reader.array().ok()?;
         let (proposer, expiry) = (reader.array().ok()?, reader.i64().ok()?);
-        Some(Self { status, proposer, expiry, rest: reader.raw(reader.remaining()).ok()? })
+        let date = retention::date(&nonce, expiry);
+        Some(Self { status, proposer, expiry, date, rest: reader.raw(reader.remaining()).ok()? })
     }
 
     /// VOT-4: what has changed under the proposal, if it is open.
@@ -267,7 +271,9 @@ impl Record {
         if record.status != Status::Open {
             return Err(Reason::ProposalEnded);
         }
-        if now > record.proposal.expiry {
+        if now > record.proposal.expiry
+            || (is_new && retention::may_be_forgotten(state, &record.proposal))
+        {
             return Err(Reason::Expired);
         }
         if is_new && !owners.contains(&record.proposal.proposer) {
@@ -300,7 +306,7 @@ impl Record {
             return Err(Reason::ExpiryTooLate);
         }
         let (mut open, mut stored, mut bytes) = (0, 0, self.to_bare_bytes().len());
-        for (_, value) in state.range(maps::PROPOSALS, &[]) {
+        for (_, value) in retention::counted(state) {
             let own = |head: &Head<'_>| head.proposer == *self.proposal.proposer.as_bytes();
             let Some(head) = Head::of(&value).filter(own) else { continue };
             let waits = head.status == Status::Open && now <= head.expiry;

@@ -1,7 +1,7 @@
 //! What a proposal does, in words that follow from its acts alone.
 //!
 //! An owner approves what it reads here. So the words name every field that has an effect, and each text of the
-//! proposer stands in quotes as ASCII: it can neither steer a terminal nor pass for a sentence of the program.
+//! proposer stands in quotes, with Latin letters only: it can neither steer a terminal nor pass for a sentence of the program.
 
 mod items;
 
@@ -64,7 +64,7 @@ fn list(items: impl IntoIterator<Item = String>) -> String {
 }
 
 /// A time as `2026-01-31 23:59:59 UTC`.
-fn date(nanoseconds: i64) -> String {
+pub(super) fn date(nanoseconds: i64) -> String {
     let seconds = nanoseconds.max(0) / 1_000_000_000;
     let (mut days, second) = (seconds / 86_400, seconds % 86_400);
     let (mut year, mut month) = (1970, 1);

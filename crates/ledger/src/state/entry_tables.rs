@@ -30,6 +30,18 @@ impl State {
         Merged::new(range(&self.entries), range(&self.tombstones))
     }
 
+    /// The tombstones from this map and key on, in the order of both.
+    pub(crate) fn tombstones_from<'a>(
+        &'a self,
+        (first, key): (&'a str, &'a [u8]),
+    ) -> impl Iterator<Item = (&'a str, Key, Entry)> {
+        self.tombstones.names().skip_while(move |map| *map < first).flat_map(move |map| {
+            let rows =
+                self.tombstones.range(self.base(), map, if map == first { key } else { &[] });
+            rows.map(move |(key, entry)| (map, key, entry))
+        })
+    }
+
     /// The maps that have an entry, in order.
     pub(super) fn entered_maps(&self) -> Vec<&str> {
         let mut names = Vec::from_iter(self.entries.names().chain(self.tombstones.names()));

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use quorate_client::answers::consortium::{Member, Members, Membership, OpenInvitation};
+use quorate_client::answers::consortium::{
+    Applications, Member, Members, Membership, OpenInvitation,
+};
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::governance;
+use quorate_ledger::governance::billing::Usage;
+use quorate_ledger::governance::{self, sponsors};
 
 use super::Governance;
 use super::proposals::utc;
@@ -12,19 +15,19 @@ use crate::clock::now_ns;
 
 impl Governance {
     /// The bytes of the state for which the account of a key pays, and its quota.
-    fn account_of(&self, key: &MemberPublicKey) -> (u64, Option<u64>) {
-        let account = governance::account(&self.state, &key.address());
-        (governance::usage(&self.state, &account), governance::quota(&self.state, &account))
+    fn account_of(&self, key: &MemberPublicKey) -> Usage {
+        Usage::of(&self.state, &governance::account(&self.state, &key.address()))
     }
 
     /// The bytes of the state for which this node's member pays, and its quota.
     #[must_use]
-    pub fn own_usage(&self) -> (u64, Option<u64>) {
+    pub fn own_usage(&self) -> Usage {
         self.account_of(&self.own)
     }
 
     fn member(&self, key: &MemberPublicKey) -> Member {
-        let (named, (usage, quota)) = (self.named(key), self.account_of(key));
+        let firm = governance::member_by_key(&self.state, key).filter(|it| it.sponsor.is_none());
+        let (named, usage) = (self.named(key), self.account_of(key));
         let standing = governance::standing(&self.state, &key.address());
         let sponsor =
             standing.and_then(|standing| governance::member(&self.state, &standing.sponsor?));
@@ -36,18 +39,62 @@ impl Governance {
             owner: self.owners.contains(key),
             producer: self.producers.contains(key),
             own: *key == self.own,
-            usage,
-            quota,
+            usage: usage.bytes,
+            quota: usage.quota,
+            deleted: usage.deleted,
+            deleted_allowance: usage.allowance(),
+            applications: firm
+                .map_or(0, |firm| sponsors::application_count(&self.state, &firm.name)),
             removed: standing.and_then(|standing| standing.removed).map(|block| block.0),
             sponsor: sponsor.map(|sponsor| self.named(&sponsor.key)),
         }
     }
 
-    /// All members, owners and producers, and the open invitations.
+    /// The keys of the members, with at most so many applications of each.
+    pub(super) fn member_keys(&self, applications: usize) -> BTreeSet<MemberPublicKey> {
+        if self.state.len(governance::maps::MEMBERS) <= applications {
+            return governance::members(&self.state).map(|member| member.key).collect();
+        }
+        let mut keys = BTreeSet::new();
+        for firm in sponsors::firms(&self.state) {
+            let own =
+                sponsors::applications_after(&self.state, firm.name.skeleton().as_bytes(), &[]);
+            let own =
+                own.take(applications).filter_map(|(_, it)| governance::member(&self.state, &it));
+            keys.extend(own.chain([firm]).map(|member| member.key));
+        }
+        keys
+    }
+
+    /// Up to `count` applications of the member with this key, behind the page that has ended with `after`.
     #[must_use]
-    pub fn members(&self) -> Members {
-        let mut keys: BTreeSet<_> =
-            governance::members(&self.state).map(|member| member.key).collect();
+    pub fn applications(
+        &self,
+        sponsor: &MemberPublicKey,
+        after: &str,
+        count: usize,
+    ) -> Applications {
+        let firm =
+            governance::member_by_key(&self.state, sponsor).filter(|it| it.sponsor.is_none());
+        let of = |skeleton: String| {
+            sponsors::applications_after(&self.state, skeleton.as_bytes(), after.as_bytes())
+        };
+        let mut rows = firm.map(|firm| firm.name.skeleton()).into_iter().flat_map(of);
+        let page = Vec::from_iter(rows.by_ref().take(count));
+        let next = page
+            .last()
+            .zip(rows.next())
+            .map(|((last, _), _)| String::from_utf8_lossy(last).into_owned());
+        let listed =
+            page.iter().filter_map(|(_, address)| governance::member(&self.state, address));
+        let applications = listed.map(|application| self.member(&application.key)).collect();
+        Applications { group_id: self.group.to_string(), applications, next }
+    }
+
+    /// The members with at most so many applications of each, the owners and producers, and the open invitations.
+    #[must_use]
+    pub fn members(&self, applications: usize) -> Members {
+        let mut keys = self.member_keys(applications);
         keys.extend(self.owners.keys().iter().chain(&self.producers));
         let mut members: Vec<_> = keys.iter().map(|key| self.member(key)).collect();
         members.sort_by_key(|member| (member.name.is_none(), member.name.clone()));
@@ -79,7 +126,8 @@ impl Governance {
         if !self.has_proposals {
             return None;
         }
-        let Member { name, role, removed, usage, quota, .. } = self.member(&self.own);
+        let Member { name, role, removed, usage, quota, deleted, deleted_allowance, .. } =
+            self.member(&self.own);
         let (proposals_open, proposals_waiting) = self.count_open();
         Some(Membership {
             name,
@@ -88,6 +136,8 @@ impl Governance {
             closed: governance::is_closed(&self.state),
             usage,
             quota,
+            deleted,
+            deleted_allowance,
             proposals_open,
             proposals_waiting,
         })

@@ -19,10 +19,10 @@ impl Governance {
         governance::member_by_name(&self.state, name).map(|member| member.key)
     }
 
-    /// The names of all members.
+    /// The names of all members, with at most so many applications of each.
     #[must_use]
-    pub fn all_names(&self) -> Names {
-        let named = governance::members(&self.state).map(|member| self.named(&member.key));
+    pub fn all_names(&self, applications: usize) -> Names {
+        let named = self.member_keys(applications).into_iter().map(|key| self.named(&key));
         named.filter_map(|named| Some((named.key, named.name?))).collect()
     }
 

@@ -194,8 +194,8 @@ pub struct Facts {
     pub clock: Option<String>,
     /// The clocks on which the time of a consortium's blocks rests.
     pub clocks: super::Clocks,
-    /// The bytes of the state for which this node's member pays, and its quota, if it has one.
-    pub quota: Option<(u64, u64)>,
+    /// What this node's member has in the state.
+    pub usage: quorate_ledger::governance::billing::Usage,
     /// The parallel chains that this node follows, by title.
     pub chains: BTreeMap<String, Self>,
 }

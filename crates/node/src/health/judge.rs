@@ -347,13 +347,13 @@ fn of_waiting_key(facts: &Facts) -> Option<Finding> {
 }
 
 fn of_quota(facts: &Facts) -> Option<Finding> {
-    let (usage, quota) = facts.quota?;
+    let (usage, quota) = (facts.usage.bytes, facts.usage.quota?);
     (usage > 0 && u128::from(usage) * 100 >= u128::from(quota) * QUOTA_WARNING).then(|| {
-        let message = format!("this node's member uses {usage} of its {quota} bytes of the state");
+        let (uses, advice) = crate::govern::quota_words(&facts.usage, quota);
         let (size, own) = (usage.max(quota).saturating_mul(2).to_string(), &facts.members.own);
         let words = ["group", "quota", &facts.group, &size, "--member", facts.members.word(own)];
-        let found = finding("quota", Warning, NEEDS_ATTENTION, &message);
-        found.command("delete values, or raise the quota", RunBy::AnOwner, &words)
+        let found = finding("quota", Warning, NEEDS_ATTENTION, &format!("this node's member {uses}"));
+        found.command("raise the quota", RunBy::AnOwner, &words).remedy(advice.replace("GROUP", &facts.group))
     })
 }
 

@@ -49,13 +49,12 @@ impl Observer {
     /// The health of a group on this node.
     pub fn of(&self, group: &Hosted) -> Health {
         let governance = Governance::of(group);
-        let (usage, quota) = governance.own_usage();
+        let usage = governance.own_usage();
         let barred = governance.barred_producers().map(ToString::to_string).collect();
         let waiting_key = governance.waiting_key().map(|(generation, awaited)| {
             (generation, awaited.iter().map(ToString::to_string).collect())
         });
-        let quota = quota.map(|quota| (usage, quota));
-        let facts = Facts { quota, barred, waiting_key, ..observe(self, group).0 };
+        let facts = Facts { usage, barred, waiting_key, ..observe(self, group).0 };
         let facts = Facts { due: self.upkeep.due(group), ..facts };
         let mut health = judge(&Facts { members: Members::of(group, &governance), ..facts });
         let of_chains = health.chains.values_mut().flat_map(|chain| &mut chain.findings);

@@ -59,6 +59,9 @@ pub enum Error {
     /// A rule for the values of a map does not accept a write.
     #[error(transparent)]
     Rule(Box<super::rules::Refused>),
+    /// The quota of the sender's account has refused the trx in its block.
+    #[error("the write would take the sender's account above its quota: it {uses}")]
+    OverQuota { id: TrxId, block: BlockId, uses: String, advice: &'static str },
     /// The trx is in a block, and has had no effect for another reason.
     #[error("{reason}")]
     NoEffect { id: TrxId, block: BlockId, reason: Reason },

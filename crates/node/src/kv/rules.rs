@@ -15,7 +15,7 @@ use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::encoding::proto::MapWrite;
 use quorate_ledger::governance::maps::RULES;
-use quorate_ledger::governance::{self, Act, Coverage, RuleRefusal, Status, rule_value};
+use quorate_ledger::governance::{self, Act, Coverage, RuleRefusal, rule_value};
 use quorate_ledger::parallel::Title;
 use quorate_ledger::proofs::ProvedItem;
 use quorate_ledger::service::stamp;
@@ -377,6 +377,9 @@ fn certain_objection(
 
 /// Whether an open proposal sets or deletes a rule.
 fn may_change(state: &dyn Maps) -> bool {
-    let open = governance::proposals(state).filter(|(_, record)| record.status == Status::Open);
-    open.flat_map(|(_, record)| record.proposal.acts).any(|act| matches!(act, Act::Rule { .. }))
+    let open = governance::retention::open(state);
+    let open = open.filter_map(|(id, _)| {
+        governance::proposal(state, &quorate_crypto::hash::Digest::from_slice(&id)?)
+    });
+    open.flat_map(|record| record.proposal.acts).any(|act| matches!(act, Act::Rule { .. }))
 }

@@ -13,7 +13,7 @@ pub const METRICS: &[(&str, &str)] = &[
     ("quorate_voters", "Producers, trusted nodes of a cft group, or members of a parallel chain."),
     ("quorate_voters_available", "Voters that can vote, as far as this node knows."),
     ("quorate_voters_spare", "Voters that may still fail; negative without a quorum."),
-    ("quorate_usage_bytes", "Bytes of the group's state for which this node's member pays."),
+    ("quorate_usage_bytes", "Bytes of the state that count towards the member's quota."),
     ("quorate_quota_bytes", "The limit of these bytes; absent if the member has none."),
     ("quorate_proposals_open", "Stored proposals of the group's owners that wait for votes."),
     ("quorate_proposals_waiting", "Those of them that wait for the vote of this node's member."),

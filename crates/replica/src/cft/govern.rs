@@ -126,8 +126,13 @@ pub(super) fn execute(
     let founder = parallel::founder(&named)?;
     let now = time(&named, nanoseconds(now));
     let owners = governance::owners_or(&named, &founder);
-    let mut record = Record::after(&named, &owners, now, (&id, offered), votes)
-        .map_err(|reason| Error::new(Code::PreconditionFailed, reason.to_string()))?;
+    let mut record =
+        Record::after(&named, &owners, now, (&id, offered), votes).map_err(|reason| {
+            Error::new(
+                Code::PreconditionFailed,
+                governance::retention::explain(&named, reason, offered, ""),
+            )
+        })?;
     let (mut state, is_new) = (StateView::new(&named), named.get(PROPOSALS, &id.0).is_none());
     let mut done = Governed { writes: WriteSet::new(), change: None };
     let is_approved = record.tally() == Tally::Approved;

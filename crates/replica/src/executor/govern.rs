@@ -9,6 +9,8 @@
 
 mod acts;
 mod members;
+mod names;
+pub(super) mod upkeep;
 
 use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::map_write::WriteError;
@@ -21,7 +23,7 @@ use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::governance::maps::{self, GROUP, INVITATIONS, PROPOSALS};
 use quorate_ledger::governance::{
     self, Failure, Head, Invitation, MAX_EXPIRED_AT_ONCE, MAX_OPEN_PROPOSALS, Message, Owners,
-    Proposal, Record, Status, Tally, Vote,
+    Proposal, Record, Status, Tally, Vote, retention,
 };
 use quorate_ledger::state::{Maps, StateView, WriteSet};
 
@@ -112,6 +114,7 @@ pub fn check_acts(
     (view, timestamp): (&View, i64),
     proposal: &Proposal,
 ) -> Result<(), Refusal> {
+    names::admit_acts(ground.state, proposal)?;
     let position = some_block(view, timestamp);
     let scene = Scene { ground, position: &position, trx: &TrxId::from_random([0; 16]), index: 0 };
     let checked = acts::carry_out(scene, &mut StateView::new(ground.state), proposal);
@@ -146,6 +149,7 @@ pub(super) fn execute(
         let text = "it needs block format 5: `quorate group upgrade` raises the format";
         return Err(Refusal::Govern(Reason::OldFormat, text.to_owned()));
     }
+    names::admit_message(ground.state, message)?;
     let scene = Scene { ground, position, trx, index };
     let done = match message {
         Message::Propose { proposal, votes } => {
@@ -172,7 +176,11 @@ fn count(
     votes: &[Vote],
 ) -> Result<(), Denied> {
     let (owners, now) = (gate::owners(scene.ground, state), scene.position.timestamp);
-    let mut record = Record::after(state, &owners, now, (id, offered), votes)?;
+    let mut record =
+        Record::after(state, &owners, now, (id, offered), votes).map_err(|reason| {
+            let lifted_by = ". After `quorate group upgrade`, ended proposals do not count";
+            Denied(reason, retention::explain(state, reason, offered, lifted_by))
+        })?;
     if record.status == Status::Open {
         if state.get(PROPOSALS, &id.0).is_none() {
             let mut unused = StateView::new(&*state);
@@ -194,6 +202,9 @@ fn count(
             }
         }
     }
+    if record.status == Status::Open && governance::revision(state).spares_ended_proposals() {
+        state.put(maps::OPEN, id.0, [])?;
+    }
     Ok(state.put(PROPOSALS, id.0, record.to_bare_bytes())?)
 }
 
@@ -209,7 +220,8 @@ pub(super) fn close(
     if state.get(GROUP, maps::OWNERS).is_none() {
         state.put(GROUP, maps::OWNERS, gate::owners(ground, state).to_bare_bytes())?;
     }
-    tidy(state, &gate::owners(ground, state), position.timestamp)
+    tidy(state, &gate::owners(ground, state), position.timestamp)?;
+    upkeep::close(ground.state, state, position)
 }
 
 /// GOV-4, in a group of any kind with these owners.
@@ -222,8 +234,7 @@ fn expire(state: &mut StateView<'_>, now: i64) -> Result<(), WriteError> {
     let invitations = state
         .iter(INVITATIONS)
         .filter_map(|(key, value)| Some((Invitation::expiry_of(&value)?, INVITATIONS, key)));
-    let proposals = state
-        .iter(PROPOSALS)
+    let proposals = retention::counted(state)
         .filter_map(|(id, value)| Some((Head::of(&value)?.expiry, PROPOSALS, id)));
     let due = invitations.chain(proposals).filter(|(expiry, ..)| *expiry < now);
     let mut due: Vec<_> = due.map(|(expiry, map, key)| (expiry, map, key.to_vec())).collect();
@@ -239,7 +250,7 @@ fn expire(state: &mut StateView<'_>, now: i64) -> Result<(), WriteError> {
 
 /// Readers see such a proposal as failed at once. The mark keeps it so if the group changes back.
 fn fail_overtaken(state: &mut StateView<'_>, owners: &Owners) -> Result<(), WriteError> {
-    let overtaken = state.iter(PROPOSALS).filter_map(|(id, value)| {
+    let overtaken = retention::open(state).filter_map(|(id, value)| {
         let status = Status::Failed(Head::of(&value)?.overtaken(state, owners)?);
         let id = Digest::from_slice(&id)?;
         Some((id, Record { status, ..governance::proposal(state, &id)? }))

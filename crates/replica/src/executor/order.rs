@@ -121,7 +121,7 @@ impl<'a> Order<'a> {
 
     /// The candidates that the block takes, in their order.
     pub(super) fn arrange(&mut self, mut candidates: Vec<Candidate>) -> Vec<Candidate> {
-        let mut load = BlockUsage::new(self.view);
+        let mut load = BlockUsage::new(self.ground.state, self.view);
         if !self.view.format.orders_fairly() {
             candidates.sort_by_key(|c| (!is_result(c), c.trx.trx.time_stamp, c.admitted.id));
             candidates.retain(|c| load.fits(c.trx.content, &c.admitted.payload));
@@ -135,7 +135,7 @@ impl<'a> Order<'a> {
     /// ORD-3.
     fn in_turns(&mut self, mut candidates: Vec<Candidate>) -> Vec<Candidate> {
         candidates.sort_by_cached_key(|c| self.place(&c.trx.trx, &c.admitted));
-        let mut load = BlockUsage::new(self.view);
+        let mut load = BlockUsage::new(self.ground.state, self.view);
         let accounts: Vec<_> =
             candidates.iter().map(|c| self.accounts.of(&c.admitted.sender)).collect();
         let weights = candidates.iter().map(|c| load.weight(c.trx.content, &c.admitted.payload));
@@ -166,11 +166,12 @@ pub(super) struct BlockUsage {
 }
 
 impl BlockUsage {
-    pub(super) fn new(view: &View) -> Self {
+    pub(super) fn new(parent: &dyn Maps, view: &View) -> Self {
         let writes = if view.protocol.elects_committees() { committee::CLOSING_WRITES } else { 0 };
         let writes = writes + usize::from(view.format.has_governance()) * generations::WRITES;
         let writes =
             writes + if view.format.has_governance() { super::govern::CLOSING_WRITES } else { 0 };
+        let writes = writes + super::govern::upkeep::writes(parent);
         Self { format: view.format, content: 0, count: 0, items: 0, writes }
     }
 

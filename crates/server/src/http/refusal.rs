@@ -248,6 +248,10 @@ impl From<Error> for Refusal {
                 (details["map"], details["key"]) = (json!(map), json!(String::from_utf8_lossy(key)));
                 refusal
             }
+            Error::OverQuota { id, block, advice, .. } => {
+                let refusal = Self::from(AskError::from(CommandError::Refused(Reason::Quota, message)));
+                in_block(refusal.hint(advice), id, block)
+            }
             Error::NoEffect { id, block, reason: reason @ (Reason::Quota | Reason::NotAMember | Reason::WrongRole) } => {
                 in_block(AskError::from(CommandError::Refused(reason, message)).into(), id, block)
             }

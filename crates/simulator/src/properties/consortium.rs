@@ -186,7 +186,7 @@ pub struct ConsortiumModel {
     /// Who has approved or confirmed the last one.
     holders: BTreeSet<MemberPublicKey>,
     change: Option<ChangeConsensusReq>,
-    usage: BTreeMap<Address, u64>,
+    usage: usage::Usage,
 }
 
 impl ConsortiumModel {

@@ -6,6 +6,7 @@ from typing import Literal, NamedTuple, get_args
 from .codec import Reader, to_base64url
 
 MEMBERS, PROPOSALS = "quorate.members", "quorate.proposals"
+SPELLINGS = "quorate.spellings"
 Role = Literal["partner", "writer", "reader", "application"]
 StoredStatus = Literal["open", "done", "rejected", "withdrawn", "failed"]
 _ROLES: tuple[Role, ...] = get_args(Role)
@@ -63,6 +64,12 @@ def read_member(value: bytes) -> StoredMember:
     key, _encrypt_key = to_base64url(reader.raw(33)), reader.raw(32)
     role = _ROLES[reader.tag("a role", *range(len(_ROLES)))]
     return StoredMember(key, role, reader.raw(20), reader.text(), reader.number(8) or None)
+
+
+def skeleton(plain: str) -> str:
+    """The key in `SPELLINGS` for the name in a member's row."""
+    letters = "".join(filter(str.isalnum, plain)).lower().translate(str.maketrans("i10", "llo"))
+    return letters.replace("rn", "m").replace("vv", "w")
 
 
 def read_owners(value: bytes) -> tuple[list[str], int]:

@@ -28,7 +28,8 @@ REASONS = (
     "a write to several chains can have conditions only in the main group",
     "the sender may not write one of the keys: the owner, or the committee of a bft group, can allow it",
     "the group has as many rules about writers as it may",
-    "the sender's account would use more of the state than its quota: delete values, or ask the owners for more",
+    "the sender's account would use more of the state than its quota, where deleted keys can count: "
+    "ask the owners for more",
     "the sender is no member of the group, or was removed",
     "a value to add to is no whole number of 64 bits, or the sum would be none",
     "in a private group the values of encrypted maps must be encrypted to its readers",

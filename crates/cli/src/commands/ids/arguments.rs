@@ -46,6 +46,7 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
                 | MembersCommand::Quota { group, .. }
                 | MembersCommand::Application(
                     ApplicationCommand::Add { group, .. }
+                    | ApplicationCommand::List { group, .. }
                     | ApplicationCommand::Remove { group, .. },
                 ),
             )
@@ -248,6 +249,7 @@ pub fn keys_of(command: &mut Command) -> Vec<&mut String> {
         | Command::Group(GroupCommand::Consortium(
             MembersCommand::Remove { member, .. }
             | MembersCommand::Role { member, .. }
+            | MembersCommand::Application(ApplicationCommand::List { member: Some(member), .. })
             | MembersCommand::Quota { member: Some(member), .. },
         ))
         | Command::Token(TokenCommand::Create(CreateTokenArgs { member: Some(member), .. }))

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use quorate_client::Api;
 use quorate_client::answers::consortium::Names;
 use quorate_crypto::member::{MemberPublicKey, is_address};
+use quorate_ledger::governance::Name;
 
 use super::SHORTEST;
 use crate::commands::names;
@@ -51,8 +52,10 @@ async fn keys(api: &Api, group: &str) -> Result<BTreeSet<String>> {
 
 /// The one key whose member has this name, or that begins so.
 fn find(given: &str, keys: &BTreeSet<String>, names: &Names) -> Result<Option<String>> {
+    let is_plain_form =
+        |name: &str| name.parse::<Name>().is_ok_and(|it| it.plain().as_str() == given);
     let fits = |key: &&String| {
-        names.get(*key).is_some_and(|name| name == given)
+        names.get(*key).is_some_and(|name| name == given || is_plain_form(name))
             || (given.len() >= SHORTEST && key.starts_with(given))
     };
     match keys.iter().filter(fits).collect::<Vec<_>>()[..] {

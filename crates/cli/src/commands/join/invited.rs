@@ -163,7 +163,8 @@ pub async fn wait(api: &Api, joined: &JoinedGroup, limit: Option<Duration>) -> R
         sleep(INTERVAL).await;
     }
     // What was approved before the join stands, so the newcomer should see it.
-    let (members, owners) = (api.group_members(group).await?, api.owners(group).await?);
+    let (members, owners) =
+        (api.some_members(group, consortium::SHOWN_APPLICATIONS).await?, api.owners(group).await?);
     let own = members.members.iter().find(|member| member.own);
     let (name, role) = (own.and_then(|own| own.name.as_ref()), own.and_then(|own| own.role));
     let status = api.status(group).await?;

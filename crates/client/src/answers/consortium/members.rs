@@ -42,6 +42,12 @@ pub struct Membership {
     pub usage: u64,
     /// The limit of `usage`; null: none.
     pub quota: Option<u64>,
+    /// Bytes of the keys that it has deleted. Null in revision 0, where `usage` has them.
+    #[serde(default)]
+    pub deleted: Option<u64>,
+    /// `usage` has only what `deleted` has above this; null: no limit.
+    #[serde(default)]
+    pub deleted_allowance: Option<u64>,
     pub proposals_open: usize,
     /// The open proposals that wait for its vote.
     pub proposals_waiting: usize,
@@ -83,10 +89,28 @@ pub struct Member {
     pub usage: u64,
     /// The limit of `usage`; null: none.
     pub quota: Option<u64>,
+    /// Bytes of the keys that it has deleted. Null in revision 0, where `usage` has them.
+    #[serde(default)]
+    pub deleted: Option<u64>,
+    /// `usage` has only what `deleted` has above this; null: no limit.
+    #[serde(default)]
+    pub deleted_allowance: Option<u64>,
+    /// How many applications it has, with the removed ones.
+    #[serde(default)]
+    pub applications: u64,
     /// The block that has removed it.
     pub removed: Option<u64>,
     /// The member that has registered an application.
     pub sponsor: Option<NamedKey>,
+}
+
+/// A page of a member's applications, also of removed ones.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Applications {
+    pub group_id: String,
+    pub applications: Vec<Member>,
+    /// The `after` of the next page; null on the last one.
+    pub next: Option<String>,
 }
 
 /// An invitation that admits one key.

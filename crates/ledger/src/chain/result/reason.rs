@@ -56,7 +56,7 @@ reasons! {
     24 ConditionAcrossChains "a write to several chains can have conditions only in the main group",
     25 NotAWriter "the sender may not write one of the keys: the owner, or the committee of a bft group, can allow it",
     26 TooManyRules "the group has as many rules about writers as it may",
-    27 Quota "the sender's account would use more of the state than its quota: delete values, or ask the owners for more",
+    27 Quota "the sender's account would use more of the state than its quota, where deleted keys can count: ask the owners for more",
     28 NotAMember "the sender is no member of the group, or was removed",
     29 NotANumber "a value to add to is no whole number of 64 bits, or the sum would be none",
     30 NotEncrypted "in a private group the values of encrypted maps must be encrypted to its readers",

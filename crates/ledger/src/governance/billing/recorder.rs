@@ -8,12 +8,14 @@ use std::collections::BTreeMap;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::mac::MacKey;
 
-use super::{Changes, Charge, NOBODY, Payers};
+use super::{Changes, Charge, NOBODY, Payers, Tombstones};
 use crate::chain::block::BlockSecret;
 use crate::chain::generation::{Generation, Generations, sealing_key};
 use crate::chain::map_write::Version;
 use crate::encoding::ids::{Address, BlockId, TrxId};
-use crate::governance::maps::{REVISION, USAGE};
+use crate::encoding::revision::Revision;
+use crate::governance::maps::{DELETED, REVISION, USAGE};
+use crate::governance::readers;
 use crate::mutants::{Mutant, mutated};
 use crate::state::entry::{Entry, GROUP, Kind, MAPS, MapCount, ShownEntry};
 use crate::state::hashes::key_hash;
@@ -110,8 +112,9 @@ impl<'a> Recorder<'a> {
         // A few more for the counts and the usage.
         let room = last.len() + 16;
         let (list, logged) = (Vec::with_capacity(room), Vec::with_capacity(room));
+        let tombstones = Tombstones::after(base, revision_after(base, &last));
         let (mut made, mut item) =
-            (Made { list, logged, ..Made::default() }, (None, WriteRecord::NO_ITEM));
+            (Made { list, logged, tombstones, ..Made::default() }, (None, WriteRecord::NO_ITEM));
         for LastWrite { name: (place, map, key), write, payer } in last {
             let author = write.author.filter(|_| !map.starts_with(SYSTEM));
             if author != item.0 {
@@ -134,11 +137,13 @@ impl<'a> Recorder<'a> {
                 made.usage.replace(Charge::default(), Charge::of_count(map, counted.payer));
             }
         }
-        for (account, usage) in std::mem::take(&mut made.usage).over(base) {
-            let value = (usage > 0).then(|| usage.to_be_bytes().into());
-            let name = (Version::SYSTEM_PLACE, USAGE.into(), account[..].into());
-            let write = write_log::Version { author: None, value };
-            self.write(base, &mut made, name, (WriteRecord::NO_ITEM, None), write);
+        let usage = made.usage.rows(base, USAGE).collect();
+        for (map, rows) in [(USAGE, usage), (DELETED, made.tombstones.rows(base))] {
+            for (key, value) in rows {
+                let name = (Version::SYSTEM_PLACE, map.into(), key);
+                let write = write_log::Version { author: None, value };
+                self.write(base, &mut made, name, (WriteRecord::NO_ITEM, None), write);
+            }
         }
         let Made { mut list, logged, counts, .. } = made;
         let version = Version { block: self.block, place: Version::SYSTEM_PLACE };
@@ -185,6 +190,11 @@ impl<'a> Recorder<'a> {
         };
         let refunded = before.filter(|_| !mutated(Mutant::GovernNoRefund));
         made.usage.replace(charge(refunded), charge(write.stays().then_some(entry)));
+        if !is_system && made.tombstones.counts(&map, &key) {
+            let is_tombstone = |entry: &&Entry| entry.stored().is_none();
+            let [old, new] = [before, Some(entry)].map(|it| charge(it.filter(is_tombstone)));
+            made.tombstones.changes.replace(old, new);
+        }
         let first = if is_system { NOBODY } else { payer };
         let counted = made.counts.entry(map.clone()).or_insert_with(|| count_in(base, &map, first));
         counted.now.count += u64::from(entry.stored().is_some());
@@ -210,6 +220,15 @@ struct Made {
     newest: BTreeMap<Digest, usize>,
     counts: BTreeMap<MapName, Counted>,
     usage: Changes,
+    tombstones: Tombstones,
+}
+
+/// The block that raises the revision already counts tombstones, so that an idle group gets its room with the upgrade.
+fn revision_after(base: &State, last: &[LastWrite<'_>]) -> Revision {
+    let mut of_system = last.iter().rev().take_while(|it| it.name.0 == Version::SYSTEM_PLACE);
+    let raised = of_system.find(|it| it.name.1 == GROUP && it.name.2[..] == *REVISION);
+    let raised = raised.and_then(|it| it.write.value.as_ref()?.first().copied());
+    raised.map_or_else(|| readers::revision(base), Revision)
 }
 
 /// A write that gets a record.

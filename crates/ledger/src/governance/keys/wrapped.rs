@@ -9,7 +9,7 @@ use rand_core::CryptoRng;
 use crate::chain::generation::Generation;
 use crate::chain::keyring::{Recipient, wrap};
 use crate::encoding::ids::{Address, GroupId};
-use crate::governance::{Act, Member, WrappedKey, readers};
+use crate::governance::{Act, Member, WrappedKey, readers, sponsors};
 use crate::state::Maps;
 
 /// Why a member does not get a generation from its wrap.
@@ -62,8 +62,7 @@ pub fn next_key(
     let holder = |member: &Member| {
         member.encrypt_key.filter(|_| member.holds_keys()).map(|to| (member.key.address(), to))
     };
-    let mut members: BTreeMap<_, _> =
-        readers::members(state).filter_map(|it| holder(&it)).collect();
+    let mut members: BTreeMap<_, _> = sponsors::firms(state).filter_map(|it| holder(&it)).collect();
     for act in earlier {
         match act {
             Act::Admit(member) => members.extend(holder(member)),

@@ -6,14 +6,18 @@ use quorate_client::answers::kv::{BlockRange, TransactionStatus};
 use quorate_ledger::chain::block::{Block, Item};
 use quorate_ledger::chain::map_write::read_map_writes;
 use quorate_ledger::chain::result::{Breach, Reason, TrxResult};
-use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::encoding::proto::MapWriteOp;
+use quorate_ledger::governance::billing::Usage;
+use quorate_ledger::governance::{account, address_of};
 use quorate_ledger::proofs::ProvedItem;
 use quorate_replica::blocks::query::progress::Progress;
 use quorate_replica::executor::writers::authority;
 use quorate_replica::kv::{Op, Wait};
 
 use super::{read, values};
+use crate::govern::quota_words;
 use crate::groups::blocks::Group;
 use crate::kv::rules::{self, Refused};
 use crate::kv::{Current, Error, Found, TxStatus, deadline};
@@ -64,6 +68,7 @@ pub async fn require_effect(
     place: usize,
 ) -> Result<(), Error> {
     let sender = || item_at(block, place).sender_text().parse().ok();
+    let signer = || Sender::parse(&item_at(block, place).sender_text());
     let (effect, block) = (effect(group, id, block, place).await?, block.header.id);
     match effect {
         Effect::Done => Ok(()),
@@ -73,6 +78,7 @@ pub async fn require_effect(
             let authority = authority(&group.descriptor().owner, &state, &view);
             Err(Error::NotAWriter { id, block, authority: group.with_names(authority) })
         }
+        Effect::Refused(Reason::Quota) => Err(over_quota(group, signer(), id, block)),
         Effect::Refused(reason) => Err(Error::NoEffect { id, block, reason }),
         Effect::RefusedByRule(breach) => {
             let refused = rules::explain(group, sender(), values::entries(ops)?, breach).await;
@@ -104,6 +110,18 @@ pub async fn require_effect(
             };
             Err(Error::ConditionFailed { message, ordered: Some((id, block)), current })
         }
+    }
+}
+
+/// The error for a trx that a quota has refused, with what its account uses now.
+fn over_quota(group: &Group, sender: Option<Sender>, id: TrxId, block: BlockId) -> Error {
+    let words = group.permissions().zip(sender).and_then(|(known, sender)| {
+        let usage = Usage::of(known.state(), &account(known.state(), &address_of(&sender)));
+        Some(quota_words(&usage, usage.quota?))
+    });
+    match words {
+        Some((uses, advice)) => Error::OverQuota { id, block, uses, advice },
+        None => Error::NoEffect { id, block, reason: Reason::Quota },
     }
 }
 

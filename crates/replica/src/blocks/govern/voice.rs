@@ -7,7 +7,7 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::encoding::ids::GroupId;
 use quorate_ledger::governance::{
-    Act, Draft, MAX_OWNERS, Message, Owners, Proposal, Record, Status, Verdict, Vote,
+    Act, Draft, MAX_OWNERS, Message, Owners, Proposal, Record, Status, Verdict, Vote, retention,
 };
 use quorate_ledger::state::State;
 
@@ -56,6 +56,7 @@ impl Voice<'_> {
             owners.keys().iter().find(|key| !acts.contains(&Act::Remove(key.address())));
         let proposer = remaining.filter(|_| !owners.contains(&own)).copied().unwrap_or(own);
         let (expiry, memo) = (now.saturating_add(terms.lifetime_ns), terms.memo.clone());
+        let nonce = retention::dated(self.state, &proposer, now, nonce);
         let draft = Draft { group: self.group, nonce, proposer, expiry, acts, memo };
         let proposal = draft.into_proposal(self.state, owners.clone());
         proposal

@@ -96,7 +96,7 @@ fn audience_of(chain: &Chain) -> Audience {
     let state = &chain.state;
     if governance::is_closed(state) {
         let members =
-            governance::members(state).filter(Member::holds_keys).map(|member| member.key);
+            governance::sponsors::firms(state).filter(Member::holds_keys).map(|member| member.key);
         let producers = chain.view().producers.iter().map(|producer| producer.member);
         Audience::Members(Arc::new(members.chain(producers).collect()))
     } else if chain.documents.charter.is_some() || state.get(maps::GROUP, CHARTER).is_some() {

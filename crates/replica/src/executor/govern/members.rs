@@ -6,22 +6,26 @@
 //! | MEM-2 | A join uses up its invitation. A partner that joins becomes an owner, and enters the roster of a `bft` group. |
 //! | MEM-3 | In a private group a new member becomes a user. |
 //! | MEM-4 | A partner or writer registers and removes its own applications. |
-//! | MEM-5 | A removal takes a member's applications, announcements and place among the users with it. |
+//! | MEM-5 | A removal takes a member's applications, announcements and place among the users with it. From revision 1 on the applications end at once, and their rows say so [later](super::upkeep). |
 
 use prost::Message as _;
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::Address;
+use quorate_ledger::encoding::limits::MAX_SPONSORED;
 use quorate_ledger::encoding::proto::UserItem;
-use quorate_ledger::governance::maps::{self, GROUP, INVITATIONS, MEMBERS, NAMES, USERS};
+use quorate_ledger::governance::maps::{
+    self, GROUP, INVITATIONS, LEAVING, MEMBERS, NAMES, SPONSORS, USERS,
+};
+use quorate_ledger::governance::sponsors::{self, Leaving};
 use quorate_ledger::governance::{
     self, Application, Join, MAX_APPLICATIONS, MAX_APPLICATIONS_EVER, MAX_GROUP_MEMBERS, Member,
     Name, Role,
 };
 use quorate_ledger::state::{Maps, StateView};
 
-use super::{Denied, Scene};
+use super::{Denied, Scene, names};
 use crate::executor::committee::Roster;
 use crate::executor::parallel::terms::note_member;
 use crate::executor::{authority, committee, gate, layout};
@@ -29,12 +33,11 @@ use crate::limits::MAX_USERS;
 
 /// The addresses of the members that hold the group's keys, ascending.
 pub(super) fn holders(state: &dyn Maps) -> impl Iterator<Item = Address> {
-    let holders =
-        governance::standings(state).filter(|(_, it)| it.removed.is_none() && it.sponsor.is_none());
-    holders.map(|(address, _)| address)
+    sponsors::firm_addresses(state).into_iter().filter(|firm| !governance::is_removed(state, firm))
 }
 
 pub(super) fn check_name(state: &dyn Maps, name: &Name) -> Result<(), Reason> {
+    names::check_firm(state, name)?;
     state.get(NAMES, name.skeleton().as_bytes()).map_or(Ok(()), |_| Err(Reason::InUse))
 }
 
@@ -67,6 +70,7 @@ pub(super) fn admit(
         };
         state.put(USERS, key, user.encode_to_vec())?;
     }
+    names::spell(state, &new.name.skeleton(), &new.name)?;
     state.put(NAMES, new.name.skeleton(), address)?;
     note_member(state, scene.place(), &address)?;
     Ok(state.put(MEMBERS, address, new.to_bare_bytes())?)
@@ -125,11 +129,9 @@ pub(super) fn register(
     if has_office || is_taken {
         return Err(Reason::InUse.into());
     }
-    let ever = governance::applications(state, &sponsor.name);
-    let present = ever.iter().filter(|address| !governance::is_removed(state, address)).count();
-    if present >= MAX_APPLICATIONS || ever.len() >= MAX_APPLICATIONS_EVER {
-        return Err(Reason::TooManyMembers.into());
-    }
+    names::check_application(state, &sponsor.name, name)?;
+    count_application(state, &sponsor.name)?;
+    names::spell(state, &skeleton, name)?;
     let application = Member {
         key: *key,
         encrypt_key: None,
@@ -141,6 +143,29 @@ pub(super) fn register(
     state.put(NAMES, skeleton, address)?;
     note_member(state, scene.place(), &address)?;
     Ok(state.put(MEMBERS, address, application.to_bare_bytes())?)
+}
+
+/// Counts a further application of a sponsor. It writes nothing if the sponsor has too many.
+fn count_application(state: &mut StateView<'_>, sponsor: &Name) -> Result<(), Denied> {
+    let too_many = |text| Err(Denied(Reason::TooManyMembers, text));
+    if governance::revision(state).has_many_applications() {
+        let count = sponsors::application_count(state, sponsor) + 1;
+        if count > MAX_SPONSORED {
+            return too_many(format!(
+                "a member can have {MAX_SPONSORED} applications, with the removed ones"
+            ));
+        }
+        return Ok(state.put(SPONSORS, sponsor.skeleton(), count.to_be_bytes())?);
+    }
+    let ever = governance::applications(state, sponsor);
+    let present = ever.iter().filter(|address| !governance::is_removed(state, address)).count();
+    if present >= MAX_APPLICATIONS || ever.len() >= MAX_APPLICATIONS_EVER {
+        return too_many(format!(
+            "a member can have {MAX_APPLICATIONS} applications, and {MAX_APPLICATIONS_EVER} with the removed ones: \
+             `quorate group upgrade` raises the revision, and this limit to {MAX_SPONSORED}"
+        ));
+    }
+    Ok(())
 }
 
 /// MEM-4.
@@ -169,8 +194,15 @@ pub(super) fn remove(
     let member = present(state, address).ok_or(Reason::NoSuchMember)?;
     let mut leaving = Vec::new();
     if member.sponsor.is_none() {
-        let applications = governance::applications(state, &member.name);
-        leaving.extend(applications.iter().filter_map(|address| present(state, address)));
+        if governance::revision(state).has_many_applications() {
+            let row = Leaving { block: scene.position.block, done: Vec::new() };
+            if sponsors::application_count(state, &member.name) > 0 {
+                state.put(LEAVING, member.name.skeleton(), row.encode())?;
+            }
+        } else {
+            let applications = governance::applications(state, &member.name);
+            leaving.extend(applications.iter().filter_map(|address| present(state, address)));
+        }
         for map in [USERS, layout::ANNOUNCED_USERS, layout::ANNOUNCED_PRODUCERS] {
             state.delete(map, *member.key.as_bytes())?;
         }

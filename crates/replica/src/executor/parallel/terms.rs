@@ -14,8 +14,8 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::map_write::WriteError;
 use quorate_ledger::encoding::ids::{Address, BlockId, TrxId};
 use quorate_ledger::encoding::proto::ParallelPart;
-use quorate_ledger::governance::maps::{MEMBERS, RULES, rule_key};
-use quorate_ledger::governance::{self, Coverage};
+use quorate_ledger::governance::maps::{MEMBERS, RULES, SPELLINGS, rule_key};
+use quorate_ledger::governance::{self, Coverage, spellings};
 use quorate_ledger::parallel::Title;
 use quorate_ledger::parallel::derive::Terms;
 use quorate_ledger::state::{Maps, State, StateView, Value, WriteSet};
@@ -163,6 +163,12 @@ impl<'a> Past<'a> {
             for address in sponsor.into_iter().chain([address]) {
                 if let Some(member) = self.value(place, MEMBER, &address) {
                     members.put(MEMBERS, address, member).expect("the state has had it");
+                    // A spelling is as old as its member and never changes, so it needs no past.
+                    if let Some(key) = spellings::key(self.state, &address)
+                        && let Some(spelling) = self.state.get(SPELLINGS, key.as_bytes())
+                    {
+                        members.put(SPELLINGS, key, spelling).expect("the state has it");
+                    }
                 }
             }
         }

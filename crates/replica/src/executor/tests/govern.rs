@@ -19,8 +19,11 @@ mod batches;
 mod chains;
 mod gate;
 mod members;
+mod names;
 mod operations;
 mod proposals;
+mod retention;
+mod sponsors;
 mod values;
 
 const HOUR: i64 = 3_600_000_000_000;
@@ -51,6 +54,22 @@ fn reason(outcome: Outcome) -> Reason {
     }
 }
 
+impl Fixture {
+    /// Writes rows of the system without a trx.
+    pub(super) fn store(&mut self, write: impl FnOnce(&mut StateView<'_>)) {
+        let mut state = StateView::logged(&self.state);
+        write(&mut state);
+        let (mut writes, log) = state.into_logged();
+        if self.state.has_entries() {
+            let secret = quorate_ledger::chain::block::BlockSecret([0; 32]);
+            let keys = &self.descriptor().cipher_key;
+            let recorder = governance::billing::Recorder::new(PARENT.id, &secret, keys, false);
+            writes = recorder.record(&self.state, log, &[]).0;
+        }
+        self.state.apply(&writes);
+    }
+}
+
 struct Firms {
     world: Fixture,
     now: i64,
@@ -75,10 +94,9 @@ impl Firms {
 
     /// The same group at the newest revision.
     fn revised(mut self) -> Self {
-        let mut state = StateView::new(&self.world.state);
-        state.put(maps::GROUP, maps::REVISION, [Revision::NEWEST.0]).expect("it fits");
-        let writes = state.into_writes();
-        self.world.state.apply(&writes);
+        self.world.store(|state| {
+            state.put(maps::GROUP, maps::REVISION, [Revision::NEWEST.0]).expect("it fits")
+        });
         self
     }
 

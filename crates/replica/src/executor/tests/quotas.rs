@@ -2,8 +2,10 @@
 
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::encoding::proto::{MapWriteOp, ParallelAction, ParallelItem, ParallelPart};
+use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance;
-use quorate_ledger::governance::maps::QUOTAS;
+use quorate_ledger::governance::billing::Usage;
+use quorate_ledger::governance::maps::{GROUP, QUOTAS, REVISION};
 use quorate_ledger::parallel::{Outcome, Point, Results};
 
 use super::*;
@@ -130,4 +132,28 @@ fn a_write_that_waits_has_paid_for_its_release() {
     world.state.apply(&executed.writes);
     assert_eq!(world.state.len("m"), 4);
     assert!((4 * 168..reserved).contains(&world.usage_of(1)));
+}
+
+#[test]
+fn deleted_keys_leave_the_quota_with_the_upgrade_until_their_allowance_is_full() {
+    let (mut world, account) = (group(), member(1).public().address());
+    let mut keys = (0..).map(|number| format!("{number:0>900}"));
+    let mut jobs = |world: &mut Fixture| {
+        let is_done =
+            |key: &String| world.writes_of(1, &[(key, Some(1)), (key, None)]) == [DONE; 2];
+        keys.by_ref().take_while(is_done).count() as u64
+    };
+    let tombstone = 64 + 1 + 900 + 49;
+    assert_eq!(jobs(&mut world), 2);
+    world.store(|state| state.put(GROUP, REVISION, [Revision::NEWEST.0]).expect("it fits"));
+    let usage = Usage::of(&world.state, &account);
+    assert_eq!(
+        (usage.bytes, usage.deleted),
+        (world.usage_of(1) - 2 * tombstone, Some(2 * tombstone))
+    );
+    assert_eq!(2 + jobs(&mut world), 17 * QUOTA / tombstone);
+    let usage = Usage::of(&world.state, &account);
+    assert!(usage.deleted > usage.allowance() && usage.bytes <= QUOTA, "{usage:?}");
+    world.store(|state| state.put(QUOTAS, [], (QUOTA + 500).to_be_bytes()).expect("it fits"));
+    assert_eq!(jobs(&mut world), 8);
 }

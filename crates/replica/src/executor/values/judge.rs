@@ -81,7 +81,9 @@ impl Case<'_> {
         let name = governance::name_of(state, &address).unwrap_or_default();
         let role =
             governance::standing(state, &address).map_or("", |standing| standing.role.as_str());
-        let member = name.split('/').next().unwrap_or_default();
+        let of_sponsor =
+            name.rsplit_once('/').filter(|_| role == governance::Role::Application.as_str());
+        let member = of_sponsor.map_or(name.as_str(), |(sponsor, _)| sponsor);
         let name = if mutated(Mutant::RulesSponsorsName) { member } else { &name };
         let sender = quorate_cel::Sender { key: &key, name, role, member };
         with(&mut Scope::new(Transaction { sender, time_ns, writes, store: self }))

@@ -15,8 +15,8 @@ pub fn refused(reason: Reason, message: String) -> ApiError {
     match reason {
         Reason::OldFormat => invalid(Cause::OldBlockFormat, UPGRADE),
         Reason::Quota => ApiError::forbidden(&message).cause(Cause::OverQuota).hint(
-            "delete values of this member, or have the owners raise its quota; `quorate group members GROUP` \
-             shows usage and quota",
+            "`quorate group members GROUP` shows what values and deleted keys take; the owners raise the quota with \
+             `quorate group quota GROUP SIZE --member NAME`",
         ),
         Reason::NotAMember | Reason::WrongRole => ApiError::forbidden(&message)
             .cause(Cause::NotAMember)
@@ -33,7 +33,7 @@ pub fn refused(reason: Reason, message: String) -> ApiError {
         Reason::AlreadyVoted => invalid(Cause::AlreadyVoted, PROPOSAL),
         Reason::TooManyProposals => invalid(
             Cause::InvalidAct,
-            "withdraw open proposals of this owner, or wait until earlier ones expire",
+            "`quorate proposal list GROUP --all` shows the proposals, and when each expires",
         ),
         _ => impossible(reason, message),
     }
@@ -44,7 +44,7 @@ pub fn impossible(reason: Reason, message: String) -> ApiError {
     let (cause, hint) = match reason {
         Reason::InUse => (
             Cause::NameTaken,
-            "choose another name: case, punctuation and look-alikes do not count, and removed members keep theirs",
+            "choose another name: case, accents, punctuation and look-alikes do not count, and removed members keep theirs",
         ),
         Reason::NoSuchMember => {
             (Cause::UnknownMember, "`quorate group members GROUP` lists the members")

@@ -3,12 +3,13 @@
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
 use quorate_client::answers::consortium::{
-    ApplicationChange, Invited, MemberNames, MemberRole, Members, Owners, OwnersAct, name_in,
+    ApplicationChange, Applications, Invited, MemberNames, MemberRole, Members, Owners, OwnersAct,
+    name_in,
 };
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberPublicKey, MemberSignature};
 use quorate_ledger::chain::result::Reason;
-use quorate_ledger::governance::{Application, MAX_OWNERS, Message, Name, Role};
+use quorate_ledger::governance::{Application, MAX_OWNERS, Message, Name, NameError, Role};
 use quorate_node::clock::utc;
 use quorate_node::govern::{self, Governance};
 use quorate_node::groups::Hosted;
@@ -21,9 +22,10 @@ use utoipa::ToSchema;
 use super::{DRAFT, Directory, EXPIRES_IN, MEMO, answer, check_admin, propose, shown, terms};
 use crate::http::access::Authorization;
 use crate::http::error::owners::refused;
-use crate::http::input::{ExactInput, JsonInput};
+use crate::http::input::{ExactInput, JsonInput, Params};
 use crate::http::openapi::answers::schema;
 use crate::http::route::{Endpoint, endpoint, may, must};
+use crate::limits::MAX_LISTED_APPLICATIONS;
 use crate::{ApiError, Context};
 
 const ROLES: &[&str] = &["partner", "writer", "reader"];
@@ -40,8 +42,14 @@ pub fn endpoints() -> Vec<Endpoint> {
             [may("owners", Texts), may("producers", Boolean), may("threshold", Integer),
              MEMO, EXPIRES_IN, DRAFT]; act("change owners")),
         endpoint!(GET "/api/v1/group/{gid}/members", Status, list,
-            "The members of a group, and its open invitations"),
-        endpoint!(GET "/api/v1/group/{gid}/names", Status, names, "The names of the members"),
+            "The members of a group, and its open invitations. `applications` lists at most so many of each member",
+            [may("applications", Integer)]),
+        endpoint!(GET "/api/v1/group/{gid}/names", Status, names,
+            "The names of the members. `applications` lists at most so many of each member",
+            [may("applications", Integer)]),
+        endpoint!(GET "/api/v1/group/{gid}/applications", Status, applications,
+            "A page of the applications of a `member`, or else of this node's. `after` is the `next` of the page before",
+            [may("member", Text), may("after", Text)]),
         endpoint!(POST "/api/v1/group/{gid}/members", Chain, change,
             "Proposes to admit a key that has announced itself, to give a member another role, or to remove it. A \
              removal also makes a new group key, so no member can propose its own. In a closed group, partners \
@@ -81,7 +89,9 @@ struct NewMember {
 /// Reads the name of a member from the field `field`.
 pub fn name_of(field: &str, text: &str) -> Result<Name, ApiError> {
     text.parse().map_err(|error| {
-        ApiError::invalid(format!("{field}: {error}")).hint("a name like \"Alice GmbH\" is allowed")
+        let which = NameError::hint(text).map(|hint| format!("; {hint}")).unwrap_or_default();
+        ApiError::invalid(format!("{field}: {error}{which}"))
+            .hint("a name like \"Alice GmbH\" is allowed")
     })
 }
 
@@ -122,16 +132,44 @@ async fn owners(
 async fn list(
     State(ctx): State<Context>,
     Path(gid): Path<String>,
+    params: Params,
 ) -> Result<Json<Members>, ApiError> {
-    Ok(Json(known(&ctx.hosted(&gid)?).await?.members()))
+    let applications = params.number("applications", usize::MAX)?;
+    let governance = known(&ctx.hosted(&gid)?).await?;
+    listed(move || governance.members(applications)).await
+}
+
+/// Makes a list beside the threads for requests, because each key in it takes arithmetic on a curve.
+async fn listed<T: Send + 'static>(
+    list: impl FnOnce() -> T + Send + 'static,
+) -> Result<Json<T>, ApiError> {
+    let list = tokio::task::spawn_blocking(list).await;
+    list.map(Json).map_err(|error| ApiError::internal(error.to_string()))
+}
+
+/// `GET /api/v1/group/:gid/applications`
+async fn applications(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    params: Params,
+) -> Result<Json<Applications>, ApiError> {
+    let group = ctx.hosted(&gid)?;
+    let directory = Directory(known(&group).await?);
+    let named = params.get("member").map(|member| directory.key(member)).transpose()?;
+    let sponsor = named.unwrap_or_else(|| group.keys().member.public());
+    let after = params.get("after").unwrap_or_default().to_owned();
+    listed(move || directory.0.applications(&sponsor, &after, MAX_LISTED_APPLICATIONS)).await
 }
 
 /// `GET /api/v1/group/:gid/names`
 async fn names(
     State(ctx): State<Context>,
     Path(gid): Path<String>,
+    params: Params,
 ) -> Result<Json<MemberNames>, ApiError> {
-    Ok(Json(MemberNames { names: known(&ctx.hosted(&gid)?).await?.all_names() }))
+    let applications = params.number("applications", usize::MAX)?;
+    let governance = known(&ctx.hosted(&gid)?).await?;
+    listed(move || MemberNames { names: governance.all_names(applications) }).await
 }
 
 /// `POST /api/v1/group/:gid/owners`
@@ -268,7 +306,8 @@ async fn application(
         let why = "only a partner or writer with a name can have applications";
         refused(Reason::NotAMember, why.to_owned())
     })?;
-    let own = text.strip_prefix(&sponsor).and_then(|rest| rest.strip_prefix('/'));
+    let is_sponsor = |name: &str| governance.key_of(name) == Some(group.keys().member.public());
+    let own = text.rsplit_once('/').filter(|(first, _)| is_sponsor(first)).map(|(_, own)| own);
     let name = name_of("name", own.unwrap_or(&text))?;
     let whole = format!("{sponsor}/{name}");
     let (key, message) = if action == "register" {

@@ -36,7 +36,7 @@ fn shown(state: &State, standing: TakeoverStanding) -> WaitingTakeover {
     let TakeoverStanding { block, hash, awaited, dissenters, takeover, draft } = standing;
     let (signed, missing): (Vec<_>, Vec<_>) =
         takeover.owners.keys().iter().partition(|key| takeover.signers().any(|it| it == *key));
-    let members = || governance::members(state).filter(|member| member.sponsor.is_none());
+    let members = || governance::sponsors::firms(state);
     let names = || members().map(|it| (it.key.to_string(), it.name.to_string())).collect();
     WaitingTakeover {
         block_id: block.0,

@@ -147,7 +147,7 @@ impl Founded {
         let governance = Governance::of(&group);
         let state = governance.state();
         let counts = |map: &&str| {
-            ![maps::PROPOSALS, maps::USAGE, MAPS].contains(map)
+            ![maps::PROPOSALS, maps::OPEN, maps::ENDED, maps::USAGE, MAPS].contains(map)
                 && !map.starts_with("quorate.parallel")
         };
         let rows =

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use prost::Message as _;
 use quorate_ledger::encoding::ids::Address;
 use quorate_ledger::encoding::proto::{MapWriteBatch, MapWriteOp, Trx, TrxType};
+use quorate_ledger::governance;
 use quorate_ledger::state::State;
 
 use super::Seat;
@@ -13,17 +14,19 @@ use crate::properties::Violation;
 /// The quota of each account; the default one has none.
 pub(super) type Quotas = BTreeMap<Option<Address>, u64>;
 
+/// The bytes of each account, and those of them that are deleted keys with an allowance.
+pub(super) type Usage = BTreeMap<Address, (u64, u64)>;
+
 /// The usage of each account, if the state has the same.
-pub(super) fn counted(
-    state: &State,
-    seats: &BTreeMap<Address, Seat>,
-) -> Result<BTreeMap<Address, u64>, Violation> {
-    let mut sums: BTreeMap<Address, u64> = BTreeMap::new();
+pub(super) fn counted(state: &State, seats: &BTreeMap<Address, Seat>) -> Result<Usage, Violation> {
+    let (mut sums, spares) = (Usage::new(), governance::revision(state).spares_deleted_keys());
     for (map, key, entry) in state.all_entries() {
         let is_account = seats.get(&entry.payer).is_some_and(|seat| seat.sponsor.is_none());
         if is_account {
-            *sums.entry(entry.payer).or_default() +=
-                (64 + map.len() + key.len() + entry.encode().len()) as u64;
+            let bytes = (64 + map.len() + key.len() + entry.encode().len()) as u64;
+            let (all, deleted) = sums.entry(entry.payer).or_default();
+            *all += bytes;
+            *deleted += if spares && entry.stored().is_none() { bytes } else { 0 };
         } else if entry.payer != [0; 20] || !map.starts_with("quorate.") {
             return Err(Violation::new(
                 "usage_counted",
@@ -31,9 +34,13 @@ pub(super) fn counted(
             ));
         }
     }
-    let stored =
-        state.iter("quorate.usage").map(|(account, bytes)| (account.to_vec(), bytes.to_vec()));
-    if stored.eq(sums.iter().map(|(account, sum)| (account.to_vec(), sum.to_be_bytes().to_vec()))) {
+    let has = |map, part: fn(&(u64, u64)) -> u64| {
+        let stored = state.iter(map).filter(|(account, _)| !account.is_empty());
+        let own = sums.iter().filter(|(_, sum)| part(sum) > 0);
+        let own = own.map(|(account, sum)| (account.to_vec(), part(sum).to_be_bytes().to_vec()));
+        stored.map(|(account, bytes)| (account.to_vec(), bytes.to_vec())).eq(own)
+    };
+    if has("quorate.usage", |sum| sum.0) && has("quorate.deleted", |sum| sum.1) {
         return Ok(sums);
     }
     Err(Violation::new(
@@ -43,18 +50,14 @@ pub(super) fn counted(
 }
 
 /// Checks that no usage has risen above all quotas that its account has had in the block.
-pub(super) fn within(
-    before: &BTreeMap<Address, u64>,
-    after: &BTreeMap<Address, u64>,
-    quotas: &[Quotas],
-) -> Result<(), Violation> {
-    for (account, usage) in
-        after.iter().filter(|(account, usage)| before.get(*account) < Some(usage))
-    {
+pub(super) fn within(before: &Usage, after: &Usage, quotas: &[Quotas]) -> Result<(), Violation> {
+    for (account, sum) in after {
         let quota = |quotas: &Quotas| quotas.get(&Some(*account)).or(quotas.get(&None)).copied();
         let most =
             quotas.iter().map(|quotas| quota(quotas).unwrap_or(u64::MAX)).max().unwrap_or_default();
-        if *usage > most {
+        let charged = |(all, deleted): &(u64, u64)| all - most.saturating_mul(16).min(*deleted);
+        let usage = charged(sum);
+        if usage > before.get(account).map_or(0, charged).max(most) {
             return Err(Violation::new(
                 "quota_holds",
                 format!("a usage has risen to {usage} of {most}"),

@@ -55,8 +55,8 @@ impl KeyFetch {
             return;
         }
         // The state of a newcomer does not have it yet, and may have only members that have left since.
-        let holders =
-            governance::members(&chain.state).filter(|it| it.holds_keys() && it.key != member);
+        let holders = governance::sponsors::firms(&chain.state)
+            .filter(|it| it.holds_keys() && it.key != member);
         let mut holders: Vec<Address> = holders.map(|it| Address::Member(it.key)).collect();
         // Many members may lack a key at once, so a fixed order would send them all to one holder.
         holders.shuffle(&mut env.rng);

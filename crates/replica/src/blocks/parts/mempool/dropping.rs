@@ -15,7 +15,7 @@ use quorate_consensus::image::Image;
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_ledger::encoding::ids::TrxId;
 use quorate_ledger::encoding::proto::Trx;
-use quorate_ledger::governance::maps::{GENERATIONS, USAGE};
+use quorate_ledger::governance::maps::{DELETED, GENERATIONS, USAGE};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::entry::MAPS;
 use quorate_ledger::state::{SYSTEM, WriteSet};
@@ -39,7 +39,7 @@ impl Scope {
     fn of(writes: &WriteSet) -> Self {
         let system = writes
             .iter()
-            .filter(|(map, ..)| map.starts_with(SYSTEM) && ![MAPS, USAGE].contains(map));
+            .filter(|(map, ..)| map.starts_with(SYSTEM) && ![MAPS, USAGE, DELETED].contains(map));
         let is_for_all = |map| executor::holds_permissions(map) || map == GENERATIONS;
         let scope = |map| if is_for_all(map) { Self::All } else { Self::System };
         system.map(|(map, ..)| scope(map)).max().unwrap_or(Self::Time)

@@ -5,7 +5,13 @@ use quorate_ledger::governance::Application;
 use super::*;
 
 impl Firms {
-    fn invitation(&self, secret: u64, name: &str, role: Role, bound_to: Option<u64>) -> Act {
+    pub(super) fn invitation(
+        &self,
+        secret: u64,
+        name: &str,
+        role: Role,
+        bound_to: Option<u64>,
+    ) -> Act {
         let (name, bound_to) = (name.parse().expect("a name"), bound_to.map(key));
         Act::Invite {
             key: key(secret),
@@ -13,7 +19,7 @@ impl Firms {
         }
     }
 
-    fn join(&mut self, secret: u64, joiner: u64) -> Outcome {
+    pub(super) fn join(&mut self, secret: u64, joiner: u64) -> Outcome {
         let encrypt_key = AGE_KEY.parse().expect("a key");
         let join = Join::sign(self.group(), &member(secret), &member(joiner), encrypt_key);
         self.say(3, &Message::Join(Box::new(join)))

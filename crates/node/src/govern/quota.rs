@@ -1,0 +1,55 @@
+//! Says what fills an account's quota, and what makes room. Refusals and health have the same words.
+
+use quorate_ledger::governance::billing::Usage;
+
+/// What an account with this quota uses, and the advice for it. That has `GROUP` in place of the group.
+#[must_use]
+pub fn quota_words(usage: &Usage, quota: u64) -> (String, &'static str) {
+    let (of_deleted, advice) = match usage.deleted.zip(usage.allowance()) {
+        None => (
+            "and its deleted keys count towards them".to_owned(),
+            "the owners can give deleted keys an allowance of their own with `quorate group upgrade GROUP`, or \
+             raise the quota: `quorate group quota GROUP SIZE --member NAME`",
+        ),
+        Some((deleted, allowance)) if deleted > allowance => (
+            format!(
+                "of which {} are deleted keys beyond their allowance of {allowance}",
+                deleted - allowance
+            ),
+            "have the owners raise the quota, with which the allowance for deleted keys grows: \
+             `quorate group quota GROUP SIZE --member NAME`",
+        ),
+        Some(_) if usage.is_counting => (
+            "with deleted keys from before the upgrade, of which each block takes some out"
+                .to_owned(),
+            "go on writing, as also a refused write makes a block, or have the owners raise the quota: \
+             `quorate group quota GROUP SIZE --member NAME`",
+        ),
+        Some((deleted, _)) => (
+            format!("without its deleted keys, which take {deleted} more"),
+            "delete values, or have the owners raise the quota: `quorate group quota GROUP SIZE --member NAME`",
+        ),
+    };
+    (format!("uses {} of its {quota} bytes of the state, {of_deleted}", usage.bytes), advice)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_advice_is_to_delete_only_where_deleted_keys_do_not_count() {
+        let words = |deleted, is_counting| {
+            quota_words(&Usage { bytes: 9, quota: Some(10), deleted, is_counting }, 10)
+        };
+        for ((uses, advice), wanted) in [
+            (words(None, false), "`quorate group upgrade GROUP`"),
+            (words(Some(161), false), "allowance for deleted keys grows"),
+            (words(Some(5), true), "go on writing"),
+            (words(Some(160), false), "delete values"),
+        ] {
+            assert!(uses.contains("deleted keys") && advice.contains(wanted), "{uses}: {advice}");
+            assert_eq!(advice.contains("delete values"), wanted == "delete values");
+        }
+    }
+}
