@@ -16,6 +16,7 @@ mod outsiders;
 mod proofs;
 mod revisions;
 mod restores;
+mod protection;
 mod rules;
 mod time;
 mod writes;

@@ -15,6 +15,10 @@ export interface Owners {
   threshold: number;
   /** Whether the threshold stays more than half when owners come and go. */
   majority: boolean;
+  /** The threshold that they have chosen, while they are too few to reach it. */
+  chosen_threshold: number | null;
+  bound_invitations: boolean;
+  warnings: string[];
 }
 
 export type Role = "partner" | "writer" | "reader" | "application";
@@ -40,7 +44,8 @@ export interface Roster {
   closed: boolean;
   generation: number;
   members: RosterMember[];
-  invitations: { name: string; role: Role; expires_at: string; key: string | null }[];
+  /** An `overdue` one has expired by the node's clock, and no block has said so yet. */
+  invitations: { name: string; role: Role; expires_at: string; key: string | null; overdue: boolean }[];
 }
 
 export type Verdict = "approve" | "reject" | "withdraw" | "accept";
@@ -62,6 +67,13 @@ export interface Proposal {
   missing_acceptances: NamedKey[];
   /** The votes that this node's member can cast now. */
   own_verdicts: Verdict[];
+  /** Who can act alone afterwards, and whether the node reaches the others. */
+  consequences: string[];
+  warnings: string[];
+  effect_waits: string | null;
+  effect_lost: string | null;
+  /** The command that proposes it again. */
+  repeat: string | null;
 }
 
 export const waitsHere = ({ own_verdicts: verdicts }: Proposal): boolean =>

@@ -25,6 +25,7 @@ pub mod billing;
 pub mod committee;
 mod draft;
 mod file;
+pub mod inviting;
 pub mod keys;
 pub mod maps;
 mod member;
@@ -39,6 +40,7 @@ pub mod retention;
 mod rule;
 pub mod spellings;
 pub mod sponsors;
+pub mod threshold;
 mod words;
 
 pub use self::act::{Act, OwnerItem, WrappedKey};
@@ -58,7 +60,7 @@ pub use self::readers::{
 pub use self::record::{Failure, Head, Record, Status, Tally};
 pub use self::refusal::RuleRefusal;
 pub use self::rule::{Coverage, rule_expression, rule_value, rules};
-pub use self::words::{Names, words};
+pub use self::words::{Alone, Names, words};
 pub use crate::chain::certificate::Owners;
 use crate::encoding::codec::{Canonical, CodecError, Reader};
 pub use crate::encoding::limits::{

@@ -3,10 +3,14 @@
 //! A [`Governance`] is a copy of the final state, so status, health and metrics read it without the group's thread.
 
 mod cft;
+mod effect;
 mod members;
 mod names;
+mod outlook;
 mod proposals;
 mod quota;
+mod repeat;
+mod trial;
 
 use std::collections::BTreeMap;
 
@@ -14,7 +18,7 @@ use quorate_client::answers::consortium::{NamedKey, Owners as ShownOwners, Owner
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_ledger::encoding::ids::GroupId;
-use quorate_ledger::governance::{self, Owners, Record, keys};
+use quorate_ledger::governance::{self, Owners, Record, inviting, keys, threshold};
 use quorate_ledger::state::State;
 use quorate_replica::blocks::api::Reply;
 use quorate_replica::blocks::govern::Request;
@@ -22,7 +26,10 @@ use quorate_replica::blocks::govern::Request;
 pub use self::cft::propose_nodes;
 pub use self::proposals::Until;
 pub use self::quota::quota_words;
+pub(crate) use self::trial::Obstacles;
+use self::trial::Trial;
 use crate::groups::{AskError, Hosted};
+use crate::health::Absence;
 
 /// Who owns a group, who belongs to it and what is proposed, after one block.
 #[derive(Clone, Debug)]
@@ -40,6 +47,10 @@ pub struct Governance {
     has_proposals: bool,
     /// The proposals that wait in the pool, or have votes that do, each with all known votes.
     waiting: BTreeMap<Digest, Record>,
+    /// `None` in a `cft` group, whose leader alone can try an act.
+    trial: Option<Trial>,
+    /// The members whose nodes cannot take part in ordering; `None` until [`Self::seen_from`].
+    absent: Option<BTreeMap<MemberPublicKey, Absence>>,
 }
 
 impl Governance {
@@ -54,7 +65,10 @@ impl Governance {
             }
         };
         match known {
-            Some(known) => Self::new(group, known.state().clone(), Some(known.view())),
+            Some(known) => Self {
+                trial: Trial::of(group, known.view.clone(), known.obstacles.clone()),
+                ..Self::new(group, known.state().clone(), Some(known.view()))
+            },
             None => Self::new(group, State::new(), None),
         }
     }
@@ -67,7 +81,8 @@ impl Governance {
             Ok((ledger.state()?.clone(), ledger.view()?.clone(), ledger.waiting_proposals()?))
         });
         let (state, view, waiting) = read.await?;
-        Ok(Self { waiting, ..Self::new(group, state, Some(&view)) })
+        let trial = Trial::of(group, view.clone(), std::sync::Arc::default());
+        Ok(Self { waiting, trial, ..Self::new(group, state, Some(&view)) })
     }
 
     fn new(group: &Hosted, state: State, view: Option<&quorate_ledger::chain::view::View>) -> Self {
@@ -82,6 +97,8 @@ impl Governance {
             has_proposals: view.is_some_and(|view| view.format.has_governance()),
             state,
             waiting: BTreeMap::new(),
+            trial: None,
+            absent: None,
         }
     }
 
@@ -131,12 +148,16 @@ impl Governance {
     pub fn shown_owners(&self) -> ShownOwners {
         let mut owners: Vec<_> = self.owners.keys().iter().map(|key| self.named(key)).collect();
         owners.sort_by_key(|owner| (owner.name.is_none(), owner.to_string()));
+        let chosen = usize::from(threshold::at_join(&self.state, &self.owners));
         ShownOwners {
             group_id: self.group.to_string(),
             owners,
             threshold: self.owners.needed(),
-            majority: self.owners.threshold() == 0,
+            majority: chosen == 0,
             own: self.is_owner(),
+            chosen_threshold: Some(chosen).filter(|chosen| *chosen > self.owners.needed()),
+            bound_invitations: inviting::must_be_bound(&self.state),
+            warnings: self.warning_of_invitations().into_iter().collect(),
         }
     }
 

@@ -187,3 +187,5 @@ pub const MAX_WRITTEN_LINES: usize = 1024;
 
 /// Most applications on one page of their list. An answer then has half a megabyte.
 pub const MAX_LISTED_APPLICATIONS: usize = 1000;
+/// Most proposals of which the node remembers that it has shown them: 2 MiB of ids. Further ones get no short id.
+pub const MAX_SHOWN_PROPOSALS: usize = 65_536;

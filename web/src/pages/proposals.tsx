@@ -7,7 +7,7 @@ import { GroupOwners, useProposals, waitsHere, type Proposal, type Verdict } fro
 import { duration, short } from "../format";
 import { proposalLink } from "../links";
 import { Asking, Facts, Foreign, Key, Part, Prose, State, Trouble, When, Whole } from "../parts/basics";
-import { Named, OwnersFact } from "../parts/owners";
+import { Named, OwnersFact, Warnings } from "../parts/owners";
 import { usePage } from "../parts/payload";
 import { save } from "../parts/prove";
 import { Writing } from "../parts/write";
@@ -42,13 +42,19 @@ const apiPath = (group: string, { proposal_id: id }: Proposal): string =>
 
 function Words({ proposal }: { proposal: Proposal }): JSX.Element {
   return (
-    <ul class="acts">
-      {proposal.words.map((sentence, place) => (
-        <li key={place}>
-          <Foreign>{sentence}</Foreign>
-        </li>
-      ))}
-    </ul>
+    <>
+      <ul class="acts">
+        {proposal.words.map((sentence, place) => (
+          <li key={place}>
+            <Foreign>{sentence}</Foreign>
+          </li>
+        ))}
+      </ul>
+      <p>
+        <Foreign>{proposal.consequences.join(" ")}</Foreign>
+      </p>
+      <Warnings all={proposal.warnings} />
+    </>
   );
 }
 
@@ -112,6 +118,7 @@ function Card({ group, own, proposal, vote }: CardProps): JSX.Element {
   } = proposal;
   const [mood, word] = STATUSES[status];
   const isOpen = status === "open";
+  const lacks = proposal.effect_waits ?? proposal.effect_lost;
   const [problem, setProblem] = useState<Problem>();
   const saveFile = (): void => {
     get<{ file: object }>(apiPath(group, proposal)).then(
@@ -123,6 +130,8 @@ function Card({ group, own, proposal, vote }: CardProps): JSX.Element {
     <li class="proposal" aria-label={`Proposal ${short(id)}`}>
       <p class="byline">
         <State mood={mood}>{waitsHere(proposal) ? "waits for your vote" : word}</State>
+        {proposal.effect_waits !== null && <State mood="warn">its effect waits</State>}
+        {proposal.effect_lost !== null && <State mood="bad">its effect is lost</State>}
         <span>
           proposed by <Key value={proposer.key} name={proposer.name} own={proposer.key === own} />
         </span>
@@ -137,6 +146,8 @@ function Card({ group, own, proposal, vote }: CardProps): JSX.Element {
       <Facts
         rows={[
           proposal.reason !== null && ["Why it has failed", <Foreign>{proposal.reason}</Foreign>],
+          lacks !== null && ["What is missing", <Foreign>{lacks}</Foreign>],
+          proposal.repeat !== null && ["To propose it again", <code>{proposal.repeat}</code>],
           isOpen && ["Approvals", `${proposal.approvals} of ${proposal.threshold} needed`],
           ...ORDER.map((verdict) => {
             const voters = votes.filter((one) => one.verdict === verdict);

@@ -79,13 +79,16 @@ export function RosterParts({ group, roster }: { group: Group; roster: Roster })
           <Table
             caption={plural(roster.invitations.length, "invitation")}
             columns={["Name", "Role", "Admits", "Expiry"]}
-            rows={roster.invitations.map(({ name, role, key, expires_at: expiry }, place) => ({
+            rows={roster.invitations.map(({ name, role, key, expires_at: expiry, overdue }, place) => ({
               key: place,
               cells: [
                 <Foreign>{name}</Foreign>,
                 role,
                 key === null ? "whoever has its text" : <Key value={key} />,
-                <When at={Date.parse(expiry)} />,
+                <>
+                  <When at={Date.parse(expiry)} />
+                  {overdue && ", but valid until a block has a later time"}
+                </>,
               ],
             }))}
           />

@@ -5,7 +5,7 @@ import type { Status } from "../answers";
 import type { NamedKey, Owners } from "../consortium";
 import { plural } from "../format";
 import { proposalLink } from "../links";
-import { Key, Prose, Whole } from "./basics";
+import { Foreign, Key, Prose, Whole } from "./basics";
 
 export function Named({ keys, own }: { keys: readonly NamedKey[]; own: string }): JSX.Element {
   return (
@@ -14,6 +14,18 @@ export function Named({ keys, own }: { keys: readonly NamedKey[]; own: string })
         <Key key={key} value={key} name={name} own={key === own} />
       ))}
     </span>
+  );
+}
+
+export function Warnings({ all }: { all: readonly string[] }): JSX.Element {
+  return (
+    <>
+      {all.map((warning) => (
+        <p key={warning} class="banner warn">
+          Warning: <Foreign>{warning}</Foreign>
+        </p>
+      ))}
+    </>
   );
 }
 
@@ -27,6 +39,13 @@ export function OwnersFact({ owners, own }: { owners: Owners; own: string }): JS
           {owners.threshold} of {count} must approve each act{owners.majority && ": always more than half"}.
         </p>
       )}
+      {owners.chosen_threshold !== null && (
+        <p class="small">
+          They have chosen a threshold of {owners.chosen_threshold}, which returns when further owners come.
+        </p>
+      )}
+      {owners.bound_invitations && <p class="small">Each invitation must be bound to a key.</p>}
+      <Warnings all={owners.warnings} />
     </>
   );
 }

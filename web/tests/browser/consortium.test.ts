@@ -71,7 +71,7 @@ test("a partner sees that a proposal waits, and only an operator's token outside
   await view.page.getByRole("link", { name: "1 proposal waits for your vote" }).click();
   await text(HOSTILE.shown);
   expect(await card(CAROL).innerText()).toMatch(
-    /1 of 2.*Approved by\s+Alice GmbH.*Not voted yet\s+Bob Ltd.*in 6 d/s,
+    /nobody can act alone.*1 of 2.*Approved by\s+Alice GmbH.*Not voted yet\s+Bob Ltd.*in 6 d/s,
   );
   await checkSizes(view);
   await card(CAROL).getByRole("button", { name: "Approve" }).click();

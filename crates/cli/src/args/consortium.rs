@@ -103,17 +103,28 @@ pub enum MembersCommand {
         #[command(flatten)]
         flags: OwnerFlags,
     },
+    /// End an invitation. If it is still a proposal, this node withdraws or rejects that.
+    Uninvite {
+        /// Id or name of the group.
+        group: String,
+        /// The name in the invitation.
+        name: String,
+        /// The proposal.
+        #[command(flatten)]
+        flags: OwnerFlags,
+    },
     /// List the members of a group with their roles and quotas, and the open invitations.
     Members {
         /// Id or name of the group.
         group: String,
     },
-    /// Put a member out, also as owner and producer. The others get a new group key.
+    /// Put members out, also as owners and producers. The others get a new group key.
     Remove {
         /// Id or name of the group.
         group: String,
-        /// Name or key of the member.
-        member: String,
+        /// Name or key of each member.
+        #[arg(required = true)]
+        member: Vec<String>,
         /// The proposal.
         #[command(flatten)]
         flags: OwnerFlags,
@@ -230,6 +241,11 @@ pub struct OwnersArgs {
     /// but --add and --remove keep a number above 1.
     #[arg(long, value_name = "NUMBER", group = "what", value_parser = threshold)]
     pub threshold: Option<Threshold>,
+    /// Whether each invitation must be bound to the newcomer's key. `required` ends the open ones that are not.
+    #[arg(long, value_name = "SETTING", group = "what")]
+    #[arg(conflicts_with_all = ["owner", "producers", "add", "remove", "threshold"])]
+    #[arg(value_parser = PossibleValuesParser::new(["required", "optional"]).map(|it| it == "required"))]
+    pub bound_invitations: Option<bool>,
     /// The proposal.
     #[command(flatten)]
     pub flags: OwnerFlags,
@@ -326,7 +342,8 @@ pub enum ProposalCommand {
 pub struct VoteArgs {
     /// Id or name of the group.
     pub group: String,
-    /// The proposal's id, or its first digits. Or a file of `quorate proposal sign`: then this node does not vote.
+    /// The proposal's id, or its first digits once `proposal show` or `list` has printed it on this node. Or a file of
+    /// `quorate proposal sign`: then this node does not vote.
     pub proposal: String,
     /// How long the command waits.
     #[command(flatten)]

@@ -5,7 +5,7 @@ use quorate_client::answers::consortium::{Member, MemberRole, Members, Owners};
 use quorate_client::calls::consortium::{Admission, NewOwners};
 use quorate_ledger::governance::MAX_APPLICATIONS_EVER;
 
-use super::proposal::{made, made_with, options};
+use super::proposal::{made, made_with, options, uninvite, warn, warned_and_made};
 use crate::args::{CloseArgs, Format, MembersCommand, OwnersArgs, OwnersCommand, Quota, Threshold};
 use crate::error::{CliError, Result};
 use crate::output::{Report, inline, or_blank, print_line, print_note, table};
@@ -20,18 +20,29 @@ pub async fn run(api: &Api, command: MembersCommand, format: Format) -> Result<O
             let (key, options) =
                 (key.map(|key| key.to_string()), options(api, &group, &flags).await?);
             let invited = api.invite(&group, &name, role, key.as_deref(), &options).await?;
+            let made = async || -> Result<Report> {
+                let report =
+                    made_with(api, &group, &invited, &invited.act.proposed, &flags).await?;
+                if role == MemberRole::Partner
+                    && let Ok(owners) = api.owners(&group).await
+                {
+                    warn(&owners.warnings);
+                }
+                Ok(report)
+            };
             if format == Format::Human {
                 // Standard output has the invitation alone, for a pipe or a file.
                 print_line(&inline(&invited.invitation));
                 print_note(&format!(
                     "this invitation is a secret; {name} gives it to `quorate group join -`"
                 ));
-                print_note(
-                    &made_with(api, &group, &invited, &invited.act.proposed, &flags).await?.human,
-                );
+                print_note(&made().await?.human);
                 return Ok(None);
             }
-            made_with(api, &group, &invited, &invited.act.proposed, &flags).await?
+            made().await?
+        }
+        MembersCommand::Uninvite { group, name, flags } => {
+            uninvite(api, &group, &name, &flags).await?
         }
         MembersCommand::Members { group } | MembersCommand::Quota { group, size: None, .. } => {
             // A program gets all applications that a group of revision 0 can have.
@@ -41,20 +52,16 @@ pub async fn run(api: &Api, command: MembersCommand, format: Format) -> Result<O
             Report::of(&answer, members(&answer))
         }
         MembersCommand::Remove { group, member, flags } => {
-            let act =
-                api.remove_member(&group, &member, &options(api, &group, &flags).await?).await?;
-            made(api, &group, &act, &flags).await?
+            let remove = async |options: &_| api.remove_members(&group, &member, options).await;
+            warned_and_made(api, &group, &flags, remove).await?
         }
         MembersCommand::Role { group, member, role, name, flags } => {
-            let options = options(api, &group, &flags).await?;
-            let act = match name {
-                Some(name) => {
-                    api.admit_member(&group, &Admission { key: member, name, role }, &options)
-                        .await?
-                }
-                None => api.set_role(&group, &member, role, &options).await?,
+            let admission = name.map(|name| Admission { key: member.clone(), name, role });
+            let change = async |options: &_| match &admission {
+                Some(admission) => api.admit_member(&group, admission, options).await,
+                None => api.set_role(&group, &member, role, options).await,
             };
-            made(api, &group, &act, &flags).await?
+            warned_and_made(api, &group, &flags, change).await?
         }
         MembersCommand::Owners(OwnersCommand::Show { group }) => {
             let answer = api.owners(&group).await?;
@@ -62,12 +69,20 @@ pub async fn run(api: &Api, command: MembersCommand, format: Format) -> Result<O
             answer.owners.iter().for_each(|owner| {
                 rows.add_row([or_blank(owner.name.as_ref()), inline(&owner.key)])
             });
-            Report::of(&answer, format!("{rows}\n{}", threshold(&answer)))
+            Report::of(&answer, format!("{rows}\n{}", threshold(&answer) + &terms(&answer)))
         }
         MembersCommand::Owners(OwnersCommand::Set(args)) => {
             let (group, flags) = (&args.group, &args.flags);
             let owners = new_owners(&api.owners(group).await?.answer, &args)?;
-            let act = api.set_owners(group, &owners, &options(api, group, flags).await?).await?;
+            let options = options(api, group, flags).await?;
+            let is_out_of_reach = |kept| usize::from(kept) > owners.owners.len();
+            let act = if let Some(required) = args.bound_invitations {
+                api.require_bound_invitations(group, required, &options).await?
+            } else if args.threshold.is_none() && owners.threshold.is_some_and(is_out_of_reach) {
+                api.set_owners_keeping_threshold(group, &owners.owners, &options).await?
+            } else {
+                api.set_owners(group, &owners, &options).await?
+            };
             made(api, group, &act, flags).await?
         }
         MembersCommand::Close(CloseArgs { group, partner, writer, reader, flags }) => {
@@ -107,7 +122,9 @@ fn new_owners(now: &Owners, args: &OwnersArgs) -> Result<NewOwners> {
     owners.retain(|key| !args.remove.contains(key));
     owners.extend(args.add.iter().cloned());
     // With a threshold of 1 each of the owners could take the group from the others.
-    let kept = u16::try_from(now.threshold).ok().filter(|number| !now.majority && *number > 1);
+    let kept = u16::try_from(now.chosen_threshold.unwrap_or(now.threshold))
+        .ok()
+        .filter(|number| !now.majority && *number > 1);
     Ok(NewOwners { owners, producers: false, threshold: given.unwrap_or(kept) })
 }
 
@@ -121,6 +138,19 @@ pub fn threshold(owners: &Owners) -> String {
         }
         (all, needed) => format!("{needed} of the {all} owners must approve an act"),
     }
+}
+
+/// The lines about what the owners have chosen beyond that. Each begins with a line break.
+pub fn terms(owners: &Owners) -> String {
+    let chosen = owners.chosen_threshold.map(|chosen| {
+        format!(
+            "the owners have chosen a threshold of {chosen}, which returns when further owners come"
+        )
+    });
+    let bound =
+        owners.bound_invitations.then(|| "each invitation must be bound to a key".to_owned());
+    let warnings = owners.warnings.iter().map(|warning| format!("warning: {}", inline(warning)));
+    chosen.into_iter().chain(bound).chain(warnings).map(|line| format!("\n{line}")).collect()
 }
 
 /// A number of bytes in the largest unit of which it has one.
@@ -206,6 +236,9 @@ pub fn members(group: &Members) -> String {
         let whom =
             invitation.key.as_deref().map_or_else(|| "whoever has its text".to_owned(), inline);
         text += &format!("\ninvited until {until}: {name} as {role}, for {whom}");
+        if invitation.overdue {
+            text += "; expired by this node's clock, but valid until a block has a later time";
+        }
     }
     text
 }
@@ -223,8 +256,7 @@ mod tests {
         let new = |keys: &[&str], threshold, flags: &str| {
             let owners =
                 keys.iter().map(|key| NamedKey { key: (*key).to_owned(), name: None }).collect();
-            let now =
-                Owners { group_id: String::new(), owners, threshold, majority: false, own: true };
+            let now = Owners { owners, threshold, own: true, ..Owners::default() };
             let line = format!("quorate group owners set G {flags}");
             let Command::Group(GroupCommand::Consortium(MembersCommand::Owners(
                 OwnersCommand::Set(args),

@@ -1,13 +1,17 @@
 //! `quorate proposal`, and the end of every command that needs the group's owners.
 
 mod offline;
+mod reading;
 mod text;
+mod uninvite;
 
 use std::path::Path;
 use std::time::Duration;
 
 use quorate_client::answers::Received;
-use quorate_client::answers::consortium::{OwnersAct, Proposal, ProposalStatus, Proposed, Verdict};
+use quorate_client::answers::consortium::{
+    Outlook, OwnersAct, Proposal, ProposalStatus, Proposed, Verdict,
+};
 use quorate_client::answers::error::Cause;
 use quorate_client::calls::consortium::{ProposalOptions, Until};
 use quorate_client::{Api, ApiError};
@@ -15,6 +19,8 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 pub use self::offline::{NAMES_UNSIGNED, Signed, write_for_owners};
+pub use self::reading::{warn, warned_and_made};
+pub use self::uninvite::uninvite;
 use super::consensus::takeover;
 use crate::args::{OwnerFlags, ProposalCommand, VoteArgs, WaitFlags};
 use crate::error::{CliError, Result};
@@ -47,6 +53,9 @@ struct Followed<'a, A> {
     status: Option<ProposalStatus>,
     #[serde(skip_serializing_if = "Option::is_none")]
     proposal: Option<&'a Received<Proposal>>,
+    /// What the command has said first. The proposal drops its warnings when it ends.
+    #[serde(flatten)]
+    outlook: Option<&'a Outlook>,
 }
 
 pub async fn run(api: &Api, command: ProposalCommand) -> Result<Report> {
@@ -57,10 +66,13 @@ pub async fn run(api: &Api, command: ProposalCommand) -> Result<Report> {
             if let Some(path) = out {
                 offline::write(&path, found.file.as_ref(), &group)?;
             }
+            reading::note_shown(api, &group, &found).await;
             if waiting.wait {
-                let ended = follow(api, &group, &found.proposal_id, &(), waiting, true).await?;
+                let ended =
+                    follow(api, (&group, &found.proposal_id), &(), waiting, true, None).await?;
                 return Ok(ended.report);
             }
+            warn(&found.outlook.warnings);
             Ok(Report::of(&found, text::whole(&found.answer, &group)))
         }
         ProposalCommand::Approve(args) => vote(api, args, Verdict::Approve).await,
@@ -99,11 +111,16 @@ pub async fn outcome(
 ) -> Result<Option<Outcome>> {
     if let Some(path) = &flags.out {
         offline::write(path, proposed.draft.as_ref(), group)?;
-        let report = Report::of(answer, "this is a draft: the node has sent nothing");
+        let mut report = Report::of(answer, "this is a draft: the node has sent nothing");
+        if let Some(outlook) = &proposed.outlook {
+            warn(&outlook.warnings);
+            report.human += &text::consequences(&outlook.consequences);
+            report = report.with(outlook);
+        }
         return Ok(Some(Outcome { report, is_done: false }));
     }
     let Some(id) = &proposed.proposal_id else { return Ok(None) };
-    follow(api, group, id, answer, flags.waiting, true).await.map(Some)
+    follow(api, (group, id), answer, flags.waiting, true, None).await.map(Some)
 }
 
 /// As [`outcome`], for the acts that are always proposals.
@@ -151,16 +168,17 @@ async fn state(
 }
 
 /// Reports a proposal after the command that has made it or voted on it, which has got `answer`. If the command has
-/// `wanted` the proposal, every other end than its effect is an error; otherwise its effect is one.
+/// `wanted` the proposal, every other end than its effect is an error; otherwise its effect is one. `told` is
+/// the outlook of which the command has warned already.
 async fn follow(
     api: &Api,
-    group: &str,
-    id: &str,
+    (group, id): (&str, &str),
     answer: &impl Serialize,
     waiting: WaitFlags,
     wanted: bool,
+    mut told: Option<Outlook>,
 ) -> Result<Outcome> {
-    let answer = Followed { answer, proposal_id: id, status: None, proposal: None };
+    let answer = Followed { answer, proposal_id: id, status: None, proposal: None, outlook: None };
     let limit = waiting.timeout.map(Duration::from_secs);
     let watched = async {
         let first = limit.map_or(STORED_WITHIN, |limit| {
@@ -168,6 +186,10 @@ async fn follow(
         });
         let (began, now) =
             (Instant::now(), state(api, group, id, Until::Stored, Some(first)).await?);
+        if told.is_none() && wanted {
+            warn(&now.outlook.warnings);
+        }
+        told.get_or_insert_with(|| now.outlook.clone());
         if !waiting.wait || now.status != ProposalStatus::Open {
             return Ok(now);
         }
@@ -191,7 +213,9 @@ async fn follow(
         error.hint(hint).with(&answer)
     })?;
     now.take_file();
-    let answer = Followed { status: Some(now.status), proposal: Some(&now), ..answer };
+    // A node of release 0.4.0 has no outlook, and empty lists would claim that all is well.
+    let outlook = told.as_ref().filter(|told| !told.consequences.is_empty());
+    let answer = Followed { status: Some(now.status), proposal: Some(&now), outlook, ..answer };
     let outcome = Outcome {
         report: Report::of(&answer, text::whole(&now, group)),
         is_done: now.status == ProposalStatus::Done,
@@ -210,7 +234,9 @@ async fn follow(
         ProposalStatus::Open | ProposalStatus::Done => Ok(outcome),
         _ if !wanted => Ok(outcome),
         _ => Err(CliError::failed(format!("proposal {id} has no effect: {}", text::status(&now)))
-            .hint("repeat the command that has made it, if you still want that")
+            .hint(text::repeat(&now).unwrap_or_else(|| {
+                "repeat the command that has made it, if you still want that".to_owned()
+            }))
             .with(answer)),
     }
 }
@@ -269,6 +295,7 @@ async fn find(
 
 async fn vote(api: &Api, args: VoteArgs, verdict: Verdict) -> Result<Report> {
     let VoteArgs { group, proposal, waiting } = args;
+    let (wanted, mut told) = (verdict == Verdict::Approve, None);
     let voted = if !is_id(&proposal) && input::is_file(&proposal) {
         let path = Path::new(&proposal);
         let text = input::text(path)?;
@@ -277,16 +304,22 @@ async fn vote(api: &Api, args: VoteArgs, verdict: Verdict) -> Result<Report> {
         {
             return takeover::hand_in(api, &group, &file).await;
         }
-        api.hand_in(&group, &offline::read_for(path, &text, verdict)?).await?
+        let file = offline::read_for(path, &text, verdict)?;
+        if wanted {
+            told = reading::before_file(api, &group, &file).await?;
+        }
+        api.hand_in(&group, &file).await?
     } else {
         let found = find(api, &group, &proposal, waiting).await?;
+        if wanted {
+            told = Some(reading::before_approval(&group, &proposal, &found)?);
+        }
         let can = |verdict| found.own_verdicts.contains(&verdict);
         let accepts = verdict == Verdict::Approve && !can(verdict) && can(Verdict::Accept);
         api.vote(&group, &found.proposal_id, if accepts { Verdict::Accept } else { verdict })
             .await?
     };
-    let wanted = verdict == Verdict::Approve;
-    Ok(follow(api, &group, &voted.proposal_id, &voted, waiting, wanted).await?.report)
+    Ok(follow(api, (&group, &voted.proposal_id), &voted, waiting, wanted, told).await?.report)
 }
 
 async fn list(api: &Api, group: &str, all: bool, ids: bool) -> Result<Report> {
@@ -294,6 +327,9 @@ async fn list(api: &Api, group: &str, all: bool, ids: bool) -> Result<Report> {
     let known = listed.proposals.len();
     if !all {
         listed.keep_open();
+    }
+    for proposal in &listed.proposals {
+        reading::note_shown(api, group, proposal).await;
     }
     let human = if ids {
         Vec::from_iter(listed.proposals.iter().map(|proposal| &*proposal.proposal_id)).join("\n")

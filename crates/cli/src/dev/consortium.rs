@@ -41,7 +41,7 @@ pub async fn run(cluster: &Cluster, steps: &mut Steps) -> Result<String> {
         "\n\nIn the consortium, {} waits for an approval, here or at {bob}/:\n  \
          quorate group members {GROUP} --api {alice}\n  \
          quorate proposal list {GROUP} --api {bob}\n  \
-         quorate proposal approve {GROUP} {open:.12} --api {bob}\n  \
+         quorate proposal approve {GROUP} {open} --api {bob}\n  \
          quorate kv history tracking 1001 --group {GROUP} --api {alice}",
         FIRMS[0]
     ))

@@ -4,6 +4,7 @@
 
 mod file;
 mod members;
+mod outlook;
 mod proposals;
 mod shown;
 mod takeover;
@@ -16,6 +17,7 @@ use utoipa::ToSchema;
 
 pub use self::file::ProposalFile;
 pub use self::members::*;
+pub use self::outlook::Outlook;
 pub use self::proposals::*;
 pub use self::shown::name_in;
 pub use self::takeover::*;
@@ -48,7 +50,7 @@ impl fmt::Display for NamedKey {
 }
 
 /// The keys that own a group.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Owners {
     pub group_id: String,
     pub owners: Vec<NamedKey>,
@@ -58,6 +60,15 @@ pub struct Owners {
     pub majority: bool,
     /// Whether this node's member is an owner.
     pub own: bool,
+    /// The threshold that they have chosen, while they are too few to reach it. It returns when further owners come.
+    #[serde(default)]
+    pub chosen_threshold: Option<usize>,
+    /// Whether each invitation must be bound to a key.
+    #[serde(default)]
+    pub bound_invitations: bool,
+    /// What the open invitations would do to the owners' protection, in sentences.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 /// What a node's leaving means for a group of which its member is an owner.

@@ -274,6 +274,59 @@ impl Api {
         self.act((group, "members"), json!({ "action": "remove", "member": member }), options).await
     }
 
+    /// As [`Self::remove_member`], for several members in one proposal.
+    pub async fn remove_members(
+        &self,
+        group: &str,
+        members: &[String],
+        options: &ProposalOptions,
+    ) -> Result<Received<OwnersAct>, ApiError> {
+        match members {
+            // Nodes of release 0.4.0 know only this form.
+            [member] => self.remove_member(group, member, options).await,
+            _ => {
+                let body = json!({ "action": "remove", "members": members });
+                self.act((group, "members"), body, options).await
+            }
+        }
+    }
+
+    /// Proposes to end the approved invitation with this name.
+    pub async fn uninvite(
+        &self,
+        group: &str,
+        name: &str,
+        options: &ProposalOptions,
+    ) -> Result<Received<OwnersAct>, ApiError> {
+        self.act((group, "members"), json!({ "action": "uninvite", "name": name }), options).await
+    }
+
+    /// Proposes other owners under the chosen threshold, which they may be too few to reach.
+    pub async fn set_owners_keeping_threshold(
+        &self,
+        group: &str,
+        owners: &[String],
+        options: &ProposalOptions,
+    ) -> Result<Received<OwnersAct>, ApiError> {
+        let body = json!({ "owners": owners, "keep_threshold": true });
+        self.act((group, "owners"), body, options).await
+    }
+
+    /// Proposes whether each invitation must be bound to a key.
+    pub async fn require_bound_invitations(
+        &self,
+        group: &str,
+        required: bool,
+        options: &ProposalOptions,
+    ) -> Result<Received<OwnersAct>, ApiError> {
+        self.act((group, "owners"), json!({ "bound_invitations": required }), options).await
+    }
+
+    /// Tells the node that its operator has been shown this proposal, which gives that a [`Proposal::short_id`].
+    pub async fn note_shown(&self, group: &str, id: &str) -> Result<Received<Proposal>, ApiError> {
+        self.get(&format!("{}?shown=true", proposal_path(group, id))).await
+    }
+
     /// Proposes to close a group. Those who are members already stay, and `members` become so.
     pub async fn close_group(
         &self,

@@ -72,6 +72,7 @@ fn approved(bytes: &[u8]) {
         let Some(proposal) = draft(&state, acts.clone()) else { return };
         let words = governance::words(&proposal, &Names::State(&state));
         assert_printable(&words);
+        assert_printable(&[governance::Alone::after(&proposal, &Names::State(&state)).words]);
         let message = Message::propose(&owner, proposal);
         let ground =
             RuleContext { descriptor: &descriptor, state: &state, keys: &descriptor.cipher_key };
@@ -137,7 +138,13 @@ pub fn seeds() -> Vec<Vec<u8>> {
         tagged(0, Message::Unregister([1; 20]).to_bytes()),
         tagged(0, Message::Vote { proposal: Digest::default(), vote }.to_bytes()),
     ];
-    for acts in [closing, others, rules, nodes].into_iter().chain(items) {
+    let protecting = vec![
+        governance::inviting::void(name("Fay"), NOW_NS),
+        Act::Threshold(2),
+        Act::BoundInvitations(true),
+        Act::Uninvite { key: member_key(5).public(), name: name("Fay") },
+    ];
+    for acts in [closing, others, rules, nodes, protecting].into_iter().chain(items) {
         let proposal = draft(&state, acts).expect("a proposal");
         let mut file = ProposalFile::new(proposal.clone(), &[], &state);
         file.sign(&member_key(0), governance::Verdict::Approve).expect("the owner signs");

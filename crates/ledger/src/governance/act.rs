@@ -165,6 +165,17 @@ pub enum Act {
         /// The ids of nodes that retire.
         retire: Vec<Digest>,
     },
+    /// 13: names the [threshold that the owners choose](super::threshold), where their record cannot show it.
+    Threshold(u16),
+    /// 14: ends an open invitation.
+    Uninvite {
+        /// The public half of the invitation's key.
+        key: MemberPublicKey,
+        /// The name in the invitation, which the approvers read.
+        name: super::Name,
+    },
+    /// 15: whether each invitation must be bound to a key.
+    BoundInvitations(bool),
 }
 
 impl Act {
@@ -211,6 +222,16 @@ impl Canonical for Act {
                 key.write(writer);
             }
             Self::Close => writer.u8(7),
+            Self::Threshold(chosen) => {
+                writer.u8(13);
+                writer.u16(*chosen);
+            }
+            Self::Uninvite { key, name } => {
+                writer.u8(14);
+                key.write(writer);
+                name.write(writer);
+            }
+            Self::BoundInvitations(required) => writer.raw(&[15, u8::from(*required)]),
             Self::Quota { account, bytes } => {
                 writer.u8(8);
                 writer.option(account.as_ref(), |writer, account| writer.raw(account));
@@ -255,6 +276,15 @@ impl Canonical for Act {
             10 => Self::Nodes {
                 trust: reader.list("nodes", MAX_COMMITTEE, Digest::read)?,
                 retire: reader.list("nodes", MAX_COMMITTEE, Digest::read)?,
+            },
+            13 => Self::Threshold(reader.u16()?),
+            14 => Self::Uninvite {
+                key: MemberPublicKey::read(reader)?,
+                name: super::Name::read(reader)?,
+            },
+            15 => match reader.u8()? {
+                required @ (0 | 1) => Self::BoundInvitations(required == 1),
+                _ => return Err(CodecError::Invalid("setting of invitations")),
             },
             _ => return Err(CodecError::Invalid("act")),
         })

@@ -69,6 +69,9 @@ fn overwritten(act: &Act) -> Option<(&'static str, Vec<u8>)> {
         // These name the owners, a nonce, a generation or what can happen only once.
         Act::Change(_)
         | Act::Owners(_)
+        | Act::Threshold(_)
+        | Act::Uninvite { .. }
+        | Act::BoundInvitations(_)
         | Act::Invite { .. }
         | Act::Remove(_)
         | Act::NewKey { .. }

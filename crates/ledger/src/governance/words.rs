@@ -3,6 +3,7 @@
 //! An owner approves what it reads here. So the words name every field that has an effect, and each text of the
 //! proposer stands in quotes, with Latin letters only: it can neither steer a terminal nor pass for a sentence of the program.
 
+mod alone;
 mod items;
 
 use std::collections::BTreeMap;
@@ -10,6 +11,7 @@ use std::collections::BTreeMap;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 
+pub use self::alone::Alone;
 use super::{Act, Invitation, Member, Name, Owners, Proposal, Role, quoted, readers};
 use crate::chain::consensus_change::Contract;
 use crate::chain::trx::Sender;
@@ -94,6 +96,12 @@ pub fn words(proposal: &Proposal, names: &Names<'_>) -> Vec<String> {
         Act::Owners(next) => {
             owners = Some(next.clone());
             format!("Make the owners {}. Open invitations end.", of_owners(next, names))
+        }
+        Act::Threshold(chosen) => super::threshold::words(*chosen),
+        Act::BoundInvitations(required) => super::inviting::binding_words(*required),
+        Act::Uninvite { name, .. } => super::inviting::ending_words(name),
+        Act::Invite { invitation, .. } if invitation.is_void() => {
+            super::inviting::ending_words(&invitation.name)
         }
         Act::Invite { invitation, .. } => invite(invitation),
         Act::Admit(member) => admit(member, names),

@@ -99,12 +99,13 @@ impl Governance {
         let mut members: Vec<_> = keys.iter().map(|key| self.member(key)).collect();
         members.sort_by_key(|member| (member.name.is_none(), member.name.clone()));
         let now = now_ns();
-        let open = governance::invitations(&self.state).filter(|(_, open)| open.expiry >= now);
+        let open = governance::inviting::usable(&self.state);
         let open = open.map(|(_, invitation)| OpenInvitation {
             name: invitation.name.to_string(),
             role: invitation.role.into(),
             expires_at: utc(invitation.expiry),
             key: invitation.bound_to.map(|key| key.to_string()),
+            overdue: invitation.expiry < now,
         });
         let mut invitations: Vec<_> = open.collect();
         invitations.sort_by(|one, next| one.name.cmp(&next.name));

@@ -11,6 +11,7 @@ use quorate_ledger::governance::{self, Head, Names, ProposalFile, Record, Status
 use tokio::time::{Instant, sleep_until};
 
 use super::Governance;
+use super::effect::Missing;
 use crate::clock::{self, now_ns};
 use crate::groups::{AskError, Hosted};
 
@@ -44,11 +45,21 @@ impl Until {
         id: Digest,
         deadline: Instant,
     ) -> Result<Option<Proposal>, AskError> {
+        Ok(self.reached(group, id, deadline).await?.proposal(&id))
+    }
+
+    /// As [`Self::wait`], and returns the group's governance at that moment.
+    pub async fn reached(
+        self,
+        group: &Hosted,
+        id: Digest,
+        deadline: Instant,
+    ) -> Result<Governance, AskError> {
         loop {
             let (now, head) = (Instant::now(), group.blocks().map(|of| of.live().status.head));
-            let found = Governance::with_pool(group).await?.proposal(&id);
-            if now >= deadline || found.as_ref().is_none_or(|proposal| self.holds(proposal)) {
-                return Ok(found);
+            let governance = Governance::with_pool(group).await?;
+            if now >= deadline || governance.find(&id).is_none_or(|(found, _)| self.holds(&found)) {
+                return Ok(governance);
             }
             let next = deadline.min(now + LOOK_AGAIN);
             match group.blocks().zip(head) {
@@ -64,16 +75,29 @@ fn has_voted(record: &Record, key: &MemberPublicKey) -> bool {
 }
 
 impl Governance {
-    /// The stored proposals, each with whether it is open and with its expiry. Their acts stay unread.
+    /// The stored proposals, each with whether it is open and with its expiry. Only the acts of open ones are read.
     fn heads(&self) -> impl Iterator<Item = (Digest, bool, i64)> {
         let now = now_ns();
         self.state.iter(maps::PROPOSALS).filter_map(move |(id, value)| {
-            let head = Head::of(&value)?;
+            let (id, head) = (Digest::from_slice(&id)?, Head::of(&value)?);
             let is_open = head.status == Status::Open
                 && now <= head.expiry
-                && head.overtaken(&self.state, &self.owners).is_none();
-            Some((Digest::from_slice(&id)?, is_open, head.expiry))
+                && head.overtaken(&self.state, &self.owners).is_none()
+                && self.obstacle(&id).is_none();
+            Some((id, is_open, head.expiry))
         })
+    }
+
+    /// The open proposals, also those that wait in the pool.
+    pub(super) fn open_records(&self) -> BTreeMap<Digest, Record> {
+        let mut open = self.waiting.clone();
+        for (id, is_open, _) in self.heads() {
+            open.remove(&id);
+            open.extend(
+                is_open.then(|| Some((id, governance::proposal(&self.state, &id)?))).flatten(),
+            );
+        }
+        open
     }
 
     /// How many stored proposals are open, and how many of these wait for a vote of this node's member.
@@ -108,7 +132,10 @@ impl Governance {
     /// The proposal with this id, and its file.
     #[must_use]
     pub fn proposal(&self, id: &Digest) -> Option<Proposal> {
-        let (shown, Record { proposal, votes, .. }) = self.find(id)?;
+        let (mut shown, Record { proposal, votes, .. }) = self.find(id)?;
+        if shown.status == ProposalStatus::Open {
+            shown.outlook.warnings.extend(self.warning_of_rivals(id, &proposal));
+        }
         let file = ProposalFile::new(proposal, &votes, &self.state);
         Some(Proposal { file: Some((&file).into()), ..shown })
     }
@@ -121,6 +148,21 @@ impl Governance {
         let (status, reason) = match record.status_in(&self.state, &self.owners) {
             Status::Open if now_ns() > proposal.expiry => (ProposalStatus::Expired, None),
             status => ProposalStatus::of(status),
+        };
+        let lacks = match status {
+            ProposalStatus::Open => self.obstacle(id).map(Missing::All),
+            ProposalStatus::Done => self.missing_effect(proposal),
+            _ => None,
+        };
+        let (status, reason, effect_waits, effect_lost) = match lacks {
+            None => (status, reason, None, None),
+            Some(Missing::Waits(what)) => (status, reason, Some(what), None),
+            Some(Missing::Lost(what)) => (status, reason, None, Some(what)),
+            Some(Missing::All(why)) => (ProposalStatus::Failed, Some(why), None, None),
+        };
+        let repeat = match status {
+            ProposalStatus::Failed => self.repeat(proposal),
+            _ => effect_lost.as_ref().and_then(|_| self.repeat_exit(proposal)),
         };
         let is_open = status == ProposalStatus::Open;
         let missing = |keys: &[MemberPublicKey], consent| -> Vec<_> {
@@ -150,6 +192,12 @@ impl Governance {
             missing_acceptances: next
                 .map_or_else(Vec::new, |next| missing(next.keys(), Verdict::Accept)),
             own_verdicts: self.own_verdicts(record).filter(|_| is_open).map(Into::into).collect(),
+            outlook: if is_open { self.outlook(proposal) } else { self.lasting_outlook(proposal) },
+            invites: proposal.invitations().map(|(_, it)| it.name.to_string()).collect(),
+            effect_waits,
+            effect_lost,
+            repeat,
+            short_id: None,
             file: None,
         };
         Some((shown, record.clone()))

@@ -349,11 +349,19 @@ fn of_waiting_key(facts: &Facts) -> Option<Finding> {
 fn of_quota(facts: &Facts) -> Option<Finding> {
     let (usage, quota) = (facts.usage.bytes, facts.usage.quota?);
     (usage > 0 && u128::from(usage) * 100 >= u128::from(quota) * QUOTA_WARNING).then(|| {
-        let (uses, advice) = crate::govern::quota_words(&facts.usage, quota);
+        let (uses, _) = crate::govern::quota_words(&facts.usage, quota);
         let (size, own) = (usage.max(quota).saturating_mul(2).to_string(), &facts.members.own);
         let words = ["group", "quota", &facts.group, &size, "--member", facts.members.word(own)];
         let found = finding("quota", Warning, NEEDS_ATTENTION, &format!("this node's member {uses}"));
-        found.command("raise the quota", RunBy::AnOwner, &words).remedy(advice.replace("GROUP", &facts.group))
+        let purpose = match facts.usage.deleted.zip(facts.usage.allowance()) {
+            None => format!(
+                "give deleted keys an allowance of their own with `quorate group upgrade {}`, or raise the quota",
+                facts.group
+            ),
+            Some((deleted, allowance)) if deleted > allowance => "raise the quota".to_owned(),
+            Some(_) => "delete values, or raise the quota".to_owned(),
+        };
+        found.command(&purpose, RunBy::AnOwner, &words)
     })
 }
 

@@ -64,6 +64,11 @@ impl Observer {
         health
     }
 
+    /// The voters of a group, each with what keeps it from voting.
+    pub(crate) fn voters(&self, group: &Hosted) -> Vec<Voter> {
+        observe(self, group).0.voters
+    }
+
     /// Updates what this node tells its peers about its own part in a group.
     pub(crate) fn report(&self, group: &Hosted) {
         self.network.report(group.id(), observe(self, group).1);

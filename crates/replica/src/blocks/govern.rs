@@ -4,6 +4,7 @@
 //! the next block would refuse.
 
 pub(crate) mod acts;
+mod protection;
 mod voice;
 
 use quorate_consensus::image::Image;
@@ -95,6 +96,14 @@ pub enum Intent {
         /// `None` deletes it.
         expression: Option<String>,
     },
+    /// Set the owners, and keep the chosen threshold even if they are too few to reach it.
+    OwnersKeepingThreshold(Vec<MemberPublicKey>),
+    /// [`Self::Remove`] for several members, with one new group key.
+    RemoveSeveral(Vec<MemberPublicKey>),
+    /// End the approved invitation with this name.
+    Uninvite(Name),
+    /// Whether each invitation must be bound to a key.
+    BoundInvitations(bool),
 }
 
 /// What the member does with an act that it cannot carry out directly.

@@ -11,6 +11,8 @@ mod acts;
 mod members;
 mod names;
 pub(super) mod upkeep;
+mod prospect;
+pub(super) mod protection;
 
 use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::map_write::WriteError;
@@ -27,6 +29,7 @@ use quorate_ledger::governance::{
 };
 use quorate_ledger::state::{Maps, StateView, WriteSet};
 
+pub use self::prospect::obstacle;
 use super::committee::Position;
 use super::parallel::terms::Place;
 use super::rules::{Refusal, RuleContext};
@@ -176,6 +179,7 @@ fn count(
     votes: &[Vote],
 ) -> Result<(), Denied> {
     let (owners, now) = (gate::owners(scene.ground, state), scene.position.timestamp);
+    offered.map_or(Ok(()), |proposal| protection::check_revision(state, proposal))?;
     let mut record =
         Record::after(state, &owners, now, (id, offered), votes).map_err(|reason| {
             let lifted_by = ". After `quorate group upgrade`, ended proposals do not count";
@@ -189,7 +193,11 @@ fn count(
         if record.tally() == Tally::Approved {
             state.begin();
             record.status = match acts::carry_out(scene, state, &record.proposal) {
-                Ok(()) => Status::Done,
+                Ok(()) => {
+                    protection::check_all_bound(state, &record.proposal)
+                        .inspect_err(|_| state.undo())?;
+                    Status::Done
+                }
                 Err((at, Denied(reason, _))) => {
                     state.undo();
                     Status::Failed(Failure::Act(at, reason))

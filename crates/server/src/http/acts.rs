@@ -18,12 +18,13 @@ use crate::limits::{MAX_AUDIT_DETAIL, MAX_AUDIT_HEADER};
 use crate::{ApiError, Context};
 
 /// The fields of a request that a record repeats, if the endpoint declares them. None of them holds a secret.
-const OF_REQUEST: [&str; 42] = [
+const OF_REQUEST: [&str; 43] = [
     "action",
     "add",
     "addresses",
     "all",
     "asset",
+    "bound_invitations",
     "bytes",
     "config",
     "consortium",

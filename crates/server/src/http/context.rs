@@ -2,6 +2,7 @@
 
 mod acknowledged;
 pub mod feed;
+mod shown;
 
 use std::sync::{Arc, OnceLock};
 
@@ -15,6 +16,7 @@ use tokio::sync::Semaphore;
 
 use self::acknowledged::Acknowledged;
 use self::feed::Feed;
+use self::shown::Shown;
 use super::connections::Connections;
 use super::openapi;
 use super::route::Endpoint;
@@ -31,6 +33,7 @@ pub struct Context {
     /// A permit for each search for posts that may run at once.
     pub searches: Arc<Semaphore>,
     pub acknowledged: Arc<Acknowledged>,
+    pub shown: Arc<Shown>,
     /// Makes the table of routes, which lies above the handlers.
     endpoints: fn(NodeKind) -> Vec<Endpoint>,
     openapi: Arc<OnceLock<Value>>,
@@ -45,6 +48,7 @@ impl Context {
             feed: Arc::new(Feed::new(budget, node.config().cores())),
             searches: Arc::new(Semaphore::new(MAX_SEARCHES)),
             acknowledged: Arc::default(),
+            shown: Arc::default(),
             endpoints,
             openapi: Arc::default(),
             node,

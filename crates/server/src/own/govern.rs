@@ -83,9 +83,9 @@ pub fn check_owner(group: &Hosted, terms: &Terms) -> Result<(), ApiError> {
 pub fn shown(reply: &Reply) -> (String, Proposed) {
     let proposed = match reply {
         Reply::Proposed { proposal, .. } => {
-            Proposed { proposal_id: Some(proposal.to_string()), draft: None }
+            Proposed { proposal_id: Some(proposal.to_string()), ..Proposed::default() }
         }
-        Reply::Drafted(file) => Proposed { proposal_id: None, draft: Some((&**file).into()) },
+        Reply::Drafted(file) => Proposed { draft: Some((&**file).into()), ..Proposed::default() },
         _ => Proposed::default(),
     };
     (reply.trx_id().map(|id| id.to_string()).unwrap_or_default(), proposed)
@@ -121,6 +121,22 @@ async fn propose(
 ) -> Result<Json<OwnersAct>, ApiError> {
     let reply = govern::request(group, Request::Act(intent, terms)).await?;
     Ok(Json(answer(group, &reply).await))
+}
+
+/// As [`propose`]. The answer with a draft also says what would follow from it.
+async fn propose_with_outlook(
+    node: &quorate_node::node::Node,
+    group: &Hosted,
+    intent: Intent,
+    terms: Terms,
+) -> Result<Json<OwnersAct>, ApiError> {
+    let reply = govern::request(group, Request::Act(intent, terms)).await?;
+    let mut act = answer(group, &reply).await;
+    if let Reply::Drafted(file) = &reply {
+        let governance = Governance::of(group).seen_from(node, group);
+        act.proposed.outlook = Some(governance.outlook(&file.record.proposal));
+    }
+    Ok(Json(act))
 }
 
 /// Reads the members that a request names by name or by key.

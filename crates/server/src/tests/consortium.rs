@@ -1,5 +1,6 @@
 //! Owners, proposals and members through the API of real nodes.
 
+mod effects;
 mod owners;
 
 use axum::body::Body;

@@ -172,6 +172,10 @@ pub struct ConsortiumModel {
     pub motions: BTreeMap<Digest, Motion>,
     /// The role of each open invitation, by its key.
     pub invitations: BTreeMap<MemberPublicKey, Role>,
+    /// The keys of the invitations that were bound to no member key when they were made.
+    unbound: BTreeSet<MemberPublicKey>,
+    /// The threshold that the owners have chosen, which revision 1 restores at a join.
+    chosen: usize,
     /// The keys that somebody holds.
     pub held: BTreeSet<MemberPublicKey>,
     /// What removed members can open.
@@ -200,6 +204,8 @@ impl ConsortiumModel {
             seats: BTreeMap::new(),
             motions: BTreeMap::new(),
             invitations: BTreeMap::new(),
+            unbound: BTreeSet::new(),
+            chosen: 0,
             held: [founder].into(),
             secrecy,
             quotas: usage::Quotas::new(),
@@ -360,8 +366,10 @@ impl ConsortiumModel {
                 let role = self.invitations.remove(&join.invitation);
                 let role = role.ok_or_else(|| undecided("a join without an open invitation"))?;
                 self.seats.insert(join.key.address(), Seat { role, sponsor: None, removed: None });
+                let was_alone = self.board.needed() == 1;
                 if role == Role::Partner && self.board.keys.insert(join.key) {
                     self.change = None;
+                    self.protect(was_alone, state);
                 }
                 Ok(())
             }
@@ -383,6 +391,18 @@ impl ConsortiumModel {
                     .extend(Some(*sender).filter(|_| generation as usize == self.generations));
                 Ok(())
             }
+        }
+    }
+
+    /// What a partner's join does to the threshold and to the other invitations from revision 1 on.
+    fn protect(&mut self, was_alone: bool, state: &State) {
+        let revision = governance::revision(state);
+        if revision.keeps_threshold() {
+            self.board.threshold = self.chosen.min(self.board.keys.len());
+        }
+        if revision.ends_invitations() && was_alone && self.board.needed() > 1 {
+            self.invitations
+                .retain(|key, role| *role != Role::Partner || !self.unbound.contains(key));
         }
     }
 
@@ -460,7 +480,16 @@ impl ConsortiumModel {
                 }
             }
             Act::Change(request) => self.change = Some(*request),
-            Act::Invite { key, invitation } => drop(self.invitations.insert(key, invitation.role)),
+            Act::Invite { key, invitation } => {
+                self.invitations.insert(key, invitation.role);
+                self.unbound.remove(&key);
+                self.unbound.extend(invitation.bound_to.is_none().then_some(key));
+            }
+            Act::Uninvite { key, .. } => drop(self.invitations.remove(&key)),
+            Act::BoundInvitations(required) => {
+                self.invitations.retain(|key, _| !required || !self.unbound.contains(key));
+            }
+            Act::Threshold(chosen) => self.chosen = chosen.into(),
             Act::Admit(member) => {
                 let seat = Seat { role: member.role, sponsor: None, removed: None };
                 self.seats.insert(member.key.address(), seat);
@@ -469,7 +498,10 @@ impl ConsortiumModel {
             Act::NewKey { .. } => self.generations += 1,
             Act::Quota { account, bytes: Some(bytes) } => drop(self.quotas.insert(account, bytes)),
             Act::Quota { account, bytes: None } => drop(self.quotas.remove(&account)),
-            Act::Owners(_) => self.invitations.clear(),
+            Act::Owners(_) => {
+                self.invitations.clear();
+                self.chosen = if self.board.keys.len() == 1 { 0 } else { self.board.threshold };
+            }
             Act::Close | Act::Rule { .. } | Act::Nodes { .. } => {}
         }
     }

@@ -36,6 +36,7 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
             )
             | GroupCommand::Consortium(
                 MembersCommand::Invite { group, .. }
+                | MembersCommand::Uninvite { group, .. }
                 | MembersCommand::Members { group }
                 | MembersCommand::Remove { group, .. }
                 | MembersCommand::Role { group, .. }
@@ -239,6 +240,10 @@ pub fn keys_of(command: &mut Command) -> Vec<&mut String> {
             partner.iter_mut().chain(writer).chain(reader).map(|stays| &mut stays.key).collect()
         }
         Command::Para(ParaCommand::Create(ParaCreate { members, .. }))
+        | Command::Group(GroupCommand::Consortium(MembersCommand::Remove {
+            member: members,
+            ..
+        }))
         | Command::Kv(KvCommand::Writers(WritersCommand::Set { member: members, .. })) => {
             members.iter_mut().collect()
         }
@@ -247,8 +252,7 @@ pub fn keys_of(command: &mut Command) -> Vec<&mut String> {
             | UserCommand::Remove(UserArgs { user: member, .. }),
         ))
         | Command::Group(GroupCommand::Consortium(
-            MembersCommand::Remove { member, .. }
-            | MembersCommand::Role { member, .. }
+            MembersCommand::Role { member, .. }
             | MembersCommand::Application(ApplicationCommand::List { member: Some(member), .. })
             | MembersCommand::Quota { member: Some(member), .. },
         ))

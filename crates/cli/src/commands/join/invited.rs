@@ -175,7 +175,7 @@ pub async fn wait(api: &Api, joined: &JoinedGroup, limit: Option<Duration>) -> R
         or_blank(role.map(MemberRole::name)),
         or_blank(name),
         consortium::members(&members),
-        consortium::threshold(&owners),
+        consortium::threshold(&owners) + &consortium::terms(&owners),
     );
     if first > 1 {
         human +=

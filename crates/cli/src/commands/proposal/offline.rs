@@ -5,7 +5,7 @@ use std::path::Path;
 use quorate_client::answers::consortium::{ProposalFile, Verdict};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::encoding::ids::GroupId;
-use quorate_ledger::governance::{self, FileError, Names};
+use quorate_ledger::governance::{self, Alone, FileError, Names};
 use serde::Serialize;
 
 use crate::args::SignArgs;
@@ -34,6 +34,7 @@ pub struct Signed<'a> {
 struct Voted {
     proposal_id: String,
     verdict: governance::Verdict,
+    alone: Vec<String>,
 }
 
 /// Writes the file of a node's answer, and says what to do with it.
@@ -88,7 +89,8 @@ fn words(file: &governance::ProposalFile) -> String {
         _ => format!("proposal {} of {}", proposal.digest(), names.key(&proposal.proposer)),
     };
     text += &format!("\nfor group {}, until {}", proposal.group, utc(proposal.expiry));
-    text += &super::text::acts(&file.words(), &proposal.memo);
+    text +=
+        &super::text::acts(&file.words(), &[Alone::after(proposal, &names).words], &proposal.memo);
     for vote in &file.record.votes {
         text +=
             &format!("\nvote of {}: {}", names.key(&vote.key), Verdict::from(vote.verdict).name());
@@ -126,5 +128,6 @@ pub fn sign(args: &SignArgs) -> Result<Report> {
         args.file.display()
     );
     let signed = Signed { group_id: group, key: vote.key, words: file.words(), file: &args.file };
-    Ok(Report::of(&signed, human).with(&Voted { proposal_id: id, verdict: vote.verdict }))
+    let alone = Alone::after(&file.record.proposal, &Names::Claimed(&file.names)).names;
+    Ok(Report::of(&signed, human).with(&Voted { proposal_id: id, verdict: vote.verdict, alone }))
 }

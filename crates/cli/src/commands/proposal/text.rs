@@ -31,22 +31,46 @@ pub fn status(proposal: &Proposal) -> String {
         ProposalStatus::Failed => {
             format!("failed: {}", inline(proposal.reason.as_deref().unwrap_or_default()))
         }
-        ended => ended.name().to_owned(),
+        ended => match (&proposal.effect_waits, &proposal.effect_lost) {
+            (Some(missing), _) | (_, Some(missing)) => {
+                format!("{}, but {}", ended.name(), inline(missing))
+            }
+            (None, None) => ended.name().to_owned(),
+        },
     }
 }
 
+/// What to do about a proposal that has not had its effect.
+pub fn repeat(proposal: &Proposal) -> Option<String> {
+    proposal.repeat.as_ref().map(|command| format!("`{}` proposes it again", inline(command)))
+}
+
+/// The line with the status, and that with the command to repeat. Each begins with a line break.
+fn standing(proposal: &Proposal) -> String {
+    let repeat = repeat(proposal).map(|line| format!("\n{line}")).unwrap_or_default();
+    format!("\nstatus: {}{repeat}", status(proposal))
+}
+
+/// The lines that say what follows from a proposal. Each begins with a line break.
+pub fn consequences(sentences: &[String]) -> String {
+    sentences.iter().map(|sentence| format!("\n  {}", inline(sentence))).collect()
+}
+
 /// The lines that say what a proposal does. Each begins with a line break.
-pub fn acts(words: &[String], memo: &str) -> String {
+pub fn acts(words: &[String], following: &[String], memo: &str) -> String {
     let mut lines: String = words.iter().map(|act| format!("\n  * {}", inline(act))).collect();
+    lines += &consequences(following);
     if !memo.is_empty() {
         lines += &format!("\nthe proposer's memo, which binds nobody: {memo:?}");
     }
     lines
 }
 
-fn heading(proposal: &Proposal) -> String {
+/// Who proposes what.
+pub fn heading(proposal: &Proposal) -> String {
     let (id, proposer) = (inline(&proposal.proposal_id), listed([&proposal.proposer]));
-    format!("proposal {id} of {proposer}{}", acts(&proposal.words, &proposal.memo))
+    let acts = acts(&proposal.words, &proposal.outlook.consequences, &proposal.memo);
+    format!("proposal {id} of {proposer}{acts}")
 }
 
 /// What a proposal does, who has voted, and the command for those who have not.
@@ -64,7 +88,7 @@ pub fn whole(proposal: &Proposal, group: &str) -> String {
             text += &format!("\n{label} by {voters}");
         }
     }
-    text += &format!("\nstatus: {}", status(proposal));
+    text += &standing(proposal);
     if proposal.status != ProposalStatus::Open {
         return text;
     }
@@ -84,7 +108,10 @@ pub fn whole(proposal: &Proposal, group: &str) -> String {
 
 /// A list of proposals. It leaves out so many `ended` ones.
 pub fn list(proposals: &[Proposal], ended: usize, group: &str) -> String {
-    let entries = proposals.iter().map(|one| format!("{}\nstatus: {}", heading(one), status(one)));
+    let entries = proposals.iter().map(|one| {
+        let warnings = one.outlook.warnings.iter().map(|it| format!("\nwarning: {}", inline(it)));
+        heading(one) + &String::from_iter(warnings) + &standing(one)
+    });
     let mut text = Vec::from_iter(entries).join("\n\n");
     text += if proposals.is_empty() { "no proposal is open" } else { "\n" };
     if ended > 0 {

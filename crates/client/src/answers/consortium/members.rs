@@ -66,7 +66,7 @@ pub struct Members {
     pub default_quota: Option<u64>,
     /// By name. Owners and producers without a name follow.
     pub members: Vec<Member>,
-    /// Those that the owners have approved, and that are neither used nor expired.
+    /// Those with which a block could still take a join, whatever this node's clock says.
     pub invitations: Vec<OpenInvitation>,
 }
 
@@ -122,6 +122,9 @@ pub struct OpenInvitation {
     pub expires_at: String,
     /// The only key that it admits; null: any node that has its text can join.
     pub key: Option<String>,
+    /// Whether it has expired by this node's clock. It admits its holder until a block has a later time.
+    #[serde(default)]
+    pub overdue: bool,
 }
 
 /// A new invitation. Members refuse a join with it until the owners have approved it.

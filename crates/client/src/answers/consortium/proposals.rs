@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{NamedKey, ProposalFile};
+use super::{NamedKey, Outlook, ProposalFile};
 use crate::answers::Received;
 
 /// What the answer of an owner's path gains if the act is not carried out directly.
@@ -15,6 +15,9 @@ pub struct Proposed {
     /// The request has asked for a draft. The node has sent nothing, and `trx_id` is empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub draft: Option<ProposalFile>,
+    /// What would follow from a draft that changes the owners, or a member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outlook: Option<Outlook>,
 }
 
 /// An act of the owners that waits for its block, or for approvals.
@@ -29,7 +32,8 @@ pub struct OwnersAct {
     pub proposed: Proposed,
 }
 
-/// How far a proposal is. All but `open` are final once the proposal is `stored`.
+/// How far a proposal is. It is `failed` as soon as its acts are impossible, and when its consensus change has not
+/// succeeded. The other ends are final once the proposal is `stored`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ProposalStatus {
@@ -114,6 +118,24 @@ pub struct Proposal {
     pub missing_acceptances: Vec<NamedKey>,
     /// The votes that this node's member can cast now.
     pub own_verdicts: Vec<Verdict>,
+    #[serde(flatten)]
+    pub outlook: Outlook,
+    /// The names that it invites.
+    #[serde(default)]
+    pub invites: Vec<String>,
+    /// If it is done: the part of its effect that has not come yet.
+    #[serde(default)]
+    pub effect_waits: Option<String>,
+    /// If it is done: the part of its effect that will not come.
+    #[serde(default)]
+    pub effect_lost: Option<String>,
+    /// If it has failed, or has lost its effect: the command that proposes the rest again, if the node can tell it.
+    #[serde(default)]
+    pub repeat: Option<String>,
+    /// Only if the request names the proposal, and this node has shown it to its operator: the shortest beginning of
+    /// its id that fits no other shown one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub short_id: Option<String>,
     /// Only if the request names the proposal: the file for an owner whose key is offline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<ProposalFile>,

@@ -17,13 +17,15 @@ use quorate_replica::executor::committee::Roster;
 use quorate_replica::executor::{ChainConfig, ListEntry, USERS, chain_config, permitted, writers};
 
 use super::{BlockWorker, Group};
+use crate::govern::Obstacles;
 
 /// The members and lists of a group after one block.
 pub struct Permissions {
     /// That block.
     pub head: BlockId,
     state: State,
-    view: Arc<View>,
+    pub(crate) view: Arc<View>,
+    pub(crate) obstacles: Arc<Obstacles>,
     /// Decoded at the first use, by the thread that needs them.
     lists: OnceLock<ChainConfig>,
 }
@@ -48,7 +50,8 @@ impl BlockWorker {
             // A copy of all maps makes the next block's writes slower. Only the check of rules reads other maps.
             let state = if state.len(RULES) > 0 { state.clone() } else { state.system_maps() };
             let (view, lists) = (Arc::clone(view), OnceLock::new());
-            self.port.permissions.store(Some(Arc::new(Permissions { head, state, view, lists })));
+            let known = Permissions { head, state, view, obstacles: Arc::default(), lists };
+            self.port.permissions.store(Some(Arc::new(known)));
         }
     }
 }

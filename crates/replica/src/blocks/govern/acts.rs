@@ -4,7 +4,9 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::recipient::EncryptPublicKey;
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::chain::view::View;
-use quorate_ledger::governance::{self, Act, Coverage, Invitation, Member, Owners, Role, keys};
+use quorate_ledger::governance::{
+    self, Act, Coverage, Invitation, Member, Owners, Role, keys, threshold,
+};
 use quorate_ledger::state::State;
 
 use super::{Admission, Intent, owners_act};
@@ -20,13 +22,19 @@ pub(crate) struct Plan {
     pub acts: Vec<Act>,
     /// Whether a new group key must follow them.
     pub needs_key: bool,
-    /// The member that may not order afterwards.
+    /// The member that may not order afterwards. Of several it is a producer, if there is one among them.
     pub leaving: Option<MemberPublicKey>,
 }
 
 impl From<Act> for Plan {
     fn from(act: Act) -> Self {
         Self { acts: vec![act], ..Self::default() }
+    }
+}
+
+impl From<Vec<Act>> for Plan {
+    fn from(acts: Vec<Act>) -> Self {
+        Self { acts, ..Self::default() }
     }
 }
 
@@ -38,6 +46,8 @@ pub(crate) struct Planner<'a> {
     pub own: (MemberPublicKey, EncryptPublicKey),
     /// The expiry of the proposal, in nanoseconds since the Unix epoch.
     pub expiry: i64,
+    /// The present time, in the same unit.
+    pub now: i64,
 }
 
 fn impossible(reason: Reason, why: impl Into<String>) -> CommandError {
@@ -64,11 +74,14 @@ impl Planner<'_> {
             }
             Intent::Owners { mut keys, producers, threshold } => {
                 keys.extend(self.view.producers.iter().map(|one| one.member).filter(|_| producers));
-                owners_act(self.owners, keys, threshold)?.into()
+                self.set_owners(keys, Some(threshold))?.into()
             }
+            Intent::OwnersKeepingThreshold(keys) => self.set_owners(keys, None)?.into(),
+            Intent::Uninvite(name) => self.uninvite(&name)?.into(),
+            Intent::BoundInvitations(required) => self.require_bound(required)?.into(),
             Intent::Invite { key, name, role, bound_to } => {
                 let invitation = Invitation { role, name, expiry: self.expiry, bound_to };
-                Act::Invite { key, invitation }.into()
+                self.invite(key, invitation).into()
             }
             Intent::Admit(admission) => self.with_role(self.admitted(admission)?)?,
             Intent::Role(key, role) => {
@@ -104,6 +117,16 @@ impl Planner<'_> {
                     return Err(impossible(Reason::NotAMember, why));
                 }
                 Plan { acts: vec![Act::Remove(key.address())], needs_key: true, leaving: Some(key) }
+            }
+            Intent::RemoveSeveral(keys) => {
+                let mut all = Plan { needs_key: true, ..Plan::default() };
+                for key in std::collections::BTreeSet::from_iter(keys) {
+                    let Plan { acts, leaving, .. } = self.plan(Intent::Remove(key))?;
+                    all.acts.extend(acts);
+                    let orders = |key: &MemberPublicKey| self.view.index_of(key).is_some();
+                    all.leaving = all.leaving.filter(orders).or(leaving);
+                }
+                all
             }
             Intent::Close(admissions) => self.close(admissions)?,
             Intent::Quota { member, bytes } => {
@@ -152,14 +175,15 @@ impl Planner<'_> {
         if !governance::is_closed(self.state) || is_partner == was_partner {
             return Ok(plan);
         }
+        let chosen = self.chosen_threshold();
         let next = if is_partner {
-            self.owners.with(key).ok_or_else(too_many_owners)?
+            threshold::with_owner(chosen, self.owners, key).ok_or_else(too_many_owners)?
         } else {
             plan.leaving = Some(key);
             let last = || impossible(Reason::LastOwner, Reason::LastOwner.to_string());
             self.owners.without(&key.address()).ok_or_else(last)?
         };
-        plan.acts.extend((next != *self.owners).then_some(Act::Owners(next)));
+        plan.acts.extend(self.acts_for_owners(next, chosen));
         Ok(plan)
     }
 

@@ -187,12 +187,13 @@ impl<C: Core> Changing<C> {
 
     /// The request of act 1 for a member that may not order any more. `None` if it is no producer, or if an election
     /// replaces it: unlike a change, that needs no answer of every member. A view of two or three needs the request,
-    /// because the producer can stop before the election ends.
+    /// because the producer can stop before the election ends. The request also leaves out all that `acts` remove.
     pub(crate) fn request_without(
         &mut self,
         cx: &Context<'_, C>,
         env: &mut Env,
         leaving: &MemberPublicKey,
+        acts: &[governance::Act],
     ) -> Result<Option<ChangeConsensusReq>, CommandError> {
         let chain = cx.local.chain().ok_or(CommandError::NotReady)?;
         let view = chain.view();
@@ -208,6 +209,7 @@ impl<C: Core> Changing<C> {
         let mut producers: Vec<_> = view.producers.iter().map(|producer| producer.member).collect();
         producers.extend(elected.filter(|member| view.index_of(member).is_none()));
         producers.retain(|member| member != leaving && governance::may_order(&chain.state, member));
+        producers.retain(|member| !acts.contains(&governance::Act::Remove(member.address())));
         if producers.is_empty() {
             producers.push(cx.local.me());
         }

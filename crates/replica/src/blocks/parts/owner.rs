@@ -90,6 +90,7 @@ impl<'a> Owner<'a> {
             owners: &owners,
             own: (self.local.me(), self.local.config.encrypt.public()),
             expiry: self.local.time().saturating_add(terms.lifetime_ns),
+            now: self.local.time(),
         };
         let Plan { mut acts, needs_key, leaving } = planner.plan(intent)?;
         if needs_key {

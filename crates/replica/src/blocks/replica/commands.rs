@@ -398,7 +398,7 @@ impl<C: Core> Replica<C> {
         let (mut acts, leaving) = Owner::of(&self.local).plan(env, intent, terms)?;
         if let Some(leaving) = leaving {
             let (changing, cx) = self.changing();
-            let request = changing.request_without(&cx, env, &leaving)?;
+            let request = changing.request_without(&cx, env, &leaving, &acts)?;
             acts.extend(request.map(|request| Act::Change(Box::new(request))));
         }
         self.propose_acts(env, journal, acts, terms, out)

@@ -20,7 +20,7 @@ use quorate_ledger::governance::{
 };
 use quorate_ledger::state::{Maps, StateView};
 
-use super::{Denied, MEMBER_WRITES, Scene, members};
+use super::{Denied, MEMBER_WRITES, Scene, members, protection};
 use crate::executor::gate::Need;
 use crate::executor::rules::{self, Payload};
 use crate::executor::{authority, committee, execute, parallel, users, values, writers};
@@ -29,7 +29,7 @@ use crate::limits::MAX_PROPOSAL_WRITES;
 /// The place of an act that is not possible, and why.
 type Failed = (u8, Denied);
 
-fn invalid(why: &str) -> Denied {
+pub(super) fn invalid(why: &str) -> Denied {
     Denied(Reason::InvalidAct, why.to_owned())
 }
 
@@ -87,6 +87,9 @@ pub(super) fn carry_out(
                 owners = next.clone();
                 end_invitations(state, |_| true)
             }
+            Act::Threshold(chosen) => protection::check_threshold(*chosen, &owners),
+            Act::Uninvite { key, name } => protection::uninvite(state, key, name),
+            Act::BoundInvitations(required) => protection::require_bound(state, *required),
             Act::Invite { key, invitation } => invite(scene, state, key, invitation),
             Act::Admit(member) => {
                 let was = governance::standing(state, &member.key.address()).map(|it| it.role);
@@ -138,6 +141,7 @@ pub(super) fn carry_out(
     if let Some((at, _)) = (0..).zip(&proposal.acts).filter(|(_, act)| of_owners(act)).last() {
         set_owners(state, &proposal.owners, &owners).map_err(|denied| (at, denied))?;
     }
+    protection::keep_threshold(state, proposal, &owners).map_err(|denied| (0, denied))?;
     if let Some(at) = sequel.last_of_members {
         let replaces = request.is_some();
         let followed = producers(scene, state, &sequel, &ordering, replaces);
@@ -192,7 +196,7 @@ fn owner_item(
     }))
 }
 
-fn end_invitations(
+pub(super) fn end_invitations(
     state: &mut StateView<'_>,
     ends: impl Fn(&Invitation) -> bool,
 ) -> Result<(), Denied> {

@@ -21,11 +21,11 @@ use quorate_ledger::governance::maps::{
 use quorate_ledger::governance::sponsors::{self, Leaving};
 use quorate_ledger::governance::{
     self, Application, Join, MAX_APPLICATIONS, MAX_APPLICATIONS_EVER, MAX_GROUP_MEMBERS, Member,
-    Name, Role,
+    Name, Role, threshold,
 };
 use quorate_ledger::state::{Maps, StateView};
 
-use super::{Denied, Scene, names};
+use super::{Denied, Scene, names, protection};
 use crate::executor::committee::Roster;
 use crate::executor::parallel::terms::note_member;
 use crate::executor::{authority, committee, gate, layout};
@@ -84,12 +84,14 @@ pub(super) fn join(scene: Scene<'_>, state: &mut StateView<'_>, join: &Join) -> 
     if scene.position.timestamp > invitation.expiry {
         return Err(Reason::Expired.into());
     }
+    protection::check_bound(state, &invitation)?;
     if state.get(MEMBERS, &join.key.address()).is_some() {
         return Err(Reason::InUse.into());
     }
     let (owners, is_partner) =
         (gate::owners(scene.ground, state), invitation.role == Role::Partner);
-    let next = if is_partner { owners.with(join.key) } else { Some(owners.clone()) };
+    let joined = || threshold::with_owner(threshold::at_join(state, &owners), &owners, join.key);
+    let next = if is_partner { joined() } else { Some(owners.clone()) };
     let next = next.ok_or(Reason::TooManyMembers)?;
     admit(
         scene,
@@ -100,6 +102,7 @@ pub(super) fn join(scene: Scene<'_>, state: &mut StateView<'_>, join: &Join) -> 
     if next != owners {
         state.put(GROUP, maps::OWNERS, next.to_bare_bytes())?;
         authority::lapse(state)?;
+        protection::follow_join(state, &owners, &next)?;
     }
     if is_partner {
         committee::follow_members(state, scene.position, &[join.key], &[])?;

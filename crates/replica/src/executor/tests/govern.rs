@@ -24,6 +24,7 @@ mod operations;
 mod proposals;
 mod retention;
 mod sponsors;
+mod protection;
 mod values;
 
 const HOUR: i64 = 3_600_000_000_000;

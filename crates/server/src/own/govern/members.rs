@@ -19,7 +19,10 @@ use quorate_replica::blocks::govern::{Admission, Intent, Request};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::{DRAFT, Directory, EXPIRES_IN, MEMO, answer, check_admin, propose, shown, terms};
+use super::{
+    DRAFT, Directory, EXPIRES_IN, MEMO, answer, check_admin, propose, propose_with_outlook, shown,
+    terms,
+};
 use crate::http::access::Authorization;
 use crate::http::error::owners::refused;
 use crate::http::input::{ExactInput, JsonInput, Params};
@@ -29,7 +32,9 @@ use crate::limits::MAX_LISTED_APPLICATIONS;
 use crate::{ApiError, Context};
 
 const ROLES: &[&str] = &["partner", "writer", "reader"];
-const OF_MEMBERS: &[&str] = &["admit", "role", "remove"];
+const OF_MEMBERS: &[&str] = &["admit", "role", "remove", "uninvite"];
+/// The new group key and a consensus change take the two other acts of the proposal.
+const MAX_REMOVED_AT_ONCE: usize = quorate_ledger::governance::MAX_ACTS - 2;
 const OF_QUOTAS: &[&str] = &["set", "remove"];
 const OF_APPLICATIONS: &[&str] = &["register", "remove"];
 
@@ -38,8 +43,10 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/owners", Status, owners, "The keys that own a group"),
         endpoint!(POST "/api/v1/group/{gid}/owners", Chain, set_owners,
             "Proposes other `owners`, by names or keys; `producers` adds all producers. Without `threshold`, more \
-             than half must always approve",
+             than half must always approve, unless `keep_threshold` keeps the chosen one. `bound_invitations` \
+             stands alone, and proposes whether each invitation must be bound to a key",
             [may("owners", Texts), may("producers", Boolean), may("threshold", Integer),
+             may("keep_threshold", Boolean), may("bound_invitations", Boolean),
              MEMO, EXPIRES_IN, DRAFT]; act("change owners")),
         endpoint!(GET "/api/v1/group/{gid}/members", Status, list,
             "The members of a group, and its open invitations. `applications` lists at most so many of each member",
@@ -53,8 +60,9 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(POST "/api/v1/group/{gid}/members", Chain, change,
             "Proposes to admit a key that has announced itself, to give a member another role, or to remove it. A \
              removal also makes a new group key, so no member can propose its own. In a closed group, partners \
-             are the owners and producers",
-            [must("action", OneOf(OF_MEMBERS)), must("member", Text), may("name", Text),
+             are the owners and producers. A removal takes one `member` or several `members`. `uninvite` ends the \
+             invitation with this `name`",
+            [must("action", OneOf(OF_MEMBERS)), may("member", Text), may("members", Texts), may("name", Text),
              may("role", OneOf(ROLES)), MEMO, EXPIRES_IN, DRAFT]; act("change members")),
         endpoint!(POST "/api/v1/group/{gid}/invitations", Chain, invite,
             "Proposes an invitation, which expires with its proposal. With `key`, only that key can use it",
@@ -180,6 +188,15 @@ async fn set_owners(
     ExactInput(input): ExactInput,
 ) -> Result<Json<OwnersAct>, ApiError> {
     let (terms, producers) = (terms(&pass, &input)?, input.flag("producers", false)?);
+    if input.value("bound_invitations").is_some() {
+        unused(
+            &input,
+            "bound_invitations",
+            &["owners", "producers", "threshold", "keep_threshold"],
+        )?;
+        let intent = Intent::BoundInvitations(input.flag("bound_invitations", false)?);
+        return propose_with_outlook(&ctx.node, &ctx.hosted(&gid)?, intent, terms).await;
+    }
     let named = input.value("owners").map(|_| input.required_texts("owners")).transpose()?;
     let named = named.unwrap_or_default();
     if (named.is_empty() && !producers) || named.len() > MAX_OWNERS {
@@ -197,7 +214,13 @@ async fn set_owners(
     let group = ctx.hosted(&gid)?;
     let directory = Directory::of(&group);
     let keys = named.iter().map(|text| directory.key(text)).collect::<Result<_, _>>()?;
-    propose(&group, Intent::Owners { keys, producers, threshold }, terms).await
+    let intent = if input.flag("keep_threshold", false)? {
+        unused(&input, "keep_threshold", &["producers", "threshold"])?;
+        Intent::OwnersKeepingThreshold(keys)
+    } else {
+        Intent::Owners { keys, producers, threshold }
+    };
+    propose_with_outlook(&ctx.node, &group, intent, terms).await
 }
 
 /// `POST /api/v1/group/:gid/members`
@@ -210,6 +233,23 @@ async fn change(
     let role = || role_of(&input.one_of("role", ROLES)?);
     input.value("role").map(|_| role()).transpose()?;
     let (terms, action) = (terms(&pass, &input)?, input.one_of("action", OF_MEMBERS)?);
+    if action == "uninvite" {
+        unused(&input, &action, &["member", "members", "role"])?;
+        let intent = Intent::Uninvite(name_of("name", &input.required_text("name")?)?);
+        return propose_with_outlook(&ctx.node, &ctx.hosted(&gid)?, intent, terms).await;
+    }
+    if action == "remove" && input.value("members").is_some() {
+        unused(&input, "remove with members", &["member", "name", "role"])?;
+        let (named, group) = (input.required_texts("members")?, ctx.hosted(&gid)?);
+        if !(1..=MAX_REMOVED_AT_ONCE).contains(&named.len()) {
+            let why = format!("members must have 1 to {MAX_REMOVED_AT_ONCE} names or keys");
+            return Err(ApiError::invalid(why).hint("remove the others by a later proposal"));
+        }
+        let directory = Directory::of(&group);
+        let keys = named.iter().map(|text| directory.key(text)).collect::<Result<_, _>>()?;
+        return propose_with_outlook(&ctx.node, &group, Intent::RemoveSeveral(keys), terms).await;
+    }
+    unused(&input, &action, &["members"])?;
     let (member, group) = (input.required_text("member")?, ctx.hosted(&gid)?);
     let key = Directory::of(&group).key(&member)?;
     let intent = match action.as_str() {
@@ -222,7 +262,7 @@ async fn change(
         }
         _ => unused(&input, &action, &["name", "role"]).map(|()| Intent::Remove(key))?,
     };
-    propose(&group, intent, terms).await
+    propose_with_outlook(&ctx.node, &group, intent, terms).await
 }
 
 /// `POST /api/v1/group/:gid/invitations`

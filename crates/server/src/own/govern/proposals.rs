@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
-use quorate_client::answers::consortium::{Proposal, ProposalFile, Proposals, Voted};
+use quorate_client::answers::consortium::{
+    Proposal, ProposalFile, ProposalStatus, Proposals, Voted,
+};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::governance::Verdict;
@@ -41,8 +43,8 @@ pub fn endpoints() -> Vec<Endpoint> {
             act("hand in proposal")),
         endpoint!(GET "/api/v1/group/{gid}/proposals/{proposal_id}", Read, show,
             "One proposal, with its file. The node waits `until` it has ended, or until the ledger has stored it \
-             and all votes that this node knows",
-            [may("until", OneOf(UNTIL)), may("timeout_ms", Integer)];
+             and all votes that this node knows. With `shown` a caller that may vote says that a person reads it",
+            [may("until", OneOf(UNTIL)), may("timeout_ms", Integer), may("shown", Boolean)];
             obeys(&[Term::Session, Term::Consistency, Term::Wait])),
         endpoint!(POST "/api/v1/group/{gid}/proposals/{proposal_id}", Chain, vote,
             "This node's member votes on a proposal. The id must have all its digits",
@@ -66,7 +68,8 @@ async fn list(
 ) -> Result<Json<Proposals>, ApiError> {
     let status = params.get("status").map(|text| one_of("status", text, STATUSES)).transpose()?;
     let ended = if status == Some("open") { 0 } else { params.number("num", ENDED)? };
-    let governance = Governance::with_pool(&ctx.hosted(&gid)?).await?;
+    let group = ctx.hosted(&gid)?;
+    let governance = Governance::with_pool(&group).await?.seen_from(&ctx.node, &group);
     // Each key in a proposal takes arithmetic on a curve.
     let list = tokio::task::spawn_blocking(move || governance.proposals(ended)).await;
     let mut list = list.map_err(|error| ApiError::internal(error.to_string()))?;
@@ -77,6 +80,7 @@ async fn list(
 /// `GET /api/v1/group/:gid/proposals/:proposal_id`
 async fn show(
     State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
     Path((gid, id)): Path<(String, String)>,
     params: Params,
 ) -> Result<Json<Proposal>, ApiError> {
@@ -94,10 +98,14 @@ async fn show(
     }
     let until = if until == Some("stored") { Until::Stored } else { Until::Ended };
     let (group, id) = (ctx.hosted(&gid)?, id_of(&id)?);
-    let found =
-        until.wait(&group, id, Instant::now() + Duration::from_millis(wait_ms as u64)).await?;
-    if let Some(found) = found {
-        return Ok(Json(found));
+    let is_shown = params.flag("shown", false)? && pass.is_admin();
+    let deadline = Instant::now() + Duration::from_millis(wait_ms as u64);
+    let governance = until.reached(&group, id, deadline).await?.seen_from(&ctx.node, &group);
+    if let Some(found) = governance.proposal(&id) {
+        if is_shown {
+            ctx.shown.note(id);
+        }
+        return Ok(Json(Proposal { short_id: ctx.shown.short_id(&id), ..found }));
     }
     if let Some(group) = group.blocks()
         && let Some(why) = group.why_not_stored(id).await?
@@ -130,7 +138,22 @@ async fn vote(
         _ => Verdict::Accept,
     };
     let (group, id) = (ctx.hosted(&gid)?, id_of(&id)?);
+    if matches!(verdict, Verdict::Approve | Verdict::Accept) {
+        refuse_failed(&group, &id)?;
+    }
     send(&group, id, Request::Vote(id, verdict)).await
+}
+
+/// Refuses the approval of a proposal that this node shows as failed. The ledger may still have it as open.
+fn refuse_failed(group: &Hosted, id: &Digest) -> Result<(), ApiError> {
+    let Some(Proposal { status: ProposalStatus::Failed, reason, repeat, .. }) =
+        Governance::of(group).proposal(id)
+    else {
+        return Ok(());
+    };
+    let repeat = repeat.map(|command| format!("; `{command}` proposes it again"));
+    let (reason, repeat) = (reason.unwrap_or_default(), repeat.unwrap_or_default());
+    Err(refused(Reason::ProposalEnded, format!("the proposal has failed: {reason}{repeat}")))
 }
 
 /// `POST /api/v1/group/:gid/proposals`

@@ -16,7 +16,13 @@ use crate::blocks::parts::Out;
 use crate::blocks::parts::local::Local;
 use crate::blocks::pool::Pool;
 use crate::blocks::wire::Knock;
+use crate::executor::govern::obstacle;
 use crate::limits::JOIN_AGAIN_MS;
+
+/// The answer for an approved invitation that has ended unused. It travels as the text of a refusal, because release
+/// 0.4.0 knows no further kind of answer.
+const REVOKED: &str = "the invitation was revoked, by the owners or by a change of the members; ask a partner for a \
+                       new invitation";
 
 /// A join that this member has sent to the producers.
 #[derive(Clone, Image)]
@@ -68,23 +74,29 @@ impl Joining {
             governance::proposal(state, proposal)
         };
         // The id of another proposal tells its holder nothing.
-        let expiry = record.as_ref().and_then(|record| {
+        let invited = record.as_ref().and_then(|record| {
             record.proposal.acts.iter().find_map(|act| match act {
                 governance::Act::Invite { key, invitation } if *key == join.invitation => {
-                    Some(invitation.expiry)
+                    Some(invitation.clone())
                 }
                 _ => None,
             })
         });
-        let Some((record, expiry)) = record.zip(expiry) else { return known(Admission::Unknown) };
+        let Some((record, invited)) = record.zip(invited) else { return known(Admission::Unknown) };
+        let (chain, expiry) = (local.chain()?, invited.expiry);
+        let at = (&**chain.view(), chain.head.timestamp);
+        let is_impossible = || obstacle(&local.rules(chain), at, &record.proposal).is_some();
+        let has_joined = || governance::member_by_name(state, invited.name.as_str()).is_some();
         let owners = governance::owners_or(state, &local.config.descriptor.owner);
         known(match record.status_in(state, &owners) {
             Status::Rejected => Admission::Rejected,
             Status::Withdrawn => Admission::Withdrawn,
             _ if now > expiry => Admission::Expired,
             Status::Open if now > record.proposal.expiry => Admission::Expired,
+            Status::Open if is_impossible() => Admission::Failed,
             Status::Open => Admission::WaitsForApproval,
-            Status::Done => Admission::Used,
+            Status::Done if has_joined() => Admission::Used,
+            Status::Done => Admission::Refused(REVOKED.to_owned()),
             Status::Failed(_) => Admission::Failed,
         })
     }

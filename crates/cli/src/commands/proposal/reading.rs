@@ -1,0 +1,97 @@
+//! Makes sure that an owner approves what it has read, and hears the warnings before the act.
+
+use quorate_client::answers::Received;
+use quorate_client::answers::consortium::{Outlook, OwnersAct, Proposal, ProposalFile};
+use quorate_client::calls::consortium::ProposalOptions;
+use quorate_client::{Api, ApiError};
+
+use super::{made, options, text};
+use crate::args::{Format, OwnerFlags};
+use crate::commands::keys::has_terminal;
+use crate::commands::member::confirm;
+use crate::error::{CliError, Result};
+use crate::output::{Detail, Report, inline, print_note};
+
+/// The digits of an id that no proposer can give to two proposals. It makes both, so 40 digits cost it 2^80 hashes.
+const UNFORGEABLE: usize = 40;
+
+/// Prints warnings of the node.
+pub fn warn(warnings: &[String]) {
+    warnings.iter().for_each(|warning| print_note(&format!("warning: {}", inline(warning))));
+}
+
+/// Lets the first digits of a printed proposal stand for it. A node of release 0.4.0 refuses that, and an approval
+/// there needs the whole id or a confirmation.
+pub async fn note_shown(api: &Api, group: &str, proposal: &Proposal) {
+    if proposal.waits_for_this_node() {
+        let _ = api.note_shown(group, &proposal.proposal_id).await;
+    }
+}
+
+/// Warns, and on a terminal asks before an act that locks the verifiers out.
+fn before_act(outlook: &Outlook) -> Result<()> {
+    warn(&outlook.warnings);
+    if outlook.needs_new_anchor && has_terminal() {
+        confirm("go on all the same?", Format::Human)?;
+    }
+    Ok(())
+}
+
+/// Checks that the digits `given` name a proposal that the owner has read, and warns. Returns what it has said.
+pub fn before_approval(group: &str, given: &str, found: &Proposal) -> Result<Outlook> {
+    let is_read = given.len() >= found.short_id.as_ref().map_or(UNFORGEABLE, String::len);
+    // Without a vote to cast, the node has the better error.
+    if !is_read && found.waits_for_this_node() {
+        let why = match found.short_id {
+            Some(_) => {
+                format!("this node has shown several proposals whose ids begin with {given}")
+            }
+            None => {
+                format!("this node has not shown the proposal whose id now begins with {given}")
+            }
+        };
+        if !has_terminal() {
+            let id = inline(&found.proposal_id);
+            return Err(CliError::usage(format!(
+                "{why}, so it may not be the one that you have read"
+            ))
+            .hint(format!(
+                "read it with `quorate proposal show {group} {id}`, and approve it by that whole id"
+            ))
+            .with(Detail::Reason("not_shown")));
+        }
+        print_note(&format!("{why}:\n{}", text::heading(found)));
+        confirm("approve this one?", Format::Human)?;
+    }
+    before_act(&found.outlook).map(|()| found.outlook.clone())
+}
+
+/// Warns before the votes in a file are handed in, if the node knows their proposal.
+pub async fn before_file(api: &Api, group: &str, file: &ProposalFile) -> Result<Option<Outlook>> {
+    let Ok(file) = file.decode() else { return Ok(None) };
+    let id = file.record.proposal.digest().to_string();
+    let Ok(known) = api.proposal(group, &id).await else { return Ok(None) };
+    before_act(&known.outlook).map(|()| Some(known.answer.outlook))
+}
+
+/// Makes a proposal by `propose`. If the proposer's approval suffices, the warnings must come earlier, from a draft.
+pub async fn warned_and_made(
+    api: &Api,
+    group: &str,
+    flags: &OwnerFlags,
+    propose: impl AsyncFn(&ProposalOptions) -> Result<Received<OwnersAct>, ApiError>,
+) -> Result<Report> {
+    let (options, mut told) = (options(api, group, flags).await?, None);
+    if !options.draft && api.owners(group).await.is_ok_and(|now| now.own && now.threshold == 1) {
+        let draft = propose(&ProposalOptions { draft: true, ..options.clone() }).await?;
+        told = draft.answer.proposed.outlook;
+        told.as_ref().map(before_act).transpose()?;
+    }
+    let act = propose(&options).await?;
+    match (&act.proposed.proposal_id, told) {
+        (Some(id), told @ Some(_)) => {
+            Ok(super::follow(api, (group, id), &act, flags.waiting, true, told).await?.report)
+        }
+        _ => made(api, group, &act, flags).await,
+    }
+}

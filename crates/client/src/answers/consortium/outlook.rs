@@ -1,0 +1,24 @@
+//! What follows from a proposal beside its acts.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// What an owner should know before it approves. Only `alone` and its sentence outlast the proposal's end.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Outlook {
+    /// Names or keys of those who can act alone once it has taken effect, and the partners that it invites have joined.
+    #[serde(default)]
+    pub alone: Vec<String>,
+    /// If it changes members or producers: those that order blocks afterwards, and that this node cannot reach.
+    #[serde(default)]
+    pub unreachable: Vec<String>,
+    /// Whether it can only take effect by a takeover, after which verifiers and applications need a new anchor.
+    #[serde(default)]
+    pub needs_new_anchor: bool,
+    /// Who can act alone, and whether this node reaches the others, in sentences.
+    #[serde(default)]
+    pub consequences: Vec<String>,
+    /// What stands in its way, and what it costs, in sentences.
+    #[serde(default)]
+    pub warnings: Vec<String>,
+}

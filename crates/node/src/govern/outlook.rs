@@ -1,0 +1,204 @@
+//! What follows from a proposal beside its acts, as this node sees it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_client::answers::consortium::Outlook;
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::chain::certificate::Takeover;
+use quorate_ledger::governance::{
+    self, Act, Alone, Invitation, Names, OwnerItem, Proposal, Role, inviting, quoted, threshold,
+};
+use quorate_p2p::Unreachable;
+
+use super::Governance;
+use super::effect::ousts;
+use crate::groups::Hosted;
+use crate::health::Absence;
+use crate::node::Node;
+
+fn has_new_key(proposal: &Proposal) -> bool {
+    proposal.acts.iter().any(|act| matches!(act, Act::NewKey { .. }))
+}
+
+fn changes_members(proposal: &Proposal) -> bool {
+    proposal.acts.iter().any(|act| match act {
+        Act::Item(item) => matches!(**item, OwnerItem::Committee(_)),
+        Act::Invite { invitation, .. } => !invitation.is_void(),
+        _ => matches!(act, Act::Change(_) | Act::Admit(_) | Act::Remove(_) | Act::Close),
+    })
+}
+
+/// Whether the effect of one of two proposals can fail or undo the other.
+fn are_rivals(one: &Proposal, other: &Proposal) -> bool {
+    let changes_owners = |it: &Proposal| it.next_owners().as_ref() != Some(&it.owners);
+    let removes = |it: &Proposal| it.acts.iter().any(|act| matches!(act, Act::Remove(_)));
+    let invited =
+        |it: &Proposal| BTreeSet::from_iter(it.invitations().map(|(_, it)| it.name.skeleton()));
+    let (ours, theirs) = (invited(one), invited(other));
+    changes_owners(one)
+        || changes_owners(other)
+        || (has_new_key(one) && has_new_key(other))
+        || (one.change().is_some() && other.change().is_some())
+        || (removes(one) && !theirs.is_empty())
+        || (removes(other) && !ours.is_empty())
+        || !ours.is_disjoint(&theirs)
+        || one.listed.iter().any(|listed| other.listed.contains(listed))
+}
+
+fn names_of(invitations: &[Invitation]) -> String {
+    Vec::from_iter(invitations.iter().map(|it| quoted(it.name.as_str()))).join(", ")
+}
+
+impl Governance {
+    /// Adds which members this node misses, so that proposals say it.
+    #[must_use]
+    pub fn seen_from(self, node: &Node, group: &Hosted) -> Self {
+        if self.trial.is_none() {
+            return self;
+        }
+        // A node needs no connection to a member that does not order, so only a failed attempt counts.
+        let has_failed = |key: &MemberPublicKey| {
+            let reach = node.network().reachability(self.group, key);
+            !reach.connected
+                && !matches!(reach.reason, None | Some(Unreachable::NotHeardOf | Unreachable::Lost))
+        };
+        let others = node.network().known_members(self.group).into_iter().filter(has_failed);
+        let mut absent = BTreeMap::from_iter(others.map(|key| (key, Absence::Unreachable)));
+        let voters = node.health().voters(group).into_iter();
+        absent.extend(voters.filter_map(|voter| Some((voter.key.parse().ok()?, voter.absence?))));
+        // These pass by themselves.
+        absent.retain(|_, why| !matches!(why, Absence::Behind | Absence::HeldBack));
+        Self { absent: Some(absent), ..self }
+    }
+
+    /// What holds for a proposal also after its end.
+    pub(super) fn lasting_outlook(&self, proposal: &Proposal) -> Outlook {
+        let Alone { names, words } = Alone::after(proposal, &Names::State(&self.state));
+        Outlook { alone: names, consequences: vec![words], ..Outlook::default() }
+    }
+
+    /// What follows from an open proposal or a draft.
+    #[must_use]
+    pub fn outlook(&self, proposal: &Proposal) -> Outlook {
+        let mut outlook = self.lasting_outlook(proposal);
+        if let Some(absent) = self.absent.as_ref().filter(|_| changes_members(proposal)) {
+            self.add_reach(proposal, absent, &mut outlook);
+        }
+        let is_unbound = proposal.invitations().any(|(_, it)| it.bound_to.is_none());
+        if is_unbound && inviting::must_be_bound(&self.state) {
+            let text = "the owners allow only bound invitations: approve it with `--key KEY`";
+            outlook.warnings.push(text.to_owned());
+        }
+        outlook
+    }
+
+    /// The members that order blocks after a proposal, or can be elected to.
+    fn next_producers(&self, proposal: &Proposal) -> BTreeSet<MemberPublicKey> {
+        if let Some(request) = proposal.change() {
+            return request
+                .producer_pubkey_list
+                .iter()
+                .filter_map(|key| key.parse().ok())
+                .collect();
+        }
+        let promoted = proposal.acts.iter().filter_map(|act| match act {
+            Act::Admit(member) if member.role == Role::Partner => Some(member.key),
+            _ => None,
+        });
+        let roster = self.roster().unwrap_or_default().members.into_keys();
+        roster.chain(promoted).filter(|key| !ousts(proposal, key)).collect()
+    }
+
+    fn add_reach(
+        &self,
+        proposal: &Proposal,
+        absent: &BTreeMap<MemberPublicKey, Absence>,
+        outlook: &mut Outlook,
+    ) {
+        let next = self.next_producers(proposal);
+        let is_away =
+            |key: &MemberPublicKey| absent.get(key).is_some_and(|it| *it != Absence::NoKeys);
+        let away = Vec::from_iter(next.iter().copied().filter(is_away));
+        outlook.unreachable = away.iter().map(|key| self.named(key).to_string()).collect();
+        if away.is_empty() {
+            let text = "This node reaches all that order blocks afterwards.";
+            outlook.consequences.push(text.to_owned());
+        } else {
+            let leaving = self.producers.iter().copied().filter(|key| ousts(proposal, key));
+            let meanwhile = match &Vec::from_iter(leaving)[..] {
+                [] => String::new(),
+                leaving => format!(
+                    ". The producers may not change before then, and the group stops if {} leaves earlier",
+                    self.listed(leaving)
+                ),
+            };
+            outlook.warnings.push(format!(
+                "this node cannot reach {}, whose node is to order blocks afterwards: start it{meanwhile}",
+                self.listed(&away)
+            ));
+        }
+        // A takeover needs the consent of each producer that stays, so the group waits for one that is only away.
+        let is_passed = |key: &MemberPublicKey| {
+            absent.get(key).is_some_and(|why| *why == Absence::NoKeys || !next.contains(key))
+        };
+        let passed = Vec::from_iter(self.producers.iter().copied().filter(is_passed));
+        outlook.needs_new_anchor = proposal.change().is_some()
+            && Takeover::is_possible(self.producers.len())
+            && !passed.is_empty();
+        if outlook.needs_new_anchor {
+            outlook.warnings.push(format!(
+                "{} cannot sign the last block, so this takes effect by a takeover. Verifiers and applications then \
+                 refuse the group until they get a new anchor: `quorate group anchor {}`",
+                self.listed(&passed),
+                self.group
+            ));
+        }
+    }
+
+    /// The warning for an open proposal with this id, if other open ones compete with it.
+    pub(super) fn warning_of_rivals(&self, id: &Digest, proposal: &Proposal) -> Option<String> {
+        let open = self.open_records().into_iter().filter(|(other, _)| other != id);
+        let rivals = Vec::from_iter(open.filter(|(_, it)| are_rivals(proposal, &it.proposal)));
+        let (first, _) = rivals.first()?;
+        let more = match rivals.len() - 1 {
+            0 => String::new(),
+            others => format!(" and {others} more"),
+        };
+        let both_remove =
+            has_new_key(proposal) && rivals.iter().any(|(_, it)| has_new_key(&it.proposal));
+        let way = if both_remove { "; one `quorate group remove` takes several names" } else { "" };
+        Some(format!(
+            "this competes with the open proposal {first}{more}: the first to take effect can fail or undo the \
+             other{way}"
+        ))
+    }
+
+    /// What the use of the open invitations does that their inviter may not expect.
+    pub(super) fn warning_of_invitations(&self) -> Option<String> {
+        if self.owners.needed() > 1 {
+            return None;
+        }
+        let open = inviting::usable(&self.state).map(|(_, open)| open);
+        let mut partners = Vec::from_iter(open.filter(|open| open.role == Role::Partner));
+        let (all, group) = (partners.len(), self.group);
+        if threshold::at_join(&self.state, &self.owners) == 1 {
+            return (all > 0).then(|| {
+                format!(
+                    "{} can act alone after joining, also against the owners; `quorate group owners set {group} \
+                     --threshold majority` prevents that, and ends the open invitations",
+                    names_of(&partners)
+                )
+            });
+        }
+        partners.retain(Invitation::admits_any_partner);
+        let ends = governance::revision(&self.state).ends_invitations();
+        (ends && all > 1 && !partners.is_empty()).then(|| {
+            format!(
+                "the first partner's join ends the other partners' invitations that are not bound to a key, now \
+                 those of {}: invite with `--key KEY`, or again after that join",
+                names_of(&partners)
+            )
+        })
+    }
+}
