@@ -37,6 +37,8 @@ export interface RosterMember extends NamedKey {
   applications: number;
   /** The block that has removed it. */
   removed: number | null;
+  /** The present key of its member, if this one was replaced. */
+  replaced_by?: string;
   sponsor: NamedKey | null;
 }
 
@@ -60,7 +62,7 @@ export interface Proposal {
   words: string[];
   memo: string;
   expires_at: string;
-  votes: (NamedKey & { verdict: Verdict; stored: boolean })[];
+  votes: (NamedKey & { verdict: Verdict; stored: boolean; for_key?: string })[];
   approvals: number;
   threshold: number;
   missing: NamedKey[];
@@ -74,6 +76,8 @@ export interface Proposal {
   effect_lost: string | null;
   /** The command that proposes it again. */
   repeat: string | null;
+  /** Whom it admits, if the approvals decide on the key. `replaces` is the old key of a replacement. */
+  newcomer?: { name: string; replaces: string | null; takes_key: boolean };
 }
 
 export const waitsHere = ({ own_verdicts: verdicts }: Proposal): boolean =>

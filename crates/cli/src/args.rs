@@ -41,8 +41,8 @@ pub use self::bench::{
 pub use self::cft::{ChangeFlags, MemberCommand, RecoverArgs};
 pub use self::committee::{AdmissionPolicy, CommitteeCommand, CommitteeSettings};
 pub use self::consortium::{
-    ApplicationCommand, CloseArgs, MembersCommand, OwnerFlags, OwnersArgs, OwnersCommand,
-    ProposalCommand, Quota, SignArgs, Threshold, VoteArgs, WaitFlags,
+    ApplicationArgs, ApplicationCommand, CloseArgs, MembersCommand, OwnerFlags, OwnersArgs,
+    OwnersCommand, ProposalCommand, Quota, SignArgs, Threshold, VoteArgs, WaitFlags,
 };
 pub use self::group::{
     AnnounceArgs, AnnounceAs, BlockCommand, ChangeArgs, ConsensusCommand, GroupCommand,

@@ -5,10 +5,12 @@
 //! | a text file | [`text`]; [`Lines`] for one of any length |
 //! | a binary file | [`bytes`]; [`open`] for one of any length |
 //! | a text or a file with it | [`text_or_file`], and on top of it [`anchor`] and [`seed`] |
+//! | a member's key or a file with it | [`member_key`] |
 //! | a duration or a time | the module [`time`] |
 //!
 //! All take `-` for standard input. Passwords and settings have their readers in `quorate_node`.
 
+mod key;
 mod lines;
 mod published;
 pub mod time;
@@ -22,6 +24,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use quorate_client::limits::MAX_TEXT;
 use quorate_client::text::{bytes_up_to, decode};
 
+pub use self::key::member_key;
 pub use self::lines::Lines;
 pub use self::published::{anchor, anchor_flag, seed};
 use crate::error::{CliError, Result};

@@ -22,6 +22,7 @@ macro_rules! of_format_5 {
 mod act;
 pub mod audience;
 pub mod billing;
+mod binding;
 pub mod committee;
 mod draft;
 mod file;
@@ -36,6 +37,7 @@ mod quote;
 mod readers;
 mod record;
 mod refusal;
+mod replaced;
 pub mod retention;
 mod rule;
 pub mod spellings;
@@ -44,23 +46,26 @@ pub mod threshold;
 mod words;
 
 pub use self::act::{Act, OwnerItem, WrappedKey};
+pub use self::binding::BindingError;
 pub use self::draft::Draft;
 pub use self::file::{FileError, ProposalFile};
 pub use self::member::{Invitation, Member, Role, RoleError, Standing};
 pub use self::message::{Application, Join, Message};
 pub use self::name::{Name, NameError};
-pub use self::proposal::{Listed, Proposal, Verdict, Vote};
+pub use self::proposal::{Binding, Listed, Proposal, Verdict, Vote};
 pub use self::quote::quoted;
 pub use self::readers::{
-    ApprovedChange, account, address_of, applications, approved_change, generation, invitation,
-    invitations, is_closed, is_removed, may_order, member, member_by_key, member_by_name, members,
-    name_of, newest_generation, owners, owners_or, proposal, proposal_of_invitation, proposals,
-    quota, quotas, revision, standing, standings, usage, wrapped_key,
+    ApprovedChange, account, address_of, applications, approved_change, first_address, generation,
+    invitation, invitations, is_closed, is_removed, may_order, member, member_by_key,
+    member_by_name, members, name_of, newest_generation, owners, owners_or, proposal,
+    proposal_of_invitation, proposals, quota, quotas, revision, standing, standings, usage,
+    wrapped_key,
 };
 pub use self::record::{Failure, Head, Record, Status, Tally};
 pub use self::refusal::RuleRefusal;
+pub use self::replaced::{present_address, present_standing, replaced_by, replacements};
 pub use self::rule::{Coverage, rule_expression, rule_value, rules};
-pub use self::words::{Alone, Names, words};
+pub use self::words::{Alone, Names, replacement_warning, words};
 pub use crate::chain::certificate::Owners;
 use crate::encoding::codec::{Canonical, CodecError, Reader};
 pub use crate::encoding::limits::{

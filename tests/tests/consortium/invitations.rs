@@ -58,7 +58,9 @@ async fn an_invitation_admits_one_key_that_the_owners_want() {
     let approve = notes
         .find_map(|note| Some(note.split_once("with: quorate ")?.1.to_owned()))
         .expect("the command");
-    assert!(printed.errors().contains(&approve), "{printed:?}");
+    let (vote, key) = approve.split_once(" --key ").expect("the newcomer's key");
+    assert!(printed.errors().contains(&format!("{vote} --key KEY")), "{printed:?}");
+    assert_eq!(key, firms.key("p3").await);
     assert_eq!(status_of(&firms.net.api("p3"), &firms.id).await["head"], 0);
     firms.at("p2", &approve);
     let rest = Vec::from_iter(notes);

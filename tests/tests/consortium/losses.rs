@@ -1,6 +1,7 @@
 //! Follows docs/govern/losses.md from top to bottom, with one consortium.
 
 use std::collections::BTreeMap;
+use std::process::Child;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -10,11 +11,12 @@ use quorate_tests::prelude::*;
 use super::firms::{Consortium, field};
 
 /// The node for the first words of a comment on the page.
-const NODES: [(&str, &str); 5] = [
+const NODES: [(&str, &str); 6] = [
     ("Alice", "p1"),
     ("Bob", "p2"),
     ("Dave", "p4"),
     ("Carol's new node", "p5"),
+    ("Carol's third node", "p6"),
     ("the notary", "p2"),
 ];
 
@@ -43,7 +45,7 @@ async fn the_notary_sees_through_lies(firms: &Consortium) {
         firms.read("p2", "proposal sign lie.json --key-file absent.key")
     };
     let (bob, mut file) = (firms.key("p2").await, true_file.clone());
-    file["names"][&bob] = "Carol SA 2".into();
+    file["names"][&bob] = "Carol SA".into();
     let words = shown(&file);
     assert!(
         words.contains(&format!("(key {bob})")) && words.contains("compare the keys"),
@@ -59,6 +61,13 @@ async fn the_notary_sees_through_lies(firms: &Consortium) {
     assert!(words.contains("error: lie.json") && !words.contains("End the view"), "{words}");
 }
 
+/// Waits for the commands that have waited for others, which must succeed.
+fn end(waiting: &mut Vec<Child>) {
+    for command in waiting.drain(..) {
+        command.wait_with_output().expect("it ends").succeeded();
+    }
+}
+
 impl Reader {
     /// Types the commands under a heading. The last ones must leave the members of these nodes as producers.
     async fn follow(&mut self, heading: &str, producers: &[&str]) {
@@ -66,7 +75,11 @@ impl Reader {
         for (line, comment) in commands(heading) {
             let (_, node) = NODES.iter().find(|(who, _)| comment.starts_with(who)).expect("a node");
             // People type more slowly than blocks travel.
-            if line.starts_with("group invite") || line.starts_with("group remove") {
+            if ["invite", "remove", "replace"]
+                .iter()
+                .any(|it| line.starts_with(&format!("group {it}")))
+            {
+                end(&mut waiting);
                 self.firms.partners.retain(|partner| producers.contains(&partner.as_str()));
                 self.firms.level(&[]).await;
             }
@@ -88,8 +101,7 @@ impl Reader {
                 .env("QUORATE_KEYSTORE_PASSWORD", self.firms.net.password());
             if comment.ends_with("offline") {
                 command.args(["--password-file", "password"]).env("QUORATE_API", "none");
-            } else if comment.ends_with("who waits") {
-                self.values.remove("ID");
+            } else if comment.ends_with(" waits") {
                 waiting.push(
                     command
                         .stdout(Stdio::piped())
@@ -97,6 +109,11 @@ impl Reader {
                         .spawn()
                         .expect("it starts"),
                 );
+                if line.starts_with("group join") {
+                    self.values.insert("KEY", self.shown_key(node).await);
+                } else {
+                    self.values.remove("ID");
+                }
                 continue;
             } else if comment.contains(", until") {
                 self.firms.ordered_by(node, producers).await;
@@ -110,18 +127,21 @@ impl Reader {
                 self.values
                     .extend(answer[name].as_str().map(|value| (placeholder, value.to_owned())));
             }
-            if line.starts_with("group join") {
-                self.firms.level(&[node]).await;
-            } else if comment.ends_with("before he starts the node") {
+            if comment.ends_with("before he starts the node") {
                 self.firms.net.restart(node).await;
                 // Until it has caught up, it shows old proposals as open.
                 self.firms.level(&[]).await;
             }
         }
-        for command in waiting {
-            command.wait_with_output().expect("it ends").succeeded();
-        }
+        end(&mut waiting);
         self.goes_on(producers).await;
+    }
+
+    /// The key that the waiting join of a node shows.
+    async fn shown_key(&self, node: &str) -> String {
+        let api = self.firms.net.api(node);
+        wait_ok("the join", async || api.group(&self.firms.id).await, |_| true).await;
+        self.firms.key(node).await
     }
 
     /// Causes, before some commands, the troubles that the page names.
@@ -137,7 +157,7 @@ impl Reader {
             let status = async || firms.read("p2", "group status trade");
             wait_for("the warning", status, |status| status.contains(warning)).await;
             firms.net.restart("p5").await;
-        } else if line.starts_with("consensus takeover") {
+        } else if line.ends_with("--out takeover.json") {
             let waiting = firms.at("p2", "consensus takeover trade --out first.json");
             the_notary_sees_through_lies(firms).await;
             let give_up = |hash: &str| format!("consensus takeover trade --give-up-vote {hash}");
@@ -172,7 +192,7 @@ impl Reader {
 
 #[tokio::test]
 async fn a_consortium_survives_each_loss_by_the_steps_of_the_page() {
-    let firms = Consortium::found(3, 5).await;
+    let firms = Consortium::found(3, 6).await;
     firms.ordered_by("p2", &["p1", "p2", "p3"]).await;
     firms.at("p3", "kv put orders 1001 paid");
     std::fs::write(firms.net.file("password"), "at the notary's\n").expect("written");
@@ -183,6 +203,7 @@ async fn a_consortium_survives_each_loss_by_the_steps_of_the_page() {
     // The thief's node keeps running.
     page.follow("A partner's key is lost or stolen", &["p1", "p2", "p5"]).await;
     page.firms.refused("p3", "kv put orders 1001 stolen");
+    assert_eq!(page.taken_over_by("p5").await, 0);
     page.firms.net.kill("p3");
 
     page.firms.net.kill("p2");
@@ -198,6 +219,10 @@ async fn a_consortium_survives_each_loss_by_the_steps_of_the_page() {
 
     page.follow("Two partners prepare a third key", &["p2", "p5"]).await;
     page.firms.net.kill("p5");
+    page.follow("One of two partners has lost its disk", &["p2", "p6"]).await;
+    assert!(page.firms.read("p6", "kv history alive p6").contains("by Carol SA"));
+
+    page.firms.net.kill("p6");
     page.follow("One of two partners is gone", &["p2"]).await;
     assert_eq!(page.taken_over_by("p2").await, 2);
 

@@ -58,6 +58,34 @@ function Words({ proposal }: { proposal: Proposal }): JSX.Element {
   );
 }
 
+interface NewKeyProps {
+  newcomer: NonNullable<Proposal["newcomer"]>;
+  value: string;
+  set: (key: string) => void;
+}
+
+/** The field starts empty, because a key that the page suggests may be the proposer's own. */
+function NewKey({ newcomer: { name, replaces }, value, set }: NewKeyProps): JSX.Element {
+  return (
+    <>
+      <label>
+        The newcomer's key
+        <input
+          required={replaces !== null}
+          autocomplete="off"
+          spellcheck={false}
+          value={value}
+          onInput={(event) => set(event.currentTarget.value)}
+        />
+      </label>
+      <p class="note">
+        Ask <Foreign>{name}</Foreign> for the key that <code>quorate group join</code> shows on its new node.
+        {replaces === null && " Without a key, any holder of the invitation can join, also the inviter."}
+      </p>
+    </>
+  );
+}
+
 /**
  * Asks once more. The list moves when others propose, so the button under the pointer may have become that of another
  * proposal. The dialog stays with one, and has no memo, which could pass for its words.
@@ -66,13 +94,15 @@ function Confirm({ group, vote, close }: { group: string; vote: Vote; close: () 
   const { proposal, verdict } = vote;
   const dialog = useRef<HTMLDialogElement>(null);
   const heading = useRef<HTMLHeadingElement>(null);
+  const [key, setKey] = useState("");
+  const newcomer = verdict === "approve" && proposal.newcomer?.takes_key ? proposal.newcomer : undefined;
   useEffect(() => {
     dialog.current?.showModal();
     // A key that is still pressed must not vote.
     heading.current?.focus();
   }, []);
   const send = async (): Promise<undefined> => {
-    await write(apiPath(group, proposal), JSON.stringify({ action: verdict }));
+    await write(apiPath(group, proposal), JSON.stringify({ action: verdict, key: key.trim() || undefined }));
     close();
   };
   return (
@@ -85,6 +115,7 @@ function Confirm({ group, vote, close }: { group: string; vote: Vote; close: () 
       </p>
       <Words proposal={proposal} />
       <Writing send={send} button={VERDICTS[verdict][0]} cancel={close}>
+        {newcomer && <NewKey newcomer={newcomer} value={key} set={setKey} />}
         <p class="note">This node signs with its member's key. A vote cannot be taken back.</p>
       </Writing>
     </dialog>
@@ -150,9 +181,17 @@ function Card({ group, own, proposal, vote }: CardProps): JSX.Element {
           proposal.repeat !== null && ["To propose it again", <code>{proposal.repeat}</code>],
           isOpen && ["Approvals", `${proposal.approvals} of ${proposal.threshold} needed`],
           ...ORDER.map((verdict) => {
-            const voters = votes.filter((one) => one.verdict === verdict);
+            // An owner whose approval lacks the key that it needs is still missing.
+            const voters = votes.filter(
+              (one) => one.verdict === verdict && !missing.some(({ key }) => key === one.key),
+            );
             return voters.length > 0 && ([VERDICTS[verdict][1], <Named keys={voters} own={own} />] as const);
           }),
+          ...votes.map(
+            ({ key, name, for_key: named }) =>
+              named !== undefined &&
+              ([`Key named by ${name ?? short(key)}`, <Whole value={named} />] as const),
+          ),
           missing.length > 0 && ["Not voted yet", <Named keys={missing} own={own} />],
           newcomers.length > 0 && ["Not accepted yet", <Named keys={newcomers} own={own} />],
           (isOpen || status === "expired") && ["Expiry", <Expiry at={Date.parse(proposal.expires_at)} />],

@@ -103,7 +103,7 @@ export function RosterParts({ group, roster }: { group: Group; roster: Roster })
               key: member.key,
               cells: [
                 who(member),
-                rolesOf(member),
+                member.replaced_by === undefined ? rolesOf(member) : "a former key, which was replaced",
                 <a href={blockLink(id, member.removed ?? 0)}>block {number(member.removed ?? 0)}</a>,
                 member.sponsor ? "counts for its sponsor" : bytes(member.usage),
               ],

@@ -102,8 +102,14 @@ test("a partner sees that a proposal waits, and only an operator's token outside
   expect(await statusOf(id)).toBe("open");
 
   await view.open(`group/${group}/proposals`);
-  await vote(CAROL, "Approve");
+  const { user_pubkey: key } = (await (await fetch(`${carol.api}/api/v1/group/${group}`)).json()) as {
+    user_pubkey: string;
+  };
+  await card(CAROL).getByRole("button", { name: "Approve" }).click();
+  await view.page.getByLabel("The newcomer's key").fill(key);
+  await view.page.getByRole("dialog").getByRole("button", { name: "Approve" }).click();
   await card(CAROL).getByText("approved", { exact: true }).waitFor();
+  await card(CAROL).getByText(`Only key ${key} can use the invitation`).waitFor();
   await text(`this node is ${CAROL}`, waiting);
   await waiting.close();
 });

@@ -96,7 +96,7 @@ pub enum MembersCommand {
         #[arg(long, value_parser = roles())]
         role: MemberRole,
         /// Admit only this key, which a waiting `group join` prints. Otherwise anybody who has the text can use it,
-        /// also the inviter.
+        /// also the inviter, unless an owner names the key with `proposal approve --key`.
         #[arg(long)]
         key: Option<MemberPublicKey>,
         /// The proposal.
@@ -125,6 +125,20 @@ pub enum MembersCommand {
         /// Name or key of each member.
         #[arg(required = true)]
         member: Vec<String>,
+        /// The proposal.
+        #[command(flatten)]
+        flags: OwnerFlags,
+    },
+    /// Give a member a new key, and print the text for `quorate group join` on its new node. The member keeps its name,
+    /// role and rights. Each owner, also this one, approves with `proposal approve --key`.
+    Replace {
+        /// Id or name of the group.
+        group: String,
+        /// Name or key of the member.
+        member: String,
+        /// The new key, if a `group join` has shown it already. This node's approval then names it.
+        #[arg(long, conflicts_with = "out")]
+        key: Option<MemberPublicKey>,
         /// The proposal.
         #[command(flatten)]
         flags: OwnerFlags,
@@ -267,22 +281,9 @@ fn threshold(text: &str) -> Result<Threshold, &'static str> {
 #[derive(Debug, Subcommand)]
 pub enum ApplicationCommand {
     /// Let an application write as SPONSOR/NAME. It uses the quota of this node's member, and ends with it.
-    #[command(group(ArgGroup::new("consent").required(true).args(["key_file", "key"])))]
-    Add {
-        /// Id or name of the group.
-        group: String,
-        /// The application's name.
-        name: String,
-        /// The application's key, which signs its consent: the file that a client's `Signer` has saved.
-        #[arg(long, value_name = "FILE")]
-        key_file: Option<PathBuf>,
-        /// The public key of an application that keeps its secret key.
-        #[arg(long, requires = "signature")]
-        key: Option<MemberPublicKey>,
-        /// The consent that its client has signed, in hexadecimal.
-        #[arg(long, value_name = "HEX", requires = "key")]
-        signature: Option<String>,
-    },
+    Add(ApplicationArgs),
+    /// Give an application a new key. It keeps its name and rights, and its old key can write no more.
+    Replace(ApplicationArgs),
     /// List all applications of a member, also the removed ones.
     List {
         /// Id or name of the group.
@@ -298,6 +299,25 @@ pub enum ApplicationCommand {
         /// The application's name.
         name: String,
     },
+}
+
+/// An application, and the key with which it is to sign.
+#[derive(Args, Clone, Debug)]
+#[command(group(ArgGroup::new("consent").required(true).args(["key_file", "key"])))]
+pub struct ApplicationArgs {
+    /// Id or name of the group.
+    pub group: String,
+    /// The application's name.
+    pub name: String,
+    /// The application's key, which signs its consent: the file that a client's `Signer` has saved.
+    #[arg(long, value_name = "FILE")]
+    pub key_file: Option<PathBuf>,
+    /// The public key of an application that keeps its secret key.
+    #[arg(long, requires = "signature")]
+    pub key: Option<MemberPublicKey>,
+    /// The consent that its client has signed, in hexadecimal.
+    #[arg(long, value_name = "HEX", requires = "key")]
+    pub signature: Option<String>,
 }
 
 /// `quorate proposal`.
@@ -328,7 +348,15 @@ pub enum ProposalCommand {
         waiting: WaitFlags,
     },
     /// Approve a proposal, or agree to become an owner by it. With a file: hand in the votes that it has.
-    Approve(VoteArgs),
+    Approve {
+        /// The vote.
+        #[command(flatten)]
+        vote: VoteArgs,
+        /// Admit only this key by the proposal's invitation or replacement. Ask the newcomer for it: its `group join`
+        /// shows it. A file with the key, or `-` for standard input, also works.
+        #[arg(long)]
+        key: Option<String>,
+    },
     /// Vote against a proposal. It ends when too few owners are left to approve it.
     Reject(VoteArgs),
     /// Take back a proposal of this node's member.
@@ -361,6 +389,9 @@ pub struct SignArgs {
     /// File with the key's password; otherwise the command asks for it on the terminal.
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
+    /// Approve an invitation or a replacement only for this key, which the newcomer's `group join` shows.
+    #[arg(long, group = "verdict")]
+    pub key: Option<MemberPublicKey>,
     /// Vote against the proposal.
     #[arg(long, group = "verdict")]
     pub reject: bool,

@@ -63,6 +63,10 @@ pub enum GroupCommand {
         /// the command.
         #[arg(long, value_name = "SECONDS", value_parser = time::seconds(..))]
         timeout: Option<u64>,
+        /// With an invitation: print this node's key at once, and nothing else on standard output. An owner gives it to
+        /// `proposal approve --key`.
+        #[arg(long)]
+        print_key: bool,
     },
     /// Members, owners and quotas.
     #[command(flatten)]

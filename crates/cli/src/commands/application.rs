@@ -7,32 +7,22 @@ use quorate_ledger::encoding::limits::MAX_SPONSORED;
 use quorate_ledger::governance::{Application, Name, NameError};
 
 use super::keys;
-use crate::args::{ApplicationCommand, WaitFlags};
+use crate::args::{ApplicationArgs, ApplicationCommand, WaitFlags};
 use crate::error::{CliError, Result};
 use crate::output::{Report, inline, or_blank, table};
 
 pub async fn run(api: &Api, command: ApplicationCommand) -> Result<Report> {
     let (group, change, done) = match command {
-        ApplicationCommand::Add { group, name, key_file, key, signature } => {
-            let (key, signature) = match (key_file, key.zip(signature)) {
-                (Some(path), _) => {
-                    let (id, sponsor) = sponsor(api, &group).await?;
-                    let name = name.parse::<Name>().map_err(|error| {
-                        let hint = NameError::hint(&name);
-                        CliError::usage(error.to_string())
-                            .hint(hint.as_deref().unwrap_or("a name like shop is allowed"))
-                    })?;
-                    let key = keys::file::open(&path, None)?;
-                    let consent = Application::sign(id, &sponsor.address(), &key, name);
-                    (consent.key, hex::encode(consent.signature))
-                }
-                (None, given) => {
-                    given.expect("clap demands a key file, or a key with its signature")
-                }
-            };
+        ApplicationCommand::Add(args) => {
+            let (key, signature) = consent(api, &args).await?;
             let change =
-                api.register_application(&group, &name, &key.to_string(), &signature).await?;
-            (group, change, "registered")
+                api.register_application(&args.group, &args.name, &key, &signature).await?;
+            (args.group, change, "registered")
+        }
+        ApplicationCommand::Replace(args) => {
+            let (key, signature) = consent(api, &args).await?;
+            let change = api.replace_application(&args.group, &args.name, &key, &signature).await?;
+            (args.group, change, "replaced")
         }
         ApplicationCommand::List { group, member } => {
             return list(api, &group, member.as_deref()).await;
@@ -70,6 +60,22 @@ async fn list(api: &Api, group: &str, member: Option<&str>) -> Result<Report> {
         rows.add_row([or_blank(one.name.as_ref()), or_blank(one.removed), inline(&one.key)]);
     }
     Ok(Report::of(&all, rows.to_string()))
+}
+
+/// The application's key, and its consent in hexadecimal.
+async fn consent(api: &Api, args: &ApplicationArgs) -> Result<(String, String)> {
+    let Some(path) = &args.key_file else {
+        let given = args.key.map(|key| key.to_string()).zip(args.signature.clone());
+        return Ok(given.expect("clap demands a key file, or a key with its signature"));
+    };
+    let (id, sponsor) = sponsor(api, &args.group).await?;
+    let name = args.name.parse::<Name>().map_err(|error| {
+        let hint = NameError::hint(&args.name);
+        CliError::usage(error.to_string())
+            .hint(hint.as_deref().unwrap_or("a name like shop is allowed"))
+    })?;
+    let consent = Application::sign(id, &sponsor.address(), &keys::file::open(path, None)?, name);
+    Ok((consent.key.to_string(), hex::encode(consent.signature)))
 }
 
 /// The group, and the key of this node's member in it.

@@ -71,7 +71,8 @@ async fn proved(
     shown: ShownBlock,
     (file, anchor): (&Value, Anchor),
 ) -> Result<Report> {
-    let Checked { block: header, standing, facts } = verified::check(api, file, anchor, None).await?;
+    let Checked { block: header, standing, facts } =
+        verified::check(api, file, anchor, None).await?;
     if header.id.0 != id || !matches!(facts, Facts::Block) {
         return Err(verified::other_proof());
     }

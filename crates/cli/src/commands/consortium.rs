@@ -1,12 +1,15 @@
 //! The commands of `quorate group` for members, owners and quotas.
 
 use quorate_client::Api;
-use quorate_client::answers::consortium::{Member, MemberRole, Members, Owners};
+use quorate_client::answers::Received;
+use quorate_client::answers::consortium::{Invited, Member, MemberRole, Members, Owners};
 use quorate_client::calls::consortium::{Admission, NewOwners};
 use quorate_ledger::governance::MAX_APPLICATIONS_EVER;
 
 use super::proposal::{made, made_with, options, uninvite, warn, warned_and_made};
-use crate::args::{CloseArgs, Format, MembersCommand, OwnersArgs, OwnersCommand, Quota, Threshold};
+use crate::args::{
+    CloseArgs, Format, MembersCommand, OwnerFlags, OwnersArgs, OwnersCommand, Quota, Threshold,
+};
 use crate::error::{CliError, Result};
 use crate::output::{Report, inline, or_blank, print_line, print_note, table};
 
@@ -20,29 +23,23 @@ pub async fn run(api: &Api, command: MembersCommand, format: Format) -> Result<O
             let (key, options) =
                 (key.map(|key| key.to_string()), options(api, &group, &flags).await?);
             let invited = api.invite(&group, &name, role, key.as_deref(), &options).await?;
-            let made = async || -> Result<Report> {
-                let report =
-                    made_with(api, &group, &invited, &invited.act.proposed, &flags).await?;
-                if role == MemberRole::Partner
-                    && let Ok(owners) = api.owners(&group).await
-                {
-                    warn(&owners.warnings);
-                }
-                Ok(report)
-            };
-            if format == Format::Human {
-                // Standard output has the invitation alone, for a pipe or a file.
-                print_line(&inline(&invited.invitation));
-                print_note(&format!(
-                    "this invitation is a secret; {name} gives it to `quorate group join -`"
-                ));
-                print_note(&made().await?.human);
-                return Ok(None);
+            let report = invitation(api, (&group, &name), &invited, &flags, format).await?;
+            if role == MemberRole::Partner
+                && let Ok(owners) = api.owners(&group).await
+            {
+                warn(&owners.warnings);
             }
-            made().await?
+            return Ok(report);
         }
         MembersCommand::Uninvite { group, name, flags } => {
             uninvite(api, &group, &name, &flags).await?
+        }
+        MembersCommand::Replace { group, member, key, flags } => {
+            let (key, options) =
+                (key.map(|key| key.to_string()), options(api, &group, &flags).await?);
+            let invited = api.replace_member(&group, &member, key.as_deref(), &options).await?;
+            let receiver = "the member's new node";
+            return invitation(api, (&group, receiver), &invited, &flags, format).await;
         }
         MembersCommand::Members { group } | MembersCommand::Quota { group, size: None, .. } => {
             // A program gets all applications that a group of revision 0 can have.
@@ -99,6 +96,27 @@ pub async fn run(api: &Api, command: MembersCommand, format: Format) -> Result<O
         MembersCommand::Application(command) => super::application::run(api, command).await?,
     };
     Ok(Some(report))
+}
+
+/// The end of a command that has made an invitation for `receiver`.
+async fn invitation(
+    api: &Api,
+    (group, receiver): (&str, &str),
+    invited: &Received<Invited>,
+    flags: &OwnerFlags,
+    format: Format,
+) -> Result<Option<Report>> {
+    let made = made_with(api, group, invited, &invited.act.proposed, flags);
+    if format != Format::Human {
+        return made.await.map(Some);
+    }
+    // Standard output has the invitation alone, for a pipe or a file.
+    print_line(&inline(&invited.invitation));
+    print_note(&format!(
+        "this invitation is a secret; {receiver} gives it to `quorate group join -`"
+    ));
+    print_note(&made.await?.human);
+    Ok(None)
 }
 
 /// The owners that are listed, or the present ones with the named changes.
@@ -203,14 +221,15 @@ pub fn members(group: &Members) -> String {
     for member in &group.members {
         let Member { name, role, owner, producer, own, removed, .. } = member;
         let name = or_blank(name.as_ref()) + if *own { " (this node)" } else { "" };
-        let stores = if *role == Some(MemberRole::Application) {
+        let is_former = member.replaced_by.is_some();
+        let stores = if is_former || *role == Some(MemberRole::Application) {
             String::new()
         } else {
             usage(member.usage, member.quota) + &deleted(member.deleted, member.deleted_allowance)
         };
         let role = removed.map_or_else(
             || or_blank(role.map(MemberRole::name)),
-            |block| format!("removed in block {block}"),
+            |block| format!("{} in block {block}", if is_former { "replaced" } else { "removed" }),
         );
         let [owns, orders] = [owner, producer].map(|is| if *is { "yes" } else { "" }.to_owned());
         rows.add_row([

@@ -70,8 +70,17 @@ pub async fn run(api: &Api, command: GroupCommand, format: args::Format) -> Resu
             }
             Ok(Report::of(&created, human))
         }
-        GroupCommand::Join { seed, from_checkpoint, timeout } => {
-            join::run(api, &seed, from_checkpoint, timeout).await
+        GroupCommand::Join { print_key: true, .. } if format != args::Format::Human => {
+            Err(CliError::usage("--print-key prints no JSON")
+                .hint("leave it out: with --timeout, the JSON has the key as `user_pubkey`"))
+        }
+        GroupCommand::Join { seed, from_checkpoint, timeout, print_key } => {
+            let report = join::run(api, &seed, from_checkpoint, timeout, print_key).await?;
+            if print_key {
+                print_note(&report.human);
+                return Ok(None);
+            }
+            Ok(report)
         }
         GroupCommand::Seed { group, no_chain_url } => {
             let seed = api.seed(&group, !no_chain_url).await?;

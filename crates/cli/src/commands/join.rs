@@ -16,7 +16,7 @@ use serde::Serialize;
 use crate::commands::peer;
 use crate::error::{CliError, Result};
 use crate::input;
-use crate::output::{Report, inline, or_blank, spinner};
+use crate::output::{Report, inline, or_blank, print_line, spinner};
 use crate::wait::{Polled, until};
 
 /// How long the command waits for a peer of the group. The node goes on looking after that.
@@ -47,6 +47,7 @@ pub async fn run(
     seed: &str,
     from_checkpoint: bool,
     timeout: Option<u64>,
+    print_key: bool,
 ) -> Result<Report> {
     let seed = input::seed(seed)?;
     let ticket = InvitationTicket::of(&seed).map_err(|error| {
@@ -56,6 +57,9 @@ pub async fn run(
         Some(_) => returning::join(api, &seed, from_checkpoint, timeout).await?,
         None => api.join_group(&seed, from_checkpoint).await?,
     };
+    if print_key {
+        print_line(&inline(&answer.user_pubkey));
+    }
     if ticket.is_some() {
         return invited::wait(api, &answer, timeout.map(Duration::from_secs)).await;
     }

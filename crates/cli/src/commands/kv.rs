@@ -152,7 +152,10 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
                 super::changes::indexed(|| kv.prove_from(flags.anchor, &map, &key, consistency));
             let answer = answer.await.map_err(explain)?;
             let certificate = Certificate::fetch(&kv, service_cert.as_deref()).await?;
-            if flags.cosigned || flags.nonce.is_some() || Marks::of(&answer.proof).is(ProofFile::KIND) {
+            if flags.cosigned
+                || flags.nonce.is_some()
+                || Marks::of(&answer.proof).is(ProofFile::KIND)
+            {
                 // That read has waited for the consistency level, so the reader's proof is no older.
                 let (group, file) = (args.group, Some(file));
                 let reader = Reader { api, group, flags, consistency: None, file };

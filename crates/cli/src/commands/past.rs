@@ -276,7 +276,8 @@ impl Reader<'_> {
             let (block, facts) = (proof.basis.block().id.0, proof.claimed()?);
             return Ok(Served { block, facts, standing: None, json });
         };
-        let Checked { block, standing, facts } = verified::check(self.api, &json, anchor, self.flags.nonce).await?;
+        let Checked { block, standing, facts } =
+            verified::check(self.api, &json, anchor, self.flags.nonce).await?;
         verified::require_present(&block, &anchor)?;
         Ok(Served { block: block.id.0, facts, standing: Some(standing), json })
     }

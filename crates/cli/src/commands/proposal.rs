@@ -1,5 +1,6 @@
 //! `quorate proposal`, and the end of every command that needs the group's owners.
 
+mod newcomer;
 mod offline;
 mod reading;
 mod text;
@@ -15,6 +16,7 @@ use quorate_client::answers::consortium::{
 use quorate_client::answers::error::Cause;
 use quorate_client::calls::consortium::{ProposalOptions, Until};
 use quorate_client::{Api, ApiError};
+use quorate_crypto::member::MemberPublicKey;
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -75,9 +77,12 @@ pub async fn run(api: &Api, command: ProposalCommand) -> Result<Report> {
             warn(&found.outlook.warnings);
             Ok(Report::of(&found, text::whole(&found.answer, &group)))
         }
-        ProposalCommand::Approve(args) => vote(api, args, Verdict::Approve).await,
-        ProposalCommand::Reject(args) => vote(api, args, Verdict::Reject).await,
-        ProposalCommand::Withdraw(args) => vote(api, args, Verdict::Withdraw).await,
+        ProposalCommand::Approve { vote: args, key } => {
+            let key = key.as_deref().map(input::member_key).transpose()?;
+            vote(api, args, Verdict::Approve, key).await
+        }
+        ProposalCommand::Reject(args) => vote(api, args, Verdict::Reject, None).await,
+        ProposalCommand::Withdraw(args) => vote(api, args, Verdict::Withdraw, None).await,
         ProposalCommand::Sign(args) => offline::sign(&args),
     }
 }
@@ -293,10 +298,19 @@ async fn find(
     }
 }
 
-async fn vote(api: &Api, args: VoteArgs, verdict: Verdict) -> Result<Report> {
+async fn vote(
+    api: &Api,
+    args: VoteArgs,
+    verdict: Verdict,
+    key: Option<MemberPublicKey>,
+) -> Result<Report> {
     let VoteArgs { group, proposal, waiting } = args;
     let (wanted, mut told) = (verdict == Verdict::Approve, None);
     let voted = if !is_id(&proposal) && input::is_file(&proposal) {
+        if key.is_some() {
+            return Err(CliError::usage("this node does not vote on a file, so it names no key")
+                .hint("the signer names it: `quorate proposal sign FILE --key KEY`"));
+        }
         let path = Path::new(&proposal);
         let text = input::text(path)?;
         if let Some((file, _)) =
@@ -316,8 +330,14 @@ async fn vote(api: &Api, args: VoteArgs, verdict: Verdict) -> Result<Report> {
         }
         let can = |verdict| found.own_verdicts.contains(&verdict);
         let accepts = verdict == Verdict::Approve && !can(verdict) && can(Verdict::Accept);
-        api.vote(&group, &found.proposal_id, if accepts { Verdict::Accept } else { verdict })
-            .await?
+        if verdict == Verdict::Approve {
+            newcomer::warn(&found, key.is_some());
+        }
+        let (id, verdict) = (&found.proposal_id, if accepts { Verdict::Accept } else { verdict });
+        match key {
+            Some(key) => api.approve_key(&group, id, &key.to_string()).await?,
+            None => api.vote(&group, id, verdict).await?,
+        }
     };
     Ok(follow(api, (&group, &voted.proposal_id), &voted, waiting, wanted, told).await?.report)
 }

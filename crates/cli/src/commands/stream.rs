@@ -258,12 +258,14 @@ fn origin(write: &Write) -> Option<String> {
     let Origin { trx_id, sender, sender_name, caller, time } =
         write.origin.clone().unwrap_or_default();
     let time = time.and_then(|time| time.parse::<i64>().ok()).map(format_time);
+    // A member can have had several keys.
+    let key = sender_name.as_ref().and(sender.as_ref()).map(|key| format!("key {key:.12}"));
     let sender = sender_name.or(sender).map(|sender| match caller {
         Some(caller) => format!("by {caller} at node {sender}"),
         None => format!("by {sender}"),
     });
     let trx = trx_id.map(|id| format!("trx {id}"));
-    let parts: Vec<_> = [Some(before), time, sender, trx].into_iter().flatten().collect();
+    let parts: Vec<_> = [Some(before), time, sender, trx, key].into_iter().flatten().collect();
     Some(format!("  ({})", parts.join(", ")))
 }
 

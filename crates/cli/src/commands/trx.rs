@@ -349,7 +349,8 @@ async fn proved(
         None => held(api, group, id).await?,
     };
     let file = receipt_of(api, (group, id), flags).await?;
-    let Checked { block, standing, facts } = verified::check(api, &file, anchor, flags.nonce).await?;
+    let Checked { block, standing, facts } =
+        verified::check(api, &file, anchor, flags.nonce).await?;
     let item = match facts {
         Facts::Item(item) if item.trx.trx_id.eq_ignore_ascii_case(id) => item,
         _ => return Err(verified::other_proof()),

@@ -67,7 +67,12 @@ pub const fn trust(anchor: Option<Anchor>) -> Trust {
 
 /// Checks the file of a value, a map, a history, a trx or a block, in any block format. With a nonce the
 /// producers must have signed for it.
-pub async fn check(api: &Api, file: &Value, anchor: Anchor, nonce: Option<Nonce>) -> Result<Checked> {
+pub async fn check(
+    api: &Api,
+    file: &Value,
+    anchor: Anchor,
+    nonce: Option<Nonce>,
+) -> Result<Checked> {
     let (marks, trust) = (Marks::of(file), Trust { nonce, ..trust(Some(anchor)) });
     let checked = if marks.is(ProofFile::KIND) {
         let file: ProofFile = read(file)?;

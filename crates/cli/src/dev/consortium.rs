@@ -65,13 +65,9 @@ impl Consortium {
                 .invite(&self.id, name, MemberRole::Partner, None, &options)
                 .await?
                 .answer;
-            self.approve(&id_of(invited.act.proposed)?).await?;
-            invited::wait(
-                node,
-                &node.join_group(&invited.invitation, false).await?,
-                Some(4 * LIMIT),
-            )
-            .await?;
+            let joined = node.join_group(&invited.invitation, false).await?;
+            self.approve(&id_of(invited.act.proposed)?, Some(&joined.user_pubkey)).await?;
+            invited::wait(node, &joined, Some(4 * LIMIT)).await?;
             self.partners.push(node.clone());
         }
         let owners = self.partners[self.partners.len() - 1].owners(&self.id).await?;
@@ -80,14 +76,18 @@ impl Consortium {
     }
 
     /// Lets the second partner approve a proposal, if there is one, and waits until all nodes have its effect.
-    async fn approve(&self, id: &str) -> Result<()> {
+    /// The approval of an invitation names the `newcomer`'s key.
+    async fn approve(&self, id: &str, newcomer: Option<&str>) -> Result<()> {
         let known = async |node: &Api| {
             until("the proposal", LIMIT, async || look(node.proposal(&self.id, id).await.map(Some)))
                 .await
         };
         if let Some(second) = self.partners.get(1) {
             known(second).await?;
-            second.vote(&self.id, id, Verdict::Approve).await?;
+            match newcomer {
+                Some(key) => second.approve_key(&self.id, id, key).await?,
+                None => second.vote(&self.id, id, Verdict::Approve).await?,
+            };
         }
         for node in &self.partners {
             known(node).await?;
@@ -123,7 +123,7 @@ impl Consortium {
     }
 
     async fn approve_rule(&self, id: &str) -> Result<((), String)> {
-        self.approve(id).await?;
+        self.approve(id, None).await?;
         let options = WriteOptions { wait: Some(LIMIT), ..WriteOptions::default() };
         let put = async |node: &Api, value: &str| {
             KvApi::new(node.clone(), Some(&self.id))

@@ -71,7 +71,7 @@ pub enum Until {
     Ended,
 }
 
-fn proposal_path(group: &str, id: &str) -> String {
+pub(super) fn proposal_path(group: &str, id: &str) -> String {
     format!("/api/v1/group/{group}/proposals/{}", utf8_percent_encode(id, NON_ALPHANUMERIC))
 }
 

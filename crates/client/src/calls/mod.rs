@@ -11,6 +11,7 @@ pub mod own;
 pub mod parallel;
 pub mod past;
 pub mod quorum;
+mod replacing;
 pub mod rules;
 pub mod tokens;
 mod witnesses;

@@ -131,7 +131,16 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let spelled = Application::sign(GROUP, &[0; 20], &member_key(6), name("Größe (A) K/S"));
     let vote =
         governance::Vote::sign(&member_key(0), &Digest::default(), governance::Verdict::Reject);
+    let replace = Act::Replace { member: [1; 20], invitation: member_key(5).public() };
+    let mut replaced = Record::new(draft(&state, vec![replace]).expect("a proposal"));
+    let bound = governance::Vote::sign_for(&member_key(0), &replaced.proposal.digest(), join.key);
+    for vote in [bound, governance::Vote::of_successor(&join)] {
+        replaced.add(vote).expect("the proposal takes it");
+    }
     let mut seeds = vec![
+        tagged(1, replaced.to_bytes()),
+        tagged(3, replaced.proposal.to_bytes()),
+        tagged(0, Message::ReplaceApplication(Box::new(application.clone())).to_bytes()),
         tagged(0, Message::Join(Box::new(join)).to_bytes()),
         tagged(0, Message::Register(Box::new(application)).to_bytes()),
         tagged(0, Message::Register(Box::new(spelled)).to_bytes()),

@@ -234,6 +234,9 @@ pub const MAX_DELETED_QUOTAS: u64 = 16;
 /// Most deleted keys from before revision 1 that one block counts. That frees a megabyte, and takes milliseconds.
 pub const MAX_COUNTED_AT_ONCE: usize = 8192;
 
+/// Most new keys of one application. Each keeps a row among the members; this allows one a month for twenty years.
+pub const MAX_APPLICATION_REPLACEMENTS: u32 = 256;
+
 /// Most open invitations of a group.
 pub const MAX_INVITATIONS: usize = 256;
 

@@ -165,6 +165,13 @@ pub enum Act {
         /// The ids of nodes that retire.
         retire: Vec<Digest>,
     },
+    /// 11: replaces the key of a member by the one that the approvals name.
+    Replace {
+        /// The address of its present key.
+        member: Address,
+        /// The public half of the key with which the new node asks to join.
+        invitation: MemberPublicKey,
+    },
     /// 13: names the [threshold that the owners choose](super::threshold), where their record cannot show it.
     Threshold(u16),
     /// 14: ends an open invitation.
@@ -182,6 +189,12 @@ impl Act {
     /// Act 0 for the plain payload of an owner's trx.
     pub fn of_trx(kind: TrxType, payload: &[u8]) -> Result<Self, CodecError> {
         OwnerItem::of_trx(kind, payload).map(|item| Self::Item(Box::new(item)))
+    }
+
+    /// Whether it removes or replaces the key with this address.
+    #[must_use]
+    pub fn retires(&self, address: &Address) -> bool {
+        matches!(self, Self::Remove(member) | Self::Replace { member, .. } if member == address)
     }
 }
 
@@ -246,6 +259,11 @@ impl Canonical for Act {
                 writer.list(trust, |writer, node| node.write(writer));
                 writer.list(retire, |writer, node| node.write(writer));
             }
+            Self::Replace { member, invitation } => {
+                writer.u8(11);
+                writer.raw(member);
+                invitation.write(writer);
+            }
         }
     }
 
@@ -276,6 +294,10 @@ impl Canonical for Act {
             10 => Self::Nodes {
                 trust: reader.list("nodes", MAX_COMMITTEE, Digest::read)?,
                 retire: reader.list("nodes", MAX_COMMITTEE, Digest::read)?,
+            },
+            11 => Self::Replace {
+                member: reader.array()?,
+                invitation: MemberPublicKey::read(reader)?,
             },
             13 => Self::Threshold(reader.u16()?),
             14 => Self::Uninvite {

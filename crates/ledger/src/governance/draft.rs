@@ -62,6 +62,7 @@ fn overwritten(act: &Act) -> Option<(&'static str, Vec<u8>)> {
             OwnerItem::Committee(_) | OwnerItem::Parallel(_) => None,
         },
         Act::Admit(member) => Some((maps::MEMBERS, member.key.address().to_vec())),
+        Act::Replace { member, .. } => Some((maps::MEMBERS, member.to_vec())),
         Act::Quota { account, .. } => {
             Some((maps::QUOTAS, account.map(Vec::from).unwrap_or_default()))
         }

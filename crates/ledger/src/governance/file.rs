@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use serde::{Deserialize, Serialize};
 
-use super::{Message, Name, Names, Proposal, Record, Verdict, Vote, sponsors, words};
+use super::{BindingError, Message, Name, Names, Proposal, Record, Verdict, Vote, sponsors, words};
 use crate::chain::result::Reason;
 use crate::encoding::codec::{Canonical, CodecError};
 use crate::encoding::limits::MAX_PROPOSAL_FILE;
@@ -28,6 +28,9 @@ pub enum FileError {
     /// The key may not give this vote.
     #[error("{0}")]
     Vote(#[from] Reason),
+    /// The approval must name a key, or cannot name this one.
+    #[error("{0}")]
+    Binding(#[from] BindingError),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -72,7 +75,7 @@ impl ProposalFile {
         let Record { proposal, votes, .. } = Record::from_bytes(&bytes)?;
         let (id, mut record) = (proposal.digest(), Record::new(proposal));
         for vote in votes {
-            if !vote.verify(&id) {
+            if !vote.verify_for(&record.proposal, &id) {
                 return Err(FileError::Forged);
             }
             record.add(vote)?;
@@ -100,6 +103,16 @@ impl ProposalFile {
 
     /// Adds the vote of a key. [`Verdict::Approve`] becomes an acceptance if the key is only a future owner.
     pub fn sign(&mut self, key: &MemberKey, verdict: Verdict) -> Result<Vote, FileError> {
+        self.sign_for(key, verdict, None)
+    }
+
+    /// As [`Self::sign`], with an approval that holds only for the key `newcomer`.
+    pub fn sign_for(
+        &mut self,
+        key: &MemberKey,
+        verdict: Verdict,
+        newcomer: Option<MemberPublicKey>,
+    ) -> Result<Vote, FileError> {
         let mut record = self.record.clone();
         if record.votes.is_empty() {
             if verdict != Verdict::Approve || !record.proposal.owners.contains(&key.public()) {
@@ -109,7 +122,7 @@ impl ProposalFile {
         }
         let consent = record.proposal.consent(&key.public());
         let verdict = consent.filter(|_| verdict == Verdict::Approve).unwrap_or(verdict);
-        let vote = Vote::sign(key, &record.proposal.digest(), verdict);
+        let vote = record.sign(key, verdict, newcomer)?;
         if !record.add(vote)? {
             return Err(Reason::AlreadyVoted.into());
         }

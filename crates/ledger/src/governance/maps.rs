@@ -23,6 +23,10 @@ pub const SPELLINGS: &str = "quorate.spellings";
 pub const SPONSORS: &str = "quorate.sponsors";
 /// A [`Leaving`](super::sponsors::Leaving) for the skeleton of each removed sponsor whose applications' rows lack the removal.
 pub const LEAVING: &str = "quorate.leaving";
+/// For the address of each key that has replaced another: the address of its member's first key.
+pub const FIRST_KEYS: &str = "quorate.first_keys";
+/// For the address of a first key that was replaced: that of the present key, and the number of replacements (4).
+pub const PRESENT_KEYS: &str = "quorate.present_keys";
 /// An [`Invitation`](super::Invitation) for each invitation's key.
 pub const INVITATIONS: &str = "quorate.invitations";
 /// A [`Record`](super::Record) for each id of a proposal.

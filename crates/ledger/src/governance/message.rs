@@ -26,9 +26,18 @@ pub struct Join {
 
 impl Join {
     fn digest(&self, group: GroupId) -> Digest {
+        Self::digest_of(group, &self.invitation, &self.key, &self.encrypt_key)
+    }
+
+    pub(super) fn digest_of(
+        group: GroupId,
+        invitation: &MemberPublicKey,
+        key: &MemberPublicKey,
+        encrypt_key: &EncryptPublicKey,
+    ) -> Digest {
         let hasher = Hasher::new("quorate.join.v5").field(group.0.as_bytes());
-        let hasher = hasher.field(self.invitation.as_bytes()).field(self.key.as_bytes());
-        hasher.field(self.encrypt_key.as_bytes()).finish()
+        let hasher = hasher.field(invitation.as_bytes()).field(key.as_bytes());
+        hasher.field(encrypt_key.as_bytes()).finish()
     }
 
     /// Makes and signs one.
@@ -105,6 +114,14 @@ impl Application {
     pub fn verify(&self, group: GroupId, sponsor: &Address) -> bool {
         is_signed_by(&self.key, &Self::digest(group, sponsor, &self.name), &self.signature)
     }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
+        Ok(Self {
+            key: MemberPublicKey::read(reader)?,
+            name: Name::read(reader)?,
+            signature: MemberSignature::read(reader)?,
+        })
+    }
 }
 
 /// The payload of a GOVERN trx, in the encoding of [`Canonical::to_bytes`].
@@ -132,6 +149,8 @@ pub enum Message {
     Unregister(Address),
     /// `05`: the sender holds this generation of the group's key.
     Holds(u32),
+    /// `06`: the sender gives its application with this name a new key.
+    ReplaceApplication(Box<Application>),
 }
 
 impl Message {
@@ -149,6 +168,7 @@ impl Message {
             Self::Propose { proposal, .. } => Some(proposal.digest()),
             Self::Vote { proposal, .. } => Some(*proposal),
             Self::Join(_) | Self::Register(_) | Self::Unregister(_) | Self::Holds(_) => None,
+            Self::ReplaceApplication(_) => None,
         }
     }
 
@@ -165,11 +185,13 @@ impl Message {
                     return Err("the proposer has not approved the proposal");
                 }
                 let id = proposal.digest();
-                votes.iter().all(|vote| vote.verify(&id))
+                votes.iter().all(|vote| vote.verify_for(proposal, &id))
             }
             Self::Vote { proposal, vote } => vote.verify(proposal),
             Self::Join(join) => join.verify(group),
-            Self::Register(application) => application.verify(group, sender),
+            Self::Register(application) | Self::ReplaceApplication(application) => {
+                application.verify(group, sender)
+            }
             Self::Unregister(_) | Self::Holds(_) => true,
         };
         let is_signed = is_signed || mutated(Mutant::GovernUnsigned);
@@ -196,8 +218,8 @@ impl Canonical for Message {
                 writer.u8(2);
                 join.write(writer);
             }
-            Self::Register(application) => {
-                writer.u8(3);
+            Self::Register(application) | Self::ReplaceApplication(application) => {
+                writer.u8(if matches!(self, Self::Register(_)) { 3 } else { 6 });
                 application.key.write(writer);
                 application.name.write(writer);
                 application.signature.write(writer);
@@ -221,13 +243,10 @@ impl Canonical for Message {
             },
             1 => Self::Vote { proposal: Digest::read(reader)?, vote: Vote::read(reader)? },
             2 => Self::Join(Box::new(Join::read(reader)?)),
-            3 => Self::Register(Box::new(Application {
-                key: MemberPublicKey::read(reader)?,
-                name: Name::read(reader)?,
-                signature: MemberSignature::read(reader)?,
-            })),
+            3 => Self::Register(Box::new(Application::read(reader)?)),
             4 => Self::Unregister(reader.array()?),
             5 => Self::Holds(reader.u32()?),
+            6 => Self::ReplaceApplication(Box::new(Application::read(reader)?)),
             _ => return Err(CodecError::Invalid("kind of GOVERN payload")),
         })
     }

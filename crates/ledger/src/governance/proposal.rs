@@ -2,9 +2,11 @@
 
 use quorate_crypto::hash::{Digest, Hasher, sha256};
 use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
+use quorate_crypto::recipient::EncryptPublicKey;
 use serde::{Deserialize, Serialize};
 
 use super::maps::LISTABLE;
+use super::member::read_encrypt_key;
 use super::{Act, Owners};
 use crate::chain::trx::is_signed_by;
 use crate::encoding::codec::{Canonical, CodecError, Reader, Writer};
@@ -167,6 +169,15 @@ pub enum Verdict {
     Accept = 3,
 }
 
+/// What a vote says about the key that its proposal admits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Binding {
+    /// Verdict 4: an approval that holds only for this key.
+    Key(MemberPublicKey),
+    /// Verdict 5: the voter agrees to be the member's next key, and has this encryption key.
+    Successor(EncryptPublicKey),
+}
+
 /// A signed verdict. Anybody can hand it in, so the key can stay offline.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Vote {
@@ -176,6 +187,8 @@ pub struct Vote {
     pub verdict: Verdict,
     /// The signature of both the proposal's id and the verdict.
     pub signature: MemberSignature,
+    /// What it says about the key that the proposal admits. The signature covers that, too.
+    pub binding: Option<Binding>,
 }
 
 impl Vote {
@@ -186,13 +199,19 @@ impl Vote {
     /// Signs a verdict on the proposal with this id.
     #[must_use]
     pub fn sign(key: &MemberKey, proposal: &Digest, verdict: Verdict) -> Self {
-        Self { key: key.public(), verdict, signature: key.sign(&Self::digest(proposal, verdict)) }
+        let signature = key.sign(&Self::digest(proposal, verdict));
+        Self { key: key.public(), verdict, signature, binding: None }
     }
 
     /// Whether its key has signed it for the proposal with this id.
     #[must_use]
     pub fn verify(&self, proposal: &Digest) -> bool {
-        is_signed_by(&self.key, &Self::digest(proposal, self.verdict), &self.signature)
+        let digest = match &self.binding {
+            None => Self::digest(proposal, self.verdict),
+            Some(Binding::Key(newcomer)) => Self::bound_digest(proposal, newcomer),
+            Some(Binding::Successor(_)) => return false,
+        };
+        is_signed_by(&self.key, &digest, &self.signature)
     }
 
     pub(super) fn write_all(writer: &mut Writer, votes: &[Self]) {
@@ -205,19 +224,33 @@ impl Vote {
 }
 
 impl Canonical for Vote {
-    of_format_5!(1 + 33 + 1 + 65);
+    of_format_5!(1 + 33 + 1 + 33 + 65);
 
     fn write(&self, writer: &mut Writer) {
         self.key.write(writer);
-        writer.u8(self.verdict as u8);
+        match &self.binding {
+            None => writer.u8(self.verdict as u8),
+            Some(Binding::Key(newcomer)) => {
+                writer.u8(4);
+                newcomer.write(writer);
+            }
+            Some(Binding::Successor(encrypt_key)) => {
+                writer.u8(5);
+                writer.raw(encrypt_key.as_bytes());
+            }
+        }
         self.signature.write(writer);
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         let key = MemberPublicKey::read(reader)?;
         let verdicts = [Verdict::Approve, Verdict::Reject, Verdict::Withdraw, Verdict::Accept];
-        let verdict = verdicts.get(usize::from(reader.u8()?)).copied();
-        let verdict = verdict.ok_or(CodecError::Invalid("verdict"))?;
-        Ok(Self { key, verdict, signature: MemberSignature::read(reader)? })
+        let (verdict, binding) = match reader.u8()? {
+            number @ 0..4 => (verdicts[usize::from(number)], None),
+            4 => (Verdict::Approve, Some(Binding::Key(MemberPublicKey::read(reader)?))),
+            5 => (Verdict::Accept, Some(Binding::Successor(read_encrypt_key(reader.array()?)?))),
+            _ => return Err(CodecError::Invalid("verdict")),
+        };
+        Ok(Self { key, verdict, signature: MemberSignature::read(reader)?, binding })
     }
 }

@@ -6,11 +6,11 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 
 use super::maps::{
-    CHANGE, CLOSED, GENERATIONS, INVITATIONS, KEYS, MEMBERS, NAMES, PROPOSALS, QUOTAS, REVISION,
-    USAGE,
+    CHANGE, CLOSED, FIRST_KEYS, GENERATIONS, INVITATIONS, KEYS, MEMBERS, NAMES, PROPOSALS, QUOTAS,
+    REVISION, USAGE,
 };
 use super::spellings::spelled;
-use super::{Act, Invitation, Member, Name, Owners, Record, Role, Standing, WrappedKey, sponsors};
+use super::{Invitation, Member, Name, Owners, Record, Role, Standing, WrappedKey, sponsors};
 use crate::chain::trx::Sender;
 use crate::encoding::codec::Canonical;
 use crate::encoding::ids::Address;
@@ -180,10 +180,17 @@ pub fn name_of(state: &dyn Maps, address: &Address) -> Option<String> {
     })
 }
 
-/// The account that pays for what an address writes: its own, or that of its sponsor.
+/// The address of the first key of the member that has or had this address.
+#[must_use]
+pub fn first_address(state: &dyn Maps, address: &Address) -> Address {
+    state.get(FIRST_KEYS, address).and_then(|row| row.first_chunk().copied()).unwrap_or(*address)
+}
+
+/// The account that pays for what an address writes: the first address of its member, or of that member's sponsor.
 #[must_use]
 pub fn account(state: &dyn Maps, address: &Address) -> Address {
-    standing(state, address).and_then(|standing| standing.sponsor).unwrap_or(*address)
+    let sponsor = standing(state, address).and_then(|standing| standing.sponsor);
+    first_address(state, &sponsor.unwrap_or(*address))
 }
 
 /// All members by address, with applications and removed ones. [`sponsors::firms`] takes less work.
@@ -237,8 +244,8 @@ pub fn proposal_of_invitation(state: &dyn Maps, key: &MemberPublicKey) -> Option
     let mut rows = rows.filter(|(_, value)| value.windows(33).any(|part| part == key.as_bytes()));
     rows.find_map(|(id, value)| {
         let record: Record = super::from_bare(&value).ok()?;
-        let invites = |act: &Act| matches!(act, Act::Invite { key: own, .. } if own == key);
-        record.proposal.acts.iter().any(invites).then_some((Digest::from_slice(&id)?, record))
+        record.proposal.expiry_of_invitation(key)?;
+        Some((Digest::from_slice(&id)?, record))
     })
 }
 

@@ -202,17 +202,19 @@ impl Record {
 
     /// VOT-2: adds a vote whose signature was checked. Returns whether it is new.
     pub fn add(&mut self, vote: Vote) -> Result<bool, Reason> {
+        self.check_binding(&vote)?;
         let withdraws = |vote: &Vote| vote.verdict == Verdict::Withdraw;
         if withdraws(&vote) {
             if vote.key != self.proposal.proposer {
                 return Err(Reason::NotTheProposer);
             }
-        } else {
+        } else if !vote.is_of_successor() {
             let consent = self.proposal.consent(&vote.key).ok_or(Reason::NotAnOwner)?;
             if ![consent, Verdict::Reject].contains(&vote.verdict) {
                 return Err(Reason::NotAnOwner);
             }
         }
+        self.supersede(&vote);
         let repeats = |known: &Vote| known.key == vote.key && withdraws(known) == withdraws(&vote);
         let is_new = !self.votes.iter().any(repeats);
         if is_new {
@@ -234,13 +236,15 @@ impl Record {
             return Tally::Withdrawn;
         }
         let next = self.proposal.next_owners().filter(|_| !mutated(Mutant::GovernNoAcceptance));
-        let mut tally = Tally::Approved;
+        let lacks_consent = self.proposal.replacement().is_some() && self.successor().is_none();
+        let mut tally = if lacks_consent { Tally::Waits } else { Tally::Approved };
         for owners in [Some(&self.proposal.owners), next.as_ref()].into_iter().flatten() {
             let count = |verdict| self.voters(verdict).filter(|key| owners.contains(key)).count();
-            if owners.keys().len().saturating_sub(count(Verdict::Reject)) < owners.needed() {
+            let opponents = self.opponents().filter(|key| owners.contains(key)).count();
+            if owners.keys().len().saturating_sub(opponents) < owners.needed() {
                 return Tally::Rejected;
             }
-            let agreed = count(Verdict::Approve)
+            let agreed = self.approvers().filter(|key| owners.contains(key)).count()
                 + count(Verdict::Accept)
                 + usize::from(mutated(Mutant::GovernOneVoteShort));
             let stalls = mutated(Mutant::GovernApprovedStaysOpen) && owners.needed() > 1;
@@ -282,11 +286,7 @@ impl Record {
         if record.overtaken(state, owners).is_some() {
             return Err(Reason::GroupChanged);
         }
-        let mut adds = false;
-        for vote in votes {
-            adds |= record.add(*vote)?;
-        }
-        if !adds {
+        if !record.add_all(votes)? {
             return Err(Reason::AlreadyVoted);
         }
         if is_new {

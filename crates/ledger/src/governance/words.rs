@@ -5,6 +5,7 @@
 
 mod alone;
 mod items;
+mod replacing;
 
 use std::collections::BTreeMap;
 
@@ -12,6 +13,7 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 
 pub use self::alone::Alone;
+pub use self::replacing::replacement_warning;
 use super::{Act, Invitation, Member, Name, Owners, Proposal, Role, quoted, readers};
 use crate::chain::consensus_change::Contract;
 use crate::chain::trx::Sender;
@@ -106,6 +108,7 @@ pub fn words(proposal: &Proposal, names: &Names<'_>) -> Vec<String> {
         Act::Invite { invitation, .. } => invite(invitation),
         Act::Admit(member) => admit(member, names),
         Act::Remove(address) => remove(address, &mut owners, names),
+        Act::Replace { member, .. } => replacing::words(member, proposal, names),
         Act::NewKey { generation, key } => format!(
             "Replace the group key by generation {generation}, for {}. Whoever has written the \
              proposal or its draft knows that key.",

@@ -51,7 +51,7 @@ pub(super) async fn request(group: &CftGroup, request: Request) -> Result<Reply,
         Request::Act(Intent::Owners { .. }, _) => {
             return Err(invalid("a cft group has no producers: name the owners by their keys"));
         }
-        Request::Act(..) => {
+        Request::Act(..) | Request::ApproveKey(..) => {
             return Err(invalid("a cft group has nodes and owners, but no members"));
         }
         Request::Vote(id, verdict) => {

@@ -29,8 +29,11 @@ impl Governance {
         let firm = governance::member_by_key(&self.state, key).filter(|it| it.sponsor.is_none());
         let (named, usage) = (self.named(key), self.account_of(key));
         let standing = governance::standing(&self.state, &key.address());
-        let sponsor =
-            standing.and_then(|standing| governance::member(&self.state, &standing.sponsor?));
+        let sponsor = standing.and_then(|standing| {
+            let present = governance::present_address(&self.state, &standing.sponsor?);
+            governance::member(&self.state, &present)
+        });
+        let replaced_by = governance::replaced_by(&self.state, &key.address());
         Member {
             key: named.key,
             address: key.eth_address(),
@@ -46,6 +49,7 @@ impl Governance {
             applications: firm
                 .map_or(0, |firm| sponsors::application_count(&self.state, &firm.name)),
             removed: standing.and_then(|standing| standing.removed).map(|block| block.0),
+            replaced_by: replaced_by.map(|key| key.to_string()),
             sponsor: sponsor.map(|sponsor| self.named(&sponsor.key)),
         }
     }

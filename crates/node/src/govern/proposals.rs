@@ -4,7 +4,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_client::answers::consortium::{Proposal, ProposalStatus, ProposalVote, Proposals};
+use quorate_client::answers::consortium::{
+    Newcomer, Proposal, ProposalStatus, ProposalVote, Proposals,
+};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::governance::{self, Head, Names, ProposalFile, Record, Status, Verdict, maps};
@@ -70,10 +72,6 @@ impl Until {
     }
 }
 
-fn has_voted(record: &Record, key: &MemberPublicKey) -> bool {
-    record.votes.iter().any(|vote| vote.key == *key && vote.verdict != Verdict::Withdraw)
-}
-
 impl Governance {
     /// The stored proposals, each with whether it is open and with its expiry. Only the acts of open ones are read.
     fn heads(&self) -> impl Iterator<Item = (Digest, bool, i64)> {
@@ -107,7 +105,7 @@ impl Governance {
         let open: Vec<_> =
             open.filter_map(|(id, ..)| governance::proposal(&self.state, &id)).collect();
         let waits = |record: &&Record| {
-            record.proposal.consent(&self.own).is_some() && !has_voted(record, &self.own)
+            record.proposal.consent(&self.own).is_some() && !record.has_voted(&self.own)
         };
         (open.len(), open.iter().filter(waits).count())
     }
@@ -166,7 +164,7 @@ impl Governance {
         };
         let is_open = status == ProposalStatus::Open;
         let missing = |keys: &[MemberPublicKey], consent| -> Vec<_> {
-            let keys = keys.iter().filter(|key| is_open && !has_voted(record, key));
+            let keys = keys.iter().filter(|key| is_open && !record.has_voted(key));
             let keys = keys.filter(|key| proposal.consent(key) == Some(consent));
             keys.map(|key| self.named(key)).collect()
         };
@@ -176,17 +174,22 @@ impl Governance {
             next.filter(|next| agreed().filter(|key| next.contains(key)).count() < next.needed());
         let is_stored = |vote| stored.as_ref().is_some_and(|stored| stored.votes.contains(vote));
         let votes = record.votes.iter();
+        // While it is open, a further approval can still be one for any key.
+        let effect = (status == ProposalStatus::Done).then(|| record.bound());
         let shown = Proposal {
             proposal_id: id.to_string(),
             status,
             reason,
             stored: stored.is_some(),
             proposer: self.named(&proposal.proposer),
-            words: governance::words(proposal, &Names::State(&self.state)),
+            words: governance::words(
+                effect.as_deref().unwrap_or(proposal),
+                &Names::State(&self.state),
+            ),
             memo: proposal.memo.clone(),
             expires_at: utc(proposal.expiry),
             votes: votes.map(|vote| ProposalVote::of(&self.state, vote, is_stored(vote))).collect(),
-            approvals: record.voters(Verdict::Approve).count(),
+            approvals: record.approvers().count(),
             threshold: proposal.owners.needed(),
             missing: missing(proposal.owners.keys(), Verdict::Approve),
             missing_acceptances: next
@@ -198,17 +201,33 @@ impl Governance {
             effect_lost,
             repeat,
             short_id: None,
+            newcomer: self.newcomer(record),
             file: None,
         };
         Some((shown, record.clone()))
     }
 
+    fn newcomer(&self, record: &Record) -> Option<Newcomer> {
+        let (state, proposal) = (&self.state, Some(&record.proposal).filter(|it| it.takes_key())?);
+        let old = proposal.replacement().and_then(|(old, _)| governance::member(state, &old));
+        let name =
+            old.as_ref().map(|old| &old.name).or(proposal.sole_invitation().map(|it| &it.name));
+        Some(Newcomer {
+            name: name?.to_string(),
+            replaces: old.map(|old| old.key.to_string()),
+            takes_key: governance::revision(state).binds_approvals(),
+            key: record.newcomer().map(|key| key.to_string()),
+            warning: governance::replacement_warning(proposal, &Names::State(state)),
+        })
+    }
+
     /// The votes that this node's member can cast on an open proposal.
     fn own_verdicts(&self, record: &Record) -> impl Iterator<Item = Verdict> {
-        let consent = record.proposal.consent(&self.own).filter(|_| !has_voted(record, &self.own));
+        let consent = record.proposal.consent(&self.own).filter(|_| !record.has_voted(&self.own));
         let withdraws = record.proposal.proposer == self.own
             && record.voters(Verdict::Withdraw).next().is_none();
-        let verdicts = consent.into_iter().flat_map(|consent| [consent, Verdict::Reject]);
+        let verdicts =
+            consent.into_iter().chain(record.may_reject(&self.own).then_some(Verdict::Reject));
         verdicts.chain(withdraws.then_some(Verdict::Withdraw))
     }
 }

@@ -5,6 +5,7 @@
 
 pub(crate) mod acts;
 mod protection;
+mod replacing;
 mod voice;
 
 use quorate_consensus::image::Image;
@@ -13,6 +14,7 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::trx::TrxType;
 use quorate_ledger::governance::{DEFAULT_LIFETIME_NS, Message, Name, Role, Verdict};
 
+pub use self::replacing::Replacement;
 pub use self::voice::{Voice, owners_act};
 use crate::blocks::change::Wish;
 
@@ -25,6 +27,8 @@ pub enum Request {
     Vote(Digest, Verdict),
     /// Order a message whose signatures others have made. This member only sends it.
     Send(Message),
+    /// Approve the proposal with this id only for this key, which its invitation or replacement is to admit.
+    ApproveKey(Digest, MemberPublicKey),
 }
 
 /// A key that the owners admit without an invitation. Its announcement has its encryption key.
@@ -78,6 +82,8 @@ pub enum Intent {
     Role(MemberPublicKey, Role),
     /// Remove a member, also as owner and producer, and make a new group key for the others.
     Remove(MemberPublicKey),
+    /// Give a member its next key, and make a new group key that the old one does not get.
+    Replace(Replacement),
     /// Admit these keys, and close the group to all but its members.
     Close(Vec<Admission>),
     /// Set or delete a quota.

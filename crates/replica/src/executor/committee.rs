@@ -18,6 +18,7 @@
 //! view.
 
 mod decree;
+mod successor;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,6 +42,7 @@ use quorate_ledger::governance::{self, Role};
 use quorate_ledger::state::{Maps, State, StateView, Value};
 
 pub(super) use self::decree::{decree, follow_members};
+pub(super) use self::successor::pass_seat;
 use super::gate;
 use super::layout::{self, ViewEntry};
 use super::rules::{Refusal, RuleContext};
@@ -563,6 +565,7 @@ pub(super) fn close(
         match keeps_roster(ground, view, change) {
             Some(listed) => {
                 roster.follow_change(position, &listed);
+                successor::after_change(state, position, &mut roster, &listed);
                 roster.save(state)?;
             }
             None => state.delete(layout::COMMITTEE, ROSTER)?,
@@ -600,6 +603,7 @@ pub(super) fn close(
     roster.keys.clear();
     roster.elected = None;
     roster.save(state)?;
+    successor::after_election(state, view, &next)?;
     let entry = ViewEntry {
         number: next.number,
         block: position.block,

@@ -121,7 +121,7 @@ fn role(state: &dyn Maps, sender: &Sender) -> Result<Option<Role>, Reason> {
         None if !governance::is_closed(state) => Ok(None),
         None | Some(Standing { removed: Some(_), .. }) => Err(Reason::NotAMember),
         Some(Standing { role, sponsor, .. }) => {
-            let sponsor = sponsor.and_then(|sponsor| governance::standing(state, &sponsor));
+            let sponsor = sponsor.and_then(|sponsor| governance::present_standing(state, &sponsor));
             Ok(Some(sponsor.filter(|it| !it.role.sponsors()).map_or(role, |_| Role::Reader)))
         }
     }

@@ -10,9 +10,10 @@
 mod acts;
 mod members;
 mod names;
-pub(super) mod upkeep;
 mod prospect;
 pub(super) mod protection;
+mod replacing;
+pub(super) mod upkeep;
 
 use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::map_write::WriteError;
@@ -86,6 +87,7 @@ pub(super) fn writes(message: &Message) -> usize {
         Message::Propose { proposal, .. } => acts::writes(proposal).min(MAX_PROPOSAL_WRITES),
         Message::Vote { .. } => MAX_PROPOSAL_WRITES,
         Message::Join(_) | Message::Register(_) | Message::Unregister(_) => MEMBER_WRITES,
+        Message::ReplaceApplication(_) => MEMBER_WRITES,
         Message::Holds(_) => 1,
     }
 }
@@ -153,6 +155,7 @@ pub(super) fn execute(
         return Err(Refusal::Govern(Reason::OldFormat, text.to_owned()));
     }
     names::admit_message(ground.state, message)?;
+    replacing::check_revision(state, message)?;
     let scene = Scene { ground, position, trx, index };
     let done = match message {
         Message::Propose { proposal, votes } => {
@@ -162,6 +165,7 @@ pub(super) fn execute(
         Message::Join(join) => members::join(scene, state, join),
         Message::Register(application) => members::register(scene, state, sender, application),
         Message::Unregister(address) => members::unregister(scene, state, sender, address),
+        Message::ReplaceApplication(new) => replacing::application(scene, state, sender, new),
         Message::Holds(generation) => {
             let holders =
                 generations::holders_with(state, governance::address_of(sender), *generation);
@@ -188,11 +192,13 @@ fn count(
     if record.status == Status::Open {
         if state.get(PROPOSALS, &id.0).is_none() {
             let mut unused = StateView::new(&*state);
-            acts::carry_out(scene, &mut unused, &record.proposal).map_err(impossible)?;
+            acts::carry_out(scene, &mut unused, &record.bound()).map_err(impossible)?;
         }
         if record.tally() == Tally::Approved {
             state.begin();
-            record.status = match acts::carry_out(scene, state, &record.proposal) {
+            let done = acts::carry_out(scene, state, &record.bound())
+                .and_then(|()| replacing::seat(scene, state, &record).map_err(|why| (0, why)));
+            record.status = match done {
                 Ok(()) => {
                     protection::check_all_bound(state, &record.proposal)
                         .inspect_err(|_| state.undo())?;

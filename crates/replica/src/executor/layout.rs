@@ -280,9 +280,14 @@ fn listed(state: &dyn Maps, map: &str, sender: &Sender, kind: TrxType) -> bool {
 #[must_use]
 pub fn permitted(state: &dyn Maps, sender: &Sender, kind: TrxType) -> bool {
     let sponsor = || {
+        // Without entries in the lists, the mode decides alike for both.
+        [ALLOW, DENY].into_iter().find_map(|list| state.range(list, &[]).next())?;
         state.range(maps::MEMBERS, &[]).next()?;
         let sponsor = governance::standing(state, &governance::address_of(sender))?.sponsor?;
-        Some(Sender::Address(format!("0x{}", hex::encode(sponsor))))
+        Some(Sender::Address(format!(
+            "0x{}",
+            hex::encode(governance::present_address(state, &sponsor))
+        )))
     };
     lists_permit(state, sender, kind) && sponsor().is_none_or(|it| lists_permit(state, &it, kind))
 }

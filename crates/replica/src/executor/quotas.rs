@@ -25,7 +25,9 @@ fn is_paid(payload: &Payload) -> bool {
                 Item::Write(_) | Item::Pay(..) | Item::Deposit(..) | Item::Withdraw(..)
             )
         }
-        Payload::Govern(message) => matches!(**message, Message::Register(_)),
+        Payload::Govern(message) => {
+            matches!(**message, Message::Register(_) | Message::ReplaceApplication(_))
+        }
         _ => false,
     }
 }

@@ -117,6 +117,14 @@ fn names(rule: &WritersItem, sender: &Sender) -> bool {
     })
 }
 
+/// Whether a rule names another key of the sender's member. A member keeps its rights when its key is replaced.
+fn names_other_key(state: &dyn Maps, rule: &WritersItem, sender: &Sender) -> bool {
+    let own = governance::address_of(sender);
+    let first = governance::first_address(state, &own);
+    let mut writers = rule.writers.iter().filter_map(|key| MemberPublicKey::from_bytes(key).ok());
+    first != own && writers.any(|key| governance::first_address(state, &key.address()) == first)
+}
+
 /// A rule that does not name a sender. Its text is the subject of a sentence.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Excluded {
@@ -144,7 +152,7 @@ pub fn permit<'a>(
     for (at, rule) in targets.filter_map(|target| rule_for(state, target)) {
         if checked.insert(at) {
             let rule: WritersItem = decode(&rule);
-            if !rule.everyone && !names(&rule, sender) {
+            if !rule.everyone && !names(&rule, sender) && !names_other_key(state, &rule, sender) {
                 return Err(Excluded { map: rule.map, prefix: rule.prefix });
             }
         }

@@ -2,6 +2,7 @@
 
 mod members;
 mod proposals;
+mod replacing;
 mod rules;
 mod takeover;
 
@@ -37,6 +38,7 @@ pub fn endpoints() -> Vec<Endpoint> {
     members::endpoints()
         .into_iter()
         .chain(proposals::endpoints())
+        .chain(replacing::endpoints())
         .chain(rules::endpoints())
         .chain(takeover::endpoints())
         .map(Endpoint::strict)

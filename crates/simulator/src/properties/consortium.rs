@@ -373,6 +373,7 @@ impl ConsortiumModel {
                 }
                 Ok(())
             }
+            Message::ReplaceApplication(_) => Err(undecided("nobody has replaced an application")),
             Message::Register(application) => {
                 let seat = Seat {
                     role: Role::Application,
@@ -502,7 +503,7 @@ impl ConsortiumModel {
                 self.invitations.clear();
                 self.chosen = if self.board.keys.len() == 1 { 0 } else { self.board.threshold };
             }
-            Act::Close | Act::Rule { .. } | Act::Nodes { .. } => {}
+            Act::Close | Act::Rule { .. } | Act::Nodes { .. } | Act::Replace { .. } => {}
         }
     }
 

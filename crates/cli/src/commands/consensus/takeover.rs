@@ -100,6 +100,9 @@ pub fn read(path: &Path, text: &str) -> Result<Option<(TakeoverFile, TakeoverDra
 
 /// `quorate proposal sign` of such a file. It shows the words before it asks for the password.
 pub fn sign(args: &SignArgs, (file, mut draft): (TakeoverFile, TakeoverDraft)) -> Result<Report> {
+    if args.key.is_some() {
+        return Err(CliError::usage("a takeover admits no key").hint("leave out --key"));
+    }
     if args.reject || args.withdraw {
         return Err(
             CliError::usage("a takeover takes no vote against it").hint("leave the file unsigned")

@@ -3,17 +3,17 @@
 use std::path::Path;
 
 use crate::args::{
-    AnnounceArgs, ApplicationCommand, AuditArgs, AuditCommand, BlockCommand, ChangeArgs,
-    ChangeFlags, CloseArgs, Command, CommitteeCommand, CommitteeSettings, ConsensusCommand,
-    CoveredArgs, CreateTokenArgs, EraseArgs, EventsArgs, GroupCommand, GroupFlag, HistoryArgs,
-    ImportCommand, ImportPostsArgs, IncidentArgs, KvCommand, KvImportArgs, LedgerCommand,
-    MemberCommand, MembersCommand, NatsArgs, OwnersArgs, OwnersCommand, ParaAmount, ParaAsset,
-    ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject, PostgresArgs,
-    ProposalCommand, ProveRowArgs, RecordArgs, RecoverArgs, RestoreArgs, RevokeTokenArgs, RuleArgs,
-    RuleTestArgs, RulesCommand, ShowArgs, SinkArgs, SinkCommand, SourceArgs, SourceCommand,
-    StreamArgs, TakeoverArgs, TokenCommand, TokenPlace, TrxCommand, TrxListArgs, TxCommand,
-    UserArgs, UserCommand, Verify, VerifyCommand, VerifyHistoryArgs, VoteArgs, WatchArgs,
-    WitnessCommand, WitnessPair, WriteFlags, WritersCommand,
+    AnnounceArgs, ApplicationArgs, ApplicationCommand, AuditArgs, AuditCommand, BlockCommand,
+    ChangeArgs, ChangeFlags, CloseArgs, Command, CommitteeCommand, CommitteeSettings,
+    ConsensusCommand, CoveredArgs, CreateTokenArgs, EraseArgs, EventsArgs, GroupCommand, GroupFlag,
+    HistoryArgs, ImportCommand, ImportPostsArgs, IncidentArgs, KvCommand, KvImportArgs,
+    LedgerCommand, MemberCommand, MembersCommand, NatsArgs, OwnersArgs, OwnersCommand, ParaAmount,
+    ParaAsset, ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject,
+    PostgresArgs, ProposalCommand, ProveRowArgs, RecordArgs, RecoverArgs, RestoreArgs,
+    RevokeTokenArgs, RuleArgs, RuleTestArgs, RulesCommand, ShowArgs, SinkArgs, SinkCommand,
+    SourceArgs, SourceCommand, StreamArgs, TakeoverArgs, TokenCommand, TokenPlace, TrxCommand,
+    TrxListArgs, TxCommand, UserArgs, UserCommand, Verify, VerifyCommand, VerifyHistoryArgs,
+    VoteArgs, WatchArgs, WitnessCommand, WitnessPair, WriteFlags, WritersCommand,
 };
 
 /// The groups that a command names at a running node. Only `token create` and `witness` can have several.
@@ -39,6 +39,7 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
                 | MembersCommand::Uninvite { group, .. }
                 | MembersCommand::Members { group }
                 | MembersCommand::Remove { group, .. }
+                | MembersCommand::Replace { group, .. }
                 | MembersCommand::Role { group, .. }
                 | MembersCommand::Owners(
                     OwnersCommand::Show { group } | OwnersCommand::Set(OwnersArgs { group, .. }),
@@ -46,7 +47,8 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
                 | MembersCommand::Close(CloseArgs { group, .. })
                 | MembersCommand::Quota { group, .. }
                 | MembersCommand::Application(
-                    ApplicationCommand::Add { group, .. }
+                    ApplicationCommand::Add(ApplicationArgs { group, .. })
+                    | ApplicationCommand::Replace(ApplicationArgs { group, .. })
                     | ApplicationCommand::List { group, .. }
                     | ApplicationCommand::Remove { group, .. },
                 ),
@@ -56,7 +58,7 @@ pub fn groups_of(command: &mut Command) -> Vec<&mut String> {
         | Command::Proposal(
             ProposalCommand::List { group, .. }
             | ProposalCommand::Show { group, .. }
-            | ProposalCommand::Approve(VoteArgs { group, .. })
+            | ProposalCommand::Approve { vote: VoteArgs { group, .. }, .. }
             | ProposalCommand::Reject(VoteArgs { group, .. })
             | ProposalCommand::Withdraw(VoteArgs { group, .. }),
         )
@@ -254,6 +256,7 @@ pub fn keys_of(command: &mut Command) -> Vec<&mut String> {
         | Command::Group(GroupCommand::Consortium(
             MembersCommand::Role { member, .. }
             | MembersCommand::Application(ApplicationCommand::List { member: Some(member), .. })
+            | MembersCommand::Replace { member, .. }
             | MembersCommand::Quota { member: Some(member), .. },
         ))
         | Command::Token(TokenCommand::Create(CreateTokenArgs { member: Some(member), .. }))

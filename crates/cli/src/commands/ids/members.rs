@@ -18,9 +18,16 @@ pub async fn complete(api: &Api, group: &str, mut named: Vec<&mut String>) -> Re
     if named.is_empty() {
         return Ok(());
     }
-    let names = names::fetch(api, group).await;
+    let mut names = names::fetch(api, group).await;
     let mut keys = keys(api, group).await?;
     keys.extend(names.keys().cloned());
+    // A name stands for the present key of its member. Only replaced keys share a name.
+    if BTreeSet::from_iter(names.values()).len() < names.len() {
+        let members = api.group_members(group).await?.answer.members;
+        for former in members.iter().filter(|member| member.replaced_by.is_some()) {
+            names.remove(&former.key);
+        }
+    }
     for given in named {
         if let Some(key) = find(given, &keys, &names)? {
             *given = key;

@@ -109,10 +109,11 @@ async fn obstacle(api: &Api, status: &GroupStatus, waited: Duration) -> Result<O
         let message = inline(&admission.message);
         return Ok(Some(match (admission.state, &admission.proposal_id) {
             (AdmissionState::Connecting, _) if waited > LIMIT => HINT.to_owned(),
-            (AdmissionState::WaitsForApproval, Some(id)) => format!(
-                "{message}\n  an owner approves with: quorate proposal approve {group} {}\n  this node's key: {}",
-                inline(id),
-                inline(&admission.member)
+            (AdmissionState::WaitsForApproval, id) => format!(
+                "{message}\n  this node's key: {key}\n  tell the owners this key yourself; an owner approves with: \
+                 quorate proposal approve {group} {} --key {key}",
+                id.as_deref().map_or_else(|| "ID".to_owned(), inline),
+                key = inline(&admission.member)
             ),
             _ => message,
         }));

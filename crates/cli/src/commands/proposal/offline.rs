@@ -94,6 +94,7 @@ fn words(file: &governance::ProposalFile) -> String {
     for vote in &file.record.votes {
         text +=
             &format!("\nvote of {}: {}", names.key(&vote.key), Verdict::from(vote.verdict).name());
+        text.extend(vote.newcomer().map(|key| format!(", only for the key {key}")));
     }
     text + "\n" + NAMES_UNSIGNED
 }
@@ -111,6 +112,11 @@ pub fn sign(args: &SignArgs) -> Result<Report> {
     }
     let mut file = read(&args.file, &text)?;
     print_note(&words(&file));
+    let proposal = &file.record.proposal;
+    let is_plain = args.key.is_none() && !args.reject && !args.withdraw;
+    if is_plain && proposal.takes_key() && proposal.replacement().is_none() {
+        print_note(&format!("{}; --key prevents that", super::newcomer::UNBOUND));
+    }
     let key = keys::file::open(&args.key_file, args.password_file.as_deref())?;
     let (verdict, command) = match (args.reject, args.withdraw) {
         (true, _) => (governance::Verdict::Reject, "reject"),
@@ -120,7 +126,7 @@ pub fn sign(args: &SignArgs) -> Result<Report> {
     let refused = |error: FileError| {
         CliError::failed(format!("key {} cannot {command} this proposal: {error}", key.public()))
     };
-    let vote = file.sign(&key, verdict).map_err(refused)?;
+    let vote = file.sign_for(&key, verdict, args.key).map_err(refused)?;
     write_json(&args.file, &file.to_json())?;
     let (group, id) = (file.record.proposal.group, file.record.proposal.digest().to_string());
     let human = format!(

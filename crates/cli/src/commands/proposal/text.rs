@@ -3,6 +3,7 @@
 
 use quorate_client::answers::consortium::{NamedKey, Proposal, ProposalStatus, Verdict};
 
+use super::newcomer;
 use crate::output::{count, inline};
 
 fn listed<'a>(keys: impl IntoIterator<Item = &'a NamedKey>) -> String {
@@ -26,7 +27,13 @@ pub fn status(proposal: &Proposal) -> String {
         ProposalStatus::Open if !missing_acceptances.is_empty() => {
             format!("open until enough of the new owners agree: {}", listed(missing_acceptances))
         }
+        ProposalStatus::Open if newcomer::awaits_join(proposal) => {
+            "approved, and waits for `quorate group join` on the new node".to_owned()
+        }
         ProposalStatus::Open => "approved, and waits for its block".to_owned(),
+        ProposalStatus::Rejected if voters(Verdict::Reject).is_empty() => {
+            "rejected, because the approvals name different keys".to_owned()
+        }
         ProposalStatus::Rejected => format!("rejected by {}", voters(Verdict::Reject)),
         ProposalStatus::Failed => {
             format!("failed: {}", inline(proposal.reason.as_deref().unwrap_or_default()))
@@ -81,13 +88,15 @@ pub fn whole(proposal: &Proposal, group: &str) -> String {
         (Verdict::Accept, "accepted"),
         (Verdict::Reject, "opposed"),
     ] {
-        let voters = listed(
-            proposal.votes.iter().filter(|vote| vote.verdict == verdict).map(|vote| &vote.voter),
-        );
+        let votes = proposal.votes.iter().filter(|vote| vote.verdict == verdict);
+        // An owner whose approval lacks the key that it needs is still missing.
+        let voters =
+            listed(votes.map(|vote| &vote.voter).filter(|voter| !proposal.missing.contains(voter)));
         if !voters.is_empty() {
             text += &format!("\n{label} by {voters}");
         }
     }
+    text += &newcomer::named_keys(proposal);
     text += &standing(proposal);
     if proposal.status != ProposalStatus::Open {
         return text;
@@ -102,6 +111,7 @@ pub fn whole(proposal: &Proposal, group: &str) -> String {
         text += &format!(
             "\nuntil {until} they can approve it, each on its own node:\n  quorate proposal approve {group} {id}"
         );
+        text += &newcomer::approval_flag(proposal);
     }
     text
 }

@@ -87,12 +87,28 @@ enum Payload<'a> {
     Writes(Vec<ShownWrite<'a>>),
     Consensus { result: &'a str, nonce: u64, producers: &'a [String] },
     Writers { map: &'a str, prefix: &'a str, writers: Vec<String>, everyone: bool, remove: bool },
-    Propose { proposal_id: Digest, acts: Vec<String>, votes: Vec<(MemberPublicKey, Verdict)> },
-    Vote { proposal_id: Digest, votes: [(MemberPublicKey, Verdict); 1] },
+    Propose { proposal_id: Digest, acts: Vec<String>, votes: Vec<ShownVote> },
+    Vote { proposal_id: Digest, votes: [ShownVote; 1] },
     Join { joins: MemberPublicKey, invitation: MemberPublicKey },
     Register { registers: MemberPublicKey, name: &'a str },
+    ReplaceApplication { new_key: MemberPublicKey, name: &'a str },
     Holds { holds_generation: u32 },
     Unregister { removes: String },
+}
+
+/// A voter and its verdict, and the key that an approval names.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum ShownVote {
+    Plain(MemberPublicKey, Verdict),
+    Bound(MemberPublicKey, Verdict, MemberPublicKey),
+}
+
+impl ShownVote {
+    fn of(vote: &governance::Vote) -> Self {
+        let bound = |newcomer| Self::Bound(vote.key, vote.verdict, newcomer);
+        vote.newcomer().map_or(Self::Plain(vote.key, vote.verdict), bound)
+    }
 }
 
 #[derive(Serialize)]
@@ -263,16 +279,19 @@ fn act(message: &governance::Message) -> Payload<'_> {
         governance::Message::Propose { proposal, votes } => Payload::Propose {
             proposal_id: proposal.digest(),
             acts: governance::words(proposal, &governance::Names::Claimed(&Default::default())),
-            votes: votes.iter().map(|vote| (vote.key, vote.verdict)).collect(),
+            votes: votes.iter().map(ShownVote::of).collect(),
         },
         governance::Message::Vote { proposal, vote } => {
-            Payload::Vote { proposal_id: *proposal, votes: [(vote.key, vote.verdict)] }
+            Payload::Vote { proposal_id: *proposal, votes: [ShownVote::of(vote)] }
         }
         governance::Message::Join(join) => {
             Payload::Join { joins: join.key, invitation: join.invitation }
         }
         governance::Message::Register(new) => {
             Payload::Register { registers: new.key, name: new.name.as_str() }
+        }
+        governance::Message::ReplaceApplication(new) => {
+            Payload::ReplaceApplication { new_key: new.key, name: new.name.as_str() }
         }
         governance::Message::Holds(generation) => Payload::Holds { holds_generation: *generation },
         governance::Message::Unregister(address) => {

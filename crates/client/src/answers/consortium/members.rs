@@ -98,8 +98,11 @@ pub struct Member {
     /// How many applications it has, with the removed ones.
     #[serde(default)]
     pub applications: u64,
-    /// The block that has removed it.
+    /// The block that has removed it, or has replaced this key.
     pub removed: Option<u64>,
+    /// Only for a key that was replaced: the present key of its member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced_by: Option<String>,
     /// The member that has registered an application.
     pub sponsor: Option<NamedKey>,
 }

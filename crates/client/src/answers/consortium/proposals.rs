@@ -108,7 +108,7 @@ pub struct Proposal {
     /// RFC 3339.
     pub expires_at: String,
     pub votes: Vec<ProposalVote>,
-    /// How many owners have approved it.
+    /// How many owners have approved it. Approvals that name different keys do not add up.
     pub approvals: usize,
     /// How many owners must approve it.
     pub threshold: usize,
@@ -136,6 +136,9 @@ pub struct Proposal {
     /// its id that fits no other shown one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub short_id: Option<String>,
+    /// Only for an invitation that its proposer has bound to no key, and for a replacement.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newcomer: Option<Newcomer>,
     /// Only if the request names the proposal: the file for an owner whose key is offline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<ProposalFile>,
@@ -149,12 +152,29 @@ impl Proposal {
     }
 }
 
+/// Whom a proposal admits, if the approvals decide on the key.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Newcomer {
+    pub name: String,
+    /// The key that a replacement ends. Then only approvals that name the new key count.
+    pub replaces: Option<String>,
+    /// Whether the group's revision lets an approval name the key.
+    pub takes_key: bool,
+    /// The key that most approvals name. An approver asks the newcomer, and does not copy this one.
+    pub key: Option<String>,
+    /// What an owner must know before it approves.
+    pub warning: Option<String>,
+}
+
 /// One key's vote.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ProposalVote {
     #[serde(flatten)]
     pub voter: NamedKey,
     pub verdict: Verdict,
+    /// The only key that an approval admits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub for_key: Option<String>,
     /// Whether the ledger has it. Otherwise it waits in this node's pool.
     pub stored: bool,
 }

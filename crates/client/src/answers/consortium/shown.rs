@@ -27,7 +27,13 @@ impl ProposalVote {
     /// A vote with the name that its key has in `state`.
     #[must_use]
     pub fn of(state: &dyn Maps, vote: &Vote, stored: bool) -> Self {
-        Self { voter: NamedKey::of(state, &vote.key), verdict: vote.verdict.into(), stored }
+        let for_key = vote.newcomer().map(|key| key.to_string());
+        Self {
+            voter: NamedKey::of(state, &vote.key),
+            verdict: vote.verdict.into(),
+            for_key,
+            stored,
+        }
     }
 }
 

@@ -66,7 +66,9 @@ pub fn next_key(
     for act in earlier {
         match act {
             Act::Admit(member) => members.extend(holder(member)),
-            Act::Remove(address) => members.retain(|other, _| other != address),
+            Act::Remove(address) | Act::Replace { member: address, .. } => {
+                members.retain(|other, _| other != address);
+            }
             _ => {}
         }
     }

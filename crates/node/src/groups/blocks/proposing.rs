@@ -23,7 +23,7 @@ impl Group {
     pub(crate) async fn govern(&self, request: Request) -> Result<Reply, AskError> {
         let named = match &request {
             Request::Act(..) => None,
-            Request::Vote(id, _) => Some(*id),
+            Request::Vote(id, _) | Request::ApproveKey(id, _) => Some(*id),
             Request::Send(message) => message.proposal_id(),
         };
         let reply = self.command(Command::Govern(Box::new(request)), Some).await?;

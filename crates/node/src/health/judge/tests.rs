@@ -177,7 +177,15 @@ fn advice_is_a_command_only_if_that_helps_now_and_destroys_nothing() {
         (removed(Removal::Claimed, firms(3, &[])), "retired", "keep this node", ""),
         (removed(Removal::Complete, waits_for_dave()), "retired", "not need", "group leave G"),
         (
-            Facts { usage: quorate_ledger::governance::billing::Usage { bytes: 90, quota: Some(100), deleted: Some(0), ..Default::default() }, ..firms(2, &[]) },
+            Facts {
+                usage: quorate_ledger::governance::billing::Usage {
+                    bytes: 90,
+                    quota: Some(100),
+                    deleted: Some(0),
+                    ..Default::default()
+                },
+                ..firms(2, &[])
+            },
             "quota",
             "delete values",
             "group quota G 200 --member Alice",

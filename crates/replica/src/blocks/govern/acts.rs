@@ -128,9 +128,11 @@ impl Planner<'_> {
                 }
                 all
             }
+            Intent::Replace(wish) => self.replace(&wish)?,
             Intent::Close(admissions) => self.close(admissions)?,
             Intent::Quota { member, bytes } => {
-                let account = member.map(|key| key.address());
+                let account =
+                    member.map(|key| governance::first_address(self.state, &key.address()));
                 if account.is_some_and(|own| governance::account(self.state, &own) != own) {
                     let why = "an application has no quota of its own: its sponsor pays";
                     return Err(impossible(Reason::InvalidAct, why));

@@ -7,10 +7,11 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::encoding::ids::GroupId;
 use quorate_ledger::governance::{
-    Act, Draft, MAX_OWNERS, Message, Owners, Proposal, Record, Status, Verdict, Vote, retention,
+    Act, Draft, MAX_OWNERS, Message, Owners, Proposal, Record, Status, Verdict, retention,
 };
 use quorate_ledger::state::State;
 
+use super::replacing::check_newcomer;
 use super::{Manner, Terms};
 use crate::blocks::api::CommandError;
 
@@ -53,7 +54,7 @@ impl Voice<'_> {
         // A draft names any owner that remains, until its first signer takes that place.
         let (own, owners) = (self.key.public(), &self.owners);
         let remaining =
-            owners.keys().iter().find(|key| !acts.contains(&Act::Remove(key.address())));
+            owners.keys().iter().find(|key| !acts.iter().any(|act| act.retires(&key.address())));
         let proposer = remaining.filter(|_| !owners.contains(&own)).copied().unwrap_or(own);
         let (expiry, memo) = (now.saturating_add(terms.lifetime_ns), terms.memo.clone());
         let nonce = retention::dated(self.state, &proposer, now, nonce);
@@ -67,8 +68,18 @@ impl Voice<'_> {
     /// and all known votes, so it counts even if these only wait in a pool.
     pub fn vote(
         &self,
+        proposal: (&Digest, Option<Record>),
+        verdict: Verdict,
+    ) -> Result<Message, CommandError> {
+        self.vote_for(proposal, verdict, None)
+    }
+
+    /// As [`Self::vote`], with an approval that holds only for the key `newcomer`.
+    pub fn vote_for(
+        &self,
         (id, known): (&Digest, Option<Record>),
         verdict: Verdict,
+        newcomer: Option<MemberPublicKey>,
     ) -> Result<Message, CommandError> {
         let unknown = || format!("this node knows no proposal {id}");
         let mut record =
@@ -82,7 +93,13 @@ impl Voice<'_> {
         let consent = record.proposal.consent(&self.key.public());
         let agrees = matches!(verdict, Verdict::Approve | Verdict::Accept);
         let verdict = consent.filter(|_| agrees).unwrap_or(verdict);
-        if !record.add(Vote::sign(self.key, id, verdict)).map_err(refused)? {
+        let vote = record.sign(self.key, verdict, newcomer);
+        let vote = vote.map_err(|error| CommandError::Invalid(error.to_string()))?;
+        if let Some(key) = &newcomer {
+            let replaces = record.proposal.replacement().is_some();
+            check_newcomer(self.state, &self.owners, (key, replaces))?;
+        }
+        if !record.add(vote).map_err(refused)? {
             return Err(refused(Reason::AlreadyVoted));
         }
         Ok(Message::Propose { proposal: Box::new(record.proposal), votes: record.votes })

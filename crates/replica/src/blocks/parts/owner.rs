@@ -125,9 +125,10 @@ impl<'a> Owner<'a> {
         &self,
         id: &Digest,
         pooled: Option<governance::Record>,
-        verdict: Verdict,
+        (verdict, newcomer): (Verdict, Option<MemberPublicKey>),
     ) -> Result<Message, CommandError> {
         let (chain, voice) = self.voice()?;
-        voice.vote((id, pooled.or_else(|| governance::proposal(&chain.state, id))), verdict)
+        let known = pooled.or_else(|| governance::proposal(&chain.state, id));
+        voice.vote_for((id, known), verdict, newcomer)
     }
 }

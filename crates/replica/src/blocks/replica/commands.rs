@@ -5,19 +5,22 @@ use std::fmt::Display;
 
 use prost::Message as _;
 use quorate_consensus::core::{Core, Env, Journal, Time};
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::announce::{self, Announcement};
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::chain::trx::{Sender, TrxType};
 use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::encoding::proto::{ActionType, AnnounceType};
-use quorate_ledger::governance::{Act, Message, ProposalFile};
+use quorate_ledger::governance::{Act, Message, ProposalFile, Verdict, Vote};
 
 use super::Replica;
 use crate::api::{Address, PeerRef};
 use crate::blocks::api::{Command, CommandError, Reply};
 use crate::blocks::change::Wish;
 use crate::blocks::govern::{Intent, Manner, Request, Terms};
+use crate::blocks::parts::changing::Context;
 use crate::blocks::parts::changing::approvals::may_have_votes;
 use crate::blocks::parts::joining::JoinAnswer;
 use crate::blocks::parts::mempool::{Early, is_ordered, pool_full, under_key_in_force};
@@ -309,7 +312,9 @@ impl<C: Core> Replica<C> {
         request: &Knock,
         out: &mut Out,
     ) {
-        let answer = match self.joining.answer_join(&self.local, &self.pool, peer, request) {
+        let cx = Context { local: &self.local, pool: &self.pool, ordering: &self.ordering };
+        let waiting = |chain: &_| cx.waiting_proposals(chain);
+        let answer = match self.joining.answer_join(cx.local, (cx.pool, waiting), peer, request) {
             None => None,
             Some(JoinAnswer::Known(admission)) => Some(admission),
             Some(JoinAnswer::Order(payload)) => {
@@ -351,16 +356,23 @@ impl<C: Core> Replica<C> {
     ) -> Result<Reply, CommandError> {
         let message = match request {
             Request::Act(intent, terms) => return self.act(env, journal, intent, &terms, out),
-            Request::Vote(id, verdict) => {
-                let owner = Owner::of(&self.local);
-                let pooled = self.waiting_proposals(owner.governed()?.0).remove(&id);
-                owner.vote(&id, pooled, verdict)?
-            }
+            Request::Vote(id, verdict) => self.own_vote(&id, (verdict, None))?,
+            Request::ApproveKey(id, key) => self.own_vote(&id, (Verdict::Approve, Some(key)))?,
             Request::Send(message) => message,
         };
         Owner::of(&self.local).governed()?;
         let trx_id = self.send_own(env, journal, TrxType::Govern, &message.to_bytes(), out)?;
         Ok(Reply::Accepted { trx_id })
+    }
+
+    /// This member's vote, and the key that its approval names, with all known votes on the proposal.
+    fn own_vote(
+        &self,
+        id: &Digest,
+        vote: (Verdict, Option<MemberPublicKey>),
+    ) -> Result<Message, CommandError> {
+        let owner = Owner::of(&self.local);
+        owner.vote(id, self.waiting_proposals(owner.governed()?.0).remove(id), vote)
     }
 
     /// Chooses between a direct act and a proposal.
@@ -393,23 +405,24 @@ impl<C: Core> Replica<C> {
             Owner::of(&self.local).may_propose(terms)?;
             let act =
                 Act::Change(Box::new(self.changing.request_change(&self.local, env, wish)?));
-            return self.propose_acts(env, journal, vec![act], terms, out);
+            return self.propose_acts(env, journal, (vec![act], None), terms, out);
         }
+        let newcomer = if let Intent::Replace(wish) = &intent { wish.successor } else { None };
         let (mut acts, leaving) = Owner::of(&self.local).plan(env, intent, terms)?;
         if let Some(leaving) = leaving {
             let (changing, cx) = self.changing();
             let request = changing.request_without(&cx, env, &leaving, &acts)?;
             acts.extend(request.map(|request| Act::Change(Box::new(request))));
         }
-        self.propose_acts(env, journal, acts, terms, out)
+        self.propose_acts(env, journal, (acts, newcomer), terms, out)
     }
 
-    /// Proposes acts with this member's approval, or drafts them for other owners.
+    /// Proposes acts with this member's approval, which names the key `newcomer`, or drafts them for other owners.
     fn propose_acts<J: Journal<Error: Display>>(
         &mut self,
         env: &mut Env,
         journal: &J,
-        acts: Vec<Act>,
+        (acts, newcomer): (Vec<Act>, Option<MemberPublicKey>),
         terms: &Terms,
         out: &mut Out,
     ) -> Result<Reply, CommandError> {
@@ -420,7 +433,15 @@ impl<C: Core> Replica<C> {
             return Ok(Reply::Drafted(Box::new(ProposalFile::new(proposal, &[], &chain.state))));
         }
         let (id, expiry) = (proposal.digest(), proposal.expiry);
-        let payload = Message::propose(&self.local.config.member, proposal).to_bytes();
+        let own = &self.local.config.member;
+        let message = match newcomer {
+            None => Message::propose(own, proposal),
+            Some(key) => Message::Propose {
+                proposal: Box::new(proposal),
+                votes: vec![Vote::sign_for(own, &id, key)],
+            },
+        };
+        let payload = message.to_bytes();
         let trx_id = self.send_own(env, journal, TrxType::Govern, &payload, out)?;
         Ok(Reply::Proposed { trx_id, proposal: id, expiry })
     }

@@ -23,6 +23,7 @@ mod protocols;
 mod prover;
 mod refusal;
 mod removals;
+mod replacing;
 mod restored;
 mod revisions;
 mod seeds;

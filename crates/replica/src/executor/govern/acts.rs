@@ -20,7 +20,7 @@ use quorate_ledger::governance::{
 };
 use quorate_ledger::state::{Maps, StateView};
 
-use super::{Denied, MEMBER_WRITES, Scene, members, protection};
+use super::{Denied, MEMBER_WRITES, Scene, members, protection, replacing};
 use crate::executor::gate::Need;
 use crate::executor::rules::{self, Payload};
 use crate::executor::{authority, committee, execute, parallel, users, values, writers};
@@ -107,6 +107,11 @@ pub(super) fn carry_out(
                 (sequel.needs_key, sequel.last_of_members) = (Some(at), Some(at));
                 owners = owners.without(address).ok_or((at, Reason::LastOwner.into()))?;
                 members::remove(scene, state, address)
+                    .and_then(|()| end_invitations(state, |_| true))
+            }
+            Act::Replace { member, .. } => {
+                sequel.needs_key = Some(at);
+                replacing::retire(scene, state, proposal, member)
                     .and_then(|()| end_invitations(state, |_| true))
             }
             Act::Close if governance::is_closed(state) => {

@@ -179,6 +179,7 @@ pub(super) fn unregister(
     address: &Address,
 ) -> Result<(), Denied> {
     let sponsor = governance::standing(state, address).and_then(|standing| standing.sponsor);
+    let sponsor = sponsor.map(|sponsor| governance::present_address(state, &sponsor));
     if sponsor != Some(governance::address_of(sender)) {
         return Err(Reason::NoSuchMember.into());
     }

@@ -22,9 +22,10 @@ mod members;
 mod names;
 mod operations;
 mod proposals;
+mod protection;
+mod replacing;
 mod retention;
 mod sponsors;
-mod protection;
 mod values;
 
 const HOUR: i64 = 3_600_000_000_000;

@@ -7,7 +7,7 @@ use quorate_client::answers::consortium::{
     name_in,
 };
 use quorate_crypto::hash::Digest;
-use quorate_crypto::member::{MemberPublicKey, MemberSignature};
+use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::governance::{Application, MAX_OWNERS, Message, Name, NameError, Role};
 use quorate_node::clock::utc;
@@ -15,7 +15,7 @@ use quorate_node::govern::{self, Governance};
 use quorate_node::groups::Hosted;
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::api::Reply;
-use quorate_replica::blocks::govern::{Admission, Intent, Request};
+use quorate_replica::blocks::govern::{Admission, Intent, Request, Terms};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -36,7 +36,7 @@ const OF_MEMBERS: &[&str] = &["admit", "role", "remove", "uninvite"];
 /// The new group key and a consensus change take the two other acts of the proposal.
 const MAX_REMOVED_AT_ONCE: usize = quorate_ledger::governance::MAX_ACTS - 2;
 const OF_QUOTAS: &[&str] = &["set", "remove"];
-const OF_APPLICATIONS: &[&str] = &["register", "remove"];
+const OF_APPLICATIONS: &[&str] = &["register", "remove", "replace"];
 
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
@@ -78,8 +78,8 @@ pub fn endpoints() -> Vec<Endpoint> {
             [must("action", OneOf(OF_QUOTAS)), may("member", Text), may("bytes", Integer),
              MEMO, EXPIRES_IN, DRAFT]; act("change quota")),
         endpoint!(POST "/api/v1/group/{gid}/applications", Chain, application,
-            "Registers or removes an application of this node's member. To register, it needs the application's \
-             `key` and its `signature` in hexadecimal",
+            "Registers or removes an application of this node's member, or replaces its key. Except to remove it, \
+             it needs the application's new `key` and its `signature` in hexadecimal",
             [must("action", OneOf(OF_APPLICATIONS)), must("name", Text), may("key", Text),
              may("signature", Text)]; act("change applications")),
     ]
@@ -109,6 +109,11 @@ fn role_of(text: &str) -> Result<Role, ApiError> {
 
 fn key_of(field: &str, text: &str) -> Result<MemberPublicKey, ApiError> {
     text.parse().map_err(|_| ApiError::invalid(format!("{field} must be a member's public key")))
+}
+
+/// Reads the field `key`, if the request has it.
+pub(super) fn optional_key(input: &JsonInput) -> Result<Option<MemberPublicKey>, ApiError> {
+    input.value("key").map(|_| key_of("key", &input.text("key")?)).transpose()
 }
 
 /// Refuses fields that an action does not read, because their sender expects an effect.
@@ -275,10 +280,21 @@ async fn invite(
     let terms = terms(&pass, &input)?;
     let name = name_of("name", &input.required_text("name")?)?;
     let role = role_of(&input.one_of("role", ROLES)?)?;
-    let bound_to = input.value("key").map(|_| key_of("key", &input.text("key")?)).transpose()?;
+    let bound_to = optional_key(&input)?;
     let (group, secret) = (ctx.hosted(&gid)?, govern::invitation_secret());
     let intent = Intent::Invite { key: secret.public(), name, role, bound_to };
-    let reply = govern::request(&group, Request::Act(intent, terms)).await?;
+    invited(&ctx, &group, secret, intent, terms).await
+}
+
+/// Proposes an intent that invites the holder of `secret`, and answers with the text of that invitation.
+pub(super) async fn invited(
+    ctx: &Context,
+    group: &Hosted,
+    secret: MemberKey,
+    intent: Intent,
+    terms: Terms,
+) -> Result<Json<Invited>, ApiError> {
+    let reply = govern::request(group, Request::Act(intent, terms)).await?;
     let (proposal, expiry) = match &reply {
         Reply::Proposed { proposal, expiry, .. } => (*proposal, *expiry),
         // The id of a draft depends on who signs it first.
@@ -286,9 +302,9 @@ async fn invite(
         _ => unreachable!("an invitation is always a proposal"),
     };
     Ok(Json(Invited {
-        invitation: ctx.node.invitation(&group, secret, proposal, expiry).await?,
+        invitation: ctx.node.invitation(group, secret, proposal, expiry).await?,
         expires_at: utc(expiry.unsigned_abs() / 1_000_000),
-        act: answer(&group, &reply).await,
+        act: answer(group, &reply).await,
     }))
 }
 
@@ -350,12 +366,14 @@ async fn application(
     let own = text.rsplit_once('/').filter(|(first, _)| is_sponsor(first)).map(|(_, own)| own);
     let name = name_of("name", own.unwrap_or(&text))?;
     let whole = format!("{sponsor}/{name}");
-    let (key, message) = if action == "register" {
+    let (key, message) = if action != "remove" {
         let key = key_of("key", &input.required_text("key")?)?;
         let mut signature = MemberSignature([0; 65]);
         hex::decode_to_slice(input.required_text("signature")?, &mut signature.0)
             .map_err(|_| ApiError::invalid("signature must be 65 bytes in hexadecimal"))?;
-        (key, Message::Register(Box::new(Application { key, name, signature })))
+        let kind =
+            if action == "replace" { Message::ReplaceApplication } else { Message::Register };
+        (key, kind(Box::new(Application { key, name, signature })))
     } else {
         unused(&input, &action, &["key", "signature"])?;
         let key = Directory(governance).key(&whole)?;

@@ -16,6 +16,7 @@ use quorate_replica::blocks::govern::Request;
 use serde::Deserialize as _;
 use tokio::time::Instant;
 
+use super::members::{optional_key, unused};
 use super::{check_admin, shown};
 use crate::http::access::Authorization;
 use crate::http::error::owners::refused;
@@ -47,8 +48,9 @@ pub fn endpoints() -> Vec<Endpoint> {
             [may("until", OneOf(UNTIL)), may("timeout_ms", Integer), may("shown", Boolean)];
             obeys(&[Term::Session, Term::Consistency, Term::Wait])),
         endpoint!(POST "/api/v1/group/{gid}/proposals/{proposal_id}", Chain, vote,
-            "This node's member votes on a proposal. The id must have all its digits",
-            [must("action", OneOf(VERDICTS))];
+            "This node's member votes on a proposal. The id must have all its digits. An approval with `key` admits \
+             only that key by the proposal's invitation or replacement",
+            [must("action", OneOf(VERDICTS)), may("key", Text)];
             act("vote on proposal")),
     ]
 }
@@ -131,17 +133,22 @@ async fn vote(
     ExactInput(input): ExactInput,
 ) -> Result<Json<Voted>, ApiError> {
     check_admin(&pass)?;
-    let verdict = match input.one_of("action", VERDICTS)?.as_str() {
+    let action = input.one_of("action", VERDICTS)?;
+    let verdict = match action.as_str() {
         "approve" => Verdict::Approve,
         "reject" => Verdict::Reject,
         "withdraw" => Verdict::Withdraw,
         _ => Verdict::Accept,
     };
-    let (group, id) = (ctx.hosted(&gid)?, id_of(&id)?);
+    if verdict != Verdict::Approve {
+        unused(&input, &action, &["key"])?;
+    }
+    let (key, group, id) = (optional_key(&input)?, ctx.hosted(&gid)?, id_of(&id)?);
     if matches!(verdict, Verdict::Approve | Verdict::Accept) {
         refuse_failed(&group, &id)?;
     }
-    send(&group, id, Request::Vote(id, verdict)).await
+    let request = key.map_or(Request::Vote(id, verdict), |key| Request::ApproveKey(id, key));
+    send(&group, id, request).await
 }
 
 /// Refuses the approval of a proposal that this node shows as failed. The ledger may still have it as open.

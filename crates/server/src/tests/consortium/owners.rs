@@ -118,7 +118,9 @@ fn acts(gid: &str, own: &str, other: &str, offline: &str) -> Vec<(&'static str, 
 
 #[test]
 fn every_path_that_changes_a_group_is_tried_as_an_act_of_the_owners_or_is_known_to_be_none() {
-    let tried: BTreeSet<_> = acts("", "", "", "").into_iter().map(|(path, _)| path).collect();
+    let mut tried: BTreeSet<_> = acts("", "", "", "").into_iter().map(|(path, _)| path).collect();
+    // It takes effect only with a further node: tests/tests/consortium/replacing.rs tries it.
+    tried.insert("/api/v1/group/{gid}/replacements");
     let mut wrong = Vec::new();
     for endpoint in endpoints(NodeKind::Full) {
         let has = |name| endpoint.fields.iter().any(|field| field.name == name);

@@ -1,18 +1,21 @@
 //! Answers nodes that want to join with an invitation. They cannot send trxs, so a member orders the join for them.
 
+use std::collections::BTreeMap;
+
 use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::TrxId;
-use quorate_ledger::governance::{self, Join, Message, Role, Status};
+use quorate_ledger::governance::{self, Join, Message, Record, Role, Status, Vote};
 
 use super::Joining;
 use crate::api::PeerRef;
 use crate::blocks::admission::Admission;
 use crate::blocks::api::CommandError;
 use crate::blocks::parts::Out;
+use crate::blocks::parts::ledger::Chain;
 use crate::blocks::parts::local::Local;
 use crate::blocks::pool::Pool;
 use crate::blocks::wire::Knock;
@@ -41,11 +44,12 @@ pub(crate) enum JoinAnswer {
 
 impl Joining {
     /// Handles the request of a peer that has proved the cipher key and the joining key. `None` if this node does not
-    /// answer now. The peer asks again.
+    /// answer now. The peer asks again. `waiting` gives the proposals in the pool, where they stay while the group
+    /// stands still.
     pub(crate) fn answer_join(
         &mut self,
         local: &Local,
-        pool: &Pool,
+        (pool, waiting): (&Pool, impl FnOnce(&Chain) -> BTreeMap<Digest, Record>),
         peer: &PeerRef,
         Knock { join, proposal }: &Knock,
     ) -> Option<JoinAnswer> {
@@ -62,31 +66,30 @@ impl Joining {
             return match invitation.bound_to {
                 _ if now > invitation.expiry => known(Admission::Expired),
                 Some(key) if key != join.key => known(Admission::OtherKey),
-                _ => self.order_join(local, pool, join),
+                _ => self.order_join(local, pool, join, &Message::Join(Box::new(join.clone()))),
             };
         }
         if !self.allowance.lookup() {
             return None;
         }
+        let expiry_in = |record: &Record| record.proposal.expiry_of_invitation(&join.invitation);
+        let mut waiting = waiting(local.chain()?);
         let record = if *proposal == Digest([0; 32]) {
-            governance::proposal_of_invitation(state, &join.invitation).map(|(_, record)| record)
+            let stored = || Some(governance::proposal_of_invitation(state, &join.invitation)?.1);
+            waiting.into_values().find(|record| expiry_in(record).is_some()).or_else(stored)
         } else {
-            governance::proposal(state, proposal)
+            waiting.remove(proposal).or_else(|| governance::proposal(state, proposal))
         };
         // The id of another proposal tells its holder nothing.
-        let invited = record.as_ref().and_then(|record| {
-            record.proposal.acts.iter().find_map(|act| match act {
-                governance::Act::Invite { key, invitation } if *key == join.invitation => {
-                    Some(invitation.clone())
-                }
-                _ => None,
-            })
-        });
-        let Some((record, invited)) = record.zip(invited) else { return known(Admission::Unknown) };
-        let (chain, expiry) = (local.chain()?, invited.expiry);
+        let expiry = record.as_ref().and_then(expiry_in);
+        let Some((record, expiry)) = record.zip(expiry) else { return known(Admission::Unknown) };
+        let chain = local.chain()?;
         let at = (&**chain.view(), chain.head.timestamp);
         let is_impossible = || obstacle(&local.rules(chain), at, &record.proposal).is_some();
-        let has_joined = || governance::member_by_name(state, invited.name.as_str()).is_some();
+        let has_joined = || {
+            let mut own = record.proposal.invitations().filter(|(key, _)| **key == join.invitation);
+            own.any(|(_, it)| governance::member_by_name(state, it.name.as_str()).is_some())
+        };
         let owners = governance::owners_or(state, &local.config.descriptor.owner);
         known(match record.status_in(state, &owners) {
             Status::Rejected => Admission::Rejected,
@@ -94,6 +97,9 @@ impl Joining {
             _ if now > expiry => Admission::Expired,
             Status::Open if now > record.proposal.expiry => Admission::Expired,
             Status::Open if is_impossible() => Admission::Failed,
+            Status::Open if record.proposal.replacement().is_some() => {
+                return self.answer_successor(local, pool, join, record);
+            }
             Status::Open => Admission::WaitsForApproval,
             Status::Done if has_joined() => Admission::Used,
             Status::Done => Admission::Refused(REVOKED.to_owned()),
@@ -101,9 +107,36 @@ impl Joining {
         })
     }
 
-    /// Orders a join whose invitation is open, unless one with this invitation waits or has lately had no effect. So
+    /// Answers a node that wants to be a member's next key, and hands in its consent once the owners have named it.
+    fn answer_successor(
+        &mut self,
+        local: &Local,
+        pool: &Pool,
+        join: &Join,
+        mut record: Record,
+    ) -> Option<JoinAnswer> {
+        if !record.has_chosen(&join.key) {
+            let has_other = record.newcomer().is_some_and(|key| record.has_chosen(&key));
+            let why = if has_other { Admission::OtherKey } else { Admission::WaitsForApproval };
+            return Some(JoinAnswer::Known(why));
+        }
+        if record.successor().is_some() {
+            return Some(JoinAnswer::Known(Admission::Joining));
+        }
+        record.votes.push(Vote::of_successor(join));
+        let message = Message::Propose { proposal: Box::new(record.proposal), votes: record.votes };
+        self.order_join(local, pool, join, &message)
+    }
+
+    /// Orders the message for a join whose invitation is open, unless one with this invitation waits or has lately had no effect. So
     /// the state's limit on invitations bounds the trxs that outsiders can cause.
-    fn order_join(&mut self, local: &Local, pool: &Pool, join: &Join) -> Option<JoinAnswer> {
+    fn order_join(
+        &mut self,
+        local: &Local,
+        pool: &Pool,
+        join: &Join,
+        message: &Message,
+    ) -> Option<JoinAnswer> {
         self.sent_joins
             .retain(|_, it| pool.is_own(&it.trx) || local.now < it.at.after(JOIN_AGAIN_MS));
         if let Some(sent) = self.sent_joins.get(&join.invitation) {
@@ -114,8 +147,7 @@ impl Joining {
                 why()
             }));
         }
-        join.verify(local.group())
-            .then(|| JoinAnswer::Order(Message::Join(Box::new(join.clone())).to_bytes()))
+        join.verify(local.group()).then(|| JoinAnswer::Order(message.to_bytes()))
     }
 
     /// Notes what has become of the trx of [`JoinAnswer::Order`], and returns the answer for the peer.

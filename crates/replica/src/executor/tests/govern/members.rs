@@ -31,7 +31,7 @@ impl Firms {
         self.say(sponsor, &Message::Register(Box::new(signed)))
     }
 
-    fn elected(&self) -> BTreeSet<MemberPublicKey> {
+    pub(super) fn elected(&self) -> BTreeSet<MemberPublicKey> {
         let elected = Roster::of(self.state(), &self.world.view).elected;
         elected.into_iter().flat_map(|elected| elected.committee).collect()
     }

@@ -1,0 +1,49 @@
+//! Gives a member its next key.
+
+use axum::extract::{Path, State};
+use axum::{Extension, Json};
+use quorate_client::answers::consortium::Invited;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_node::govern;
+use quorate_node::groups::Hosted;
+use quorate_replica::blocks::govern::{Intent, Manner, Replacement};
+
+use super::members::{invited, optional_key};
+use super::{DRAFT, Directory, EXPIRES_IN, MEMO, terms};
+use crate::http::access::Authorization;
+use crate::http::input::ExactInput;
+use crate::http::route::{Endpoint, endpoint, may, must};
+use crate::{ApiError, Context};
+
+pub fn endpoints() -> Vec<Endpoint> {
+    vec![endpoint!(POST "/api/v1/group/{gid}/replacements", Chain, replace,
+        "Proposes to replace the key of a `member`, and returns the invitation for its new node. Only approvals that \
+         name the new key count; with `key`, that of this node's member does",
+        [must("member", Text), may("key", Text), MEMO, EXPIRES_IN, DRAFT]; act("replace key"))]
+}
+
+/// Whether this node has no connection to the node of a member, or the group stands still for it.
+fn is_away(ctx: &Context, group: &Hosted, member: &MemberPublicKey) -> bool {
+    let awaited = group.blocks().and_then(|group| group.live().status.waiting_for.clone());
+    !ctx.node.network().reachability(group.id(), member).connected
+        || awaited.is_some_and(|awaited| awaited.members.iter().any(|it| it.member == *member))
+}
+
+/// `POST /api/v1/group/:gid/replacements`
+async fn replace(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+    ExactInput(input): ExactInput,
+) -> Result<Json<Invited>, ApiError> {
+    let (terms, successor) = (terms(&pass, &input)?, optional_key(&input)?);
+    if successor.is_some() && terms.manner == Manner::Draft {
+        return Err(ApiError::invalid("a draft has no approval that could name the key")
+            .hint("each owner names it: `quorate proposal sign FILE --key KEY`"));
+    }
+    let (member, group) = (input.required_text("member")?, ctx.hosted(&gid)?);
+    let (member, secret) = (Directory::of(&group).key(&member)?, govern::invitation_secret());
+    let (invitation, is_away) = (secret.public(), is_away(&ctx, &group, &member));
+    let intent = Intent::Replace(Replacement { member, invitation, successor, is_away });
+    invited(&ctx, &group, secret, intent, terms).await
+}
