@@ -19,7 +19,7 @@ import { placed, textOf } from "./position.js";
 import { changeIn, keyValueOf } from "./records.js";
 import { versionOf } from "./service.js";
 import { CHECK_PROOF } from "./signatures.js";
-import type { CheckOptions, Proved, ProvedHistory } from "./types.js";
+import type { FileOptions, Proved, ProvedHistory } from "./types.js";
 
 type Json = Record<string, unknown>;
 
@@ -66,7 +66,7 @@ function ofService(proof: Json, trust: Trust, groupId: string): Proved {
  * Checks the proof of a value, a map, a write, a history, a transaction or a block against an anchor or a seed. `file` is its JSON,
  * parsed or not. Compare the result with what you have asked for: a genuine file can be about something else.
  */
-export function checkProof(file: object | string, seedOrAnchor: string, options: CheckOptions = {}): Proved {
+export function checkProof(file: object | string, seedOrAnchor: string, options: FileOptions = {}): Proved {
   checkArguments(CHECK_PROOF, [file, seedOrAnchor, options]);
   const given = givenTrust(seedOrAnchor, options);
   const demands = { maxAge: ageFromNow(options.maxAge), nonce: nonceOf(options.nonce) };

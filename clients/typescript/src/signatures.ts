@@ -29,7 +29,7 @@ export const NEW_CLIENT: Signature = {
 export const CHECK_PROOF: Signature = {
   file: readLater,
   seedOrAnchor: definite,
-  options: optionsOf<types.CheckOptions>({ ...trust, nonce: definite }),
+  options: optionsOf<types.FileOptions>({ ...trust, nonce: definite }),
 };
 
 export const PENDING_WAIT: Signature = { timeoutMs: timeout };

@@ -29,10 +29,13 @@ export interface TrustOptions {
 }
 
 export interface CheckOptions extends TrustOptions {
-  /** 64 hexadecimal digits that you have drawn. The producers must have signed for them that the block was their last. */
-  nonce?: string;
   /** A certificate in PEM to trust for a `cft` group. */
   serviceCertificate?: string;
+}
+
+export interface FileOptions extends CheckOptions {
+  /** 64 hexadecimal digits that you have drawn. The producers must have signed for them that the block was their last. */
+  nonce?: string;
 }
 
 export interface GroupOptions extends CheckOptions {

@@ -20,7 +20,7 @@ async fn all_is_well(firms: &Consortium, nodes: &[&str]) {
         let check = async || {
             let output = firms.command(node, "group status trade --strict").output();
             let output = output.expect("the program starts");
-            done_if(output.status.success(), &output.printed())
+            done_if(output.status.success(), output.printed())
         };
         wait("a status without findings", check).await;
     }
@@ -68,7 +68,9 @@ async fn a_removed_partner_stays_while_it_is_needed_and_returns_with_its_node() 
             firms.agree(&format!("group remove trade 'Carol SA {}'", round - 1));
             found(&firms, "p3", "retired", |it| it["command"].is_array()).await;
         }
-        leaves.map(|line| firms.at("p3", line));
+        if let Some(line) = leaves {
+            firms.at("p3", line);
+        }
         firms.at("p3", &invite(&firms, &format!("Carol SA {round}"), "writer"));
         let key = firms.key("p3").await;
         assert!(!keys.contains(&key), "round {round}");

@@ -157,6 +157,10 @@ impl Reader {
             let status = async || firms.read("p2", "group status trade");
             wait_for("the warning", status, |status| status.contains(warning)).await;
             firms.net.restart("p5").await;
+        } else if line == "group leave trade" {
+            let status = async || firms.read("p1", "group status trade");
+            wait_for("the advice to leave", status, |it| it.contains("does not need this node"))
+                .await;
         } else if line.ends_with("--out takeover.json") {
             let waiting = firms.at("p2", "consensus takeover trade --out first.json");
             the_notary_sees_through_lies(firms).await;

@@ -103,7 +103,7 @@ async fn a_restored_partner_refuses_a_rewritten_past_and_outlasts_a_join() {
 
 #[tokio::test]
 async fn a_renewal_of_keys_that_no_backup_has_warns_of_the_takeover() {
-    let mut firms = Consortium::create(2, "--consortium --consensus poa --as 'Alice GmbH'").await;
+    let mut firms = Consortium::found(1, 2).await;
     firms.back_up("p2", "empty.backup");
     firms.admit("p2", "partner").await;
     assert!(
@@ -114,8 +114,9 @@ async fn a_renewal_of_keys_that_no_backup_has_warns_of_the_takeover() {
     // Alice's node knows of no backup.
     firms.is_well("p1").await;
 
-    let (alice, bob) = (firms.key("p1").await, firms.key("p2").await);
-    firms.agree(&format!("consensus change trade --producer {alice} --producer {bob}"));
+    // Shares of threshold keys are drawn, as all keys were by release 0.4.0.
+    firms.ordered_by("p1", &["p1", "p2"]).await;
+    firms.agree("consensus change trade --protocol poa");
     let finding = firms.finds("p2", "backup_outdated").await;
     assert!(field(&finding, "remedy").contains("quorate backup"), "{finding}");
     let outdated = format!("quorate_backup_outdated{{group=\"{}\"}} 1", firms.id);

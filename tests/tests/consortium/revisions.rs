@@ -23,8 +23,8 @@ async fn the_partners_raise_a_consortium_that_was_made_for_old_nodes() {
         status_when(&api, &firms.id, "the upgrade", |status| status["revision"] == 1).await;
     }
 
-    firms.net.restart("p2").await;
     firms.at("p2", "kv put orders 1001 paid");
+    firms.net.restart("p2").await;
     assert!(firms.read("p2", "consensus show trade").contains("format 5, revision 1"));
     let again = firms.at("p1", "group upgrade trade --revision 0");
     assert_eq!((&again["revision"], &again["changed"]), (&json!(1), &json!(false)));
@@ -33,7 +33,7 @@ async fn the_partners_raise_a_consortium_that_was_made_for_old_nodes() {
 
 #[tokio::test]
 async fn a_sole_owner_chooses_the_revision_and_raises_it_in_one_command() {
-    let firms = Consortium::create(1, "--consensus bft --block-format 3").await;
+    let mut firms = Consortium::create(1, "--consensus bft --block-format 3").await;
     for (flags, why) in [
         ("--revision 2", "revision must be at most 1, not 2"),
         ("--revision 1 --block-format 4", "revision 1 needs block format 5"),

@@ -54,9 +54,7 @@ async function anchored(
   const [name, claim] = claimOf(what);
   return [
     `${name}.json`,
-    await get(
-      path`api/v1/group/${group}/proof?` + claim + "&parties=true" + (anchor && path`&anchor=${anchor}`),
-    ),
+    await get(path`api/v1/group/${group}/proof?parties=true&` + claim + (anchor && path`&anchor=${anchor}`)),
   ];
 }
 

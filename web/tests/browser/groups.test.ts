@@ -57,7 +57,7 @@ test("a genuine proof of another block does not vouch for the page", async () =>
       .first()
       .waitFor();
     const json = await ask<object>(api, `api/v1/group/${network.group}/proof?block_id=1`);
-    await view.page.route(/proof\?block_id=2&parties=true$/, (route) => route.fulfill({ json }), {
+    await view.page.route(/proof\?parties=true&block_id=2$/, (route) => route.fulfill({ json }), {
       times: 1,
     });
     await view.page.getByRole("button", { name: "Check its proof" }).click();

@@ -65,8 +65,8 @@ pub struct ReadFlags {
     #[arg(long, value_name = "HEX", requires = "proof_file", value_parser = nonce_flag)]
     pub nonce: Option<Nonce>,
     /// Demand all that was final so long ago. With 0 the producers must sign for a new nonce, and no clock has a say.
-    #[arg(long, value_name = "SECONDS", value_parser = time::seconds(..))]
     #[arg(requires = "anchor", conflicts_with_all = ["proof_file", "at"])]
+    #[arg(long, value_name = "SECONDS", value_parser = time::seconds(..))]
     pub max_age: Option<u64>,
 }
 

@@ -14,6 +14,7 @@ use crate::input::time;
 
 /// `quorate verify`.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a process parses one command")]
 pub enum Verify {
     /// The line names the kind of file.
     Named(VerifyCommand),

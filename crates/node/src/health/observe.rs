@@ -129,7 +129,10 @@ fn of_blocks(group: &Group, network: &Network) -> Local {
         lacks_key: status.lacks_key.map(|generation| generation.0),
         admission: status.admission.clone(),
         removal: status.removal,
-        can_skip: status.needs_state || view.is_some_and(|view| view.format.has_full_quorum()),
+        // A node without blocks does not know the format, but only format 5 has invitations.
+        can_skip: status.needs_state
+            || group.invitation.is_some()
+            || view.is_some_and(|view| view.format.has_full_quorum()),
         keeps_blocks: group.keeps_blocks(),
         wrong_seed: status.wrong_seed.map(|error| error.to_string()),
         silent: status.silence.and_then(Silence::reason),

@@ -272,7 +272,7 @@ impl<C: ObservedCore> PoaWorld<C> {
     fn govern_under_faults(&mut self) -> Option<u64> {
         self.begin_faults();
         self.plan_goals();
-        self.plan_upgrade();
+        self.plan_revision();
         self.run_until(self.now + self.plan.faulty_ms * MS, |_| false);
         self.violation.is_none().then_some(())?;
         self.set_clocks_right();

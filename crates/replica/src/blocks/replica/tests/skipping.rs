@@ -135,7 +135,7 @@ fn one_of_two_or_three_producers_that_has_lost_its_ledger_orders_again() {
         let node = &mut net.nodes[lost];
         let secret = node.journal.secret(&view_secret(ViewNumber(1))).expect("a producer");
         (node.journal, node.config.create) = (MemoryJournal::default(), false);
-        let records = returned(ViewNumber(1), secret.to_vec(), None);
+        let records = returned(ViewNumber(1), secret, None);
         quorate_consensus::core::Durable::append(&mut node.journal, &records).expect("stored");
         net.start(lost);
         net.await_skip(lost);

@@ -271,7 +271,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 payload: self.setting(&self.nodes[node].member, "last"),
             },
             Goal::Protocol | Goal::Producers => Intent::Change(self.wish(goal)),
-            Goal::Revision => Intent::Change(self.upgrade(self.wish(goal))),
+            Goal::Revision => Intent::Change(self.raising(self.wish(goal))),
             Goal::Rule(place) => {
                 let (coverage, rule) = self.trading().model.parties.rules().swap_remove(place);
                 Intent::Rule { map: coverage.map, prefix: coverage.prefix, expression: Some(rule) }

@@ -19,7 +19,7 @@ impl<C: ObservedCore> PoaWorld<C> {
     }
 
     /// Chooses when the owners begin to want the upgrade, if the plan has one.
-    pub(super) fn plan_upgrade(&mut self) {
+    pub(super) fn plan_revision(&mut self) {
         if self.plan.raises_revision {
             let from = self.now + self.clients.random_range(0..self.plan.faulty_ms.max(1) * MS);
             self.consortium_mut().goals.push((from, Goal::Revision));
@@ -27,7 +27,7 @@ impl<C: ObservedCore> PoaWorld<C> {
     }
 
     /// Makes a wish the one of `quorate group upgrade`, which lists the present producers.
-    pub(super) fn upgrade(&self, mut wish: Wish) -> Wish {
+    pub(super) fn raising(&self, mut wish: Wish) -> Wish {
         let producers = self.last_view().into_iter().flat_map(|view| &view.producers);
         wish.producers = producers.map(|producer| producer.member).collect();
         wish.contract.revision = Some(Revision::NEWEST);
