@@ -26,6 +26,7 @@ from mixed import agreed, connect, everywhere, found_consortium, post
 
 NEWEST = 1
 MAP = "orders"
+WRITER = "Müller GmbH"
 APPLICATIONS = Path(__file__).resolve().parent / "old_clients"
 
 
@@ -62,8 +63,33 @@ def the_partners_set_a_rule(story: Story) -> None:
     story.agree("kv", "rules", "set", MAP, "old == null", "--group", story.group)
 
 
-STEPS: list[Callable[[Story], None]] = [a_partner_joins_and_is_elected, the_partners_set_a_rule]
-SPARE_NODES = 1
+def a_firm_with_its_real_name_joins(story: Story) -> None:
+    made = story.agree("group", "invite", story.group, "--name", WRITER, "--role", "writer")
+    story.spare.pop().run("group", "join", made["invitation"])
+
+
+def an_invitation_ends(story: Story) -> None:
+    story.agree("group", "invite", story.group, "--name", "Nobody", "--role", "reader")
+    story.agree("group", "uninvite", story.group, "Nobody")
+
+
+def a_key_is_replaced(story: Story) -> None:
+    made, node = story.partners[0].run("group", "replace", story.group, WRITER), story.spare.pop()
+    key = node.run("group", "join", made["invitation"], "--timeout", "0", codes=(1,))["user_pubkey"]
+    for partner in story.partners:
+        until(lambda: partner.run("proposal", "list", story.group)["proposals"])
+        partner.run("proposal", "approve", story.group, made["proposal_id"], "--key", key)
+    node.run("group", "join", made["invitation"])
+
+
+STEPS: list[Callable[[Story], None]] = [
+    a_partner_joins_and_is_elected,
+    the_partners_set_a_rule,
+    a_firm_with_its_real_name_joins,
+    an_invitation_ends,
+    a_key_is_replaced,
+]
+SPARE_NODES = 3
 """As many as the steps take from `Story.spare`."""
 
 

@@ -249,6 +249,7 @@ class Events:
                 self.machines.start(node)
                 self.promises.check()
         self.owners.follow(["group", "upgrade", GROUP])
+        soon("the upgrade raises the revision", lambda: need(self._has_revision(), "it is 0"))
         self.model.is_old = False
 
     def _others(self, firm: Firm) -> list[Firm]:

@@ -26,7 +26,9 @@ async fn names(firms: &Consortium, node: &str, members: &[Option<String>]) {
         };
         let status = api.status(&firms.id).await;
         status.map(|it| {
-            Vec::from_iter(findings(it).filter(|it| it.code == "wrong_clock").map(|it| it.member))
+            Vec::from_iter(
+                findings(it.answer).filter(|it| it.code == "wrong_clock").map(|it| it.member),
+            )
         })
     };
     wait_ok("the wrong clocks", named, |named| named == members).await;

@@ -3,7 +3,7 @@
 use quorate_client::group::{Group, Options, Signer};
 use quorate_tests::prelude::*;
 
-use crate::firms::{Consortium, PATIENT, field};
+use super::firms::{Consortium, PATIENT, field};
 
 const FOUNDER: &str = "Müller GmbH";
 const PARTNER: &str = "O'Brien (UK) Ltd";

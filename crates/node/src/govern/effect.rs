@@ -19,10 +19,10 @@ pub(super) enum Missing {
     All(String),
 }
 
-/// Whether a proposal removes this member, or gives it a role other than partner.
+/// Whether a proposal removes or replaces this key, or gives it a role other than partner.
 pub(super) fn ousts(proposal: &Proposal, key: &MemberPublicKey) -> bool {
     proposal.acts.iter().any(|act| match act {
-        Act::Remove(address) => *address == key.address(),
+        Act::Remove(address) | Act::Replace { member: address, .. } => *address == key.address(),
         Act::Admit(member) => member.key == *key && member.role != Role::Partner,
         _ => false,
     })

@@ -8,6 +8,7 @@ use quorate_client::answers::consortium::{
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::governance::billing::Usage;
 use quorate_ledger::governance::{self, sponsors};
+use quorate_ledger::state::Maps as _;
 
 use super::Governance;
 use super::proposals::utc;
@@ -67,6 +68,17 @@ impl Governance {
                 own.take(applications).filter_map(|(_, it)| governance::member(&self.state, &it));
             keys.extend(own.chain([firm]).map(|member| member.key));
         }
+        let replaced = self.state.range(governance::maps::FIRST_KEYS, &[]);
+        let replaced = replaced.flat_map(|(later, first)| {
+            [later.first_chunk().copied(), first.first_chunk().copied()]
+        });
+        let is_firm =
+            |it: &_| governance::standing(&self.state, it).is_some_and(|it| it.sponsor.is_none());
+        let former = replaced
+            .flatten()
+            .filter(is_firm)
+            .filter_map(|it| governance::member(&self.state, &it));
+        keys.extend(former.map(|member| member.key));
         keys
     }
 

@@ -7,7 +7,7 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::certificate::Takeover;
 use quorate_ledger::governance::{
-    self, Act, Alone, Invitation, Names, OwnerItem, Proposal, Role, inviting, quoted, threshold,
+    Act, Alone, Invitation, Names, OwnerItem, Proposal, Role, inviting, quoted, threshold,
 };
 use quorate_p2p::Unreachable;
 
@@ -25,6 +25,7 @@ fn changes_members(proposal: &Proposal) -> bool {
     proposal.acts.iter().any(|act| match act {
         Act::Item(item) => matches!(**item, OwnerItem::Committee(_)),
         Act::Invite { invitation, .. } => !invitation.is_void(),
+        Act::Replace { .. } => true,
         _ => matches!(act, Act::Change(_) | Act::Admit(_) | Act::Remove(_) | Act::Close),
     })
 }
@@ -192,11 +193,9 @@ impl Governance {
             });
         }
         partners.retain(Invitation::admits_any_partner);
-        let ends = governance::revision(&self.state).ends_invitations();
-        (ends && all > 1 && !partners.is_empty()).then(|| {
+        (all > 1 && !partners.is_empty()).then(|| {
             format!(
-                "the first partner's join ends the other partners' invitations that are not bound to a key, now \
-                 those of {}: invite with `--key KEY`, or again after that join",
+                "whoever has the invitations of {} can become an owner, also the inviter: bind them with `--key KEY`",
                 names_of(&partners)
             )
         })

@@ -40,6 +40,9 @@ impl Governance {
                 }));
                 (!left.is_empty()).then(|| format!("group remove {group} {}", left.join(" ")))?
             }
+            [Act::Replace { member, .. }, ..] => {
+                format!("group replace {group} {}", self.present(member)?)
+            }
             [Act::Admit(member), ..] if !acts.contains(&Act::Close) => {
                 let address = member.key.address();
                 governance::standing(&self.state, &address).filter(|it| it.role != member.role)?;

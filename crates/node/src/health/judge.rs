@@ -341,8 +341,8 @@ fn of_waiting_key(facts: &Facts) -> Option<Finding> {
     let admit = if facts.members.is_closed { "" } else { ", and admit those that are no members" };
     Some(finding("key_waits", Warning, NEEDS_ATTENTION, &message).remedy(format!(
         "start their nodes{admit}. If it lasts, the node that has drafted the key \
-         withholds it: on another owner's node, repeat the removal or remove the drafter, which makes another key: \
-         `quorate group remove {group} NAME`"
+         withholds it: on another owner's node, repeat the removal of the old key, or remove the drafter, which makes another key: \
+         `quorate group remove {group} KEY`"
     )))
 }
 

@@ -11,7 +11,7 @@ mod acts;
 mod members;
 mod names;
 mod prospect;
-pub(super) mod protection;
+mod protection;
 mod replacing;
 pub(super) mod upkeep;
 

@@ -366,10 +366,11 @@ impl ConsortiumModel {
                 let role = self.invitations.remove(&join.invitation);
                 let role = role.ok_or_else(|| undecided("a join without an open invitation"))?;
                 self.seats.insert(join.key.address(), Seat { role, sponsor: None, removed: None });
-                let was_alone = self.board.needed() == 1;
                 if role == Role::Partner && self.board.keys.insert(join.key) {
                     self.change = None;
-                    self.protect(was_alone, state);
+                    if governance::revision(state).keeps_threshold() {
+                        self.board.threshold = self.chosen.min(self.board.keys.len());
+                    }
                 }
                 Ok(())
             }
@@ -392,18 +393,6 @@ impl ConsortiumModel {
                     .extend(Some(*sender).filter(|_| generation as usize == self.generations));
                 Ok(())
             }
-        }
-    }
-
-    /// What a partner's join does to the threshold and to the other invitations from revision 1 on.
-    fn protect(&mut self, was_alone: bool, state: &State) {
-        let revision = governance::revision(state);
-        if revision.keeps_threshold() {
-            self.board.threshold = self.chosen.min(self.board.keys.len());
-        }
-        if revision.ends_invitations() && was_alone && self.board.needed() > 1 {
-            self.invitations
-                .retain(|key, role| *role != Role::Partner || !self.unbound.contains(key));
         }
     }
 

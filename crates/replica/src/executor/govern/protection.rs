@@ -3,27 +3,21 @@
 //! | line | rule |
 //! |---|---|
 //! | PRO-1 | Only acts 2 and 13 choose a threshold. A removal can lower that of the record, and each join restores as much of the chosen one as the owners can reach. |
-//! | PRO-2 | The join after which no owner can act alone ends the unbound invitations of partners. One owner has made them alone, and could use them for a majority. |
-//! | PRO-3 | While invitations must be bound, the state has no unbound one. No block takes the vote that would make one, so its proposal stays open for an approval that names a key. |
-//! | PRO-4 | Before revision 1 no block takes a proposal with an act 13, 14 or 15, because release 0.4.0 cannot decode it. |
+//! | PRO-2 | While invitations must be bound, the state has no unbound one. No block takes the vote that would make one, so its proposal stays open for an approval that names a key. |
+//! | PRO-3 | Before revision 1 no block takes a proposal with an act 13, 14 or 15, because release 0.4.0 cannot decode it. |
 
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::governance::maps::{GROUP, INVITATIONS};
 use quorate_ledger::governance::{
-    self, Act, Invitation, MAX_INVITATIONS, Name, Owners, Proposal, inviting, threshold,
+    self, Act, Invitation, Name, Owners, Proposal, inviting, threshold,
 };
 use quorate_ledger::state::{Maps, StateView};
 
 use super::Denied;
 use super::acts::{end_invitations, invalid};
 
-/// PRO-2: the writes that a block after `parent` reserves for all its joins together.
-pub(in crate::executor) fn reserved_writes(parent: &dyn Maps) -> usize {
-    if governance::revision(parent).ends_invitations() { MAX_INVITATIONS } else { 0 }
-}
-
-/// PRO-4.
+/// PRO-3.
 pub(super) fn check_revision(state: &dyn Maps, proposal: &Proposal) -> Result<(), Denied> {
     let revision = governance::revision(state);
     let is_known = |act: &Act| match act {
@@ -79,17 +73,13 @@ fn set_row(state: &mut StateView<'_>, key: &[u8], value: Option<&[u8]>) -> Resul
     }?)
 }
 
-/// PRO-1, PRO-2: completes a join that has changed the owners.
+/// PRO-1: completes a join that has changed the owners.
 pub(super) fn follow_join(
     state: &mut StateView<'_>,
     before: &Owners,
     next: &Owners,
 ) -> Result<(), Denied> {
-    store_threshold(state, threshold::chosen(state, before), next)?;
-    if governance::revision(state).ends_invitations() && before.needed() == 1 && next.needed() > 1 {
-        end_invitations(state, Invitation::admits_any_partner)?;
-    }
-    Ok(())
+    store_threshold(state, threshold::chosen(state, before), next)
 }
 
 /// Act 14.
@@ -111,7 +101,7 @@ pub(super) fn require_bound(state: &mut StateView<'_>, required: bool) -> Result
     end_invitations(state, |open| required && open.bound_to.is_none())
 }
 
-/// PRO-3, for an invitation as the state has it.
+/// PRO-2, for an invitation as the state has it.
 pub(super) fn check_bound(state: &dyn Maps, invitation: &Invitation) -> Result<(), Denied> {
     if invitation.bound_to.is_some() || !inviting::must_be_bound(state) {
         return Ok(());
@@ -121,7 +111,7 @@ pub(super) fn check_bound(state: &dyn Maps, invitation: &Invitation) -> Result<(
     ))
 }
 
-/// PRO-3, after the acts of an approved proposal. It reads the state, because an approval can bind an invitation.
+/// PRO-2, after the acts of an approved proposal. It reads the state, because an approval can bind an invitation.
 pub(super) fn check_all_bound(state: &dyn Maps, proposal: &Proposal) -> Result<(), Denied> {
     let mut made = proposal.invitations().filter_map(|(key, _)| governance::invitation(state, key));
     made.try_for_each(|invitation| check_bound(state, &invitation))

@@ -1,4 +1,4 @@
-//! PRO-1 to PRO-4, the acts that the planner makes for them at both revisions, and what proposals say.
+//! PRO-1 to PRO-3, the acts that the planner makes for them at both revisions, and what proposals say.
 
 use quorate_ledger::governance::{Alone, Names, inviting, threshold};
 
@@ -141,14 +141,14 @@ fn a_threshold_of_one_holds_if_a_proposal_has_chosen_it() {
 }
 
 #[test]
-fn a_join_ends_the_unbound_invitations_of_partners_that_one_owner_has_made() {
-    for (mut firms, ends) in [(Firms::plain(), false), (Firms::plain().revised(), true)] {
+fn the_invitations_of_a_sole_owner_stay_open_and_visible_after_a_join() {
+    for mut firms in [Firms::plain(), Firms::plain().revised()] {
         firms.carry(inviting(20, "Eve", Role::Partner, None), &[0]);
         firms.carry(inviting(21, "Shadow", Role::Partner, None), &[0]);
         firms.carry(inviting(22, "Gil", Role::Partner, Some(7)), &[0]);
         firms.carry(inviting(23, "Hal", Role::Writer, None), &[0]);
         assert_eq!(firms.join(20, 5), DONE);
-        assert_eq!(firms.invited().contains("Shadow"), !ends);
+        assert!(firms.invited().contains("Shadow"));
         firms.carry(inviting(24, "Ida", Role::Partner, None), &[0, 5]);
         for (secret, joiner) in [(22, 7), (23, 8), (24, 9)] {
             assert_eq!(firms.join(secret, joiner), DONE);
