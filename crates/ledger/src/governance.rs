@@ -28,6 +28,7 @@ mod draft;
 mod file;
 pub mod inviting;
 pub mod keys;
+mod leaving;
 pub mod maps;
 mod member;
 mod message;
@@ -43,6 +44,7 @@ mod rule;
 pub mod spellings;
 pub mod sponsors;
 pub mod threshold;
+mod voting;
 mod words;
 
 pub use self::act::{Act, OwnerItem, WrappedKey};
@@ -55,16 +57,16 @@ pub use self::name::{Name, NameError};
 pub use self::proposal::{Binding, Listed, Proposal, Verdict, Vote};
 pub use self::quote::quoted;
 pub use self::readers::{
-    ApprovedChange, account, address_of, applications, approved_change, first_address, generation,
-    invitation, invitations, is_closed, is_removed, may_order, member, member_by_key,
-    member_by_name, members, name_of, newest_generation, owners, owners_or, proposal,
-    proposal_of_invitation, proposals, quota, quotas, revision, standing, standings, usage,
-    wrapped_key,
+    ApprovedChange, account, address_of, approved_change, first_address, generation, invitation,
+    invitations, is_closed, is_removed, may_order, member, member_by_key, member_by_name, members,
+    name_of, newest_generation, owners, owners_or, proposal, proposal_of_invitation, proposals,
+    quota, quotas, revision, standing, standings, usage, wrapped_key,
 };
 pub use self::record::{Failure, Head, Record, Status, Tally};
 pub use self::refusal::RuleRefusal;
 pub use self::replaced::{present_address, present_standing, replaced_by, replacements};
 pub use self::rule::{Coverage, rule_expression, rule_value, rules};
+pub use self::sponsors::applications;
 pub use self::words::{Alone, Names, replacement_warning, words};
 pub use crate::chain::certificate::Owners;
 use crate::encoding::codec::{Canonical, CodecError, Reader};

@@ -26,7 +26,6 @@ use quorate_replica::blocks::govern::Request;
 pub use self::cft::propose_nodes;
 pub use self::proposals::Until;
 pub use self::quota::quota_words;
-pub(crate) use self::trial::Obstacles;
 use self::trial::Trial;
 use crate::groups::{AskError, Hosted};
 use crate::health::Absence;

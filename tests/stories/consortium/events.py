@@ -202,7 +202,7 @@ class Events:
         for bidder in (firm, others[0]):
             key, began = f"{self.promises.rounds} {bidder.name}", time.time()
             if self.machines.attempt(bidder.node, "kv", "put", "bids", key, "1", "--timeout", 10)[0]:
-                stamp = int(self.machines.look(bidder.node, "kv", "history", "bids", key)["data"]["time"]) / 1e9
+                stamp = soon("a write has a history", lambda: self._time_of(bidder.node, key))
                 if not began - LAG < stamp < time.time() + LAG:
                     raise Broken("no partner sets a block's time alone", f"it is {stamp - began:.0f} s off")
 
@@ -320,6 +320,11 @@ class Events:
             self.machines.wipe(node)
         self.machines.do(node, "restore", backup, "--data-dir", node.data)
         self.machines.start(node, *peers)
+
+    def _time_of(self, node: Node, bid: str) -> float:
+        said = self.machines.look(node, "kv", "history", "bids", bid)
+        need("data" in said, said)
+        return int(said["data"]["time"]) / 1e9
 
     def _go_away(self, firm: Firm) -> None:
         self.machines.stop(firm.node)

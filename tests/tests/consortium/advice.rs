@@ -41,7 +41,7 @@ async fn a_removed_partner_stays_while_it_is_needed_and_returns_with_its_node() 
     firms.net.kill("p4");
     firms.partners.pop();
     let away = found(&firms, "p1", "voter_unreachable", |_| true).await;
-    assert!(field(&away, "remedy").contains("'Dave Inc'") && away["command"].is_null(), "{away}");
+    assert!(field(&away, "remedy").contains("\"Dave Inc\"") && away["command"].is_null(), "{away}");
 
     let removal = firms.at("p1", "group remove trade 'Carol SA'");
     for node in ["p2", "p3"] {

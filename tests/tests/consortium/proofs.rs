@@ -126,7 +126,9 @@ impl Lie<'_> {
                     let _ = write!(client, "{status}\r\nconnection: close\r\n\r\n{json}");
                 }
             });
-            let output = quorate(&words(&format!("{line} --api http://127.0.0.1:{port}")));
+            let output = quorate(&Vec::from_iter(
+                format!("{line} --api http://127.0.0.1:{port}").split_whitespace(),
+            ));
             TcpStream::connect(("127.0.0.1", port)).expect("the server listens");
             output
         })

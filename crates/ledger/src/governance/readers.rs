@@ -10,7 +10,7 @@ use super::maps::{
     REVISION, USAGE,
 };
 use super::spellings::spelled;
-use super::{Invitation, Member, Name, Owners, Record, Role, Standing, WrappedKey, sponsors};
+use super::{Invitation, Member, Name, Owners, Record, Role, Standing, WrappedKey, leaving};
 use crate::chain::trx::Sender;
 use crate::encoding::codec::Canonical;
 use crate::encoding::ids::Address;
@@ -121,14 +121,14 @@ pub fn member(state: &dyn Maps, address: &Address) -> Option<Member> {
 
 /// A member's row with what other rows say: how it spells its name, and that its sponsor was removed.
 fn completed(state: &dyn Maps, row: Member) -> Member {
-    let removed = row.removed.or_else(|| sponsors::removal(state, row.sponsor));
+    let removed = row.removed.or_else(|| leaving::removal(state, row.sponsor));
     Member { name: spelled(state, row.name, row.sponsor), removed, ..row }
 }
 
 /// The standing in a member's row, with the removal of its sponsor.
 fn standing_in(state: &dyn Maps, row: &[u8]) -> Option<Standing> {
     let (own, _) = Standing::of(row).ok()?;
-    Some(Standing { removed: own.removed.or_else(|| sponsors::removal(state, own.sponsor)), ..own })
+    Some(Standing { removed: own.removed.or_else(|| leaving::removal(state, own.sponsor)), ..own })
 }
 
 /// The member with this key, also if it was removed.
@@ -174,7 +174,7 @@ pub fn name_of(state: &dyn Maps, address: &Address) -> Option<String> {
     let name = spelled(state, name, standing.sponsor);
     Some(match standing.sponsor {
         Some(sponsor) => {
-            format!("{}/{name}", spelled(state, sponsors::plain_name(state, &sponsor)?, None))
+            format!("{}/{name}", spelled(state, leaving::plain_name(state, &sponsor)?, None))
         }
         None => name.to_string(),
     })
@@ -193,7 +193,7 @@ pub fn account(state: &dyn Maps, address: &Address) -> Address {
     first_address(state, &sponsor.unwrap_or(*address))
 }
 
-/// All members by address, with applications and removed ones. [`sponsors::firms`] takes less work.
+/// All members by address, with applications and removed ones. [`firms`](super::sponsors::firms) takes less work.
 pub fn members(state: &dyn Maps) -> impl Iterator<Item = Member> {
     let rows = state.range(MEMBERS, &[]);
     rows.filter_map(|(_, value)| Some(completed(state, super::from_bare(&value).ok()?)))
@@ -203,13 +203,6 @@ pub fn members(state: &dyn Maps) -> impl Iterator<Item = Member> {
 pub fn standings(state: &dyn Maps) -> impl Iterator<Item = (Address, Standing)> {
     let rows = state.range(MEMBERS, &[]);
     rows.filter_map(|(key, value)| Some((*key.first_chunk()?, standing_in(state, &value)?)))
-}
-
-/// The addresses of the applications of the sponsor with this name, also of removed ones.
-#[must_use]
-pub fn applications(state: &dyn Maps, sponsor: &Name) -> Vec<Address> {
-    let own = sponsors::applications_after(state, sponsor.skeleton().as_bytes(), &[]);
-    own.map(|(_, address)| address).collect()
 }
 
 /// The approved and unused invitation with this key. It may have expired since the last block.

@@ -14,12 +14,10 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 
 use super::proposal::MAX_VOTES;
-use super::{Listed, Owners, Proposal, Verdict, Vote, maps, retention};
+use super::{Listed, Owners, Proposal, Verdict, Vote, maps};
 use crate::chain::result::Reason;
 use crate::encoding::codec::{Canonical, CodecError, Reader, Writer};
-use crate::encoding::limits::{
-    MAX_LIFETIME_NS, MAX_OPEN_PROPOSALS, MAX_STORED_PROPOSAL_BYTES, MAX_STORED_PROPOSALS,
-};
+use crate::encoding::limits::MAX_LIFETIME_NS;
 use crate::mutants::{Mutant, mutated};
 use crate::state::Maps;
 
@@ -124,7 +122,7 @@ pub struct Head<'a> {
     pub proposer: [u8; 33],
     /// The proposal's expiry.
     pub expiry: i64,
-    /// See [`retention`].
+    /// See [`date`].
     pub(super) date: i64,
     rest: &'a [u8],
 }
@@ -138,7 +136,7 @@ impl<'a> Head<'a> {
         reader.raw(16).ok()?;
         let nonce = reader.array().ok()?;
         let (proposer, expiry) = (reader.array().ok()?, reader.i64().ok()?);
-        let date = retention::date(&nonce, expiry);
+        let date = date(&nonce, expiry);
         Some(Self { status, proposer, expiry, date, rest: reader.raw(reader.remaining()).ok()? })
     }
 
@@ -153,6 +151,14 @@ impl<'a> Head<'a> {
         };
         changed(&Listed::read_all(&mut Reader::new(rest)).ok()?, state)
     }
+}
+
+/// RET-3: the time with which a proposal's nonce begins, if a proposal with this expiry can have been made then. Or else
+/// the earliest such time.
+pub(super) fn date(nonce: &[u8; 16], expiry: i64) -> i64 {
+    let (stated, earliest) =
+        ((i128::from_be_bytes(*nonce) >> 64) as i64, expiry.saturating_sub(MAX_LIFETIME_NS));
+    if (earliest..=expiry).contains(&stated) { stated } else { earliest }
 }
 
 fn changed(listed: &[Listed], state: &dyn Maps) -> Option<Failure> {
@@ -253,70 +259,6 @@ impl Record {
             }
         }
         tally
-    }
-
-    /// VOT-1 to VOT-5: the record after `votes`, whose signatures were checked, at the time `now`. `offered` is the
-    /// proposal with this id, if the message has it. The status stays open if the votes approve it: the caller
-    /// carries out the acts, and then ends it.
-    pub fn after(
-        state: &dyn Maps,
-        owners: &Owners,
-        now: i64,
-        (id, offered): (&Digest, Option<&Proposal>),
-        votes: &[Vote],
-    ) -> Result<Self, Reason> {
-        let stored = Self::stored(state, id);
-        let stored = stored.filter(|stored| {
-            stored.status == Status::Open || !mutated(Mutant::GovernEndedForgotten)
-        });
-        let is_new = stored.is_none();
-        let mut record =
-            stored.or_else(|| offered.cloned().map(Self::new)).ok_or(Reason::NoSuchProposal)?;
-        if record.status != Status::Open {
-            return Err(Reason::ProposalEnded);
-        }
-        if now > record.proposal.expiry
-            || (is_new && retention::may_be_forgotten(state, &record.proposal))
-        {
-            return Err(Reason::Expired);
-        }
-        if is_new && !owners.contains(&record.proposal.proposer) {
-            return Err(Reason::NotAnOwner);
-        }
-        if record.overtaken(state, owners).is_some() {
-            return Err(Reason::GroupChanged);
-        }
-        if !record.add_all(votes)? {
-            return Err(Reason::AlreadyVoted);
-        }
-        if is_new {
-            record.fits(state, owners, now)?;
-        }
-        record.status = match record.tally() {
-            Tally::Waits | Tally::Approved => Status::Open,
-            Tally::Rejected => Status::Rejected,
-            Tally::Withdrawn => Status::Withdrawn,
-        };
-        Ok(record)
-    }
-
-    /// VOT-1: the limits of a new proposal.
-    fn fits(&self, state: &dyn Maps, owners: &Owners, now: i64) -> Result<(), Reason> {
-        if self.proposal.expiry > now.saturating_add(MAX_LIFETIME_NS) {
-            return Err(Reason::ExpiryTooLate);
-        }
-        let (mut open, mut stored, mut bytes) = (0, 0, self.to_bare_bytes().len());
-        for (_, value) in retention::counted(state) {
-            let own = |head: &Head<'_>| head.proposer == *self.proposal.proposer.as_bytes();
-            let Some(head) = Head::of(&value).filter(own) else { continue };
-            let waits = head.status == Status::Open && now <= head.expiry;
-            open += usize::from(waits && head.overtaken(state, owners).is_none());
-            (stored, bytes) = (stored + 1, bytes + value.len());
-        }
-        let is_full = (open >= MAX_OPEN_PROPOSALS && self.tally() == Tally::Waits)
-            || stored >= MAX_STORED_PROPOSALS
-            || bytes > MAX_STORED_PROPOSAL_BYTES;
-        if is_full { Err(Reason::TooManyProposals) } else { Ok(()) }
     }
 }
 

@@ -12,11 +12,12 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 
 use super::maps::{ENDED, OPEN, PROPOSALS};
+use super::record::date;
 use super::{Head, Proposal, Record, Status, readers, words};
 use crate::chain::result::Reason;
 use crate::encoding::codec::Canonical as _;
 use crate::encoding::limits::{
-    MAX_LIFETIME_NS, MAX_OPEN_PROPOSALS, MAX_STORED_PROPOSAL_BYTES, MAX_STORED_PROPOSALS,
+    MAX_OPEN_PROPOSALS, MAX_STORED_PROPOSAL_BYTES, MAX_STORED_PROPOSALS,
 };
 use crate::state::{Key, Maps, Value};
 
@@ -54,14 +55,6 @@ pub fn counted(state: &dyn Maps) -> Rows<'_> {
     } else {
         state.range(PROPOSALS, &[])
     }
-}
-
-/// RET-3: the time with which a proposal's nonce begins, if a proposal with this expiry can have been made then. Or else
-/// the earliest such time.
-pub(super) fn date(nonce: &[u8; 16], expiry: i64) -> i64 {
-    let (stated, earliest) =
-        ((i128::from_be_bytes(*nonce) >> 64) as i64, expiry.saturating_sub(MAX_LIFETIME_NS));
-    if (earliest..=expiry).contains(&stated) { stated } else { earliest }
 }
 
 /// RET-3: the nonce of a proposal that is made at the time `now`, in nanoseconds.

@@ -1,14 +1,14 @@
 //! Lays the spelling of a name over the plain form that a member's row has.
 
 use super::maps::{MEMBERS, SPELLINGS};
-use super::{Name, Standing, sponsors};
+use super::{Name, Standing, leaving};
 use crate::encoding::ids::Address;
 use crate::state::Maps;
 
 /// The key in [`NAMES`](super::maps::NAMES) and [`SPELLINGS`] of a member with this name and sponsor.
 fn skeleton(state: &dyn Maps, name: &Name, sponsor: Option<Address>) -> Option<String> {
     Some(match sponsor {
-        Some(sponsor) => name.skeleton_under(&sponsors::plain_name(state, &sponsor)?),
+        Some(sponsor) => name.skeleton_under(&leaving::plain_name(state, &sponsor)?),
         None => name.skeleton(),
     })
 }

@@ -18,7 +18,7 @@ use quorate_crypto::hash::Digest;
 pub use self::compare::Relation;
 pub use self::facts::{Facts, HistoryFacts, KeyFact, PastFacts, ProvedClaim, WriteFact};
 pub use self::file::ProofFile;
-pub use self::parties::{Parties, PartiesGatherer, PartiesProof, Party, WrittenBy};
+pub use self::parties::{PartiesGatherer, PartiesProof};
 pub use self::past::{Gatherer, Goal, HistoryClaim, PastClaim, Source, Successor, Ungathered};
 use crate::chain::certificate::BareCertificate;
 use crate::chain::group::Charter;

@@ -1,10 +1,8 @@
 //! Tries the acts of open proposals on the present state, so that nobody is asked to approve one that must fail.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::view::View;
 use quorate_ledger::governance;
@@ -13,10 +11,7 @@ use quorate_replica::executor::govern::obstacle;
 
 use super::Governance;
 use crate::groups::Hosted;
-use crate::groups::blocks::Group;
-
-/// The results of the trials on one state, by proposal. Status polls share them until the next block.
-pub(crate) type Obstacles = Mutex<BTreeMap<Digest, Option<String>>>;
+use crate::groups::blocks::{Group, Obstacles};
 
 /// What a trial needs beside the state.
 #[derive(Clone)]

@@ -65,6 +65,7 @@ pub(crate) use limit::Retention;
 pub use names::with_names;
 pub use opening::GroupError;
 pub(crate) use opening::Opening;
+pub(crate) use permissions::Obstacles;
 pub use permissions::Permissions;
 use port::LIMITS;
 pub use port::Port;

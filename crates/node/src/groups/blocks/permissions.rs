@@ -1,8 +1,11 @@
 //! Who belongs to a group and what its lists permit, for the API. The API asks with each request of a light client,
 //! so it reads a copy of the certified state and does not wait for the group's thread.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
+use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::trx::{Sender, TrxType};
 use quorate_ledger::chain::view::View;
@@ -17,7 +20,9 @@ use quorate_replica::executor::committee::Roster;
 use quorate_replica::executor::{ChainConfig, ListEntry, USERS, chain_config, permitted, writers};
 
 use super::{BlockWorker, Group};
-use crate::govern::Obstacles;
+
+/// The results of trying open proposals on one state, by proposal. Status polls share them until the next block.
+pub(crate) type Obstacles = Mutex<BTreeMap<Digest, Option<String>>>;
 
 /// The members and lists of a group after one block.
 pub struct Permissions {

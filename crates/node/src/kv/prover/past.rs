@@ -12,6 +12,7 @@ use quorate_replica::limits::HEAD_MARGIN_MS;
 use tokio::time::Instant;
 
 use super::{ProveError, Proven, Question, Subject, Unproved, prove_for};
+use crate::clock::now_ns;
 use crate::groups::blocks::Group;
 use crate::groups::{AskError, Hosted};
 use crate::kv::past::{At, Unread, resolve};
@@ -58,7 +59,9 @@ pub async fn prove_at(
 /// How long to wait for heads that reach a time; `None` if these do. Those of a consortium lag on purpose (TIM-4).
 fn pause_until(time_ns: i64, heads: &Heads) -> Option<Duration> {
     let signed_ns = heads.0.iter().map(|head| head.time).min().filter(|ns| *ns < time_ns)?;
-    let short_ms = time_ns.abs_diff(signed_ns).div_ceil(1_000_000);
+    // After a block a head keeps that block's time until the clock, less the margin, has passed it.
+    let reached_ns = signed_ns.min(now_ns() - HEAD_MARGIN_MS.cast_signed() * 1_000_000);
+    let short_ms = time_ns.abs_diff(reached_ns).div_ceil(1_000_000);
     Some(if short_ms <= 2 * HEAD_MARGIN_MS { Duration::from_millis(short_ms) } else { HEADS_PAUSE })
 }
 

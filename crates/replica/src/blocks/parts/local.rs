@@ -107,7 +107,7 @@ impl Local {
     /// block, which the client may have read. That matters when this machine's clock is slow, or
     /// when the producers' clocks were fast for a while, because block times never go back.
     pub(crate) fn time(&self) -> i64 {
-        nanoseconds(self.now).max(self.ledger.block_time())
+        nanoseconds(self.wall_clock()).max(self.ledger.block_time())
     }
 
     /// The TimeStamp of the next own trx, in nanoseconds.

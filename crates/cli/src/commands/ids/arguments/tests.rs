@@ -34,7 +34,7 @@ fn other_arguments(name: &str, command: &clap::Command) -> String {
         "witness add" | "witness remove" => "--in 1",
         "kv cas" => "--expected 1",
         "group owners set" => "--producers",
-        "group application add" => "--key-file 1",
+        "group application add" | "group application replace" => "--key-file 1",
         "kv rules set" | "kv rules check" | "kv rules test" | "para put" => "1",
         _ => "",
     };

@@ -11,14 +11,11 @@ use crate::chain::trx::Sender;
 use crate::encoding::codec::{Canonical, Reader};
 use crate::encoding::ids::Address;
 use crate::governance::billing::NOBODY;
-use crate::governance::maps::{GROUP, MEMBERS, OWNERS};
+use crate::governance::maps::{GROUP, MEMBERS, OWNERS, SPELLINGS};
 use crate::governance::{Member, Name, Owners, address_of};
 use crate::proofs::anchored::{Facts, KeyFact};
 use crate::proofs::{Content, ProofError};
 use crate::state::{SYSTEM, Value};
-
-/// The system map with the spelling of each name that ASCII cannot write, by the name's skeleton.
-const SPELLINGS: &str = "quorate.spellings";
 
 /// Reads rows with a function that gives the value of a map's key.
 pub(super) struct Rows<F> {

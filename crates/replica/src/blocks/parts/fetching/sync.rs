@@ -179,7 +179,8 @@ impl Syncer {
             Phase::Genesis(_) => {}
             Phase::State(bootstrap) => bootstrap.offered_by_peer(peer, latest, out),
             Phase::Blocks { .. } => {
-                let pruned = self.pruned.get_or_insert_with(|| Pruned::new(now, config, chain));
+                let pruned =
+                    self.pruned.get_or_insert_with(|| Pruned::begin(now, config, chain, out));
                 // The next peer is asked at once. A repeated answer waits for the timeout, or the two would never rest.
                 if pruned.add(peer) {
                     self.catchup.answered(peer, 0, false, chain.head.id);

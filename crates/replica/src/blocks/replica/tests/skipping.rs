@@ -26,7 +26,7 @@ impl Net {
     /// Makes so many blocks that the running nodes can remove all that they have now.
     fn grow(&mut self) {
         let at = self.running()[0];
-        for number in 0..9 {
+        for number in 0..13 {
             self.order_posts(at, number..number + 1);
         }
     }

@@ -7,6 +7,7 @@ use quorate_consensus::ordering::OrderingMessage;
 use super::clocks::{set_clock, skip};
 use super::generations::closed;
 use super::*;
+use crate::blocks::govern::{Intent, Request, Terms};
 use crate::blocks::parts::nanoseconds;
 use crate::blocks::wire::CommitteeMessage;
 use crate::executor::proposal::Proposal;
@@ -127,6 +128,18 @@ fn two_partners_stand_still_until_the_wrong_clock_is_set() {
 }
 
 #[test]
+fn an_owner_proposes_by_the_true_time_once_its_fast_clock_is_set() {
+    let mut net = partners(3, 90);
+    net.nodes[0].ahead_ms = 365 * 24 * HOUR;
+    net.input(0, Input::SetBack(365 * 24 * HOUR.unsigned_abs()));
+    let request = Request::Act(Intent::Quota { member: None, bytes: Some(7) }, Terms::default());
+    net.ask(0, Command::Govern(Box::new(request))).expect("it proposes");
+    net.run_until("the quota is set", |net| {
+        quorate_ledger::governance::quota(&net.nodes[1].chain().state, &[1; 20]) == Some(7)
+    });
+}
+
+#[test]
 fn no_block_gets_a_time_that_signed_heads_have_passed() {
     let mut net = partners(3, 82);
     let (slow, _) = leader(&net);
@@ -185,8 +198,12 @@ fn a_proposal_for_a_later_regency_is_judged_when_that_begins() {
     propose(&mut net, voter, (made, 1), 0);
     net.run_for(90_000);
     net.kill(first);
-    orders_in_time(&mut net, voter);
-    assert_eq!(leader(&net).1, regency + 1, "the voter was free for the true proposal");
+    let (sent, post) = (nanoseconds(net.now), net.post(voter, "{}"));
+    net.run_until("ordered", |net| net.everywhere(&post));
+    assert!(
+        net.nodes[voter].chain().head.timestamp >= sent,
+        "the block has the old proposal's time"
+    );
 }
 
 #[test]

@@ -7,10 +7,12 @@ use std::collections::BTreeSet;
 use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
 
-use crate::api::PeerRef;
+use crate::api::{Address, PeerRef};
 use crate::blocks::api::GroupConfig;
 use crate::blocks::catchup::Catchup;
 use crate::blocks::parts::ledger::Chain;
+use crate::blocks::parts::{Out, send};
+use crate::blocks::wire;
 use crate::limits::{MAX_OFFERING_PEERS, OFFER_PATIENCE_MS, PRUNED_MS};
 
 /// The peers that have offered a state in place of the block after the head.
@@ -23,9 +25,14 @@ pub(super) struct Pruned {
 }
 
 impl Pruned {
-    pub(super) fn new(now: Time, config: &GroupConfig, chain: &Chain) -> Self {
-        let me = config.member.public();
-        let expected = chain.view().producers.iter().filter(|it| it.member != me).count();
+    /// Asks the producers for that block, because one that has it need not have claimed its head.
+    pub(super) fn begin(now: Time, config: &GroupConfig, chain: &Chain, out: &mut Out) -> Self {
+        let (me, mut expected) = (config.member.public(), 0);
+        let question = wire::encode_fetch_blocks(&config.descriptor.id, chain.head.id.next(), 1);
+        for producer in chain.view().producers.iter().filter(|it| it.member != me) {
+            send(Address::Member(producer.member), question.clone(), out);
+            expected += 1;
+        }
         Self { since: now, peers: BTreeSet::new(), expected }
     }
 
