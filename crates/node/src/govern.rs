@@ -24,11 +24,11 @@ use quorate_replica::blocks::api::Reply;
 use quorate_replica::blocks::govern::Request;
 
 pub use self::cft::propose_nodes;
+pub(crate) use self::outlook::Absent;
 pub use self::proposals::Until;
 pub use self::quota::quota_words;
 use self::trial::Trial;
 use crate::groups::{AskError, Hosted};
-use crate::health::Absence;
 
 /// Who owns a group, who belongs to it and what is proposed, after one block.
 #[derive(Clone, Debug)]
@@ -48,8 +48,8 @@ pub struct Governance {
     waiting: BTreeMap<Digest, Record>,
     /// `None` in a `cft` group, whose leader alone can try an act.
     trial: Option<Trial>,
-    /// The members whose nodes cannot take part in ordering; `None` until [`Self::seen_from`].
-    absent: Option<BTreeMap<MemberPublicKey, Absence>>,
+    /// The members whose nodes cannot take part in ordering; `None` until [`Self::missing`].
+    absent: Option<BTreeMap<MemberPublicKey, Absent>>,
 }
 
 impl Governance {

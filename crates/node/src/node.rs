@@ -1,5 +1,6 @@
 //! A running node: starts everything, holds the groups, stops everything.
 
+mod absent;
 mod address;
 mod consortium;
 mod groups;

@@ -9,13 +9,18 @@ use quorate_ledger::chain::certificate::Takeover;
 use quorate_ledger::governance::{
     Act, Alone, Invitation, Names, OwnerItem, Proposal, Role, inviting, quoted, threshold,
 };
-use quorate_p2p::Unreachable;
 
 use super::Governance;
 use super::effect::ousts;
-use crate::groups::Hosted;
-use crate::health::Absence;
-use crate::node::Node;
+
+/// Why a member cannot take part in ordering.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Absent {
+    /// Its node does not answer.
+    Away,
+    /// Its node answers, and lacks its keys of the view.
+    WithoutKeys,
+}
 
 fn has_new_key(proposal: &Proposal) -> bool {
     proposal.acts.iter().any(|act| matches!(act, Act::NewKey { .. }))
@@ -52,25 +57,12 @@ fn names_of(invitations: &[Invitation]) -> String {
 }
 
 impl Governance {
-    /// Adds which members this node misses, so that proposals say it.
-    #[must_use]
-    pub fn seen_from(self, node: &Node, group: &Hosted) -> Self {
-        if self.trial.is_none() {
-            return self;
-        }
-        // A node needs no connection to a member that does not order, so only a failed attempt counts.
-        let has_failed = |key: &MemberPublicKey| {
-            let reach = node.network().reachability(self.group, key);
-            !reach.connected
-                && !matches!(reach.reason, None | Some(Unreachable::NotHeardOf | Unreachable::Lost))
-        };
-        let others = node.network().known_members(self.group).into_iter().filter(has_failed);
-        let mut absent = BTreeMap::from_iter(others.map(|key| (key, Absence::Unreachable)));
-        let voters = node.health().voters(group).into_iter();
-        absent.extend(voters.filter_map(|voter| Some((voter.key.parse().ok()?, voter.absence?))));
-        // These pass by themselves.
-        absent.retain(|_, why| !matches!(why, Absence::Behind | Absence::HeldBack));
-        Self { absent: Some(absent), ..self }
+    /// Adds which members this node misses, so that proposals say it. It asks only if the group has producers.
+    pub(crate) fn missing(
+        self,
+        absent: impl FnOnce() -> BTreeMap<MemberPublicKey, Absent>,
+    ) -> Self {
+        Self { absent: self.trial.is_some().then(absent), ..self }
     }
 
     /// What holds for a proposal also after its end.
@@ -114,12 +106,12 @@ impl Governance {
     fn add_reach(
         &self,
         proposal: &Proposal,
-        absent: &BTreeMap<MemberPublicKey, Absence>,
+        absent: &BTreeMap<MemberPublicKey, Absent>,
         outlook: &mut Outlook,
     ) {
         let next = self.next_producers(proposal);
         let is_away =
-            |key: &MemberPublicKey| absent.get(key).is_some_and(|it| *it != Absence::NoKeys);
+            |key: &MemberPublicKey| absent.get(key).is_some_and(|it| *it != Absent::WithoutKeys);
         let away = Vec::from_iter(next.iter().copied().filter(is_away));
         outlook.unreachable = away.iter().map(|key| self.named(key).to_string()).collect();
         if away.is_empty() {
@@ -141,7 +133,7 @@ impl Governance {
         }
         // A takeover needs the consent of each producer that stays, so the group waits for one that is only away.
         let is_passed = |key: &MemberPublicKey| {
-            absent.get(key).is_some_and(|why| *why == Absence::NoKeys || !next.contains(key))
+            absent.get(key).is_some_and(|why| *why == Absent::WithoutKeys || !next.contains(key))
         };
         let passed = Vec::from_iter(self.producers.iter().copied().filter(is_passed));
         outlook.needs_new_anchor = proposal.change().is_some()

@@ -192,7 +192,6 @@ fn newcomers_read_everything_and_keep_their_keys() {
         assert_eq!(values, texts.map(|text| Some(text.into())));
     }
     assert!(net.nodes[late].driver().status().first > BlockId(1));
-    eprintln!("TEMP {}", Vec::from_iter(net.nodes[all].trace.iter().map(|it| &it[..])).join("\n"));
     assert_eq!(net.nodes[all].posts(), texts);
     let swap = net.submit(all, TrxType::MapWrite, write("first", Some("first"), "swapped"));
     ordered(&mut net, &[swap.expect("accepted")]);

@@ -146,7 +146,6 @@ fn one_of_two_or_three_producers_that_has_lost_its_ledger_orders_again() {
 #[test]
 fn a_node_keeps_its_blocks_while_its_host_wants_that() {
     let mut net = group(Protocol::Bft, 2, 1, 85);
-    let head = net.nodes[1].head();
     net.kill(1);
     net.grow_and_prune();
     net.start(1);
@@ -154,7 +153,8 @@ fn a_node_keeps_its_blocks_while_its_host_wants_that() {
     net.input(1, Input::KeepsBlocks(true));
     net.run_for(2 * OFFER_PATIENCE_MS);
     let status = net.nodes[1].driver().status();
-    assert_eq!((status.first, status.head, status.needs_state), (BlockId(1), head, true));
+    assert_eq!((status.first, status.needs_state), (BlockId(1), true));
+    assert!(status.head < net.nodes[0].driver().status().first);
     net.input(1, Input::KeepsBlocks(false));
     net.await_skip(1);
 }
