@@ -98,7 +98,11 @@ def for_each(*protocols):
                 self.protocol, _, block_format = kind.partition("/")
                 self.format = int(block_format) if block_format else None
                 with self.subTest(kind):
-                    test(self, self.create(self.protocol, block_format=self.format))
+                    group = self.create(self.protocol, block_format=self.format)
+                    test(self, group)
+                    # A node hosts fewer groups than the tests create.
+                    if self.protocol == "bft":
+                        self.addCleanup(command, "group", "leave", group.id, "--clear", "--yes")
 
         return run
 

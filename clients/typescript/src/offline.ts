@@ -19,7 +19,7 @@ import { placed, textOf } from "./position.js";
 import { changeIn, keyValueOf } from "./records.js";
 import { versionOf } from "./service.js";
 import { CHECK_PROOF } from "./signatures.js";
-import type { FileOptions, Proved, ProvedHistory } from "./types.js";
+import type { CheckOptions, FileOptions, Proved, ProvedHistory } from "./types.js";
 
 type Json = Record<string, unknown>;
 
@@ -66,10 +66,15 @@ function ofService(proof: Json, trust: Trust, groupId: string): Proved {
  * Checks the proof of a value, a map, a write, a history, a transaction or a block against an anchor or a seed. `file` is its JSON,
  * parsed or not. Compare the result with what you have asked for: a genuine file can be about something else.
  */
-export function checkProof(file: object | string, seedOrAnchor: string, options: FileOptions = {}): Proved {
+export function checkProof(
+  file: object | string,
+  seedOrAnchor: string,
+  options: CheckOptions | FileOptions = {},
+): Proved {
   checkArguments(CHECK_PROOF, [file, seedOrAnchor, options]);
   const given = givenTrust(seedOrAnchor, options);
-  const demands = { maxAge: ageFromNow(options.maxAge), nonce: nonceOf(options.nonce) };
+  const { maxAge, nonce }: FileOptions = options;
+  const demands = { maxAge: ageFromNow(maxAge), nonce: nonceOf(nonce) };
   const trust = { ...given, certificate: options.serviceCertificate, ...demands };
   const proof = typeof file === "string" || file instanceof Uint8Array ? verifying(() => readJson(file)) : file;
   ensure(isObject(proof), "the file is not one JSON object");

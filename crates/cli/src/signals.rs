@@ -5,11 +5,11 @@ use std::task::Poll;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Completes when a signal asks this process to stop. A signal that was ignored at the start, such
-/// as SIGHUP under `nohup`, stays ignored.
+/// as SIGHUP under `nohup`, stays ignored. The handlers exist from this call on, before the first poll.
 ///
 /// # Panics
 /// If the operating system refuses signal handlers.
-pub async fn stop() {
+pub fn stop() -> impl Future<Output = ()> {
     let ignored = ignored().unwrap_or_default();
     let mut signals: Vec<_> =
         [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()]
@@ -17,11 +17,10 @@ pub async fn stop() {
             .filter(|kind| ignored & (1 << (kind.as_raw_value() - 1)) == 0)
             .map(|kind| signal(kind).expect("the signal can be handled"))
             .collect();
-    std::future::poll_fn(|context| {
+    std::future::poll_fn(move |context| {
         let arrived = signals.iter_mut().any(|signal| signal.poll_recv(context).is_ready());
         if arrived { Poll::Ready(()) } else { Poll::Pending }
     })
-    .await;
 }
 
 /// The signals that this process ignores: bit `n - 1` for signal `n`. Asking `sigaction` would need unsafe code.

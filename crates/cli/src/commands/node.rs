@@ -106,6 +106,8 @@ async fn run_node(
         _ => CliError::failed(error.to_string()),
     })?;
     let node = server.node();
+    // Whoever reads the line below may send a signal at once.
+    let signalled = signals::stop();
     let ready = Ready {
         api: format!("http://{}", server.address()),
         peer_id: node.peer_id(),
@@ -129,7 +131,7 @@ async fn run_node(
         }
     }
     let end = tokio::select! {
-        () = signals::stop() => Ok("stopping".to_owned()),
+        () = signalled => Ok("stopping".to_owned()),
         () = parent_gone(), if exit_with_parent => Ok("stopping".to_owned()),
         never = source.run(server.address()) => match never {},
         end = node.ended() => end.map(|why| format!("the node ends: {why}")),
