@@ -62,6 +62,7 @@ pub fn main_with(run: impl AsyncFnOnce(Cli) -> Result<Option<Report>>) -> ExitCo
         Command::Backup(args) if args.is_piped() => Format::Human,
         _ => cli.global.output,
     };
+    output::set_format(format);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()

@@ -4,6 +4,7 @@ mod detail;
 mod rows;
 
 use std::io::{IsTerminal as _, Write as _};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
@@ -112,6 +113,21 @@ pub fn print_error(error: &CliError, format: Format) {
 pub fn print_line(text: &str) {
     let mut out = std::io::stdout().lock();
     let _ = writeln!(out, "{}", plain(text)).and_then(|()| out.flush());
+}
+
+/// Whether this process prints JSON.
+static IS_JSON: AtomicBool = AtomicBool::new(false);
+
+/// Tells [`print_for_people`] in which form the command prints its result.
+pub fn set_format(format: Format) {
+    IS_JSON.store(format != Format::Human, Ordering::Relaxed);
+}
+
+/// As [`print_note`], for what a script gets as a field of the JSON. Many scripts read both outputs together.
+pub fn print_for_people(text: &str) {
+    if !IS_JSON.load(Ordering::Relaxed) {
+        print_note(text);
+    }
 }
 
 /// Writes a line to standard error. In a node's process the log's thread writes it, so that the caller never

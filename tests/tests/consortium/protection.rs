@@ -10,7 +10,10 @@ fn id(proposed: &Value) -> &str {
 
 fn rival_removals(firms: &Consortium) {
     let first = firms.at("p1", &format!("group remove trade 'Carol SA' {PATIENT}"));
-    let second = firms.at("p1", &format!("group remove trade 'Dave Inc' {PATIENT}"));
+    let line = format!("group remove trade 'Dave Inc' {PATIENT} --output json");
+    let printed = firms.command("p1", &line).output().expect("the program starts");
+    assert!(printed.stderr.is_empty(), "JSON has its warnings as a field: {printed:?}");
+    let second = json_of(&printed);
     assert_eq!(json!([first["alone"], first["unreachable"]]), json!([[], []]));
     assert!(second["warnings"].to_string().contains(id(&first)), "{second}");
 

@@ -10,14 +10,14 @@ use crate::args::{Format, OwnerFlags};
 use crate::commands::keys::has_terminal;
 use crate::commands::member::confirm;
 use crate::error::{CliError, Result};
-use crate::output::{Detail, Report, inline, print_note};
+use crate::output::{Detail, Report, inline, print_for_people, print_note};
 
 /// The digits of an id that no proposer can give to two proposals. It makes both, so 40 digits cost it 2^80 hashes.
 const UNFORGEABLE: usize = 40;
 
 /// Prints warnings of the node.
 pub fn warn(warnings: &[String]) {
-    warnings.iter().for_each(|warning| print_note(&format!("warning: {}", inline(warning))));
+    warnings.iter().for_each(|warning| print_for_people(&format!("warning: {}", inline(warning))));
 }
 
 /// Lets the first digits of a printed proposal stand for it. A node of release 0.4.0 refuses that, and an approval
@@ -30,7 +30,7 @@ pub async fn note_shown(api: &Api, group: &str, proposal: &Proposal) {
 
 /// Warns, and on a terminal asks before an act that locks the verifiers out.
 fn before_act(outlook: &Outlook) -> Result<()> {
-    warn(&outlook.warnings);
+    outlook.warnings.iter().for_each(|it| print_note(&format!("warning: {}", inline(it))));
     if outlook.needs_new_anchor && has_terminal() {
         confirm("go on all the same?", Format::Human)?;
     }
