@@ -323,8 +323,11 @@ class Events:
 
     def _time_of(self, node: Node, bid: str) -> float:
         said = self.machines.look(node, "kv", "history", "bids", bid)
-        need("data" in said, said)
-        return int(said["data"]["time"]) / 1e9
+        # A node that has pruned prints a line about the missing blocks first.
+        lines = [line for line in said.get("text", "").splitlines() if line.startswith("{")]
+        events = [it for it in [said, *map(json.loads, lines)] if it.get("event") == "write"]
+        need(events, said)
+        return int(events[0]["data"]["time"]) / 1e9
 
     def _go_away(self, firm: Firm) -> None:
         self.machines.stop(firm.node)
