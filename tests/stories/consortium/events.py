@@ -13,7 +13,7 @@ from harness.api import need
 from harness.node import Node
 
 from ..broken import Broken
-from .machines import GROUP, Machines, soon
+from .machines import GROUP, Machines, lasting_port, soon
 from .model import Firm, Model
 from .owners import Owners
 from .plot import Setting
@@ -171,7 +171,7 @@ class Events:
         self.come_back()
         node = self.random.choice(self.model.members).node
         self.machines.stop(node)
-        node.listen = "/ip4/127.0.0.1/tcp/0"
+        node.listen = f"/ip4/127.0.0.1/tcp/{lasting_port()}"
         self.machines.start(node)
 
     def prune(self) -> None:

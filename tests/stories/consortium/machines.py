@@ -1,11 +1,13 @@
 """Runs nodes and commands, and writes each step down as a line of a shell script."""
 
 import json
+import secrets
 import shlex
 import shutil
+import socket
 import sys
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -45,6 +47,13 @@ def soon(promise: str, look: Callable[[], T]) -> T:
         raise Broken(promise, failure) from None
 
 
+def lasting_port() -> int:
+    """A free port below those that the system gives to connections, so that it stays free while its node is away."""
+    while True:
+        with suppress(OSError), socket.create_server(("127.0.0.1", 10_000 + secrets.randbelow(10_000))) as free:
+            return int(free.getsockname()[1])
+
+
 class Machines:
     """All nodes of one story. They end with it."""
 
@@ -60,7 +69,7 @@ class Machines:
         """A node that has not run yet."""
         data = self.folder / f"n{len(self.nodes)}"
         program = Program(self.program).having(LD_PRELOAD=str(self.clock), CLOCK=f"{data}.clock")
-        node = Node(data, program=program)
+        node = Node(data, program=program, api_port=lasting_port(), peer_port=lasting_port())
         self.nodes.append(node)
         self.stack.callback(node.kill)
         Path(f"{data}.clock").touch()
