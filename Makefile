@@ -20,11 +20,10 @@ TS_APP := target/typescript-app
 # Where `install` puts everything. Packagers set DESTDIR, too: a folder that stands for the root.
 PREFIX := /usr/local
 DESTDIR :=
-# The environment of tests/compat, tests/torture and tests/limits.
+# The environment of tests/compat, tests/torture, tests/limits and tests/stories.
 HARNESS := target/harness
 HARNESS_PYTHON := PYTHONPATH=tests $(HARNESS)/bin/python
-# The stories of a consortium have an application that uses the Python client.
-STORIES := PYTHONPATH=tests:clients/python/src $(PY_APP)/bin/python -m stories
+STORIES := $(HARNESS_PYTHON) -m stories
 SUBJECT := consortium
 # `make torture`: docs/develop/testing.md#torture explains these.
 DURATION := 1h
@@ -182,16 +181,16 @@ test-services: test-build ## PostgreSQL, NATS and MinIO (needs micromamba) under
 	cd tests && QUORATE_BIN=$(TESTED) $(SUITE) --ignored --test-threads 1 services:: \
 	    $(call if_short,$(addprefix --skip ,$(LONG_SERVICE_TESTS)))
 
-stories: program $(PY_APP)/.installed ## Generated stories of a SUBJECT (consortium, or source) for DURATION (1h), from SEED on.
+stories: program $(HARNESS)/.installed ## Generated stories of a SUBJECT (consortium, or source) for DURATION (1h), from SEED on.
 	.ci/setup python $(if $(filter source,$(SUBJECT)),services sources)
 	$(STORIES) $(SUBJECT) --program $(PROGRAM) --seed $(SEED) --duration $(DURATION)
 
-test-stories: test-build $(PY_APP)/.installed ## A few stories of a source.
+test-stories: test-build $(HARNESS)/.installed ## A few stories of a source.
 	.ci/setup python services sources
 	$(STORIES) source --program $(TESTED) --stories $(if $(call if_short,1),4,40)
 
-test-consortia: test-build $(PY_APP)/.installed $(LINTERS)/.installed ## A few stories of a consortium.
-	MYPYPATH=clients/python/src $(LINTERS)/bin/mypy --strict --python-executable $(PY_APP)/bin/python tests/stories
+test-consortia: test-build $(HARNESS)/.installed $(LINTERS)/.installed ## A few stories of a consortium.
+	$(LINTERS)/bin/mypy --strict --python-executable $(HARNESS)/bin/python tests/stories
 	$(STORIES) consortium --program $(TESTED) --stories $(if $(call if_short,1),1,20)
 
 # The long form loads fifteen nodes at once, which needs the optimised program and all cores.
@@ -204,10 +203,11 @@ else
 	QUORATE_BIN=target/release/quorate PYTHONPATH=tests python3 -m network
 endif
 
-$(HARNESS)/.installed: clients/python/pyproject.toml
+$(HARNESS)/.installed: clients/python/pyproject.toml clients/python/requirements-dev.txt
 	.ci/setup python
 	python3 -m venv $(HARNESS)
-	$(HARNESS)/bin/pip install --quiet --disable-pip-version-check --no-compile --editable clients/python
+	$(HARNESS)/bin/pip install --quiet --disable-pip-version-check --no-compile --editable clients/python \
+	    --requirement clients/python/requirements-dev.txt
 	touch $@
 
 test-compat: test-build npm-package $(OLD_CLIENTS) $(HARNESS)/.installed ## What earlier releases stored and offered.
