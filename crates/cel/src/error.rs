@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::Type;
-use crate::limits::{MAX_DEPTH, MAX_HEIGHT, MAX_SOURCE};
+use crate::limits::{MAX_DEPTH, MAX_DIGITS, MAX_HEIGHT, MAX_SOURCE};
 
 /// A part of an expression's text, in bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -73,6 +73,18 @@ pub enum Fault {
     /// No function has this name and number of arguments.
     #[error("rules have no function `{0}` with these arguments")]
     UnknownFunction(Arc<str>),
+    /// [`Edition::First`](crate::Edition::First) lacks this function.
+    #[error("`{0}` needs revision 1, which `quorate group upgrade` gives to a poa or bft group")]
+    LaterFunction(&'static str),
+    /// A review has found that the parts of a rule contradict each other.
+    #[error("no write can satisfy the rule, because this part cannot hold together with the others")]
+    NeverTrue,
+    /// A review has found a stored value in the place of a time.
+    #[error("a stored value is never a {0}: convert its text, as in {0}(new.field)")]
+    NeverStored(Type),
+    /// Past [`MAX_DIGITS`].
+    #[error("exact arithmetic has at most {MAX_DIGITS} digits")]
+    TooManyDigits,
     /// An operator or a function does not take values of these types.
     #[error("`{0}` does not take {1}{and}", and = .2.map(|second| format!(" and {second}")).unwrap_or_default())]
     Types(&'static str, Type, Option<Type>),

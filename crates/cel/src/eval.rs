@@ -1,8 +1,9 @@
 //! Evaluates the tree of an expression, from left to right. Each node costs one unit beside the work of its operator.
 
 use crate::operators::Operator;
+use crate::scope::Form;
 use crate::syntax::{Expr, Macro, Node};
-use crate::{Budget, Error, Fault, Scope, Span, Value};
+use crate::{Budget, Error, Fault, Scope, Span, Value, changes};
 
 pub(crate) struct Evaluation<'a, 'trx> {
     scope: &'a mut Scope<'trx>,
@@ -28,6 +29,8 @@ impl<'a, 'trx> Evaluation<'a, 'trx> {
     pub(crate) fn eval(&mut self, expr: &Expr) -> Result<Value, Error> {
         let here = |fault: Fault| fault.at(expr.span);
         self.budget.charge(1).map_err(here)?;
+        let edition = self.scope.edition();
+        expr.node.require(edition).map_err(here)?;
         let value = match &expr.node {
             Node::Literal(value) => Ok(value.clone()),
             Node::Variable(variable) => self.scope.read(*variable, self.write, self.budget),
@@ -47,9 +50,20 @@ impl<'a, 'trx> Evaluation<'a, 'trx> {
             Node::Call(function, operand) => function.apply(&self.eval(operand)?, self.budget),
             Node::Binary(operator, both) => {
                 match (operator, self.eval(&both[0])?, self.eval(&both[1])?) {
-                    (Operator::Get, map, key) => self.scope.get(&map, &key, self.budget),
-                    (_, left, right) => operator.apply(&left, &right, self.budget),
+                    (Operator::Get, map, key) => self.scope.get([&map, &key], Form::Json, self.budget),
+                    (_, left, right) => operator.apply(&left, &right, edition, self.budget),
                 }
+            }
+            Node::Text(stored) => match &stored.node {
+                Node::Binary(_, both) => {
+                    let [map, key] = [self.eval(&both[0])?, self.eval(&both[1])?];
+                    self.scope.get([&map, &key], Form::Text, self.budget)
+                }
+                Node::Variable(variable) => self.scope.text(*variable, self.write, self.budget),
+                _ => unreachable!("the parser gives `text` nothing else"),
+            },
+            Node::Changes(parts) => {
+                changes::first(&self.each(parts)?, self.budget).map(|it| Value::Bool(it.is_none()))
             }
             Node::Conditional(parts) => {
                 let branch = if self.truth(&parts[0])? { 1 } else { 2 };
@@ -73,6 +87,10 @@ impl<'a, 'trx> Evaluation<'a, 'trx> {
         exprs.iter().map(|expr| self.eval(expr)).collect()
     }
 
+    pub(crate) fn each(&mut self, [one, two, three]: &[Expr; 3]) -> Result<[Value; 3], Error> {
+        Ok([self.eval(one)?, self.eval(two)?, self.eval(three)?])
+    }
+
     /// A new list costs its whole size, also where it shares elements. So no value is much larger than the budget.
     fn list(&mut self, items: Vec<Value>) -> Result<Value, Fault> {
         let list = Value::list(items)?;
@@ -85,9 +103,10 @@ impl<'a, 'trx> Evaluation<'a, 'trx> {
     }
 
     fn field(&mut self, map: &Value, name: &Value, operator: Operator) -> Result<Value, Fault> {
+        let edition = self.scope.edition();
         match (map, operator) {
-            (Value::Map(_), Operator::In) => operator.apply(name, map, self.budget),
-            (Value::Map(_), _) => operator.apply(map, name, self.budget),
+            (Value::Map(_), Operator::In) => operator.apply(name, map, edition, self.budget),
+            (Value::Map(_), _) => operator.apply(map, name, edition, self.budget),
             _ => Err(Fault::Types(".", map.kind(), None)),
         }
     }
@@ -112,7 +131,7 @@ impl<'a, 'trx> Evaluation<'a, 'trx> {
         first_error.map_or(Ok(Value::Bool(!decisive)), Err)
     }
 
-    fn with<T>(&mut self, local: &Value, act: impl FnOnce(&mut Self) -> T) -> T {
+    pub(crate) fn with<T>(&mut self, local: &Value, act: impl FnOnce(&mut Self) -> T) -> T {
         self.locals.push(local.clone());
         let result = act(self);
         self.locals.pop();
@@ -122,12 +141,10 @@ impl<'a, 'trx> Evaluation<'a, 'trx> {
     /// A macro, over the elements of a list or the keys of a map.
     fn walk(&mut self, kind: Macro, range: &Expr, bodies: &[Expr]) -> Result<Value, Error> {
         let over = self.eval(range)?;
-        let (items, entries): (&[Value], &[(Value, Value)]) = match &over {
-            Value::List(list) => (&list.items, &[]),
-            Value::Map(map) => (&[], &map.items),
-            other => return Err(Fault::Types(kind.name(), other.kind(), None).at(range.span)),
-        };
-        let elements = items.iter().chain(entries.iter().map(|(key, _)| key));
+        if !matches!(over, Value::List(_) | Value::Map(_)) {
+            return Err(Fault::Types(kind.name(), over.kind(), None).at(range.span));
+        }
+        let elements = over.elements();
         let holds = |this: &mut Self, element| this.with(element, |this| this.truth(&bodies[0]));
         if kind == Macro::All && mutated!(CelFirstElementOnly) {
             return self.decide(false, elements.take(1), holds);

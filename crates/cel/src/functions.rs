@@ -2,7 +2,7 @@
 
 use crate::time::{self, DAY, Date, HOUR, MINUTE, SECOND};
 use crate::value::INT_END;
-use crate::{Budget, Fault, Type, Value};
+use crate::{Budget, Decimal, Fault, Type, Value};
 
 /// The units for making a text of a value, and for the calendar.
 const FORMATTING: u64 = 16;
@@ -17,6 +17,7 @@ pub(crate) enum Function {
     Size,
     Type,
     Dyn,
+    Decimal,
     Convert(Type),
     /// A part of a timestamp in UTC, or a duration in such a unit.
     Part(Part),
@@ -36,12 +37,13 @@ pub(crate) enum Part {
     Milliseconds,
 }
 
-const NAMES: [(&str, Function); 21] = [
+const NAMES: [(&str, Function); 22] = [
     ("!", Function::Not),
     ("-", Function::Negate),
     ("size", Function::Size),
     ("type", Function::Type),
     ("dyn", Function::Dyn),
+    ("decimal", Function::Decimal),
     ("bool", Function::Convert(Type::Bool)),
     ("int", Function::Convert(Type::Int)),
     ("double", Function::Convert(Type::Double)),
@@ -67,17 +69,19 @@ impl Function {
             .then_some(function)
     }
 
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         NAMES.into_iter().find(|(_, known)| *known == self).map_or("", |(name, _)| name)
     }
 
     fn cost(self, value: &Value) -> u64 {
         match (self, value) {
             (Self::Convert(Type::Double), Value::String(text)) => crate::budget::of_double(text),
+            (Self::Convert(Type::Double), Value::Decimal(number)) => FORMATTING + crate::budget::of_double(number.digits()),
+            (Self::Convert(_) | Self::Negate, Value::Decimal(_)) => FORMATTING + value.size(),
             (Self::Convert(kind), _) if kind == value.kind() => 0,
-            (Self::Convert(_), Value::String(text)) => text.len() as u64,
+            (Self::Convert(_) | Self::Decimal, Value::String(text)) => text.len() as u64,
             (Self::Convert(Type::String), Value::Double(_)) => FORMATTING_DOUBLE,
-            (Self::Convert(Type::String) | Self::Part(_), _) => FORMATTING,
+            (Self::Convert(Type::String) | Self::Part(_) | Self::Decimal, _) => FORMATTING,
             (Self::Size, Value::String(_)) => value.size(),
             _ => 0,
         }
@@ -92,12 +96,15 @@ impl Function {
                 Some(int.checked_neg().map(Value::Int).ok_or(Fault::Range(Type::Int)))
             }
             (Self::Negate, Value::Double(double)) => Some(Ok(Value::Double(-double))),
+            (Self::Negate, Value::Decimal(number)) => Some(Ok(number.negated().into())),
+            (Self::Decimal, Value::Decimal(_)) | (Self::Dyn, _) => Some(Ok(value.clone())),
+            (Self::Decimal, Value::String(text)) => Some(Decimal::read(text).map(Value::from)),
+            (Self::Decimal, _) => value.as_decimal().map(|it| Ok(it?.into_owned().into())),
             (Self::Size, Value::String(text)) => count(text.chars().count()),
             (Self::Size, Value::Bytes(bytes)) => count(bytes.len()),
             (Self::Size, Value::List(list)) => count(list.items.len()),
             (Self::Size, Value::Map(map)) => count(map.items.len()),
             (Self::Type, _) => Some(Ok(Value::Type(value.kind()))),
-            (Self::Dyn, _) => Some(Ok(value.clone())),
             (Self::Convert(kind), _) => convert(value, kind),
             (Self::Part(part), _) => part.of(value).map(|part| Ok(Value::Int(part as i64))),
             _ => None,
@@ -135,6 +142,9 @@ impl Part {
 fn convert(value: &Value, kind: Type) -> Option<Result<Value, Fault>> {
     let text = |text: String| Ok(text.as_str().into());
     Some(match (value, kind) {
+        (Value::Decimal(number), Type::Double) => number.rounded().map(Value::Double),
+        (Value::Decimal(number), Type::Int) => number.truncated().map(Value::Int),
+        (Value::Decimal(number), Type::String) => text(number.to_string()),
         _ if value.kind() == kind => Ok(value.clone()),
         (Value::String(text), _) => read(text, kind).unwrap_or(Err(Fault::Form(kind))),
         (&Value::Double(double), Type::Int) if double.abs() < INT_END => {
@@ -182,15 +192,19 @@ pub(crate) fn double_text(double: f64) -> String {
     let Some((mantissa, exponent)) = rounded.as_ref().and_then(|text| text.split_once('e')) else {
         return if double.is_nan() { "NaN".to_owned() } else { format!("{sign}Infinity") };
     };
-    let (digits, exponent) =
-        (mantissa.replace('.', ""), exponent.parse::<isize>().unwrap_or_default());
-    let places = exponent.unsigned_abs();
+    format!("{sign}{}", laid_out(&mantissa.replace('.', ""), exponent.parse().unwrap_or_default()))
+}
+
+/// The number `D.IGITS` times ten to the power of `exponent`, as JavaScript lays it out.
+pub(crate) fn laid_out(digits: &str, exponent: i64) -> String {
+    let places = exponent.unsigned_abs() as usize;
     match exponent {
-        -6..0 => format!("{sign}0.{}{digits}", "0".repeat(places - 1)),
+        -6..0 => format!("0.{}{digits}", "0".repeat(places - 1)),
         0..21 if digits.len() > places + 1 => {
-            format!("{sign}{}.{}", &digits[..=places], &digits[places + 1..])
+            format!("{}.{}", &digits[..=places], &digits[places + 1..])
         }
-        0..21 => format!("{sign}{digits:0<width$}", width = places + 1),
-        _ => format!("{sign}{mantissa}e{exponent:+}"),
+        0..21 => format!("{digits:0<width$}", width = places + 1),
+        _ if digits.len() > 1 => format!("{}.{}e{exponent:+}", &digits[..1], &digits[1..]),
+        _ => format!("{digits}e{exponent:+}"),
     }
 }

@@ -5,18 +5,15 @@
 use std::fmt::{self, Write as _};
 
 use crate::limits::MAX_DEPTH;
-use crate::{Budget, Fault, Type, Value, budget, functions, time};
+use crate::{Budget, Decimal, Edition, Fault, Type, Value, budget, functions, time};
 
 /// The units for each value and each key in JSON. Most need an allocation, and keys are sorted.
 const ELEMENT: u64 = 3;
 
-/// What a rule sees of a stored value: its JSON, or else its text. Only a missing value is `null`, so the text `null`
-/// stays a string: otherwise it could be overwritten in a map that only grows.
-pub(crate) fn read(stored: Option<&[u8]>, budget: &mut Budget) -> Result<Value, Fault> {
-    let Some(stored) = stored else { return Ok(Value::Null) };
-    budget.charge(budget::of_bytes(stored.len()))?;
-    let Ok(text) = str::from_utf8(stored) else { return Ok(Value::text(stored)) };
-    let mut reader = Reader { rest: text, budget };
+/// What a rule sees of a stored text: its JSON, or else a string. The text `null` stays a string, because otherwise it
+/// could be overwritten in a map that only grows.
+pub(crate) fn read(text: &str, edition: Edition, budget: &mut Budget) -> Result<Value, Fault> {
+    let mut reader = Reader { rest: text, length: text.len(), edition, budget };
     match reader.value(0) {
         Err(Stop::Fault(fault)) => Err(fault),
         Ok(value) if reader.skip_space().is_empty() && !matches!(value, Value::Null) => Ok(value),
@@ -37,6 +34,9 @@ impl From<Fault> for Stop {
 
 struct Reader<'a> {
     rest: &'a str,
+    /// The bytes of the whole text.
+    length: usize,
+    edition: Edition,
     budget: &'a mut Budget,
 }
 
@@ -128,8 +128,19 @@ impl<'a> Reader<'a> {
         {
             return Err(Stop::NoJson);
         }
+        // Ids such as `0e12345` look like numbers with an exponent, and `add` takes no number with space around it.
+        let is_exact = self.edition == Edition::Exact;
+        if is_exact && depth == 0 && (has_exponent || text.len() < self.length) {
+            return Err(Stop::NoJson);
+        }
         Ok(if has_fraction && mutated!(CelFractionDropped) {
             Value::Int(functions::finite(text).unwrap_or_default() as i64)
+        } else if is_exact {
+            // An int is exactly what `add` takes.
+            match text.parse() {
+                Ok(int) if text != "-0" => Value::Int(int),
+                _ => self.budget.charge(text.len() as u64).and_then(|()| Decimal::read(text))?.into(),
+            }
         } else if has_fraction || has_exponent {
             self.budget.charge(budget::of_double(text))?;
             Value::Double(functions::finite(text).ok_or(Fault::Range(Type::Double))?)
@@ -197,6 +208,8 @@ impl fmt::Display for Value {
             Self::Int(value) => write!(out, "{value}"),
             Self::Double(value) if value.is_finite() => write!(out, "{value:?}"),
             Self::Double(value) => quote(&functions::double_text(*value), out),
+            Self::Decimal(value) if self.as_int().is_some() => write!(out, "{value}.0"),
+            Self::Decimal(value) => write!(out, "{value}"),
             Self::String(text) => quote(text, out),
             Self::Bytes(bytes) => {
                 out.write_char('"')?;

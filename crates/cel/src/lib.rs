@@ -1,7 +1,7 @@
 //! The language of rules: a subset of [CEL](https://cel.dev), with a budget.
 //!
 //! Every node that executes a block evaluates its rules. So the result *and the cost* of each expression are part of
-//! block format 5, and no release may change them. `docs/reference/rules.md` defines both, and `golden.txt` pins them.
+//! an [`Edition`], and no release may change them. `docs/reference/rules.md` defines both, and the golden files pin them.
 //!
 //! ```
 //! use quorate_cel::{Budget, Rule, Scope, Transaction, Write};
@@ -25,8 +25,10 @@ macro_rules! mutated {
     }};
 }
 
+mod advice;
 mod budget;
-mod check;
+mod changes;
+mod decimal;
 mod error;
 mod eval;
 mod functions;
@@ -42,10 +44,21 @@ mod tests;
 mod time;
 mod value;
 
+pub use advice::{Mention, Obstacle, Review, Warning};
 pub use budget::Budget;
+pub use decimal::Decimal;
 pub use error::{Error, Fault, Span};
 pub use scope::{Scope, Sender, Store, Transaction, Write};
 pub use value::{Type, Value};
+
+/// A version of the language. All nodes that judge a write must use the same one.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Edition {
+    /// That of release 0.4.0. It reads a stored number as an int or a double.
+    First,
+    /// It keeps all digits of a stored number, and adds `decimal`, `text` and `changesOnly`.
+    Exact,
+}
 
 /// A parsed expression.
 #[derive(Debug)]
@@ -67,14 +80,6 @@ impl Rule {
     #[must_use]
     pub fn source(&self) -> &str {
         &self.source
-    }
-
-    /// Looks for mistakes that do not depend on a write. This is advice for people, and no part of the block format.
-    ///
-    /// # Errors
-    /// The first unknown name, operands whose types cannot fit, or a result that cannot be a bool.
-    pub fn check(&self) -> Result<(), Error> {
-        check::rule(&self.root)
     }
 
     /// The value of the expression for the write at this place of the scope's transaction.

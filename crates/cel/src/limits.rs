@@ -6,3 +6,7 @@ pub const MAX_SOURCE: usize = 4096;
 pub const MAX_HEIGHT: usize = 48;
 /// Levels of lists and maps in a value. It bounds the stack of all that walks a value.
 pub const MAX_DEPTH: u8 = 48;
+/// Digits of the operands and results of decimal arithmetic, which so fit into 128 bits. Comparisons take any number.
+pub const MAX_DIGITS: usize = 38;
+/// The power of ten of a decimal, in either direction. Sums of exponents stay far from an overflow.
+pub const MAX_POINT: u64 = 1_000_000_000;

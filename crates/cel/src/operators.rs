@@ -2,7 +2,10 @@
 
 use std::cmp::Ordering;
 
-use crate::{Budget, Fault, Type, Value, time};
+use crate::{Budget, Edition, Fault, Type, Value, time};
+
+/// The units for decimal arithmetic, beside those for its operands. A quotient takes 20 divisions of 128 bits.
+const DECIMAL_ARITHMETIC: u64 = 32;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Operator {
@@ -73,14 +76,20 @@ impl Operator {
         all.iter().copied().find(|operator| operator.name() == name)
     }
 
+    pub(crate) const fn is_arithmetic(self) -> bool {
+        matches!(self, Self::Add | Self::Subtract | Self::Multiply | Self::Divide | Self::Remainder)
+    }
+
     fn cost(self, left: &Value, right: &Value) -> u64 {
         match self {
+            Self::In if matches!((left, right), (Value::Decimal(_), Value::List(_))) => 4 * right.size(),
             Self::In if right.kind() == Type::List => right.size(),
             Self::In => left.size(),
             Self::Index => right.size(),
             Self::Add => left.size() + right.size(),
             // A search can look at each byte twice, and one by one.
             Self::Contains => 2 * (left.size() + right.size()),
+            _ if [left, right].iter().any(|it| matches!(it, Value::Decimal(_))) => left.size().min(right.size()) + 4,
             _ => left.size().min(right.size()),
         }
     }
@@ -89,9 +98,10 @@ impl Operator {
         self,
         left: &Value,
         right: &Value,
+        edition: Edition,
         budget: &mut Budget,
     ) -> Result<Value, Fault> {
-        use Value::{Bool, Double, Duration, Int, List, Map, String, Timestamp};
+        use Value::{Bool, Decimal, Double, Duration, Int, List, Map, String, Timestamp};
         budget.charge(self.cost(left, right))?;
         let types = || Fault::Types(self.name(), left.kind(), Some(right.kind()));
         let order = |holds: fn(Ordering) -> bool| {
@@ -107,10 +117,10 @@ impl Operator {
             (Self::AtLeast, ..) if mutated!(CelAtLeastIsGreater) => order(Ordering::is_gt),
             (Self::AtLeast, ..) => order(Ordering::is_ge),
             (Self::In, _, List(list)) => Ok(Bool(list.items.iter().any(|item| item.equals(left)))),
-            (Self::In, Bool(_) | Int(_) | Double(_) | String(_), Map(map)) => {
+            (Self::In, Bool(_) | Int(_) | Double(_) | Decimal(_) | String(_), Map(map)) => {
                 Ok(Bool(map.get(left).is_some()))
             }
-            (Self::Index, List(list), Int(_) | Double(_)) => {
+            (Self::Index, List(list), Int(_) | Double(_) | Decimal(_)) => {
                 let index = right.as_int().and_then(|index| usize::try_from(index).ok());
                 index.and_then(|index| list.items.get(index)).cloned().ok_or(Fault::NoElement)
             }
@@ -147,6 +157,11 @@ impl Operator {
             (Self::Contains, String(text), String(part)) => Ok(Bool(text.contains(&**part))),
             (Self::StartsWith, String(text), String(part)) => Ok(Bool(text.starts_with(&**part))),
             (Self::EndsWith, String(text), String(part)) => Ok(Bool(text.ends_with(&**part))),
+            (Self::Add | Self::Subtract | Self::Multiply | Self::Divide, ..) if edition == Edition::Exact => {
+                let (left, right) = left.as_decimal().zip(right.as_decimal()).ok_or_else(types)?;
+                budget.charge(DECIMAL_ARITHMETIC)?;
+                left?.compute(self, &*right?).map(Value::from)
+            }
             _ => Err(types()),
         }
     }

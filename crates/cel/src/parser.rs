@@ -6,7 +6,7 @@ use crate::limits::{MAX_HEIGHT, MAX_SOURCE};
 use crate::operators::Operator;
 use crate::scope::Variable;
 use crate::syntax::{Expr, Macro, Node};
-use crate::{Error, Fault, Span, Type, Value};
+use crate::{Edition, Error, Fault, Span, Type, Value, changes};
 
 type Parsed<T = Expr> = Result<T, Error>;
 
@@ -35,8 +35,14 @@ pub(crate) fn parse(source: &str) -> Parsed {
     if source.len() > MAX_SOURCE {
         return Err(Fault::TooLong.at(Span::default()));
     }
-    let mut parser =
-        Parser { tokens: lexer::tokens(source)?, at: 0, nesting: 0, locals: Vec::new() };
+    // The arguments of an unknown function add no levels, so the first edition takes some expressions that would be too
+    // high with the later functions. All editions must take the same ones, because a group keeps its rules.
+    parse_in(Edition::Exact, source).or_else(|_| parse_in(Edition::First, source))
+}
+
+fn parse_in(edition: Edition, source: &str) -> Parsed {
+    let tokens = lexer::tokens(source)?;
+    let mut parser = Parser { edition, tokens, at: 0, nesting: 0, locals: Vec::new() };
     let root = parser.expr()?;
     match parser.peek() {
         Token::End => Ok(root),
@@ -48,6 +54,7 @@ pub(crate) fn parse(source: &str) -> Parsed {
 }
 
 struct Parser<'a> {
+    edition: Edition,
     tokens: Vec<(Token<'a>, Span)>,
     at: usize,
     nesting: usize,
@@ -270,8 +277,12 @@ impl<'a> Parser<'a> {
 
     fn function(&mut self, name: &str) -> Parsed<Node> {
         let (start, arguments) = (self.span(), self.elements(")", Self::expr)?);
-        if name != "has" {
-            return Ok(call(name, false, arguments));
+        match (name, self.edition) {
+            ("has", _) => {}
+            ("text", Edition::Exact) => return Ok(text(arguments)),
+            (changes::NAME, Edition::Exact) => return Ok(changes_only(arguments, start)),
+            ("decimal", Edition::First) => return Ok(call(name, false, Vec::new())),
+            _ => return Ok(call(name, false, arguments)),
         }
         match <[Expr; 1]>::try_from(arguments) {
             Ok([Expr { node: Node::Field(map, field), .. }]) => Ok(Node::Has(map, field)),
@@ -309,6 +320,26 @@ fn list(items: Vec<Expr>) -> Result<Node, Fault> {
         Some(values) => Value::list(values).map(Node::Literal),
         None => Ok(Node::List(items)),
     }
+}
+
+fn text(arguments: Vec<Expr>) -> Node {
+    match <[Expr; 1]>::try_from(arguments) {
+        Ok([only @ Expr { node: Node::Variable(Variable::Old | Variable::New) | Node::Binary(Operator::Get, _), .. }]) => {
+            Node::Text(Box::new(only))
+        }
+        _ => Node::Unknown(Fault::Syntax("`text` takes a whole value: old, new or get(map, key)")),
+    }
+}
+
+/// With the list alone, it compares `old` and `new`.
+fn changes_only(mut arguments: Vec<Expr>, start: Span) -> Node {
+    if arguments.len() == 1 {
+        let span = Span { end: start.start, ..start };
+        let implied = |variable| Expr { node: Node::Variable(variable), span, height: 1 };
+        arguments.splice(..0, [Variable::Old, Variable::New].map(implied));
+    }
+    let unknown = |_| Node::Unknown(Fault::UnknownFunction(changes::NAME.into()));
+    arguments.try_into().map_or_else(unknown, Node::Changes)
 }
 
 /// The target of a method is its first argument.

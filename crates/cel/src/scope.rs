@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::cell::Cell;
 
-use crate::{Budget, Fault, Value, budget, json};
+use crate::{Budget, Edition, Fault, Value, budget, json};
 
 /// The units for a call of `get`, beside those for its value. The store searches a map and decrypts.
 const GET: u64 = 100;
@@ -55,6 +55,8 @@ impl Store for () {
 /// A transaction at its place in a block.
 #[derive(Clone, Copy)]
 pub struct Transaction<'a> {
+    /// The language of its group's rules.
+    pub edition: Edition,
     /// Its sender.
     pub sender: Sender<'a>,
     /// The block's time, in nanoseconds since 1970.
@@ -68,6 +70,7 @@ pub struct Transaction<'a> {
 impl Transaction<'_> {
     /// A transaction without writes or a sender, at the time 0.
     pub const NONE: Self = Self {
+        edition: Edition::Exact,
         sender: Sender { key: "", name: "", role: "", member: "" },
         time_ns: 0,
         writes: &[],
@@ -99,6 +102,25 @@ impl Variable {
     }
 }
 
+/// How a rule sees a stored value.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Form {
+    Json,
+    Text,
+}
+
+impl Form {
+    /// Only a missing value is `null`.
+    fn read(self, stored: Option<&[u8]>, edition: Edition, budget: &mut Budget) -> Result<Value, Fault> {
+        let Some(stored) = stored else { return Ok(Value::Null) };
+        budget.charge(budget::of_bytes(stored.len()))?;
+        match (self, str::from_utf8(stored)) {
+            (Self::Json, Ok(text)) => json::read(text, edition, budget),
+            _ => Ok(Value::text(stored)),
+        }
+    }
+}
+
 type Known = Option<Result<Value, Fault>>;
 
 /// The variables of one transaction. The first rule that reads one pays for it, and later ones share it.
@@ -123,6 +145,10 @@ impl<'a> Scope<'a> {
     /// every state and at every time.
     pub fn take_has_read_ledger(&mut self) -> bool {
         self.has_read_ledger.take()
+    }
+
+    pub(crate) const fn edition(&self) -> Edition {
+        self.trx.edition
     }
 
     fn note(&self, variable: Variable) {
@@ -150,6 +176,7 @@ impl<'a> Scope<'a> {
         budget: &mut Budget,
     ) -> Result<Value, Fault> {
         self.note(variable);
+        let edition = self.edition();
         match (variable, self.trx.writes.get(place)) {
             (Variable::Time, _) => Ok(Value::Timestamp(self.trx.time_ns.into())),
             (Variable::Sender, _) => once(&mut self.sender, || {
@@ -164,15 +191,23 @@ impl<'a> Scope<'a> {
             (_, None) => Ok(Value::Null),
             (Variable::Old, Some(write)) => {
                 let place = if mutated!(CelOldShared) { 0 } else { place };
-                once(&mut self.parts[place][0], || json::read(write.old, budget))
+                once(&mut self.parts[place][0], || Form::Json.read(write.old, edition, budget))
             }
             (Variable::New, Some(write)) => {
-                once(&mut self.parts[place][1], || json::read(write.new, budget))
+                once(&mut self.parts[place][1], || Form::Json.read(write.new, edition, budget))
             }
             (Variable::Key, Some(write)) => once(&mut self.parts[place][2], || {
                 budget.charge(budget::of_bytes(write.key.len())).map(|()| Value::text(write.key))
             }),
         }
+    }
+
+    /// The text of `old` or `new`.
+    pub(crate) fn text(&self, variable: Variable, place: usize, budget: &mut Budget) -> Result<Value, Fault> {
+        self.note(variable);
+        let write = self.trx.writes.get(place);
+        let stored = write.and_then(|it| if variable == Variable::Old { it.old } else { it.new });
+        Form::Text.read(stored, self.edition(), budget)
     }
 
     fn all_writes(&mut self, budget: &mut Budget) -> Result<Value, Fault> {
@@ -188,8 +223,8 @@ impl<'a> Scope<'a> {
 
     pub(crate) fn get(
         &self,
-        map: &Value,
-        key: &Value,
+        [map, key]: [&Value; 2],
+        form: Form,
         budget: &mut Budget,
     ) -> Result<Value, Fault> {
         self.has_read_ledger.set(true);
@@ -199,7 +234,7 @@ impl<'a> Scope<'a> {
             (Value::String(map), Value::Bytes(key)) => self.trx.store.get(map, key)?,
             _ => return Err(Fault::Types("get", map.kind(), Some(key.kind()))),
         };
-        json::read(stored.as_deref(), budget)
+        form.read(stored.as_deref(), self.edition(), budget)
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::functions::Function;
 use crate::operators::Operator;
 use crate::scope::Variable;
-use crate::{Fault, Span, Value};
+use crate::{Edition, Fault, Span, Value, changes};
 
 #[derive(Debug)]
 pub(crate) struct Expr {
@@ -42,6 +42,10 @@ pub(crate) enum Node {
     Binary(Operator, Box<[Expr; 2]>),
     /// Unary operators, too.
     Call(Function, Box<Expr>),
+    /// `text` of `old`, `new` or a call of `get`.
+    Text(Box<Expr>),
+    /// `changesOnly`: the maps before and after, and the list of names.
+    Changes(Box<[Expr; 3]>),
     /// The range, and one or two expressions with a further local variable.
     Macro(Macro, Box<Expr>, Vec<Expr>),
 }
@@ -70,7 +74,49 @@ impl Macro {
     }
 }
 
+/// What a node reads of a write and its state.
+pub(crate) enum Read {
+    Value(Variable),
+    Presence(Variable),
+    Store,
+}
+
+impl Expr {
+    /// Whether this holds for any node of the tree.
+    pub(crate) fn any(&self, holds: &impl Fn(&Node) -> bool) -> bool {
+        holds(&self.node) || self.node.children().any(|child| child.any(holds))
+    }
+}
+
 impl Node {
+    /// Refuses a function that the edition lacks.
+    pub(crate) const fn require(&self, edition: Edition) -> Result<(), Fault> {
+        Err(Fault::LaterFunction(match (edition, self) {
+            (Edition::First, Self::Text(_)) => "text",
+            (Edition::First, Self::Changes(_)) => changes::NAME,
+            (Edition::First, Self::Call(Function::Decimal, _)) => "decimal",
+            _ => return Ok(()),
+        }))
+    }
+
+    pub(crate) const fn reads(&self) -> Option<Read> {
+        match self {
+            Self::Variable(variable) => Some(Read::Value(*variable)),
+            Self::Presence { variable, .. } => Some(Read::Presence(*variable)),
+            Self::Binary(Operator::Get, _) => Some(Read::Store),
+            _ => None,
+        }
+    }
+
+    /// The children that it always evaluates, and whose errors are its own.
+    pub(crate) fn operands(&self) -> impl Iterator<Item = &Expr> {
+        self.children().take(match self {
+            Self::Logic { .. } | Self::Text(_) => 0,
+            Self::Conditional(_) | Self::Macro(..) => 1,
+            _ => usize::MAX,
+        })
+    }
+
     pub(crate) fn children(&self) -> impl Iterator<Item = &Expr> {
         let (first, rest): (Option<&Expr>, &[Expr]) = match self {
             Self::Literal(_)
@@ -79,8 +125,8 @@ impl Node {
             | Self::Unknown(_)
             | Self::Presence { .. } => (None, &[]),
             Self::List(all) | Self::Map(all) | Self::Logic { operands: all, .. } => (None, all),
-            Self::Field(only, _) | Self::Has(only, _) | Self::Call(_, only) => (Some(only), &[]),
-            Self::Conditional(all) => (None, &all[..]),
+            Self::Field(only, _) | Self::Has(only, _) | Self::Call(_, only) | Self::Text(only) => (Some(only), &[]),
+            Self::Conditional(all) | Self::Changes(all) => (None, &all[..]),
             Self::Binary(_, all) => (None, &all[..]),
             Self::Macro(_, range, rest) => (Some(range), rest),
         };

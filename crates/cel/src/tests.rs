@@ -3,9 +3,11 @@
 use std::borrow::Cow;
 use std::path::Path;
 
+use proptest::prelude::*;
+
 use crate::limits::{MAX_DEPTH, MAX_HEIGHT, MAX_SOURCE};
 use crate::{
-    Budget, Error, Fault, Rule, Scope, Sender, Store, Transaction, Type, Value, Write, time,
+    Budget, Edition, Error, Fault, Rule, Scope, Sender, Store, Transaction, Type, Value, Write, time,
 };
 
 const UNITS: u64 = 100_000;
@@ -23,7 +25,7 @@ impl Store for Prices {
 }
 
 /// Runs `act` for Bob's transaction, which sets an order to `new` and deletes its draft.
-fn shipping<T>(new: &[u8], act: impl FnOnce(&mut Scope<'_>) -> T) -> T {
+pub(crate) fn shipping<T>(edition: Edition, new: &[u8], act: impl FnOnce(&mut Scope<'_>) -> T) -> T {
     let writes = [
         Write {
             map: "orders",
@@ -35,6 +37,7 @@ fn shipping<T>(new: &[u8], act: impl FnOnce(&mut Scope<'_>) -> T) -> T {
     ];
     let sender = Sender { key: "A1", name: "Bob Ltd/shop", role: "application", member: "Bob Ltd" };
     act(&mut Scope::new(Transaction {
+        edition,
         sender,
         time_ns: 1_709_251_199_500_000_000,
         writes: &writes,
@@ -43,27 +46,32 @@ fn shipping<T>(new: &[u8], act: impl FnOnce(&mut Scope<'_>) -> T) -> T {
 }
 
 /// The value or the error, and the cost.
-fn run(source: &str, new: &[u8]) -> (Result<Value, Error>, u64) {
+fn run(edition: Edition, source: &str, new: &[u8]) -> (Result<Value, Error>, u64) {
     let mut budget = Budget::new(UNITS);
     let result = Rule::parse(source)
-        .and_then(|rule| shipping(new, |scope| rule.evaluate(scope, 0, &mut budget)));
+        .and_then(|rule| shipping(edition, new, |scope| rule.evaluate(scope, 0, &mut budget)));
     (result, UNITS - budget.left())
 }
 
 fn fault(source: &str, new: &[u8]) -> Option<Fault> {
-    run(source, new).0.err().map(|error| error.fault)
+    run(Edition::Exact, source, new).0.err().map(|error| error.fault)
 }
 
 /// A line is `EXPRESSION [<- NEW] => RESULT @ COST`. Add lines without a result, and run with `QUORATE_BLESS=1`.
 #[test]
-fn results_and_costs_are_those_of_the_golden_file() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden.txt");
+fn results_and_costs_are_those_of_the_golden_files() {
+    compare(Edition::First, "golden.txt");
+    compare(Edition::Exact, "golden-exact.txt");
+}
+
+fn compare(edition: Edition, file: &str) {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
     let golden = std::fs::read_to_string(&path).unwrap();
     let mut completed = String::new();
     for line in golden.lines() {
         let case = line.split(" => ").next().unwrap();
         let (source, new) = case.split_once(" <- ").unwrap_or((case, r#"{"state": "shipped"}"#));
-        let found = match run(source, new.as_bytes()) {
+        let found = match run(edition, source, new.as_bytes()) {
             _ if line.starts_with('#') => line.to_owned(),
             (Ok(value), cost) => format!("{case} => {} {value} @ {cost}", value.kind()),
             (Err(Error { fault: Fault::Budget, .. }), cost) => format!("{case} => budget @ {cost}"),
@@ -126,7 +134,7 @@ fn nothing_escapes_the_budget() {
     }
     let large = format!("[{}0]", "0,".repeat(150_000));
     assert_eq!(fault("size(new) > 0", large.as_bytes()), Some(Fault::Budget));
-    assert_eq!(run("old == null || new != null", large.as_bytes()).1, 3);
+    assert_eq!(run(Edition::Exact, "old == null || new != null", large.as_bytes()).1, 3);
 }
 
 #[test]
@@ -141,14 +149,14 @@ fn a_refusal_names_the_part_that_has_decided() {
     ] {
         let rule = Rule::parse(source).unwrap();
         let refusal =
-            shipping(b"{}", |scope| rule.judge(scope, 0, &mut Budget::new(UNITS))).unwrap_err();
+            shipping(Edition::Exact, b"{}", |scope| rule.judge(scope, 0, &mut Budget::new(UNITS))).unwrap_err();
         assert_eq!(refusal.span.of(source), part);
     }
 }
 
 #[test]
 fn mistakes_are_shown_with_their_place() {
-    let mistake = |source| Rule::parse(source).and_then(|rule| rule.check()).err();
+    let mistake = |source| Rule::parse(source).and_then(|rule| rule.review(Edition::Exact)).err();
     for (source, part, words) in [
         ("new.state = 'paid'", "=", "`==` compares"),
         ("new > 0 and old > 0", "and", "`&&`"),
@@ -184,6 +192,72 @@ fn mistakes_are_shown_with_their_place() {
         r#"there is no field "\u{1b}[2J""#
     );
     assert_eq!(fault("-key", b""), Some(Fault::Types("-", Type::String, None)));
+}
+
+#[test]
+fn both_editions_take_the_same_expressions() {
+    let high = format!("!decimal(true{})", "==true".repeat(MAX_HEIGHT - 1));
+    assert!(matches!(fault(&high, b""), Some(Fault::UnknownFunction(_))));
+}
+
+/// The value of an expression for a write of `new` over `old`.
+pub(crate) fn value_of(source: &str, old: Option<&str>, new: Option<&str>) -> Result<Value, Error> {
+    let writes = &[Write { map: "m", key: b"k", old: old.map(str::as_bytes), new: new.map(str::as_bytes) }];
+    let scope = &mut Scope::new(Transaction { writes, ..Transaction::NONE });
+    Rule::parse(source).unwrap().evaluate(scope, 0, &mut Budget::new(UNITS))
+}
+
+fn holds(source: &str, old: &str, new: &str) -> bool {
+    matches!(value_of(source, Some(old), Some(new)), Ok(Value::Bool(true)))
+}
+
+const WRITE_ONCE: &str = "new != null && (old == null || new == old)";
+
+/// A number of thousandths as JSON, with so many further zeros, and with its point moved by an exponent.
+fn spelled(thousandths: i128, zeros: usize, exponent: Option<u32>) -> String {
+    let unit = 10_u128.pow(3 + exponent.unwrap_or(0));
+    let (size, width) = (thousandths.unsigned_abs(), unit.ilog10() as usize);
+    let sign = if thousandths < 0 { "-" } else { "" };
+    let plain = format!("{sign}{}.{:0width$}", size / unit, size % unit);
+    let plain = plain.trim_end_matches('0').to_owned() + &"0".repeat(zeros);
+    plain.trim_end_matches('.').to_owned() + &exponent.map(|it| format!("e{it}")).unwrap_or_default()
+}
+
+fn amounts() -> impl Strategy<Value = i128> {
+    prop_oneof![-3000..3000_i128, any::<i64>().prop_map(|it| i128::from(it) * 1000), any::<i128>().prop_map(|it| it >> 16)]
+}
+
+proptest! {
+    #[test]
+    fn a_number_passes_write_once_only_in_another_spelling(
+        stored in amounts(), step in -1..2_i128, zeros in [0..3_usize, 0..30], exponents in [any::<bool>(); 2], shift in 0..9_u32
+    ) {
+        let [old, new] = [0, 1].map(|at| spelled(stored + step * at as i128, zeros[at], exponents[at].then_some(shift)));
+        let [in_old, in_new] = [&old, &new].map(|number| format!(r#"{{"id": 7, "sums": [{number}]}}"#));
+        prop_assert_eq!(holds(WRITE_ONCE, &in_old, &in_new), step == 0);
+        prop_assert_eq!(holds("new.sums[0] > old.sums[0]", &in_old, &in_new), step > 0);
+        let are_numbers = exponents == [false; 2];
+        prop_assert_eq!(holds(WRITE_ONCE, &old, &new), old == new || (are_numbers && step == 0));
+    }
+
+    #[test]
+    fn no_text_passes_write_once_as_an_equal_number(old in "[ +]?[01]{1,2}([eE-][01]{1,2})?[ 
+]?", new in "[01]{1,2}(e[01]{1,2})?") {
+        prop_assert_eq!(holds(WRITE_ONCE, &old, &new), old == new);
+        let quoted = format!("\"{new}\"");
+        prop_assert!(!holds("type(old) != string && new == old", &old, &quoted));
+    }
+
+    #[test]
+    fn decimal_arithmetic_agrees_with_integers(a in any::<i32>(), b in any::<i32>(), bound in -9000..9000_i128) {
+        let [a, b] = [a, b].map(i128::from);
+        let numbers = [a, b, a + b, a - b, a * b, bound].map(|it| spelled(it, 0, None));
+        let (old, new) = ("0", &format!("[{}]", numbers.join(",")));
+        prop_assert!(holds("new[0] + new[1] == new[2] && new[0] - new[1] == new[3]", old, new));
+        prop_assert!(holds("decimal(new[0]) * new[1] * 1000 == new[4]", old, new));
+        let is_within = b != 0 && a * b.signum() * 1000 <= bound * b.abs();
+        prop_assert_eq!(holds("decimal(new[0]) / new[1] <= new[5]", old, new), is_within);
+    }
 }
 
 #[test]

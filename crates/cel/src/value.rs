@@ -1,14 +1,18 @@
 //! Values, their sizes, and how they compare.
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
 
 use crate::limits::MAX_DEPTH;
-use crate::{Fault, budget};
+use crate::{Decimal, Fault, budget};
 
 /// 2^63, the first double above all ints.
 pub(crate) const INT_END: f64 = 9_223_372_036_854_775_808.0;
+
+/// The least size of a decimal. A comparison with another kind of number converts that one first.
+const DECIMAL: u64 = 4;
 
 /// A value of an expression. It prints as JSON.
 #[derive(Clone, Debug)]
@@ -21,6 +25,8 @@ pub enum Value {
     Int(i64),
     /// IEEE 754.
     Double(f64),
+    /// A stored number that is no int, or what is computed from one. Its type is `double`.
+    Decimal(Arc<Decimal>),
     /// A text.
     String(Arc<str>),
     /// A key or a stored value that is not UTF-8. Only `==`, `!=` and `size` take it.
@@ -105,6 +111,12 @@ impl From<&str> for Value {
     }
 }
 
+impl From<Decimal> for Value {
+    fn from(number: Decimal) -> Self {
+        Self::Decimal(Arc::new(number))
+    }
+}
+
 fn measure<'a>(values: impl Iterator<Item = &'a Value>) -> Result<(u64, u8), Fault> {
     let (size, depth) = values.fold((1_u64, 0), |(size, depth), value| {
         (size.saturating_add(value.size()), value.depth().max(depth))
@@ -145,7 +157,7 @@ impl Value {
             Self::Null => Type::Null,
             Self::Bool(_) => Type::Bool,
             Self::Int(_) => Type::Int,
-            Self::Double(_) => Type::Double,
+            Self::Double(_) | Self::Decimal(_) => Type::Double,
             Self::String(_) => Type::String,
             Self::Bytes(_) => Type::Bytes,
             Self::List(_) => Type::List,
@@ -161,9 +173,30 @@ impl Value {
         match self {
             Self::String(text) => 1 + budget::of_bytes(text.len()),
             Self::Bytes(bytes) => 1 + budget::of_bytes(bytes.len()),
+            Self::Decimal(number) => DECIMAL + budget::of_bytes(number.digits().len()),
             Self::List(list) => list.size,
             Self::Map(map) => map.size,
             _ => 1,
+        }
+    }
+
+    /// The elements of a list, or the keys of a map. Other values have none.
+    pub(crate) fn elements(&self) -> impl Iterator<Item = &Self> {
+        let (items, entries): (&[Self], &[(Self, Self)]) = match self {
+            Self::List(list) => (&list.items, &[]),
+            Self::Map(map) => (&[], &map.items),
+            _ => (&[], &[]),
+        };
+        items.iter().chain(entries.iter().map(|(key, _)| key))
+    }
+
+    /// A number as a decimal; `None` for other types.
+    pub(crate) fn as_decimal(&self) -> Option<Result<Cow<'_, Decimal>, Fault>> {
+        match self {
+            Self::Int(int) => Some(Ok(Cow::Owned(Decimal::of_int(*int)))),
+            Self::Double(double) => Some(Decimal::of_double(*double).map(Cow::Owned)),
+            Self::Decimal(number) => Some(Ok(Cow::Borrowed(number))),
+            _ => None,
         }
     }
 
@@ -185,6 +218,7 @@ impl Value {
     pub(crate) fn as_int(&self) -> Option<i64> {
         match *self {
             Self::Int(int) => Some(int),
+            Self::Decimal(ref number) => number.truncated().ok().filter(|_| number.is_whole()),
             Self::Double(double) => Some(double as i64)
                 .filter(|int| int_to_double(*int, double) == Some(Ordering::Equal)),
             _ => None,
@@ -229,6 +263,9 @@ impl Value {
             (Self::Double(one), Self::Int(other)) => {
                 int_to_double(*other, *one).map(Ordering::reverse)
             }
+            (Self::Decimal(_), Self::Double(other)) if !other.is_finite() => 0.0.partial_cmp(other),
+            (Self::Decimal(one), _) => Some((**one).cmp(&*other.as_decimal().ok_or(())?.map_err(drop)?)),
+            (_, Self::Decimal(_)) => other.order(self)?.map(Ordering::reverse),
             (Self::String(one), Self::String(other)) => Some(one.cmp(other)),
             (Self::Timestamp(one), Self::Timestamp(other)) => Some(one.cmp(other)),
             _ => return Err(()),

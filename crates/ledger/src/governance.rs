@@ -55,7 +55,7 @@ pub use self::member::{Invitation, Member, Role, RoleError, Standing};
 pub use self::message::{Application, Join, Message};
 pub use self::name::{Name, NameError};
 pub use self::proposal::{Binding, Listed, Proposal, Verdict, Vote};
-pub use self::quote::quoted;
+pub use self::quote::{quoted, visible};
 pub use self::readers::{
     ApprovedChange, account, address_of, approved_change, first_address, generation, invitation,
     invitations, is_closed, is_removed, may_order, member, member_by_key, member_by_name, members,

@@ -10,6 +10,7 @@ mod outlook;
 mod proposals;
 mod quota;
 mod repeat;
+mod rules;
 mod trial;
 
 use std::collections::BTreeMap;
@@ -44,6 +45,7 @@ pub struct Governance {
     producers: Vec<MemberPublicKey>,
     /// Whether the group's format has members and proposals.
     has_proposals: bool,
+    is_cft: bool,
     /// The proposals that wait in the pool, or have votes that do, each with all known votes.
     waiting: BTreeMap<Digest, Record>,
     /// `None` in a `cft` group, whose leader alone can try an act.
@@ -94,6 +96,7 @@ impl Governance {
             owners: governance::owners_or(&state, &founder),
             producers: producers.map(|producer| producer.member).collect(),
             has_proposals: view.is_some_and(|view| view.format.has_governance()),
+            is_cft: group.cft().is_some(),
             state,
             waiting: BTreeMap::new(),
             trial: None,

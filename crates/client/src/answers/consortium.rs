@@ -2,6 +2,7 @@
 
 #![allow(missing_docs, reason = "a field has a comment where its name and type do not say it all")]
 
+mod difference;
 mod file;
 mod members;
 mod outlook;
@@ -15,6 +16,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+pub use self::difference::{Difference, WriterList};
 pub use self::file::ProposalFile;
 pub use self::members::*;
 pub use self::outlook::Outlook;

@@ -61,6 +61,9 @@ pub struct TransactionStatus {
     /// With the reason `refused_by_rule`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refused: Option<RefusedWrite>,
+    /// The same in a sentence, with the part of the rule and the values that refuse the write in the node's last state.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
     /// The blocks that this node lacks, in which an unknown transaction may be.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missing: Option<BlockRange>,

@@ -58,6 +58,42 @@ impl From<RuleRefusal> for RefusedWrite {
 pub struct ValueRules {
     /// By map and prefix.
     pub rules: Vec<ValueRule>,
+    /// Whether the rules for the group's own maps keep all digits of numbers, and have the functions of revision 1.
+    #[serde(default)]
+    pub exact: bool,
+}
+
+/// One rule of a change of several.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RuleChange {
+    /// As in a rule.
+    pub map: String,
+    /// How its keys begin.
+    #[serde(default)]
+    pub prefix: String,
+    /// Null removes the rule.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub expression: Option<String>,
+}
+
+/// One list of writers of such a change.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct WritersEdit {
+    /// As in a rule.
+    pub map: String,
+    /// How its keys begin.
+    #[serde(default)]
+    pub prefix: String,
+    /// Names or keys. An empty list lets nobody write. Null removes the list, unless `everyone` is true.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub writers: Option<Vec<String>>,
+    /// Whether every member may write.
+    #[serde(default)]
+    pub everyone: bool,
 }
 
 /// What the rules would say to a write in this node's state.
@@ -83,7 +119,7 @@ pub struct RefusedEntry {
 pub struct RuleCheck {
     /// How many entries the node has judged.
     pub checked: u64,
-    /// Those whose value the draft accepts neither for a new key nor in place of itself.
+    /// Those whose value no write could give to a key, and those that no write can change because the draft fails on them.
     pub refused: Vec<RefusedEntry>,
     /// The field `from` of the request for the next page; null after the last.
     pub next: Option<String>,

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::consortium::ProposalOptions;
 use crate::answers::Received;
 use crate::answers::consortium::OwnersAct;
-use crate::answers::rules::{RuleCheck, RuleTest, ValueRule, ValueRules};
+use crate::answers::rules::{RuleChange, RuleCheck, RuleTest, ValueRule, ValueRules, WritersEdit};
 use crate::{Api, ApiError};
 
 /// A write that is only judged.
@@ -47,6 +47,17 @@ impl Api {
         let body =
             json!({ "action": action, "map": map, "prefix": prefix, "expression": expression });
         self.post(&format!("/api/v1/group/{group}/rules"), &options.added_to(body)).await
+    }
+
+    /// Proposes several rules and lists of writers, which take effect together.
+    pub async fn change_rules(
+        &self,
+        group: &str,
+        (rules, writers): (&[RuleChange], &[WritersEdit]),
+        options: &ProposalOptions,
+    ) -> Result<Received<OwnersAct>, ApiError> {
+        let body = options.added_to(json!({ "rules": rules, "writers": writers }));
+        self.post(&format!("/api/v1/group/{group}/rules/changes"), &body).await
     }
 
     /// Asks what the rules would say to a write. Nothing is written.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use quorate_crypto::hash::Digest;
+use quorate_ledger::encoding::ids::TrxId;
 use quorate_ledger::governance::maps::RULES;
 use quorate_ledger::governance::{Act, Coverage, Message, RuleRefusal, rule_expression};
 use quorate_ledger::state::entry::MAPS;
@@ -14,6 +15,7 @@ use super::roll::LISTINGS;
 use super::{Committed, Error, Group, OTHER_REQUEST, Write, require};
 use crate::ApiError;
 use crate::answers::error::Cause;
+use crate::answers::kv::TransactionStatus;
 use crate::answers::rules::{RefusedWrite, RuleCheck, RuleTest, ValueRule};
 use crate::calls::consortium::ProposalOptions;
 use crate::calls::rules::TestedWrite;
@@ -90,10 +92,16 @@ pub struct ProposedRule {
 
 impl Group {
     /// After [`Self::batch`], `put`, `delete` or `add` has failed with [`Error::RefusedByRule`]: the part of the
-    /// expression that has decided, by the node's word. A node says nothing of a write that the application has signed.
+    /// expression and the values that have decided, by the node's word.
     #[must_use]
     pub fn objection(&self) -> Option<&str> {
         self.objection.as_deref()
+    }
+
+    /// The node's sentence about a write that a block has refused. The receipt has proved the refusal, so a node that
+    /// does not answer causes no error.
+    pub(super) async fn asked_objection(&self, id: TrxId) -> Option<String> {
+        self.ask::<TransactionStatus>(&format!("app/tx?transaction_id={id}")).await.ok()?.message
     }
 
     /// As [`typed`]. It keeps what the node's sentence adds to the refusal.

@@ -134,7 +134,10 @@ impl Group {
         };
         check_writes(&item, writes, cipher.as_ref(), readers.is_some())?;
         if let Some(refusal) = item.refusal() {
-            self.objection = said;
+            self.objection = match said {
+                Some(said) => Some(said),
+                None => self.asked_objection(id).await,
+            };
             return Err(RefusedByRule::proved(refusal, committed));
         }
         outcome(item.result, has_condition, committed)

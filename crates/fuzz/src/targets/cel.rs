@@ -1,16 +1,16 @@
 //! Expressions of rules, and the values that they read.
 
-use quorate_cel::{Budget, Fault, Rule, Scope, Transaction, Type, Write};
+use quorate_cel::{Budget, Edition, Fault, Rule, Scope, Transaction, Type, Write};
 use quorate_replica::limits::MAX_TRX_UNITS;
 use serde_json::Value;
 
 use crate::fixtures::golden;
 
 /// The value as JSON, and the units that it has cost.
-fn evaluate(rule: &Rule, new: &[u8], units: u64) -> (Result<(Type, String), Fault>, u64) {
+fn evaluate((rule, edition): (&Rule, Edition), new: &[u8], units: u64) -> (Result<(Type, String), Fault>, u64) {
     let writes = &[Write { map: "m", key: b"k", old: Some(b"7"), new: Some(new) }];
     let (mut scope, mut budget) =
-        (Scope::new(Transaction { writes, ..Transaction::NONE }), Budget::new(units));
+        (Scope::new(Transaction { edition, writes, ..Transaction::NONE }), Budget::new(units));
     let value = rule.evaluate(&mut scope, 0, &mut budget);
     (
         value.map(|value| (value.kind(), value.to_string())).map_err(|error| error.fault),
@@ -37,12 +37,22 @@ fn is_same(one: &Value, other: &Value) -> bool {
 
 /// The input is an expression, a zero byte, and the value `new`.
 pub fn check(input: &[u8]) {
+    for edition in [Edition::First, Edition::Exact] {
+        check_in(edition, input);
+    }
+}
+
+fn check_in(edition: Edition, input: &[u8]) {
     let mut parts = input.splitn(2, |byte| *byte == 0);
     let (source, new) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
-    let read = evaluate(&Rule::parse("new").expect("a name"), new, MAX_TRX_UNITS).0;
+    let read = evaluate((&Rule::parse("new").expect("a name"), edition), new, MAX_TRX_UNITS).0;
     if let (Ok((kind, ours)), Ok(text)) = (read, str::from_utf8(new)) {
-        let ours: Value = serde_json::from_str(&ours).expect("a value shows itself as JSON");
+        serde_json::from_str::<serde::de::IgnoredAny>(&ours).expect("a value shows itself as JSON");
+        // The other reader has only doubles.
+        let ours: Value = serde_json::from_str(&ours).unwrap_or_default();
         match serde_json::from_str(text) {
+            _ if ours.is_null() => {}
+            Ok(Value::Number(_)) if kind == Type::String => assert_eq!((ours, edition), (text.into(), Edition::Exact)),
             Ok(Value::Null) => assert_eq!(kind, Type::String),
             Ok(theirs) => assert!(is_same(&ours, &theirs), "{ours} is not {theirs}"),
             // Its rounding can pass the largest double.
@@ -51,12 +61,18 @@ pub fn check(input: &[u8]) {
         }
     }
     let Ok(Ok(rule)) = str::from_utf8(source).map(Rule::parse) else { return };
-    drop(rule.check());
-    let (value, units) = evaluate(&rule, new, MAX_TRX_UNITS);
+    drop(rule.review(edition));
+    let writes = &[Write { map: "m", key: b"k", old: Some(new), new: Some(new) }];
+    let (scope, budget) = (&mut Scope::new(Transaction { edition, writes, ..Transaction::NONE }), &mut Budget::new(MAX_TRX_UNITS));
+    if let Err(refusal) = rule.judge(scope, 0, budget) {
+        drop((rule.explain((scope, 0), &refusal, budget), rule.obstacle(scope, budget)));
+    }
+    let rule = (&rule, edition);
+    let (value, units) = evaluate(rule, new, MAX_TRX_UNITS);
     if value != Err(Fault::Budget) {
-        assert_eq!(evaluate(&rule, new, units), (value, units), "the units spent are enough");
+        assert_eq!(evaluate(rule, new, units), (value, units), "the units spent are enough");
         assert_eq!(
-            evaluate(&rule, new, units - 1).0,
+            evaluate(rule, new, units - 1).0,
             Err(Fault::Budget),
             "nothing absorbs an exhausted budget"
         );
@@ -65,7 +81,7 @@ pub fn check(input: &[u8]) {
 
 /// The cases of the golden file, and some that combine many operators.
 pub fn seeds() -> Vec<Vec<u8>> {
-    let golden = String::from_utf8(golden::bytes("crates/cel/golden.txt")).expect("it is text");
+    let golden = String::from_utf8(["crates/cel/golden.txt", "crates/cel/golden-exact.txt"].map(golden::bytes).concat()).expect("it is text");
     let cases = golden.lines().filter_map(|line| line.split_once(" => "));
     [
         "new != null && new >= old || !(key in ['k', \"\\u00e9\"]) ? -0x10 % 3 : 1.5e3 / 2.0\0-500",

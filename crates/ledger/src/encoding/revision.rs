@@ -55,6 +55,9 @@ super::format::properties! {
 
         /// Whether a firm can have thousands of applications, whose rows several blocks then mark after its removal.
         has_many_applications,
+
+        /// Whether rules keep all digits of stored numbers, and have the functions `decimal`, `text` and `changesOnly`.
+        has_exact_rules,
     }
 }
 

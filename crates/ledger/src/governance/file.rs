@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_crypto::hash::sha256;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use serde::{Deserialize, Serialize};
 
+use super::maps::{RULES, WRITERS};
 use super::{BindingError, Message, Name, Names, Proposal, Record, Verdict, Vote, sponsors, words};
 use crate::chain::result::Reason;
 use crate::encoding::codec::{Canonical, CodecError};
 use crate::encoding::limits::MAX_PROPOSAL_FILE;
-use crate::state::Maps;
+use crate::state::{Maps, Value};
 
 /// Why a file cannot be read or signed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -39,6 +41,8 @@ struct Json {
     kind: String,
     proposal: String,
     names: BTreeMap<MemberPublicKey, String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    replaced: Vec<String>,
 }
 
 /// A proposal with the votes that it has so far.
@@ -48,6 +52,9 @@ pub struct ProposalFile {
     pub record: Record,
     /// The names of members. Nothing vouches for them, so the words have the key beside each.
     pub names: BTreeMap<MemberPublicKey, Name>,
+    /// The stored rules and lists of writers that it replaces. The proposal [lists](super::Listed) the hash of each, so
+    /// the votes cover them.
+    pub replaced: Vec<Value>,
 }
 
 impl ProposalFile {
@@ -57,13 +64,15 @@ impl ProposalFile {
     /// The file of a proposal, with the names in `state`. They have their plain form, which each release reads.
     #[must_use]
     pub fn new(proposal: Proposal, votes: &[Vote], state: &dyn Maps) -> Self {
+        let listed = proposal.listed.iter().filter(|it| [RULES, WRITERS].contains(&&*it.map) && it.holds(state));
+        let replaced = listed.filter_map(|it| state.get(&it.map, &it.key)).collect();
         let mut record = Record::new(proposal);
         for vote in votes {
             // A vote that cannot count need not travel.
             let _ = record.add(*vote);
         }
         let named = sponsors::firms(state).map(|member| (member.key, member.name.plain()));
-        Self { record, names: named.collect() }
+        Self { record, names: named.collect(), replaced }
     }
 
     /// Reads a file, and checks its votes.
@@ -82,7 +91,14 @@ impl ProposalFile {
         }
         let named = |(key, name): (_, String)| Some((key, name.parse().ok()?));
         let names: Option<_> = json.names.into_iter().map(named).collect();
-        Ok(Self { record, names: names.ok_or(CodecError::Invalid("name"))? })
+        let listed = |text: &String| {
+            let value = STANDARD.decode(text).ok()?;
+            let hash = Some(sha256(&value));
+            record.proposal.listed.iter().any(|listed| listed.value == hash).then(|| value.into())
+        };
+        let replaced: Option<_> = json.replaced.iter().map(listed).collect();
+        let replaced = replaced.ok_or(CodecError::Invalid("replaced rule"))?;
+        Ok(Self { record, names: names.ok_or(CodecError::Invalid("name"))?, replaced })
     }
 
     /// The JSON of the file.
@@ -92,6 +108,7 @@ impl ProposalFile {
             kind: Self::KIND.to_owned(),
             proposal: STANDARD.encode(self.record.to_bytes()),
             names: self.names.iter().map(|(key, name)| (*key, name.to_string())).collect(),
+            replaced: self.replaced.iter().map(|value| STANDARD.encode(value)).collect(),
         })
     }
 

@@ -47,6 +47,13 @@ impl Coverage {
         Self { map: format!("{title}/{}", self.map), ..self }
     }
 
+    /// The keys in words. Unlike the plain text they say that a name with `/` stands for a parallel chain.
+    #[must_use]
+    pub fn words(&self) -> String {
+        let in_chain = |(title, within)| format!("{within} of the parallel chain {title}");
+        self.chain().map_or_else(|| self.to_string(), in_chain)
+    }
+
     /// The reverse of [`Self::row`].
     #[must_use]
     pub fn of_row(row: &[u8]) -> Option<Self> {
@@ -104,13 +111,8 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Result<(Coverage, Option<String>)
 
 /// What act 9 does.
 pub(super) fn words(coverage: &Coverage, expression: Option<&str>) -> String {
-    let (keys, limit) = match coverage.chain() {
-        Some((title, within)) => (format!("{within} of the parallel chain {title}"), ""),
-        None if *coverage == Coverage::all() => {
-            (coverage.to_string(), " It does not cover the maps of parallel chains.")
-        }
-        None => (coverage.to_string(), ""),
-    };
+    let keys = coverage.words();
+    let limit = if *coverage == Coverage::all() { " It does not cover the maps of parallel chains." } else { "" };
     let Some(expression) = expression else { return format!("Delete the rule for {keys}.") };
     format!("Set the rule for {keys}: each write must satisfy {}.{limit}", quoted(expression))
 }

@@ -107,7 +107,7 @@ pub struct MainBlock {
 #[derive(Clone, PartialEq, Debug)]
 pub struct Terms {
     /// Rows of the main group's system maps at the places of the trxs: the chain's rules, under the names that its
-    /// maps have in the chain, and the senders as members.
+    /// maps have in the chain, the senders as members, and the revision.
     pub rows: State,
     /// The trxs, each with who has signed it.
     pub senders: Vec<(TrxId, MemberPublicKey)>,

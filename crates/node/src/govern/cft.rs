@@ -36,17 +36,16 @@ pub(super) async fn request(group: &CftGroup, request: Request) -> Result<Reply,
     let message = match request {
         Request::Act(Intent::Owners { keys, producers: false, threshold }, terms) => {
             let act = owners_act(&voice.owners, keys, threshold)?;
-            return propose(group, &voice, act, &terms).await;
+            return propose(group, &voice, vec![act], &terms).await;
         }
         Request::Act(Intent::Item { kind, payload }, terms) => {
             let act = Act::of_trx(kind, &payload).map_err(invalid)?;
-            return propose(group, &voice, act, &terms).await;
+            return propose(group, &voice, vec![act], &terms).await;
         }
-        Request::Act(Intent::Rule { map, prefix, expression }, terms) => {
-            let coverage = Coverage { map, prefix };
-            // A longer name has no encoding.
-            values::check(&coverage, false).map_err(invalid)?;
-            return propose(group, &voice, Act::Rule { coverage, expression }, &terms).await;
+        Request::Act(intent @ (Intent::Rule { .. } | Intent::Together(_)), terms) => {
+            let all = if let Intent::Together(all) = intent { all } else { vec![intent] };
+            let acts = all.into_iter().map(rule_act).collect::<Result<_, _>>()?;
+            return propose(group, &voice, acts, &terms).await;
         }
         Request::Act(Intent::Owners { .. }, _) => {
             return Err(invalid("a cft group has no producers: name the owners by their keys"));
@@ -62,6 +61,16 @@ pub(super) async fn request(group: &CftGroup, request: Request) -> Result<Reply,
     Ok(Reply::Accepted { trx_id: send(group, &voice, &message).await? })
 }
 
+fn rule_act(intent: Intent) -> Result<Act, AskError> {
+    let Intent::Rule { map, prefix, expression } = intent else {
+        return Err(invalid("a cft group has no lists of writers: let a rule compare `sender`"));
+    };
+    let coverage = Coverage { map, prefix };
+    // A longer name has no encoding.
+    values::check(&coverage, false).map_err(invalid)?;
+    Ok(Act::Rule { coverage, expression })
+}
+
 /// Proposes or drafts a change of the nodes. Without any node it proposes to give up the change that is under way.
 pub async fn propose_nodes(
     group: &CftGroup,
@@ -75,18 +84,18 @@ pub async fn propose_nodes(
     if let Some(error) = group.read(move |ledger| ledger.plan(&change)).await?.refused {
         return Err(error.into());
     }
-    propose(group, &voice(group, &state), Act::Nodes { trust, retire }, terms).await
+    propose(group, &voice(group, &state), vec![Act::Nodes { trust, retire }], terms).await
 }
 
 async fn propose(
     group: &CftGroup,
     voice: &Voice<'_>,
-    act: Act,
+    acts: Vec<Act>,
     terms: &Terms,
 ) -> Result<Reply, AskError> {
-    let gives_up = act == Act::Nodes { trust: Vec::new(), retire: Vec::new() };
+    let gives_up = acts == [Act::Nodes { trust: Vec::new(), retire: Vec::new() }];
     let mut proposal = voice.draft(
-        vec![act],
+        acts,
         terms,
         (Uuid::new_v4().into_bytes(), time(voice.state, now_ns())),
     )?;

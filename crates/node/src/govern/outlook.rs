@@ -66,15 +66,22 @@ impl Governance {
     }
 
     /// What holds for a proposal also after its end.
-    pub(super) fn lasting_outlook(&self, proposal: &Proposal) -> Outlook {
+    fn lasting_outlook(&self, proposal: &Proposal) -> Outlook {
         let Alone { names, words } = Alone::after(proposal, &Names::State(&self.state));
         Outlook { alone: names, consequences: vec![words], ..Outlook::default() }
+    }
+
+    /// That of a proposal that has ended.
+    pub(super) fn ended_outlook(&self, proposal: &Proposal) -> Outlook {
+        Outlook { warnings: self.warnings_of_rules(proposal, false), ..self.lasting_outlook(proposal) }
     }
 
     /// What follows from an open proposal or a draft.
     #[must_use]
     pub fn outlook(&self, proposal: &Proposal) -> Outlook {
         let mut outlook = self.lasting_outlook(proposal);
+        outlook.warnings = self.warnings_of_rules(proposal, true);
+        outlook.warnings.extend(self.warnings_of_naming(proposal));
         if let Some(absent) = self.absent.as_ref().filter(|_| changes_members(proposal)) {
             self.add_reach(proposal, absent, &mut outlook);
         }

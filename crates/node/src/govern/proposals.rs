@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_client::answers::consortium::{
-    Newcomer, Proposal, ProposalStatus, ProposalVote, Proposals,
+    self as shown, Difference, Newcomer, Proposal, ProposalStatus, ProposalVote, Proposals,
 };
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
@@ -134,8 +134,8 @@ impl Governance {
         if shown.status == ProposalStatus::Open {
             shown.outlook.warnings.extend(self.warning_of_rivals(id, &proposal));
         }
-        let file = ProposalFile::new(proposal, &votes, &self.state);
-        Some(Proposal { file: Some((&file).into()), ..shown })
+        let (file, replaced) = shown::ProposalFile::split(&ProposalFile::new(proposal, &votes, &self.state));
+        Some(Proposal { file: Some(file), replaced, ..shown })
     }
 
     /// A proposal as the API shows it, and with all known votes.
@@ -186,6 +186,7 @@ impl Governance {
                 effect.as_deref().unwrap_or(proposal),
                 &Names::State(&self.state),
             ),
+            differences: Difference::in_state(proposal, &self.state, is_open),
             memo: proposal.memo.clone(),
             expires_at: utc(proposal.expiry),
             votes: votes.map(|vote| ProposalVote::of(&self.state, vote, is_stored(vote))).collect(),
@@ -195,7 +196,7 @@ impl Governance {
             missing_acceptances: next
                 .map_or_else(Vec::new, |next| missing(next.keys(), Verdict::Accept)),
             own_verdicts: self.own_verdicts(record).filter(|_| is_open).map(Into::into).collect(),
-            outlook: if is_open { self.outlook(proposal) } else { self.lasting_outlook(proposal) },
+            outlook: if is_open { self.outlook(proposal) } else { self.ended_outlook(proposal) },
             invites: proposal.invitations().map(|(_, it)| it.name.to_string()).collect(),
             effect_waits,
             effect_lost,
@@ -203,6 +204,7 @@ impl Governance {
             short_id: None,
             newcomer: self.newcomer(record),
             file: None,
+            replaced: Vec::new(),
         };
         Some((shown, record.clone()))
     }

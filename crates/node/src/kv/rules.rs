@@ -4,16 +4,17 @@ pub mod chains;
 
 use std::cell::RefCell;
 
-use quorate_cel::{Budget, Rule, Write};
-use quorate_client::answers::rules::{RefusedEntry, RefusedWrite, RuleCheck, RuleTest, ValueRule};
+use quorate_cel::{Budget, Edition, Obstacle, Rule, Write};
+use quorate_client::answers::rules::{RefusedEntry, RefusedWrite, RuleCheck, RuleTest, ValueRule, ValueRules};
 use quorate_consensus::core::Time;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::group::Encryption;
 use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::chain::map_write::read_map_writes;
 use quorate_ledger::chain::result::{Breach, Reason, TrxResult};
 use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
-use quorate_ledger::encoding::proto::MapWrite;
+use quorate_ledger::encoding::proto::{MapWrite, TrxType};
 use quorate_ledger::governance::maps::RULES;
 use quorate_ledger::governance::{self, Act, Coverage, RuleRefusal, rule_value};
 use quorate_ledger::parallel::Title;
@@ -30,6 +31,7 @@ use self::chains::Chain;
 use crate::clock::{now_ms, now_ns};
 use crate::groups::blocks::Group;
 use crate::groups::{AskError, Hosted};
+use crate::review::Reviewer;
 
 /// Entries of one page of a check.
 const PAGE: u64 = 1000;
@@ -92,11 +94,11 @@ impl Draft {
     ///
     /// # Errors
     /// Its first mistake with the place, or why no rule of the group can cover these keys.
-    pub fn new(group: &Hosted, coverage: Coverage, expression: &str) -> Result<Self, String> {
+    pub fn new((group, reviewer): (&Hosted, &Reviewer), coverage: Coverage, expression: &str) -> Result<Self, String> {
         values::check(&coverage, matches!(group, Hosted::Group(group) if is_private(group)))?;
-        let rule = Rule::parse(expression).and_then(|rule| rule.check().map(|()| rule));
+        let rule = reviewer.review(&coverage, expression).and_then(|_| Rule::parse(expression));
         let rule = rule.map_err(|error| {
-            format!("the expression has a mistake {}", located(expression, &error))
+            format!("the expression has a mistake {}", located(expression, error.span, &error))
         })?;
         Ok(Self { coverage: coverage.chain().map_or(coverage, |(_, within)| within), rule })
     }
@@ -229,7 +231,15 @@ impl Present {
             Resolved::Signer(signer) => Asker::Signer(signer),
             Resolved::Stated(stated) => stated.asker(),
         };
-        Case { state, private: self.private, time_ns: self.time_ns, sender }
+        Case { edition: self.edition(), state, private: self.private, time_ns: self.time_ns, sender }
+    }
+
+    fn edition(&self) -> Edition {
+        match (&self.chain, &self.keys) {
+            (Some((_, rows)), _) => values::edition(rows),
+            (None, Some(_)) => values::edition(&self.state),
+            (None, None) => cft::EDITION,
+        }
     }
 
     fn objection(&self, entries: &[MapWrite], draft: Option<&Draft>) -> Option<Objection> {
@@ -239,7 +249,7 @@ impl Present {
                     .put(RULES, coverage.row(), rule_value(rule.source()))
                     .expect("a draft is small");
             }
-            Judge::default().objection(
+            Judge::explaining().objection(
                 &self.case(&state),
                 &net_effect(&state, entries)?,
                 MAX_TRX_UNITS,
@@ -264,18 +274,18 @@ impl Present {
             let value = state.compared(map, &key);
             let new = value.as_deref();
             spent += new.map_or(0, |value| value.len() as u64 / 64);
-            let mut judge = |old| {
-                let mut budget = Budget::new(MAX_TRX_UNITS);
-                let verdict = case.in_scope(&[Write { map, key: &key, old, new }], |scope| {
-                    rule.judge(scope, 0, &mut budget)
-                });
-                spent += MAX_TRX_UNITS - budget.left();
-                verdict
-            };
-            if let Err(error) = judge(None).or_else(|error| judge(new).map_err(|_| error)) {
-                let key = String::from_utf8_lossy(&key).into_owned();
-                page.refused.push(RefusedEntry { key, message: located(rule.source(), &error) });
-            }
+            let (mut budget, writes) = (Budget::new(MAX_TRX_UNITS), [Write { map, key: &key, old: new, new }]);
+            let obstacle = case.in_scope(&writes, |scope| rule.obstacle(scope, &mut budget));
+            spent += MAX_TRX_UNITS - budget.left() + rule.source().len() as u64 / 8;
+            let message = obstacle.map(|obstacle| {
+                let (what, error) = match obstacle {
+                    Obstacle::Value(error) => ("make this value", error),
+                    Obstacle::Frozen(error) => ("change this entry", error),
+                };
+                format!("no write can {what}, {}", located(rule.source(), error.span, &error))
+            });
+            let key = String::from_utf8_lossy(&key).into_owned();
+            page.refused.extend(message.map(|message| RefusedEntry { key, message }));
             page.checked += 1;
         }
         page
@@ -283,12 +293,12 @@ impl Present {
 }
 
 /// The rules in force, by the names of their maps.
-pub async fn list(group: &Hosted) -> Result<Vec<ValueRule>, AskError> {
+pub async fn list(group: &Hosted) -> Result<ValueRules, AskError> {
     let shown = |(Coverage { map, prefix }, source)| ValueRule { map, prefix, expression: source };
     let present = Present::of(group, Writer::Own(stamp::Caller::Unknown)).await?;
     let mut rules = present.view(|state| Vec::from_iter(governance::rules(&state).map(shown)));
     rules.sort_by(|a, b| a.map.cmp(&b.map));
-    Ok(rules)
+    Ok(ValueRules { rules, exact: present.edition() == Edition::Exact })
 }
 
 /// What the rules would say to a write that is within the limits of the state. A draft takes the place of the rule
@@ -314,15 +324,13 @@ pub async fn test(
     tested.await
 }
 
-/// One page of the entries from the key `from` on whose value a draft accepts neither for a new key nor in place of
-/// itself, if `writer` writes it.
+/// One page of the entries from the key `from` on with which a draft is at odds.
 pub async fn check(
     (group, chain): (&Hosted, Option<Chain>),
-    writer: Writer,
     draft: Draft,
     from: Vec<u8>,
 ) -> Result<RuleCheck, AskError> {
-    let present = Present::of_ledger(group, chain, writer).await?;
+    let present = Present::of_ledger(group, chain, Writer::Own(stamp::Caller::Unknown)).await?;
     present.run(move |present| present.view(|state| present.check(&state, &draft, &from))).await
 }
 
@@ -332,6 +340,17 @@ pub fn refusal_of(group: &Group, mut item: ProvedItem) -> Option<RefusedWrite> {
     item.result.filter(|result| matches!(result, TrxResult::RefusedByRule(_)))?;
     item.plaintext = item.open(&group.key_ring().at(item.block().id));
     item.refusal().map(RefusedWrite::from)
+}
+
+/// The sentence about a write to the group's own maps that a block has refused.
+pub(super) async fn sentence_of(group: &Group, item: &ProvedItem) -> Option<String> {
+    let (Some(TrxResult::RefusedByRule(breach)), Some(Sender::Key(sender))) = (item.result, item.trx.sender()) else {
+        return None;
+    };
+    item.trx.trx_type().filter(|kind| *kind == TrxType::MapWrite)?;
+    let payload = item.open(&group.key_ring().at(item.block().id))?;
+    let entries = read_map_writes(&payload).ok()?.entries;
+    Some(explain(group, Some(sender), entries, breach).await.message)
 }
 
 /// Explains what a block records about these writes. The part of the expression is that which refuses them now.
@@ -363,14 +382,14 @@ fn certain_objection(
     entries: &[MapWrite],
 ) -> Option<Objection> {
     thread_local! {
-        static JUDGE: RefCell<Judge> = RefCell::default();
+        static JUDGE: RefCell<Judge> = RefCell::new(Judge::explaining());
     }
     // A sum depends on what is ordered first.
     if entries.iter().any(|entry| entry.amount().is_some()) {
         return None;
     }
     let (state, sender) = (&StateView::new(rules), &Sender::Key(sender));
-    let case = Case { state, private, time_ns: 0, sender: sender.into() };
+    let case = Case { edition: values::edition(rules), state, private, time_ns: 0, sender: sender.into() };
     let writes = net_effect(state, entries)?;
     JUDGE.with_borrow_mut(|judge| judge.certain_objection(&case, &writes))
 }

@@ -110,6 +110,8 @@ pub enum Intent {
     Uninvite(Name),
     /// Whether each invitation must be bound to a key.
     BoundInvitations(bool),
+    /// Several of [`Self::Rule`] and [`Self::Item`], which take effect together or not at all.
+    Together(Vec<Intent>),
 }
 
 /// What the member does with an act that it cannot carry out directly.

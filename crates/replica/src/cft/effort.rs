@@ -9,11 +9,17 @@ use crate::kv::{Code, Error, Op};
 const HASHED_PER_UNIT: u64 = 16;
 
 /// The work of a part of one turn.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Effort {
     /// Applies the rules, and counts their units.
     pub judge: Judge,
     hashed: u64,
+}
+
+impl Default for Effort {
+    fn default() -> Self {
+        Self { judge: Judge::explaining(), hashed: 0 }
+    }
 }
 
 impl Effort {

@@ -167,7 +167,7 @@ fn act(
     chain_rows: impl Fn(&ParallelItem) -> Result<WriteSet, Error>,
 ) -> Result<Governed, Error> {
     let unfit = || {
-        let why = "a proposal of a cft group has one act, about its owners, nodes, rules or parallel chains";
+        let why = "a proposal of a cft group has only rules, or one act about its owners, nodes or parallel chains";
         Err(Error::new(Code::InvalidInput, why))
     };
     match &proposal.acts[..] {
@@ -175,10 +175,13 @@ fn act(
             state.put(GROUP, maps::OWNERS, next.to_bare_bytes())?;
             Ok(Governed { writes: WriteSet::new(), change: None })
         }
-        [Act::Rule { coverage, expression }] => {
+        acts @ [Act::Rule { .. }, ..] => {
             let place = parallel::next_place(state);
-            executor::values::set(state, place, false, coverage, expression.as_deref())
-                .map_err(|why| Error::new(Code::InvalidInput, why))?;
+            for act in acts {
+                let Act::Rule { coverage, expression } = act else { return unfit() };
+                executor::values::set(state, place, false, coverage, expression.as_deref())
+                    .map_err(|why| Error::new(Code::InvalidInput, why))?;
+            }
             Ok(Governed { writes: WriteSet::new(), change: None })
         }
         [Act::Nodes { trust, retire }] => {

@@ -7,6 +7,7 @@
 //! | RUL-3 | `time` is the leader's, but never earlier than that of a judged transaction before it. |
 //! | RUL-4 | Each request has a budget of its own. It is that of a trx, and more for more writes, up to that of a block. |
 
+use quorate_cel::Edition;
 use quorate_consensus::core::Time;
 use quorate_ledger::chain::result::{Breach, BreachCause};
 use quorate_ledger::chain::trx::MAX_MAP_WRITES;
@@ -23,6 +24,8 @@ use crate::executor::values::{Asker, Case, Judge};
 use crate::kv::{BrokenRule, Code, Error};
 use crate::limits::{MAX_BLOCK_UNITS, MAX_TRX_UNITS};
 
+/// The language of the rules for the group's own maps. Only the leader evaluates them, so no revision has to agree on it.
+pub const EDITION: Edition = Edition::Exact;
 /// The rules, under the name that the ledger has for their map.
 const RULES: &str = "public:quorate.rules";
 /// One row: the time of the last judged transaction, in milliseconds (8). Streams leave out maps with this prefix.
@@ -112,7 +115,7 @@ impl<'a> InForce<'a> {
         }
         let named = Named(self.state);
         let (state, time_ns) = (&StateView::new(&named), nanoseconds(self.time));
-        let case = Case { state, private: false, time_ns, sender };
+        let case = Case { edition: EDITION, state, private: false, time_ns, sender };
         if let Some(objection) = judge.objection(&case, &own, budget(own.len())) {
             return Err(refusal(objection.write(), objection.breach(&[]), objection.part()));
         }

@@ -10,11 +10,13 @@
 use quorate_ledger::chain::map_write::WriteError;
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::encoding::proto::{ChangeConsensusResultBundle, CommitteeItem};
 use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance::{self, maps};
 use quorate_ledger::state::{Maps, StateView};
 
+use super::parallel::terms::note_revision;
 use super::rules::Refusal;
 
 fn raise(state: &mut StateView<'_>, revision: Revision) -> Result<(), WriteError> {
@@ -35,15 +37,18 @@ pub(super) fn begin(
 /// REV-2: completes a block of `view`. `change` is the SUCCESS that ends the view in it.
 pub(super) fn close(
     state: &mut StateView<'_>,
-    view: &View,
+    (view, block): (&View, BlockId),
     change: Option<&ChangeConsensusResultBundle>,
 ) {
     let Some(change) = change else { return };
     let ending = view.producers.iter().map(|producer| producer.member);
-    if let Ok(revision) = change.revision_after(governance::revision(state), ending) {
+    let in_force = governance::revision(state);
+    if let Ok(revision) = change.revision_after(in_force, ending)
+        && revision > in_force
+    {
         // A block reserves no room for the row, because release 0.4.0 must choose the same trxs for it. So one that has
         // reached the limit of writes raises nothing.
-        let _ = raise(state, revision);
+        let _ = note_revision(state, block).and_then(|()| raise(state, revision));
     }
 }
 

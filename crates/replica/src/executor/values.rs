@@ -7,6 +7,7 @@
 //! | VAL-3 | Writes that wait for a chain are judged at their own place, and again at the place that releases them. There the rules see only the keys that no later write has superseded, and a refusal discards all. |
 //! | VAL-4 | Each trx has a budget of its own, so its result does not depend on what others have spent. If the rest of the block's budget might not pay for a trx, this and all later trxs that can write to maps wait for the next block. |
 //! | VAL-5 | A batch has the budget of its items together, and at most [`MAX_BATCH_UNITS`], so that some block can pay for it. Half of it is reserved for the items in equal parts. An item may spend what earlier ones have left and later ones have not reserved, up to the budget of a trx. |
+//! | VAL-6 | From revision 1 on, all rules are evaluated in the exact edition of the language, also those that were set before. |
 
 mod act;
 mod judge;
@@ -15,11 +16,12 @@ mod search;
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use quorate_cel::Edition;
 use quorate_ledger::chain::result::TrxResult;
 use quorate_ledger::chain::trx::{MAX_MAP_WRITES, Sender};
 use quorate_ledger::encoding::proto::MapWriteBatch;
-use quorate_ledger::governance::maps::RULES;
-use quorate_ledger::state::{StateView, WriteSet};
+use quorate_ledger::governance::{self, maps::RULES};
+use quorate_ledger::state::{Maps, StateView, WriteSet};
 
 pub(crate) use self::act::set;
 pub use self::act::{check, located};
@@ -38,6 +40,12 @@ const RELEASE_UNITS: u64 =
 pub(super) const PARSING_UNITS: u64 = MAX_RULE_BYTES * judge::PARSED_BYTE;
 const _: () = assert!(RELEASE_UNITS + PARSING_UNITS <= MAX_BLOCK_UNITS);
 const _: () = assert!(MAX_BATCH_UNITS + PARSING_UNITS <= MAX_BLOCK_UNITS);
+
+/// VAL-6: the language of the rules in a group with this state, and in its chains.
+#[must_use]
+pub fn edition(state: &dyn Maps) -> Edition {
+    if governance::revision(state).has_exact_rules() { Edition::Exact } else { Edition::First }
+}
 
 /// The budget of a write to so many keys that waits for a chain. One trx releases hundreds of these.
 pub(super) const fn waiting_budget(keys: usize) -> u64 {
@@ -59,6 +67,7 @@ pub(super) fn item_budget((index, items): (usize, usize), spent: u64) -> u64 {
 #[derive(Clone, Debug)]
 pub(super) struct BlockRules {
     judge: Rc<RefCell<Judge>>,
+    edition: Edition,
     private: bool,
     time_ns: i64,
     is_spent: bool,
@@ -73,7 +82,7 @@ impl BlockRules {
     ) -> Option<Self> {
         let (private, time_ns) = (ground.private(), position.timestamp);
         let has_rules = state.iter(RULES).next().is_some();
-        has_rules.then(|| Self { judge: Rc::default(), private, time_ns, is_spent: false })
+        has_rules.then(|| Self { judge: Rc::default(), edition: edition(state), private, time_ns, is_spent: false })
     }
 
     /// The units that the trxs so far have paid from their own budgets.
@@ -102,7 +111,7 @@ impl BlockRules {
         units: u64,
     ) -> Option<Objection> {
         let case =
-            Case { state, private: self.private, time_ns: self.time_ns, sender: sender.into() };
+            Case { edition: self.edition, state, private: self.private, time_ns: self.time_ns, sender: sender.into() };
         self.judge.borrow_mut().objection(&case, writes, units)
     }
 

@@ -14,7 +14,7 @@ use quorate_ledger::encoding::ids::TrxId;
 use quorate_ledger::parallel::derive::{ChainTrx, Terms};
 use quorate_ledger::state::{Key, Maps, SYSTEM, State, StateView, Value, WriteSet};
 
-use crate::executor::values::{Case, Judge};
+use crate::executor::values::{Case, Judge, edition};
 use crate::limits::{MAX_BLOCK_UNITS, MAX_TRX_UNITS};
 
 /// CHR-2: the units for a trx whose writes to a chain have values of these lengths.
@@ -76,7 +76,7 @@ impl<'a> ChainRules<'a> {
         let (ruled, entries) = (Ruled { chain, rows }, &trx.writes.entries);
         let (state, sender) = (&StateView::new(&ruled), &Sender::Key(sender));
         // Also in a private group the members of a chain read all its maps.
-        let case = Case { state, private: false, time_ns: self.time_ns, sender: sender.into() };
+        let case = Case { edition: edition(rows), state, private: false, time_ns: self.time_ns, sender: sender.into() };
         let (own, before) =
             (budget(entries.iter().map(|write| write.value.len())), self.judge.spent());
         let objection = self.judge.objection(&case, writes, MAX_TRX_UNITS.min(own + self.reserve));

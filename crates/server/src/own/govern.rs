@@ -7,7 +7,7 @@ mod rules;
 mod takeover;
 
 use axum::Json;
-use quorate_client::answers::consortium::{OwnersAct, Proposed};
+use quorate_client::answers::consortium::{OwnersAct, ProposalFile, Proposed};
 use quorate_client::answers::error::Cause;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::trx::{Sender, TrxType};
@@ -87,7 +87,10 @@ pub fn shown(reply: &Reply) -> (String, Proposed) {
         Reply::Proposed { proposal, .. } => {
             Proposed { proposal_id: Some(proposal.to_string()), ..Proposed::default() }
         }
-        Reply::Drafted(file) => Proposed { draft: Some((&**file).into()), ..Proposed::default() },
+        Reply::Drafted(file) => {
+            let (draft, replaced) = ProposalFile::split(file);
+            Proposed { draft: Some(draft), replaced, ..Proposed::default() }
+        }
         _ => Proposed::default(),
     };
     (reply.trx_id().map(|id| id.to_string()).unwrap_or_default(), proposed)
@@ -141,6 +144,11 @@ async fn propose_with_outlook(
     Ok(Json(act))
 }
 
+/// The error for a list of writers that has something else than members.
+pub fn no_keys() -> ApiError {
+    ApiError::invalid("writers must be a list of members' keys")
+}
+
 /// Reads the members that a request names by name or by key.
 pub struct Directory(Governance);
 
@@ -158,6 +166,16 @@ impl Directory {
                 .cause(Cause::UnknownMember)
                 .hint("`quorate group members GROUP` lists the members")
         })
+    }
+
+    /// The keys of these members, as a list of writers has them.
+    pub fn writers(&self, named: Vec<String>) -> Result<Vec<Vec<u8>>, ApiError> {
+        let mut writers = std::collections::BTreeSet::new();
+        for text in named {
+            let key: MemberPublicKey = self.resolve(text)?.parse().map_err(|_| no_keys())?;
+            writers.insert(key.as_bytes().to_vec());
+        }
+        Ok(writers.into_iter().collect())
     }
 
     /// The text with a name replaced by its key. In a group without names every text stays as it is, so that the

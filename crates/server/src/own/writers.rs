@@ -1,6 +1,6 @@
 //! The rules that name the writers of maps in `poa` and `bft` groups.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::extract::{Path, State};
@@ -15,7 +15,7 @@ use quorate_node::groups::{AskError, Hosted};
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::executor::writers::{authority, rules, votes, votes_needed};
 
-use super::govern::{self, DRAFT, Directory, EXPIRES_IN, MEMO};
+use super::govern::{self, DRAFT, Directory, EXPIRES_IN, MEMO, no_keys};
 use super::strings;
 use crate::http::access::Authorization;
 use crate::http::error::UPGRADE;
@@ -80,18 +80,12 @@ fn item_of(directory: &Directory, input: &JsonInput) -> Result<WritersItem, ApiE
     let remove = input.one_of("action", ACTIONS)? == "remove";
     let (map, prefix) = (input.required_text("map")?, input.text("prefix")?);
     let everyone = input.flag("everyone", false)?;
-    let no_keys = || ApiError::invalid("writers must be a list of members' keys");
     let named = match input.value("writers") {
         Some(named) => texts(named).ok_or_else(no_keys)?,
         None if remove || everyone => Vec::new(),
         None => return Err(no_keys().hint("an empty list makes the keys read-only")),
     };
-    let mut writers = BTreeSet::new();
-    for text in named {
-        let text = directory.resolve(text)?;
-        writers.insert(text.parse::<MemberPublicKey>().map_err(|_| no_keys())?.as_bytes().to_vec());
-    }
-    Ok(WritersItem { map, prefix, writers: writers.into_iter().collect(), everyone, remove })
+    Ok(WritersItem { map, prefix, writers: directory.writers(named)?, everyone, remove })
 }
 
 /// `POST /api/v1/group/:gid/writers`

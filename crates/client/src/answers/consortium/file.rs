@@ -16,9 +16,21 @@ pub struct ProposalFile {
     pub proposal: String,
     /// The members' names by key. No signature covers them.
     pub names: BTreeMap<String, String>,
+    /// The stored rules that it replaces, in base64. Clients of release 0.4.0 refuse a file with this field, so answers
+    /// have it beside the file.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaced: Vec<String>,
 }
 
 impl ProposalFile {
+    /// The file without `replaced`, and that field.
+    #[must_use]
+    pub fn split(file: &governance::ProposalFile) -> (Self, Vec<String>) {
+        let mut file: Self = serde_json::from_value(file.to_json()).expect("both types have the same JSON");
+        let replaced = std::mem::take(&mut file.replaced);
+        (file, replaced)
+    }
+
     /// Decodes it, and checks its votes.
     pub fn decode(&self) -> Result<governance::ProposalFile, FileError> {
         governance::ProposalFile::read(&serde_json::to_vec(self).map_err(|_| FileError::Kind)?)
@@ -27,6 +39,6 @@ impl ProposalFile {
 
 impl From<&governance::ProposalFile> for ProposalFile {
     fn from(file: &governance::ProposalFile) -> Self {
-        serde_json::from_value(file.to_json()).expect("both types have the same JSON")
+        Self::split(file).0
     }
 }

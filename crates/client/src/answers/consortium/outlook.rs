@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// What an owner should know before it approves. Only `alone` and its sentence outlast the proposal's end.
+/// What an owner should know before it approves. `alone` and its sentence outlast the proposal's end, and so do the
+/// warnings about a rule that is in force.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Outlook {
     /// Names or keys of those who can act alone once it has taken effect, and the partners that it invites have joined.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{NamedKey, Outlook, ProposalFile};
+use super::{Difference, NamedKey, Outlook, ProposalFile};
 use crate::answers::Received;
 
 /// What the answer of an owner's path gains if the act is not carried out directly.
@@ -15,7 +15,10 @@ pub struct Proposed {
     /// The request has asked for a draft. The node has sent nothing, and `trx_id` is empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub draft: Option<ProposalFile>,
-    /// What would follow from a draft that changes the owners, or a member.
+    /// The field `replaced` of the draft's file.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaced: Vec<String>,
+    /// What would follow from a draft that changes the owners, a member or a rule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outlook: Option<Outlook>,
 }
@@ -103,6 +106,9 @@ pub struct Proposal {
     pub proposer: NamedKey,
     /// What it does: one sentence for each act, computed from the acts.
     pub words: Vec<String>,
+    /// For each act about a rule or about writers: the same line by line, beside what it replaces.
+    #[serde(default)]
+    pub differences: Vec<Difference>,
     /// The proposer's own text. Nodes show it, and do not act on it.
     pub memo: String,
     /// RFC 3339.
@@ -142,6 +148,9 @@ pub struct Proposal {
     /// Only if the request names the proposal: the file for an owner whose key is offline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<ProposalFile>,
+    /// The field `replaced` of that file.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaced: Vec<String>,
 }
 
 impl Proposal {
@@ -218,7 +227,7 @@ impl Received<Proposals> {
 impl Received<Proposal> {
     /// Takes the file out of the answer.
     pub fn take_file(&mut self) -> Option<ProposalFile> {
-        self.json.as_object_mut()?.remove("file");
+        self.json.as_object_mut()?.retain(|name, _| name != "file" && name != "replaced");
         self.answer.file.take()
     }
 }

@@ -159,6 +159,7 @@ pub async fn status(group: &Group, id: TrxId, wait: Wait) -> Result<TransactionS
                 Effect::RefusedByRule(_) => {
                     let item = ProvedItem::of_item(&block.header, &item_at(&block, place), None);
                     found.reason = Some("refused_by_rule".to_owned());
+                    found.message = rules::sentence_of(group, &item).await;
                     found.refused = rules::refusal_of(group, item);
                 }
                 // Only its serialized form has the name of a reason.

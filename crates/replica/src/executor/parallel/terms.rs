@@ -6,7 +6,7 @@
 //!
 //! | map | key | value |
 //! |---|---|---|
-//! | `quorate.parallel.past` | block id (8), place of the trx (4), 0 for a rule or 1 for a member, the row's key | the row's value before; empty if it had none |
+//! | `quorate.parallel.past` | block id (8), place of the trx (4), 0 for a rule, 1 for a member or 2 for the revision, the row's key | the row's value before; empty if it had none |
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::map_write::WriteError;
 use quorate_ledger::encoding::ids::{Address, BlockId, TrxId};
 use quorate_ledger::encoding::proto::ParallelPart;
-use quorate_ledger::governance::maps::{MEMBERS, RULES, SPELLINGS, rule_key};
+use quorate_ledger::governance::maps::{GROUP, MEMBERS, REVISION, RULES, SPELLINGS, rule_key};
 use quorate_ledger::governance::{self, Coverage, spellings};
 use quorate_ledger::parallel::Title;
 use quorate_ledger::parallel::derive::Terms;
@@ -22,9 +22,10 @@ use quorate_ledger::state::{Maps, State, StateView, Value, WriteSet};
 
 const PAST: &str = "quorate.parallel.past";
 /// The maps that have a past, by their numbers in its keys.
-const NOTED: [&str; 2] = [RULES, MEMBERS];
+const NOTED: [&str; 3] = [RULES, MEMBERS, GROUP];
 const RULE: u8 = 0;
 const MEMBER: u8 = 1;
+const OF_GROUP: u8 = 2;
 
 /// A block of the main group, and the place of a trx in it.
 pub type Place = (BlockId, u32);
@@ -60,6 +61,11 @@ pub(in crate::executor) fn note_member(
     address: &Address,
 ) -> Result<(), WriteError> {
     if is_used(state) { note(state, place, (MEMBER, address)) } else { Ok(()) }
+}
+
+/// Call it before the end of a block raises the revision, which decides on the language of the rules.
+pub(in crate::executor) fn note_revision(state: &mut StateView<'_>, block: BlockId) -> Result<(), WriteError> {
+    if is_used(state) { note(state, (block, u32::MAX), (OF_GROUP, REVISION)) } else { Ok(()) }
 }
 
 /// Whether any chain has ever had a rule.
@@ -157,6 +163,9 @@ impl<'a> Past<'a> {
             return rows;
         }
         let mut members = WriteSet::new();
+        if let Some(revision) = self.value(place, OF_GROUP, REVISION) {
+            members.put(GROUP, REVISION, revision).expect("the state has had it");
+        }
         for sender in BTreeSet::from_iter(senders) {
             let address = sender.address();
             let sponsor = governance::standing(self.state, &address).and_then(|it| it.sponsor);

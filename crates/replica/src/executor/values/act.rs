@@ -1,8 +1,8 @@
 //! VAL-1: which rules the owners can set.
 
-use quorate_cel::{Error, Rule};
+use quorate_cel::{Rule, Span};
 use quorate_ledger::governance::maps::RULES;
-use quorate_ledger::governance::{self, Coverage, quoted, rule_value};
+use quorate_ledger::governance::{self, Coverage, quoted, rule_value, visible};
 use quorate_ledger::parallel::TitleError;
 use quorate_ledger::service::ccf::maps::is_reserved;
 use quorate_ledger::state::sealed::is_encrypted;
@@ -11,15 +11,13 @@ use quorate_ledger::state::{MAX_MAP_NAME, SYSTEM, StateView};
 use crate::executor::parallel::terms::{Place, note_rule};
 use crate::limits::{MAX_RULE_BYTES, MAX_RULE_PREFIX, MAX_RULES};
 
-/// A mistake in an expression with its place, in printable ASCII.
+/// A finding about a part of an expression with its place, on one line.
 #[must_use]
-pub fn located(source: &str, error: &Error) -> String {
-    let (line, column) = error.span.line_and_column(source);
-    let part: String = error.span.of(source).chars().take(200).collect();
-    let escaped =
-        |c: char| if c.is_ascii_graphic() { c.into() } else { c.escape_default().to_string() };
-    let fault: String = error.to_string().chars().map(escaped).collect();
-    format!("at {} (line {line}, column {column}): {fault}", quoted(&part))
+pub fn located(source: &str, span: Span, finding: &impl ToString) -> String {
+    let (line, column) = span.line_and_column(source);
+    let part: String = span.of(source).chars().take(200).collect();
+    let part = Vec::from_iter(part.split('\n').map(str::trim)).join(" ");
+    format!("at {} (line {line}, column {column}): {}", quoted(&part), visible(&finding.to_string()))
 }
 
 /// Checks that a rule can cover these keys, in a group that is `private` or not.
@@ -64,7 +62,7 @@ pub(crate) fn set(
         return state.delete(RULES, row).map_err(|error| error.to_string());
     };
     Rule::parse(expression)
-        .map_err(|error| format!("the expression has a mistake {}", located(expression, &error)))?;
+        .map_err(|error| format!("the expression has a mistake {}", located(expression, error.span, &error)))?;
     state.put(RULES, row, rule_value(expression)).map_err(|error| error.to_string())?;
     let lengths: Vec<_> = governance::rules(state).map(|(_, source)| source.len() as u64).collect();
     if lengths.len() > MAX_RULES || lengths.iter().sum::<u64>() > MAX_RULE_BYTES {

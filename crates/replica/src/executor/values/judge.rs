@@ -4,11 +4,11 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_cel::{Budget, Error, Fault, Rule, Scope, Store, Transaction, Write};
+use quorate_cel::{Budget, Edition, Error, Fault, Rule, Scope, Store, Transaction, Write};
 use quorate_ledger::chain::result::{Breach, BreachCause};
 use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::proto::MapWrite;
-use quorate_ledger::governance::{self, Owners, rule_expression};
+use quorate_ledger::governance::{self, Owners, rule_expression, visible};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::sealed::is_encrypted;
 use quorate_ledger::state::{SYSTEM, StateView, Value, WriteSet};
@@ -42,6 +42,8 @@ impl<'a> From<&'a Sender> for Asker<'a> {
 /// What the rules see of a trx beside its writes.
 #[derive(Clone, Copy, Debug)]
 pub struct Case<'a> {
+    /// The language of the rules.
+    pub edition: Edition,
     /// The state before the trx, in a view that [opens](StateView::opening) values.
     pub state: &'a StateView<'a>,
     /// Whether the group is private.
@@ -65,11 +67,11 @@ impl Case<'_> {
 
     /// Calls `with` with the scope of these writes.
     pub fn in_scope<T>(&self, writes: &[Write<'_>], with: impl FnOnce(&mut Scope<'_>) -> T) -> T {
-        let time_ns = self.time_ns;
+        let Self { edition, time_ns, .. } = *self;
         let signer = match self.sender {
             Asker::Signer(signer) => signer,
             Asker::Stated(sender) => {
-                return with(&mut Scope::new(Transaction { sender, time_ns, writes, store: self }));
+                return with(&mut Scope::new(Transaction { edition, sender, time_ns, writes, store: self }));
             }
         };
         let (state, address) = (self.state, governance::address_of(signer));
@@ -86,7 +88,7 @@ impl Case<'_> {
         let member = of_sponsor.map_or(name.as_str(), |(sponsor, _)| sponsor);
         let name = if mutated(Mutant::RulesSponsorsName) { member } else { &name };
         let sender = quorate_cel::Sender { key: &key, name, role, member };
-        with(&mut Scope::new(Transaction { sender, time_ns, writes, store: self }))
+        with(&mut Scope::new(Transaction { edition, sender, time_ns, writes, store: self }))
     }
 }
 
@@ -98,6 +100,8 @@ pub struct Objection {
     scope: u16,
     /// `None` if the budget has ended outside an expression.
     failed: Option<(Arc<Rule>, Error)>,
+    /// The values that have decided, if the judge explains.
+    reasons: Vec<String>,
 }
 
 impl Objection {
@@ -120,10 +124,15 @@ impl Objection {
         (&self.map, &self.key)
     }
 
-    /// The part of the expression that has decided, with its place and its fault.
+    /// The part of the expression that has decided, with its place, its fault and the values that have led to it.
     #[must_use]
     pub fn part(&self) -> Option<String> {
-        self.failed.as_ref().map(|(rule, error)| located(rule.source(), error))
+        let (rule, error) = self.failed.as_ref()?;
+        let part = located(rule.source(), error.span, error);
+        Some(match &self.reasons[..] {
+            [] => part,
+            reasons => format!("{part}, because {}", visible(&reasons.join(", and "))),
+        })
     }
 }
 
@@ -134,6 +143,7 @@ pub struct Judge {
     parsed: BTreeMap<Vec<u8>, (Value, Arc<Rule>)>,
     spent: u64,
     parsing: u64,
+    explains: bool,
 }
 
 /// A key that a trx writes, and the rules for it.
@@ -145,6 +155,12 @@ struct Judged<'a> {
 }
 
 impl Judge {
+    /// A judge whose objections name the values that have decided. No block records these, so the executor saves the work.
+    #[must_use]
+    pub fn explaining() -> Self {
+        Self { explains: true, ..Self::default() }
+    }
+
     /// The units of all that it has judged and parsed.
     #[must_use]
     pub const fn spent(&self) -> u64 {
@@ -192,6 +208,7 @@ impl Judge {
             key: key.to_vec(),
             scope,
             failed,
+            reasons: Vec::new(),
         };
         let (mut keys, mut search) = (Vec::new(), Search::new(case.state));
         for (map, key, new) in writes.iter() {
@@ -233,12 +250,24 @@ impl Judge {
                         && !(only_certain && may_change)
                         && !is_overlooked(case, (place, &keys[place]), stored, &error.fault)
                     {
-                        return Err(objection(map, key, stored.scope, Some((rule, error))));
+                        let reasons = self.reasons(&rule, (scope, place), &error);
+                        let failed = Some((rule, error));
+                        return Err(Objection { reasons, ..objection(map, key, stored.scope, failed) });
                     }
                 }
             }
             Ok(())
         })
+    }
+
+    fn reasons(&mut self, rule: &Rule, write: (&mut Scope<'_>, usize), refusal: &Error) -> Vec<String> {
+        if !self.explains {
+            return Vec::new();
+        }
+        let mut budget = Budget::new(MAX_TRX_UNITS);
+        let reasons = rule.explain(write, refusal, &mut budget);
+        self.spent += MAX_TRX_UNITS - budget.left();
+        reasons
     }
 
     /// The block pays for this, so that the result of a trx does not depend on those before it.

@@ -2,26 +2,30 @@
 
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
+use prost::Message as _;
 use quorate_client::answers::consortium::OwnersAct;
 use quorate_client::answers::error::Cause;
-use quorate_client::answers::rules::{RuleCheck, RuleTest, ValueRules};
+use quorate_client::answers::rules::{RuleChange, RuleCheck, RuleTest, ValueRules, WritersEdit};
 use quorate_ledger::chain::map_write::check_write;
-use quorate_ledger::encoding::proto::{MapWrite, MapWriteOp};
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteOp, TrxType, WritersItem};
+use quorate_ledger::encoding::limits::MAX_ACTS;
 use quorate_ledger::governance::Coverage;
 use quorate_ledger::service::ccf::maps::is_reserved;
 use quorate_ledger::service::stamp;
 use quorate_ledger::state::SYSTEM;
+use quorate_node::govern::Governance;
 use quorate_node::groups::Hosted;
 use quorate_node::kv::Caller as _;
 use quorate_node::kv::rules::chains::Chain;
 use quorate_node::kv::rules::{self, Draft, Writer};
 use quorate_replica::blocks::govern::Intent;
+use serde::de::DeserializeOwned;
 
 use super::members::unused;
-use super::{DRAFT, Directory, EXPIRES_IN, MEMO, propose, terms};
+use super::{DRAFT, Directory, EXPIRES_IN, MEMO, propose_with_outlook, terms};
 use crate::http::access::Authorization;
 use crate::http::input::{ExactInput, JsonInput};
-use crate::http::route::{Endpoint, endpoint, may, must};
+use crate::http::route::{Endpoint, endpoint, may, must, schema};
 use crate::kv::ops::amount_of;
 use crate::own::parallel::followed;
 use crate::{ApiError, Context};
@@ -33,6 +37,10 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/rules", Read, list, "The rules for the values of maps"),
         endpoint!(POST "/api/v1/group/{gid}/rules", Chain, change, "Proposes to set or remove a rule for values",
             [must("action", OneOf(ACTIONS)), must("map", Text), may("prefix", Text), may("expression", Text),
+             MEMO, EXPIRES_IN, DRAFT]; act("change rules")),
+        endpoint!(POST "/api/v1/group/{gid}/rules/changes", Chain, change_several,
+            "Proposes to set or remove several rules and lists of writers, which take effect together",
+            [may("rules", ListOf(schema::<RuleChange>)), may("writers", ListOf(schema::<WritersEdit>)),
              MEMO, EXPIRES_IN, DRAFT]; act("change rules")),
         endpoint!(POST "/api/v1/group/{gid}/rules/test", Read, test,
             "What the rules would say to a write of `value`, to `add` of a decimal amount, or without both to a \
@@ -84,7 +92,11 @@ async fn ledger(
 }
 
 fn draft(group: &Hosted, input: &JsonInput) -> Result<Draft, ApiError> {
-    Draft::new(group, coverage(input)?, &input.required_text("expression")?).map_err(invalid)
+    reviewed(group, coverage(input)?, &input.required_text("expression")?).map_err(invalid)
+}
+
+fn reviewed(group: &Hosted, keys: Coverage, expression: &str) -> Result<Draft, String> {
+    Draft::new((group, &Governance::of(group).reviewer(expression)), keys, expression)
 }
 
 /// `GET /api/v1/group/:gid/rules`
@@ -92,7 +104,7 @@ async fn list(
     State(ctx): State<Context>,
     Path(gid): Path<String>,
 ) -> Result<Json<ValueRules>, ApiError> {
-    Ok(Json(ValueRules { rules: rules::list(&ctx.hosted(&gid)?).await? }))
+    Ok(Json(rules::list(&ctx.hosted(&gid)?).await?))
 }
 
 /// `POST /api/v1/group/:gid/rules`
@@ -111,7 +123,47 @@ async fn change(
         draft(&hosted, &input)?;
         Some(input.text("expression")?)
     };
-    propose(&hosted, Intent::Rule { map, prefix, expression }, terms).await
+    propose_with_outlook(&ctx.node, &hosted, Intent::Rule { map, prefix, expression }, terms).await
+}
+
+fn listed<T: DeserializeOwned>(input: &JsonInput, name: &str) -> Result<Vec<T>, ApiError> {
+    let read = input.value(name).map(|list| serde_json::from_value(list.clone())).transpose();
+    Ok(read.map_err(|error| ApiError::invalid(format!("{name}: {error}")))?.unwrap_or_default())
+}
+
+/// `POST /api/v1/group/:gid/rules/changes`
+async fn change_several(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    Path(gid): Path<String>,
+    ExactInput(input): ExactInput,
+) -> Result<Json<OwnersAct>, ApiError> {
+    let (terms, hosted) = (terms(&pass, &input)?, ctx.hosted(&gid)?);
+    let (mut rules, lists) = (listed::<RuleChange>(&input, "rules")?, listed::<WritersEdit>(&input, "writers")?);
+    if !(1..=MAX_ACTS).contains(&(rules.len() + lists.len())) {
+        return Err(ApiError::invalid(format!("a proposal changes 1 to {MAX_ACTS} rules and lists of writers")));
+    }
+    let keys = rules.iter().map(|it| (true, &it.map, &it.prefix));
+    let keys = std::collections::BTreeSet::from_iter(keys.chain(lists.iter().map(|it| (false, &it.map, &it.prefix))));
+    if keys.len() < rules.len() + lists.len() {
+        return Err(ApiError::invalid("the request changes the same map and prefix twice"));
+    }
+    // The limits of a group's rules hold after each act, so removals come first.
+    rules.sort_by_key(|rule| rule.expression.is_some());
+    let (mut intents, directory) = (Vec::new(), Directory::of(&hosted));
+    for RuleChange { map, prefix, expression } in rules {
+        let keys = Coverage { map: map.clone(), prefix: prefix.clone() };
+        if let Some(Err(why)) = expression.as_ref().map(|it| reviewed(&hosted, keys.clone(), it)) {
+            return Err(invalid(format!("the rule for {keys}: {why}")));
+        }
+        intents.push(Intent::Rule { map, prefix, expression });
+    }
+    for WritersEdit { map, prefix, writers, everyone } in lists {
+        let (remove, writers) = (writers.is_none() && !everyone, directory.writers(writers.unwrap_or_default())?);
+        let payload = WritersItem { map, prefix, writers, everyone, remove }.encode_to_vec();
+        intents.push(Intent::Item { kind: TrxType::Writers, payload });
+    }
+    propose_with_outlook(&ctx.node, &hosted, Intent::Together(intents), terms).await
 }
 
 /// `POST /api/v1/group/:gid/rules/test`
@@ -152,7 +204,6 @@ async fn test(
 /// `POST /api/v1/group/:gid/rules/check`
 async fn check(
     State(ctx): State<Context>,
-    Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
     ExactInput(input): ExactInput,
 ) -> Result<Json<RuleCheck>, ApiError> {
@@ -163,6 +214,5 @@ async fn check(
     }
     let from = hex::decode(input.text("from")?)
         .map_err(|_| ApiError::invalid("from must be `next` of an answer"))?;
-    let (writer, draft) = (Writer::Own(pass.stamp()), draft(group, &input)?);
-    Ok(Json(rules::check((group, chain), writer, draft, from).await?))
+    Ok(Json(rules::check((group, chain), draft(group, &input)?, from).await?))
 }

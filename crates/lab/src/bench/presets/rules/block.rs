@@ -146,7 +146,7 @@ impl Stage {
         for Admitted { sender, payload, .. } in &block.admitted[..trxs] {
             let (Payload::Maps(batch), mut writes) = (payload, WriteSet::new()) else { continue };
             if executor::evaluate(state, batch, &mut writes) == Ok(TrxResult::Done) {
-                let case = Case { state, private: false, time_ns: TIME_NS, sender: sender.into() };
+                let case = Case { edition: values::edition(state), state, private: false, time_ns: TIME_NS, sender: sender.into() };
                 ms += timed(|| judge.objection(&case, &writes, MAX_TRX_UNITS)).1;
             }
         }

@@ -8,7 +8,7 @@ use quorate_ledger::governance::Coverage;
 use quorate_ledger::parallel::{self as chains, Point, Results};
 
 use super::*;
-use crate::executor::values::{Case, Judge};
+use crate::executor::values::{self, Case, Judge};
 use crate::limits::{MAX_BLOCK_UNITS, MAX_RULE_BYTES, MAX_TRX_UNITS};
 
 const ALL: u16 = Breach::ALL_MAPS;
@@ -261,7 +261,7 @@ fn only_a_refusal_that_has_read_nothing_of_the_ledger_is_certain() {
         let (state, sender) =
             (&quorate_ledger::state::StateView::new(firms.state()), &Sender::Key(key(0)));
         let (case, mut writes) =
-            (Case { state, private: false, time_ns: 0, sender: sender.into() }, WriteSet::new());
+            (Case { edition: values::edition(state), state, private: false, time_ns: 0, sender: sender.into() }, WriteSet::new());
         writes.put("m", "k", &b"1"[..]).expect("it fits");
         assert!(Judge::default().objection(&case, &writes, MAX_TRX_UNITS).is_some());
         assert_eq!(

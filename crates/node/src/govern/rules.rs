@@ -1,0 +1,86 @@
+//! What an owner should know about the rules before it approves a proposal.
+
+use std::collections::BTreeSet;
+
+use quorate_cel::Rule;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::encoding::ids::Address;
+use quorate_ledger::encoding::proto::WritersItem;
+use quorate_ledger::governance::maps::RULES;
+use quorate_ledger::governance::{self, Act, Coverage, Proposal, quoted, rule_value};
+use quorate_replica::executor::values::located;
+use quorate_replica::executor::writers;
+
+use super::Governance;
+use crate::review::Reviewer;
+
+/// So many rules a warning names. `quorate kv rules export` shows all.
+const NAMED_RULES: usize = 20;
+
+impl Governance {
+    /// The reviewer of this expression.
+    #[must_use]
+    pub fn reviewer(&self, expression: &str) -> Reviewer {
+        Reviewer::of(&self.state, self.is_cft, expression)
+    }
+
+    /// The findings about the rules that a proposal sets. After its end only those in force matter. A mistake is a
+    /// warning here, because another node has accepted the proposal.
+    pub(super) fn warnings_of_rules(&self, proposal: &Proposal, is_open: bool) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for act in &proposal.acts {
+            let Act::Rule { coverage, expression: Some(source) } = act else { continue };
+            if !is_open && self.state.get(RULES, &coverage.row()).is_none_or(|now| *now != *rule_value(source)) {
+                continue;
+            }
+            let rule = format!("the rule for {}", coverage.words());
+            match self.reviewer(source).review(coverage, source) {
+                Ok(found) => warnings.extend(found.iter().map(|it| format!("{rule}, {}", located(source, it.span, &it.text)))),
+                Err(error) => warnings.push(format!("{rule} has a mistake {}", located(source, error.span, &error))),
+            }
+        }
+        warnings
+    }
+
+    /// The rules that name a member which a proposal removes, or a key which it replaces.
+    pub(super) fn warnings_of_naming(&self, proposal: &Proposal) -> impl Iterator<Item = String> {
+        proposal.acts.iter().filter_map(|act| {
+            let (address, is_removed) = match act {
+                Act::Remove(address) => (address, true),
+                Act::Replace { member, .. } => (member, false),
+                _ => return None,
+            };
+            let name = governance::name_of(&self.state, address)?;
+            let naming = self.naming(address, Some(&*name).filter(|_| is_removed));
+            let mut listed = Vec::from_iter(naming.iter().take(NAMED_RULES).cloned());
+            listed.extend((naming.len() > NAMED_RULES).then(|| format!("{} more", naming.len() - NAMED_RULES)));
+            let whom = if is_removed { quoted(&name) } else { format!("the old key of {}", quoted(&name)) };
+            (!listed.is_empty()).then(|| {
+                format!(
+                    "{whom} stays named in {}. Nobody can make the writes that these leave to it, until the owners \
+                     change them: `quorate kv rules export FILE`, then `apply`",
+                    listed.join(", in ")
+                )
+            })
+        })
+    }
+
+    /// The rules that have this member's key. With its `name` also those that have that, and the lists of writers, which
+    /// outlast a key.
+    fn naming(&self, address: &Address, name: Option<&str>) -> BTreeSet<String> {
+        let key = governance::member(&self.state, address).map(|member| member.key.to_string());
+        let is_named = |text: String| {
+            let rest = name.and_then(|name| text.strip_prefix(name));
+            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/')) || Some(text) == key
+        };
+        let rules = governance::rules(&self.state)
+            .filter(|(_, source)| Rule::parse(source).is_ok_and(|rule| rule.strings().any(is_named)));
+        let account = governance::account(&self.state, address);
+        let is_its = |key: &Vec<u8>| {
+            MemberPublicKey::from_bytes(key).is_ok_and(|key| governance::account(&self.state, &key.address()) == account)
+        };
+        let lists = writers::rules(&self.state).into_iter().filter(|list| name.is_some() && list.writers.iter().any(is_its));
+        let lists = lists.map(|WritersItem { map, prefix, .. }| format!("the writers of {}", Coverage { map, prefix }.words()));
+        rules.map(|(keys, _)| format!("the rule for {}", keys.words())).chain(lists).collect()
+    }
+}

@@ -1,0 +1,121 @@
+//! Reviews a rule for one group: its mistakes, and the senders that it names.
+
+use quorate_cel::{Edition, Error, Fault, Mention, Rule, Warning};
+use quorate_client::answers::consortium::MemberRole;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::governance::{self, Coverage, Name, Role, quoted, sponsors};
+use quorate_ledger::service::stamp::Caller;
+use quorate_ledger::state::Maps;
+use quorate_replica::cft;
+use quorate_replica::executor::values;
+
+/// A member or an application, as a rule sees it.
+#[derive(Clone, Debug)]
+pub struct Party {
+    /// Its present key.
+    pub key: String,
+    /// That of an application is `SPONSOR/NAME`.
+    pub name: String,
+    /// Its role.
+    pub role: MemberRole,
+}
+
+/// What a review knows of a group.
+#[derive(Clone, Debug)]
+pub struct Reviewer {
+    /// The language of the rules for the group's own maps.
+    pub edition: Edition,
+    /// Those that were not removed. `None` in a `cft` group, which has no members.
+    pub parties: Option<Vec<Party>>,
+}
+
+impl Party {
+    /// What `sender.member` is for it.
+    #[must_use]
+    pub fn member(&self) -> &str {
+        let sponsored = self.name.rsplit_once('/').filter(|_| self.role == MemberRole::Application);
+        sponsored.map_or(&self.name, |(sponsor, _)| sponsor)
+    }
+}
+
+/// Whether somebody who writes the one name may mean the other.
+fn is_similar(one: &str, other: &str) -> bool {
+    let skeleton = |name: &str| name.parse::<Name>().map_or_else(|_| name.to_lowercase(), |it| it.skeleton());
+    skeleton(other).starts_with(&skeleton(one))
+}
+
+impl Reviewer {
+    /// That of a group with this state. A firm can have thousands of applications, so it knows only those that
+    /// `expression` names.
+    #[must_use]
+    pub fn of(state: &dyn Maps, is_cft: bool, expression: &str) -> Self {
+        if is_cft {
+            return Self { edition: cft::rules::EDITION, parties: None };
+        }
+        let texts = Vec::from_iter(Rule::parse(expression).iter().flat_map(Rule::strings));
+        let named = texts.iter().filter_map(|text| match text.parse::<MemberPublicKey>() {
+            Ok(key) => governance::member_by_key(state, &key),
+            Err(_) => governance::member_by_name(state, text),
+        });
+        let present = sponsors::firms(state).chain(named).filter(|it| it.removed.is_none());
+        let parties = present.filter_map(|member| {
+            let name = governance::name_of(state, &member.key.address())?;
+            Some(Party { key: member.key.to_string(), name, role: member.role.into() })
+        });
+        Self { edition: values::edition(state), parties: Some(parties.collect()) }
+    }
+
+    /// The language of the rule for these keys. No revision tells the chains of a `cft` group when to change theirs.
+    #[must_use]
+    pub fn edition_for(&self, keys: &Coverage) -> Edition {
+        if self.parties.is_none() && keys.chain().is_some() { Edition::First } else { self.edition }
+    }
+
+    /// The warnings about a rule for these keys.
+    ///
+    /// # Errors
+    /// Its first mistake.
+    pub fn review(&self, keys: &Coverage, expression: &str) -> Result<Vec<Warning>, Error> {
+        let mut review = Rule::parse(expression)?.review(self.edition_for(keys))?;
+        for mention @ Mention { field, text, span, .. } in &review.mentions {
+            if *field == "role" && !text.is_empty() && !is_role(text) {
+                let fault = Fault::Syntax("a role is \"partner\", \"writer\", \"reader\" or \"application\"");
+                return Err(Error { fault, span: *span });
+            }
+            let doubt = self.doubt(mention).filter(|text| review.warnings.iter().all(|it| it.text != *text));
+            review.warnings.extend(doubt.map(|text| Warning { span: *span, text }));
+        }
+        Ok(review.warnings)
+    }
+
+    fn doubt(&self, Mention { field, text, is_excluded, .. }: &Mention) -> Option<String> {
+        let shown = quoted(text);
+        let Some(parties) = &self.parties else {
+            let is_foreign = *field == "name" && !text.is_empty() && Caller::from_text(text) == Caller::Unknown;
+            return is_foreign.then(|| {
+                format!("no sender has the name {shown}: in a cft group it is \"local\" or \"token:NAME\"")
+            });
+        };
+        let of = |party: &Party| match *field {
+            "key" => party.key.clone(),
+            "member" => party.member().to_owned(),
+            _ => party.name.clone(),
+        };
+        match parties.iter().find(|party| of(party) == *text) {
+            _ if text.is_empty() || *field == "role" || (*field == "key" && parties.is_empty()) => None,
+            Some(party) if *is_excluded && *field == "name" && party.member() == party.name => Some(format!(
+                "the applications of {shown} have other names, and pass this test: compare sender.member"
+            )),
+            Some(_) => None,
+            None if *field == "key" => Some(format!("no member has the key {shown}: compare sender.member")),
+            None => Some(match parties.iter().map(of).find(|name| is_similar(text, name)) {
+                Some(name) => format!("no member has the name {shown}: write {}", quoted(&name)),
+                None => format!("no member has the name {shown}: `quorate group members` lists the names"),
+            }),
+        }
+    }
+}
+
+fn is_role(text: &str) -> bool {
+    [Role::Partner, Role::Writer, Role::Reader, Role::Application].iter().any(|role| role.as_str() == text)
+}
