@@ -64,7 +64,9 @@ impl Rule {
             let (text, read) = (span.of(&self.source), Decimal::of_double(double).ok()?);
             (Decimal::read(&format!("0{text}")).ok()? != read).then(|| Warning {
                 span,
-                text: format!("a literal is a double, so this is {read}: write decimal(\"{text}\")"),
+                text: format!(
+                    "a literal is a double, so this is {read}: write decimal(\"{text}\")"
+                ),
             })
         })
     }
@@ -72,7 +74,9 @@ impl Rule {
     /// The texts of its string literals.
     pub fn strings(&self) -> impl Iterator<Item = String> {
         let tokens = lexer::tokens(&self.source).unwrap_or_default().into_iter();
-        tokens.filter_map(|(token, _)| if let Token::String(text) = token { Some(text) } else { None })
+        tokens.filter_map(
+            |(token, _)| if let Token::String(text) = token { Some(text) } else { None },
+        )
     }
 
     /// The values that have led to `refusal`, which [`Self::judge`] has returned for this write: one clause for each.

@@ -77,7 +77,9 @@ pub enum Fault {
     #[error("`{0}` needs revision 1, which `quorate group upgrade` gives to a poa or bft group")]
     LaterFunction(&'static str),
     /// A review has found that the parts of a rule contradict each other.
-    #[error("no write can satisfy the rule, because this part cannot hold together with the others")]
+    #[error(
+        "no write can satisfy the rule, because this part cannot hold together with the others"
+    )]
     NeverTrue,
     /// A review has found a stored value in the place of a time.
     #[error("a stored value is never a {0}: convert its text, as in {0}(new.field)")]

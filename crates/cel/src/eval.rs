@@ -50,7 +50,9 @@ impl<'a, 'trx> Evaluation<'a, 'trx> {
             Node::Call(function, operand) => function.apply(&self.eval(operand)?, self.budget),
             Node::Binary(operator, both) => {
                 match (operator, self.eval(&both[0])?, self.eval(&both[1])?) {
-                    (Operator::Get, map, key) => self.scope.get([&map, &key], Form::Json, self.budget),
+                    (Operator::Get, map, key) => {
+                        self.scope.get([&map, &key], Form::Json, self.budget)
+                    }
                     (_, left, right) => operator.apply(&left, &right, edition, self.budget),
                 }
             }

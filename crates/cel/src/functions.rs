@@ -76,7 +76,9 @@ impl Function {
     fn cost(self, value: &Value) -> u64 {
         match (self, value) {
             (Self::Convert(Type::Double), Value::String(text)) => crate::budget::of_double(text),
-            (Self::Convert(Type::Double), Value::Decimal(number)) => FORMATTING + crate::budget::of_double(number.digits()),
+            (Self::Convert(Type::Double), Value::Decimal(number)) => {
+                FORMATTING + crate::budget::of_double(number.digits())
+            }
             (Self::Convert(_) | Self::Negate, Value::Decimal(_)) => FORMATTING + value.size(),
             (Self::Convert(kind), _) if kind == value.kind() => 0,
             (Self::Convert(_) | Self::Decimal, Value::String(text)) => text.len() as u64,

@@ -139,7 +139,9 @@ impl<'a> Reader<'a> {
             // An int is exactly what `add` takes.
             match text.parse() {
                 Ok(int) if text != "-0" => Value::Int(int),
-                _ => self.budget.charge(text.len() as u64).and_then(|()| Decimal::read(text))?.into(),
+                _ => {
+                    self.budget.charge(text.len() as u64).and_then(|()| Decimal::read(text))?.into()
+                }
             }
         } else if has_fraction || has_exponent {
             self.budget.charge(budget::of_double(text))?;

@@ -82,14 +82,18 @@ impl Operator {
 
     fn cost(self, left: &Value, right: &Value) -> u64 {
         match self {
-            Self::In if matches!((left, right), (Value::Decimal(_), Value::List(_))) => 4 * right.size(),
+            Self::In if matches!((left, right), (Value::Decimal(_), Value::List(_))) => {
+                4 * right.size()
+            }
             Self::In if right.kind() == Type::List => right.size(),
             Self::In => left.size(),
             Self::Index => right.size(),
             Self::Add => left.size() + right.size(),
             // A search can look at each byte twice, and one by one.
             Self::Contains => 2 * (left.size() + right.size()),
-            _ if [left, right].iter().any(|it| matches!(it, Value::Decimal(_))) => left.size().min(right.size()) + 4,
+            _ if [left, right].iter().any(|it| matches!(it, Value::Decimal(_))) => {
+                left.size().min(right.size()) + 4
+            }
             _ => left.size().min(right.size()),
         }
     }
@@ -157,7 +161,9 @@ impl Operator {
             (Self::Contains, String(text), String(part)) => Ok(Bool(text.contains(&**part))),
             (Self::StartsWith, String(text), String(part)) => Ok(Bool(text.starts_with(&**part))),
             (Self::EndsWith, String(text), String(part)) => Ok(Bool(text.ends_with(&**part))),
-            (Self::Add | Self::Subtract | Self::Multiply | Self::Divide, ..) if edition == Edition::Exact => {
+            (Self::Add | Self::Subtract | Self::Multiply | Self::Divide, ..)
+                if edition == Edition::Exact =>
+            {
                 let (left, right) = left.as_decimal().zip(right.as_decimal()).ok_or_else(types)?;
                 budget.charge(DECIMAL_ARITHMETIC)?;
                 left?.compute(self, &*right?).map(Value::from)

@@ -324,9 +324,15 @@ fn list(items: Vec<Expr>) -> Result<Node, Fault> {
 
 fn text(arguments: Vec<Expr>) -> Node {
     match <[Expr; 1]>::try_from(arguments) {
-        Ok([only @ Expr { node: Node::Variable(Variable::Old | Variable::New) | Node::Binary(Operator::Get, _), .. }]) => {
-            Node::Text(Box::new(only))
-        }
+        Ok(
+            [
+                only @ Expr {
+                    node:
+                        Node::Variable(Variable::Old | Variable::New) | Node::Binary(Operator::Get, _),
+                    ..
+                },
+            ],
+        ) => Node::Text(Box::new(only)),
         _ => Node::Unknown(Fault::Syntax("`text` takes a whole value: old, new or get(map, key)")),
     }
 }

@@ -111,7 +111,12 @@ pub(crate) enum Form {
 
 impl Form {
     /// Only a missing value is `null`.
-    fn read(self, stored: Option<&[u8]>, edition: Edition, budget: &mut Budget) -> Result<Value, Fault> {
+    fn read(
+        self,
+        stored: Option<&[u8]>,
+        edition: Edition,
+        budget: &mut Budget,
+    ) -> Result<Value, Fault> {
         let Some(stored) = stored else { return Ok(Value::Null) };
         budget.charge(budget::of_bytes(stored.len()))?;
         match (self, str::from_utf8(stored)) {
@@ -203,7 +208,12 @@ impl<'a> Scope<'a> {
     }
 
     /// The text of `old` or `new`.
-    pub(crate) fn text(&self, variable: Variable, place: usize, budget: &mut Budget) -> Result<Value, Fault> {
+    pub(crate) fn text(
+        &self,
+        variable: Variable,
+        place: usize,
+        budget: &mut Budget,
+    ) -> Result<Value, Fault> {
         self.note(variable);
         let write = self.trx.writes.get(place);
         let stored = write.and_then(|it| if variable == Variable::Old { it.old } else { it.new });

@@ -125,7 +125,9 @@ impl Node {
             | Self::Unknown(_)
             | Self::Presence { .. } => (None, &[]),
             Self::List(all) | Self::Map(all) | Self::Logic { operands: all, .. } => (None, all),
-            Self::Field(only, _) | Self::Has(only, _) | Self::Call(_, only) | Self::Text(only) => (Some(only), &[]),
+            Self::Field(only, _) | Self::Has(only, _) | Self::Call(_, only) | Self::Text(only) => {
+                (Some(only), &[])
+            }
             Self::Conditional(all) | Self::Changes(all) => (None, &all[..]),
             Self::Binary(_, all) => (None, &all[..]),
             Self::Macro(_, range, rest) => (Some(range), rest),

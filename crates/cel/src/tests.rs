@@ -7,7 +7,8 @@ use proptest::prelude::*;
 
 use crate::limits::{MAX_DEPTH, MAX_HEIGHT, MAX_SOURCE};
 use crate::{
-    Budget, Edition, Error, Fault, Rule, Scope, Sender, Store, Transaction, Type, Value, Write, time,
+    Budget, Edition, Error, Fault, Rule, Scope, Sender, Store, Transaction, Type, Value, Write,
+    time,
 };
 
 const UNITS: u64 = 100_000;
@@ -25,7 +26,11 @@ impl Store for Prices {
 }
 
 /// Runs `act` for Bob's transaction, which sets an order to `new` and deletes its draft.
-pub(crate) fn shipping<T>(edition: Edition, new: &[u8], act: impl FnOnce(&mut Scope<'_>) -> T) -> T {
+pub(crate) fn shipping<T>(
+    edition: Edition,
+    new: &[u8],
+    act: impl FnOnce(&mut Scope<'_>) -> T,
+) -> T {
     let writes = [
         Write {
             map: "orders",
@@ -149,7 +154,8 @@ fn a_refusal_names_the_part_that_has_decided() {
     ] {
         let rule = Rule::parse(source).unwrap();
         let refusal =
-            shipping(Edition::Exact, b"{}", |scope| rule.judge(scope, 0, &mut Budget::new(UNITS))).unwrap_err();
+            shipping(Edition::Exact, b"{}", |scope| rule.judge(scope, 0, &mut Budget::new(UNITS)))
+                .unwrap_err();
         assert_eq!(refusal.span.of(source), part);
     }
 }
@@ -202,7 +208,8 @@ fn both_editions_take_the_same_expressions() {
 
 /// The value of an expression for a write of `new` over `old`.
 pub(crate) fn value_of(source: &str, old: Option<&str>, new: Option<&str>) -> Result<Value, Error> {
-    let writes = &[Write { map: "m", key: b"k", old: old.map(str::as_bytes), new: new.map(str::as_bytes) }];
+    let writes =
+        &[Write { map: "m", key: b"k", old: old.map(str::as_bytes), new: new.map(str::as_bytes) }];
     let scope = &mut Scope::new(Transaction { writes, ..Transaction::NONE });
     Rule::parse(source).unwrap().evaluate(scope, 0, &mut Budget::new(UNITS))
 }
@@ -220,11 +227,16 @@ fn spelled(thousandths: i128, zeros: usize, exponent: Option<u32>) -> String {
     let sign = if thousandths < 0 { "-" } else { "" };
     let plain = format!("{sign}{}.{:0width$}", size / unit, size % unit);
     let plain = plain.trim_end_matches('0').to_owned() + &"0".repeat(zeros);
-    plain.trim_end_matches('.').to_owned() + &exponent.map(|it| format!("e{it}")).unwrap_or_default()
+    plain.trim_end_matches('.').to_owned()
+        + &exponent.map(|it| format!("e{it}")).unwrap_or_default()
 }
 
 fn amounts() -> impl Strategy<Value = i128> {
-    prop_oneof![-3000..3000_i128, any::<i64>().prop_map(|it| i128::from(it) * 1000), any::<i128>().prop_map(|it| it >> 16)]
+    prop_oneof![
+        -3000..3000_i128,
+        any::<i64>().prop_map(|it| i128::from(it) * 1000),
+        any::<i128>().prop_map(|it| it >> 16)
+    ]
 }
 
 proptest! {
@@ -241,7 +253,7 @@ proptest! {
     }
 
     #[test]
-    fn no_text_passes_write_once_as_an_equal_number(old in "[ +]?[01]{1,2}([eE-][01]{1,2})?[ 
+    fn no_text_passes_write_once_as_an_equal_number(old in "[ +]?[01]{1,2}([eE-][01]{1,2})?[
 ]?", new in "[01]{1,2}(e[01]{1,2})?") {
         prop_assert_eq!(holds(WRITE_ONCE, &old, &new), old == new);
         let quoted = format!("\"{new}\"");

@@ -264,7 +264,9 @@ impl Value {
                 int_to_double(*other, *one).map(Ordering::reverse)
             }
             (Self::Decimal(_), Self::Double(other)) if !other.is_finite() => 0.0.partial_cmp(other),
-            (Self::Decimal(one), _) => Some((**one).cmp(&*other.as_decimal().ok_or(())?.map_err(drop)?)),
+            (Self::Decimal(one), _) => {
+                Some((**one).cmp(&*other.as_decimal().ok_or(())?.map_err(drop)?))
+            }
             (_, Self::Decimal(_)) => other.order(self)?.map(Ordering::reverse),
             (Self::String(one), Self::String(other)) => Some(one.cmp(other)),
             (Self::Timestamp(one), Self::Timestamp(other)) => Some(one.cmp(other)),

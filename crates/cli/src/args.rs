@@ -64,7 +64,10 @@ pub use self::para::{
 pub use self::peer::PeerCommand;
 pub use self::proof::{ProofFlags, ReadFlags};
 pub use self::quorum::QuorumArgs;
-pub use self::rules::{CoveredArgs, DraftArgs, EvalArgs, RuleTestArgs, RulesCommand};
+pub use self::rules::{
+    APPEND_ONLY, ApplyArgs, CoveredArgs, DraftArgs, EvalArgs, RuleTestArgs, RulesCommand,
+    WRITE_ONCE,
+};
 pub use self::simulate::{DevArgs, PlanArgs, ScenarioArgs, SimArgs, SimCommand};
 pub use self::sink::{NatsArgs, PostgresArgs, SinkArgs, SinkCommand};
 pub use self::source::{EraseArgs, EventsArgs, RecordArgs, SourceArgs, SourceCommand};

@@ -15,6 +15,7 @@
 //! | [`incident`] | the ring that records the turns of groups, and the files that are made from it |
 //! | [`resources`] | measures disk and memory, and warns before the disk is full |
 //! | [`govern`] | the owners, proposals and members of a group |
+//! | [`review`] | finds the mistakes in a rule for one group |
 //! | `verify` | checks packets on a few threads |
 //! | [`groups`] | runs each group and parallel chain on a thread of its own |
 //! | [`cosigner`] | cosigns the checkpoints of other logs |
@@ -51,6 +52,7 @@ pub mod node;
 pub mod open_files;
 pub mod release;
 pub mod resources;
+pub mod review;
 pub mod stop;
 pub mod stream;
 pub mod telemetry;

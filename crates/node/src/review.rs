@@ -40,7 +40,8 @@ impl Party {
 
 /// Whether somebody who writes the one name may mean the other.
 fn is_similar(one: &str, other: &str) -> bool {
-    let skeleton = |name: &str| name.parse::<Name>().map_or_else(|_| name.to_lowercase(), |it| it.skeleton());
+    let skeleton =
+        |name: &str| name.parse::<Name>().map_or_else(|_| name.to_lowercase(), |it| it.skeleton());
     skeleton(other).starts_with(&skeleton(one))
 }
 
@@ -79,10 +80,14 @@ impl Reviewer {
         let mut review = Rule::parse(expression)?.review(self.edition_for(keys))?;
         for mention @ Mention { field, text, span, .. } in &review.mentions {
             if *field == "role" && !text.is_empty() && !is_role(text) {
-                let fault = Fault::Syntax("a role is \"partner\", \"writer\", \"reader\" or \"application\"");
+                let fault = Fault::Syntax(
+                    "a role is \"partner\", \"writer\", \"reader\" or \"application\"",
+                );
                 return Err(Error { fault, span: *span });
             }
-            let doubt = self.doubt(mention).filter(|text| review.warnings.iter().all(|it| it.text != *text));
+            let doubt = self
+                .doubt(mention)
+                .filter(|text| review.warnings.iter().all(|it| it.text != *text));
             review.warnings.extend(doubt.map(|text| Warning { span: *span, text }));
         }
         Ok(review.warnings)
@@ -91,7 +96,8 @@ impl Reviewer {
     fn doubt(&self, Mention { field, text, is_excluded, .. }: &Mention) -> Option<String> {
         let shown = quoted(text);
         let Some(parties) = &self.parties else {
-            let is_foreign = *field == "name" && !text.is_empty() && Caller::from_text(text) == Caller::Unknown;
+            let is_foreign =
+                *field == "name" && !text.is_empty() && Caller::from_text(text) == Caller::Unknown;
             return is_foreign.then(|| {
                 format!("no sender has the name {shown}: in a cft group it is \"local\" or \"token:NAME\"")
             });
@@ -102,20 +108,30 @@ impl Reviewer {
             _ => party.name.clone(),
         };
         match parties.iter().find(|party| of(party) == *text) {
-            _ if text.is_empty() || *field == "role" || (*field == "key" && parties.is_empty()) => None,
-            Some(party) if *is_excluded && *field == "name" && party.member() == party.name => Some(format!(
-                "the applications of {shown} have other names, and pass this test: compare sender.member"
-            )),
+            _ if text.is_empty() || *field == "role" || (*field == "key" && parties.is_empty()) => {
+                None
+            }
+            Some(party) if *is_excluded && *field == "name" && party.member() == party.name => {
+                Some(format!(
+                    "the applications of {shown} have other names, and pass this test: compare sender.member"
+                ))
+            }
             Some(_) => None,
-            None if *field == "key" => Some(format!("no member has the key {shown}: compare sender.member")),
+            None if *field == "key" => {
+                Some(format!("no member has the key {shown}: compare sender.member"))
+            }
             None => Some(match parties.iter().map(of).find(|name| is_similar(text, name)) {
                 Some(name) => format!("no member has the name {shown}: write {}", quoted(&name)),
-                None => format!("no member has the name {shown}: `quorate group members` lists the names"),
+                None => format!(
+                    "no member has the name {shown}: `quorate group members` lists the names"
+                ),
             }),
         }
     }
 }
 
 fn is_role(text: &str) -> bool {
-    [Role::Partner, Role::Writer, Role::Reader, Role::Application].iter().any(|role| role.as_str() == text)
+    [Role::Partner, Role::Writer, Role::Reader, Role::Application]
+        .iter()
+        .any(|role| role.as_str() == text)
 }

@@ -97,7 +97,9 @@ struct Search {
 impl Search {
     /// The cases that remain if `expr` has the value `truth`.
     fn assume(&mut self, expr: &Expr, truth: bool, cases: Cases) -> Cases {
-        if cases.is_empty() || self.steps.charge(1 + cases.iter().map(|it| it.len() as u64).sum::<u64>()).is_err() {
+        if cases.is_empty()
+            || self.steps.charge(1 + cases.iter().map(|it| it.len() as u64).sum::<u64>()).is_err()
+        {
             return cases;
         }
         let left = match &expr.node {

@@ -16,9 +16,14 @@ pub enum Obstacle {
     Frozen(Error),
 }
 
-pub(super) fn obstacle(root: &Expr, scope: &mut Scope<'_>, budget: &mut Budget) -> Option<Obstacle> {
+pub(super) fn obstacle(
+    root: &Expr,
+    scope: &mut Scope<'_>,
+    budget: &mut Budget,
+) -> Option<Obstacle> {
     let mut outcomes = |known| {
-        let outcomes = Partial { evaluation: Evaluation::new(scope, 0, budget), known }.outcomes(root);
+        let outcomes =
+            Partial { evaluation: Evaluation::new(scope, 0, budget), known }.outcomes(root);
         Some(outcomes).filter(|outcomes| !outcomes.can[1])
     };
     if let Some(Outcomes { error, false_at, .. }) = outcomes(Variable::New) {
@@ -82,7 +87,8 @@ impl Partial<'_, '_> {
             }
             Node::Conditional(parts) => {
                 let Outcomes { can, error, .. } = self.outcomes(&parts[0]);
-                let taken = [(can[1], &parts[1]), (can[0], &parts[2])].into_iter().filter(|it| it.0);
+                let taken =
+                    [(can[1], &parts[1]), (can[0], &parts[2])].into_iter().filter(|it| it.0);
                 let first = Outcomes { error, ..Outcomes::default() };
                 taken.fold(first, |all, (_, branch)| all.or(self.outcomes(branch)))
             }

@@ -50,11 +50,15 @@ fn words(change: Change) -> String {
     match change {
         Change::Created => "there is no earlier value".to_owned(),
         Change::Deleted => "the write deletes the value".to_owned(),
-        Change::Field(name, values) => match (shown(&name), values.each_ref().map(|it| it.as_ref().map(shown))) {
-            (name, [Some(was), Some(now)]) => format!("the field {name} changes from {was} to {now}"),
-            (name, [None, _]) => format!("the write adds the field {name}"),
-            (name, _) => format!("the write removes the field {name}"),
-        },
+        Change::Field(name, values) => {
+            match (shown(&name), values.each_ref().map(|it| it.as_ref().map(shown))) {
+                (name, [Some(was), Some(now)]) => {
+                    format!("the field {name} changes from {was} to {now}")
+                }
+                (name, [None, _]) => format!("the write adds the field {name}"),
+                (name, _) => format!("the write removes the field {name}"),
+            }
+        }
     }
 }
 
@@ -93,7 +97,10 @@ impl Explanation<'_> {
                     self.blame(run, culprit);
                 }
             }
-            Node::Conditional(parts) => match run.truth(&parts[0]).map(|it| &parts[2 - usize::from(it)]) {
+            Node::Conditional(parts) => match run
+                .truth(&parts[0])
+                .map(|it| &parts[2 - usize::from(it)])
+            {
                 Ok(branch) if !matches!(branch.node, Node::Literal(_)) => self.blame(run, branch),
                 _ => self.describe(run, &parts[0]),
             },
@@ -115,7 +122,9 @@ impl Explanation<'_> {
         }
         let text = match (&expr.node, run.eval(expr)) {
             (_, Err(error)) if error.fault == Fault::Budget => return,
-            (_, Err(error)) if error != *self.refusal => format!("{} fails: {error}", self.part(expr)),
+            (_, Err(error)) if error != *self.refusal => {
+                format!("{} fails: {error}", self.part(expr))
+            }
             (Node::Call(Function::Not, _) | Node::Logic { .. }, Ok(_)) => {
                 return expr.node.children().for_each(|child| self.describe(run, child));
             }
@@ -130,11 +139,17 @@ impl Explanation<'_> {
                 .to_owned()
             }
             (Node::Has(map, name), Ok(Value::Bool(truth))) => {
-                format!("{} has {} field {}", self.part(map), if truth { "the" } else { "no" }, shown(name))
+                format!(
+                    "{} has {} field {}",
+                    self.part(map),
+                    if truth { "the" } else { "no" },
+                    shown(name)
+                )
             }
             (Node::Changes(parts), Ok(_)) => {
                 let values = run.each(parts).ok();
-                let first = values.and_then(|it| changes::first(&it, &mut Budget::new(u64::MAX)).ok()?);
+                let first =
+                    values.and_then(|it| changes::first(&it, &mut Budget::new(u64::MAX)).ok()?);
                 let Some(change) = first else { return };
                 words(change)
             }
@@ -151,7 +166,8 @@ impl Explanation<'_> {
         let text = match (&expr.node, run.eval(expr)) {
             (Node::Literal(_), _) | (_, Err(_)) => return,
             (Node::List(items), _) => return items.iter().for_each(|item| self.show(run, item)),
-            (Node::Call(Function::Type, operand), Ok(Value::Type(kind))) => match run.eval(operand) {
+            (Node::Call(Function::Type, operand), Ok(Value::Type(kind))) => match run.eval(operand)
+            {
                 Ok(Value::Null) | Err(_) => return self.show(run, operand),
                 Ok(value) => format!("{} is the {kind} {}", self.part(operand), shown(&value)),
             },

@@ -20,7 +20,11 @@ fn types_are_inferred_through_calls_macros_and_writes() {
         ("writes.exists(w, w.mpa == 'x')", "w.mpa", "no field \"mpa\""),
         ("writes[0].key == 7", "writes[0].key == 7", "string and int"),
         ("writes.filter(w, true).map(w, w.map).all(m, m > 0)", "m > 0", "string and int"),
-        ("[old, sender.name] in [[null, 'A'], ['a']]", "[old, sender.name] in [[null, 'A'], ['a']]", "lengths"),
+        (
+            "[old, sender.name] in [[null, 'A'], ['a']]",
+            "[old, sender.name] in [[null, 'A'], ['a']]",
+            "lengths",
+        ),
         ("key in [1001, 1002]", "key in [1001, 1002]", "string and int"),
         ("get('a', 1) == null", "get('a', 1)", "string and int"),
         ("key.all(x, true)", "key", "`all` does not take string"),
@@ -38,7 +42,10 @@ fn types_are_inferred_through_calls_macros_and_writes() {
         ("time > timestamp(9) && time < timestamp(5)", "time < timestamp(5)", "no write"),
     ] {
         let found = review(source, Edition::Exact).expect_err(source);
-        assert!(found.span.of(source) == part && found.to_string().contains(words), "{source}: {found:?}");
+        assert!(
+            found.span.of(source) == part && found.to_string().contains(words),
+            "{source}: {found:?}"
+        );
     }
     let later = review("old == null || changesOnly(['a'])", Edition::First).unwrap_err();
     assert_eq!(later.fault, Fault::LaterFunction("changesOnly"));
@@ -75,7 +82,10 @@ fn a_review_lists_the_senders_that_a_rule_names() {
     let source = "'A' != sender.name && [key, sender.member] in [['a', 'B'], ['b', 'C']] || sender['role'] in ['D']";
     let mentions = review(source, Edition::Exact).unwrap().mentions;
     let found = Vec::from_iter(mentions.iter().map(|it| (it.field, &*it.text, it.is_excluded)));
-    assert_eq!(found, [("name", "A", true), ("member", "B", false), ("member", "C", false), ("role", "D", false)]);
+    assert_eq!(
+        found,
+        [("name", "A", true), ("member", "B", false), ("member", "C", false), ("role", "D", false)]
+    );
 }
 
 #[test]
@@ -92,13 +102,21 @@ fn a_refusal_names_the_values_that_have_decided() {
         ("type(new) == int", "1.50", "`new` is the double 1.5"),
         ("old == null", "1", "the key has a value already"),
         ("new.a <= new.b * 2", r#"{"a": 7, "b": 3}"#, "`new.a` is 7; `new.b * 2` is 6"),
-        ("changesOnly([])", r#"{"state": "paid"}"#, r#"the field "state" changes from "ordered" to "paid""#),
+        (
+            "changesOnly([])",
+            r#"{"state": "paid"}"#,
+            r#"the field "state" changes from "ordered" to "paid""#,
+        ),
         ("changesOnly(['state'])", r#"{"state": 1, "x": 2}"#, r#"the write adds the field "x""#),
         ("changesOnly([])", "[]", r#"`old` is {"state":"ordered"}; `new` is []"#),
         ("!has(new.x)", r#"{"x": 2}"#, r#"`new` has the field "x""#),
         ("new.all(x, x > 0)", "[1, -2]", "`x` is -2"),
         ("writes.exists(w, w.map == 'a')", "1", "no element of `writes` fits"),
-        ("sender.member == 'A' && true\n|| new.x", "{}", "`sender.member` is \"Bob Ltd\" (line 1); `new` is {}"),
+        (
+            "sender.member == 'A' && true\n|| new.x",
+            "{}",
+            "`sender.member` is \"Bob Ltd\" (line 1); `new` is {}",
+        ),
         ("old != null ? false : true", "1", "the key has a value already"),
     ] {
         let (rule, budget) = (Rule::parse(source).unwrap(), &mut Budget::new(10_000));
@@ -144,7 +162,8 @@ const VALUES: [&str; 9] = ["0", "1", "1.5", "2", "a", "{}", r#"{"a": 1}"#, r#"{"
 
 fn conditions() -> impl Strategy<Value = String> {
     let operand = "old|new|new|new\\.a|old\\.a|size\\(new\\)|1|1\\.5|2|'a'|null";
-    let comparison = (operand, "==|!=|<|<=|>|>=", operand).prop_map(|(a, is, b)| format!("{a} {is} {b}"));
+    let comparison =
+        (operand, "==|!=|<|<=|>|>=", operand).prop_map(|(a, is, b)| format!("{a} {is} {b}"));
     let other = "type\\(new\\) [=!]= (int|double|map)|has\\(new\\.a\\)|new in \\[1, 'a'\\]|changesOnly\\(\\['a'\\]\\)";
     prop_oneof![3 => comparison, 1 => other].prop_recursive(3, 12, 3, |inner| {
         (inner.clone(), inner.clone(), inner, 0..6).prop_map(|(a, b, c, form)| match form {

@@ -12,7 +12,8 @@ use crate::{Budget, Edition, Error, Fault, Rule, Span, Type, Value, changes};
 
 const DIVIDES: &str = "if a writer spells both numbers without a fraction, `/` drops the remainder: 9 / 10 is 0, and \
                        9.0 / 10 is 0.9. Write decimal(a) / b to divide exactly, or demand type(a) == int";
-const REMAINDER: &str = "`%` takes 10, and fails on 10.0: demand type(a) == int, or write int(a) % b";
+const REMAINDER: &str =
+    "`%` takes 10, and fails on 10.0: demand type(a) == int, or write int(a) % b";
 const MIXES: &str = "in this group arithmetic fails if a writer spells only one number with a fraction, and 9 / 10 is \
                      0: write double(a) for each operand, or demand type(a) == int";
 const ONLY_DOUBLE: &str = "this takes 10.0 and not 10, and many programs write the one for the other: write \
@@ -219,7 +220,9 @@ impl Inference<'_> {
         let (budget, edition) = (&mut Budget::new(u64::MAX), self.edition);
         let wrong = || misfit(operator.name(), left, right);
         match (operator, right.value()) {
-            (Operator::Get, _) if left.types.has(Type::String) && right.types.meets(Types::TEXT) => {
+            (Operator::Get, _)
+                if left.types.has(Type::String) && right.types.meets(Types::TEXT) =>
+            {
                 return Ok(Shape::stored());
             }
             (Operator::Index, Some(name @ Value::String(_))) => return field(left, name),
@@ -243,8 +246,12 @@ impl Inference<'_> {
         if let Some((left, right)) = left.value().zip(right.value()) {
             return operator.apply(left, right, edition, budget).map(Shape::constant);
         }
-        let pairs = left.types.samples().flat_map(|one| right.types.samples().map(move |it| (one.clone(), it)));
-        let types = result_of(pairs.map(|(one, other)| operator.apply(&one, &other, edition, budget)));
+        let pairs = left
+            .types
+            .samples()
+            .flat_map(|one| right.types.samples().map(move |it| (one.clone(), it)));
+        let types =
+            result_of(pairs.map(|(one, other)| operator.apply(&one, &other, edition, budget)));
         let types = types.ok_or_else(wrong)?;
         let computes = operator.is_arithmetic() && types.meets(Types::NUMBER);
         if !computes || !(left.is_spelled || right.is_spelled) {

@@ -1,8 +1,15 @@
 //! `quorate kv rules`.
 
+use std::path::PathBuf;
+
 use clap::{Args, Subcommand};
 
 use super::{GroupFlag, OwnerFlags};
+
+/// The expression of `--append-only`.
+pub const APPEND_ONLY: &str = "old == null && new != null";
+/// The expression of `--write-once`.
+pub const WRITE_ONCE: &str = "new != null && (old == null || new == old)";
 
 /// The keys that a rule judges.
 #[derive(Args, Clone, Debug)]
@@ -37,8 +44,8 @@ impl DraftArgs {
     pub fn source(&self) -> &str {
         match &self.expression {
             Some(expression) => expression,
-            None if self.append_only => "old == null && new != null",
-            None => "new != null && (old == null || new == old)",
+            None if self.append_only => APPEND_ONLY,
+            None => WRITE_ONCE,
         }
     }
 }
@@ -92,11 +99,40 @@ pub struct RuleTestArgs {
     pub target: GroupFlag,
 }
 
+/// `quorate kv rules apply`.
+#[derive(Args, Clone, Debug)]
+pub struct ApplyArgs {
+    /// The file, in TOML. It decides on all rules and writers of the maps that it names.
+    pub file: PathBuf,
+    /// Propose nothing. The exit code is 1 if an example or a stored entry fails, and 2 if the file has a mistake.
+    #[arg(long, conflicts_with_all = ["out", "wait"])]
+    pub check: bool,
+    /// Go on although a changed rule refuses stored entries.
+    #[arg(long)]
+    pub force: bool,
+    /// The group.
+    #[command(flatten)]
+    pub target: GroupFlag,
+    /// The proposal.
+    #[command(flatten)]
+    pub flags: OwnerFlags,
+}
+
 /// Rules need a cft group, or block format 5.
 #[derive(Debug, Subcommand)]
 pub enum RulesCommand {
     /// Show the rules.
     List {
+        /// The group.
+        #[command(flatten)]
+        target: GroupFlag,
+    },
+    /// Run the examples of a file with rules, check the stored entries, and propose the differences together.
+    Apply(ApplyArgs),
+    /// Write the group's rules and writers as a file for `apply`.
+    Export {
+        /// A new file. Default: standard output.
+        file: Option<PathBuf>,
         /// The group.
         #[command(flatten)]
         target: GroupFlag,
@@ -126,7 +162,7 @@ pub enum RulesCommand {
     Eval(EvalArgs),
     /// Try a write against the rules, or a draft, in the node's state. Nothing is written.
     Test(RuleTestArgs),
-    /// List the stored entries whose value a draft accepts neither for a new key nor in place of itself.
+    /// List the stored entries that no write could make under a draft, and those on which it fails.
     Check {
         /// Which keys.
         #[command(flatten)]
@@ -134,5 +170,8 @@ pub enum RulesCommand {
         /// The draft.
         #[command(flatten)]
         draft: DraftArgs,
+        /// Exit with 1 if there is such an entry.
+        #[arg(long)]
+        strict: bool,
     },
 }

@@ -22,6 +22,7 @@ use tokio::time::Instant;
 
 pub use self::offline::{NAMES_UNSIGNED, Signed, write_for_owners};
 pub use self::reading::{warn, warned_and_made};
+pub use self::text::difference;
 pub use self::uninvite::uninvite;
 use super::consensus::takeover;
 use crate::args::{OwnerFlags, ProposalCommand, VoteArgs, WaitFlags};
@@ -66,7 +67,7 @@ pub async fn run(api: &Api, command: ProposalCommand) -> Result<Report> {
         ProposalCommand::Show { group, proposal, out, waiting } => {
             let found = find(api, &group, &proposal, waiting).await?;
             if let Some(path) = out {
-                offline::write(&path, found.file.as_ref(), &group)?;
+                offline::write(&path, (found.file.as_ref(), &found.replaced), &group)?;
             }
             reading::note_shown(api, &group, &found).await;
             if waiting.wait {
@@ -115,7 +116,7 @@ pub async fn outcome(
     flags: &OwnerFlags,
 ) -> Result<Option<Outcome>> {
     if let Some(path) = &flags.out {
-        offline::write(path, proposed.draft.as_ref(), group)?;
+        offline::write(path, (proposed.draft.as_ref(), &proposed.replaced), group)?;
         let mut report = Report::of(answer, "this is a draft: the node has sent nothing");
         if let Some(outlook) = &proposed.outlook {
             warn(&outlook.warnings);

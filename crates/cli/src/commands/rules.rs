@@ -1,6 +1,10 @@
 //! `quorate kv rules`: shows, tries and changes the rules for the values of maps.
 
-use quorate_cel::{Budget, Error, Rule, Scope, Sender, Transaction, Write};
+mod apply;
+mod examples;
+mod file;
+
+use quorate_cel::{Budget, Edition, Error, Rule, Scope, Sender, Transaction, Write};
 use quorate_client::answers::rules::{RefusedEntry, RuleCheck, ValueRule};
 use quorate_client::calls::rules::TestedWrite;
 use quorate_client::{Api, ApiError};
@@ -31,11 +35,23 @@ pub async fn run(api: &Api, command: RulesCommand) -> Result<Report> {
             Ok(report)
         }
         RulesCommand::Remove { keys, flags } => change(api, &keys, None, &flags).await,
+        RulesCommand::Apply(args) => {
+            apply::apply(api, &group_of(api, &args.target).await?, &args).await
+        }
+        RulesCommand::Export { file, target } => {
+            apply::export(api, &group_of(api, &target).await?, file.as_deref()).await
+        }
         RulesCommand::Eval(args) => eval(&args),
         RulesCommand::Test(args) => test(api, args).await,
-        RulesCommand::Check { keys: CoveredArgs { map, prefix, target }, draft } => {
+        RulesCommand::Check { keys: CoveredArgs { map, prefix, target }, draft, strict } => {
             let expression = checked(draft.source())?.to_owned();
-            check(api, &group_of(api, &target).await?, &ValueRule { map, prefix, expression }).await
+            check(
+                api,
+                &group_of(api, &target).await?,
+                &ValueRule { map, prefix, expression },
+                strict,
+            )
+            .await
         }
     }
 }
@@ -89,7 +105,7 @@ fn marked(kind: ErrorKind, source: &str, error: &Error) -> CliError {
 }
 
 fn checked(source: &str) -> Result<&str> {
-    let checked = Rule::parse(source).and_then(|rule| rule.check());
+    let checked = Rule::parse(source).and_then(|rule| rule.review(Edition::Exact));
     checked.map(|()| source).map_err(|error| marked(ErrorKind::Usage, source, &error))
 }
 
@@ -124,7 +140,7 @@ fn eval(EvalArgs { expression, old, new, key, sender }: &EvalArgs) -> Result<Rep
         .map_or(sender.as_str(), |(sponsor, _)| sponsor);
     let (sender, time_ns) =
         (Sender { key: "", name: sender, role: "", member }, quorate_node::clock::now_ns());
-    let mut scope = Scope::new(Transaction { sender, time_ns, writes, store: &() });
+    let mut scope = Scope::new(Transaction { sender, time_ns, writes, ..Transaction::NONE });
     let mut budget = Budget::new(MAX_TRX_UNITS);
     let value = rule.evaluate(&mut scope, 0, &mut budget);
     let text = value.map_err(|error| marked(ErrorKind::Failed, expression, &error))?.to_string();
@@ -145,21 +161,26 @@ async fn test(api: &Api, args: RuleTestArgs) -> Result<Report> {
     }
 }
 
-async fn check(api: &Api, group: &str, draft: &ValueRule) -> Result<Report> {
-    #[derive(Serialize)]
-    struct Checked {
-        checked: u64,
-        refused: Vec<RefusedEntry>,
-    }
+/// All pages of a check.
+async fn checked_entries(api: &Api, group: &str, draft: &ValueRule) -> Result<RuleCheck> {
     let mut all = RuleCheck::default();
     loop {
         let page = api.check_rule(group, draft, all.next.as_deref()).await?;
         (all.checked, all.next) = (all.checked + page.checked, page.next);
         all.refused.extend(page.refused);
         if all.next.is_none() {
-            break;
+            return Ok(all);
         }
     }
+}
+
+async fn check(api: &Api, group: &str, draft: &ValueRule, strict: bool) -> Result<Report> {
+    #[derive(Serialize)]
+    struct Checked {
+        checked: u64,
+        refused: Vec<RefusedEntry>,
+    }
+    let all = checked_entries(api, group, draft).await?;
     let lines = all
         .refused
         .iter()
@@ -170,5 +191,10 @@ async fn check(api: &Api, group: &str, draft: &ValueRule) -> Result<Report> {
         all.refused.len(),
         all.checked
     );
-    Ok(Report::of(&Checked { checked: all.checked, refused: all.refused }, human))
+    let found = Checked { checked: all.checked, refused: all.refused };
+    if strict && !found.refused.is_empty() {
+        Err(CliError::failed(human).with(found))
+    } else {
+        Ok(Report::of(&found, human))
+    }
 }

@@ -79,6 +79,8 @@ async fn status(kv: &KvApi, id: &str, wait: Option<Duration>) -> Result<Report> 
     id.clone_into(&mut found.transaction_id);
     let (found, tx) = (found.status, found);
     let refused = tx.refused.clone().map(RuleRefusal::from);
+    let refused =
+        tx.message.as_deref().map(crate::output::inline).or(refused.map(|it| it.to_string()));
     let reason = refused.map(|it| format!("refused_by_rule: {it}")).or_else(|| tx.reason.clone());
     let without_effect =
         format!("it has changed nothing ({})", reason.as_deref().unwrap_or_default());

@@ -78,6 +78,7 @@ impl TransactionStatus {
             version: None,
             reason: None,
             refused: None,
+            message: None,
             missing: None,
         }
     }

@@ -7,7 +7,11 @@ use serde_json::Value;
 use crate::fixtures::golden;
 
 /// The value as JSON, and the units that it has cost.
-fn evaluate((rule, edition): (&Rule, Edition), new: &[u8], units: u64) -> (Result<(Type, String), Fault>, u64) {
+fn evaluate(
+    (rule, edition): (&Rule, Edition),
+    new: &[u8],
+    units: u64,
+) -> (Result<(Type, String), Fault>, u64) {
     let writes = &[Write { map: "m", key: b"k", old: Some(b"7"), new: Some(new) }];
     let (mut scope, mut budget) =
         (Scope::new(Transaction { edition, writes, ..Transaction::NONE }), Budget::new(units));
@@ -52,7 +56,9 @@ fn check_in(edition: Edition, input: &[u8]) {
         let ours: Value = serde_json::from_str(&ours).unwrap_or_default();
         match serde_json::from_str(text) {
             _ if ours.is_null() => {}
-            Ok(Value::Number(_)) if kind == Type::String => assert_eq!((ours, edition), (text.into(), Edition::Exact)),
+            Ok(Value::Number(_)) if kind == Type::String => {
+                assert_eq!((ours, edition), (text.into(), Edition::Exact))
+            }
             Ok(Value::Null) => assert_eq!(kind, Type::String),
             Ok(theirs) => assert!(is_same(&ours, &theirs), "{ours} is not {theirs}"),
             // Its rounding can pass the largest double.
@@ -63,7 +69,10 @@ fn check_in(edition: Edition, input: &[u8]) {
     let Ok(Ok(rule)) = str::from_utf8(source).map(Rule::parse) else { return };
     drop(rule.review(edition));
     let writes = &[Write { map: "m", key: b"k", old: Some(new), new: Some(new) }];
-    let (scope, budget) = (&mut Scope::new(Transaction { edition, writes, ..Transaction::NONE }), &mut Budget::new(MAX_TRX_UNITS));
+    let (scope, budget) = (
+        &mut Scope::new(Transaction { edition, writes, ..Transaction::NONE }),
+        &mut Budget::new(MAX_TRX_UNITS),
+    );
     if let Err(refusal) = rule.judge(scope, 0, budget) {
         drop((rule.explain((scope, 0), &refusal, budget), rule.obstacle(scope, budget)));
     }
@@ -81,7 +90,10 @@ fn check_in(edition: Edition, input: &[u8]) {
 
 /// The cases of the golden file, and some that combine many operators.
 pub fn seeds() -> Vec<Vec<u8>> {
-    let golden = String::from_utf8(["crates/cel/golden.txt", "crates/cel/golden-exact.txt"].map(golden::bytes).concat()).expect("it is text");
+    let golden = String::from_utf8(
+        ["crates/cel/golden.txt", "crates/cel/golden-exact.txt"].map(golden::bytes).concat(),
+    )
+    .expect("it is text");
     let cases = golden.lines().filter_map(|line| line.split_once(" => "));
     [
         "new != null && new >= old || !(key in ['k', \"\\u00e9\"]) ? -0x10 % 3 : 1.5e3 / 2.0\0-500",

@@ -64,7 +64,10 @@ impl ProposalFile {
     /// The file of a proposal, with the names in `state`. They have their plain form, which each release reads.
     #[must_use]
     pub fn new(proposal: Proposal, votes: &[Vote], state: &dyn Maps) -> Self {
-        let listed = proposal.listed.iter().filter(|it| [RULES, WRITERS].contains(&&*it.map) && it.holds(state));
+        let listed = proposal
+            .listed
+            .iter()
+            .filter(|it| [RULES, WRITERS].contains(&&*it.map) && it.holds(state));
         let replaced = listed.filter_map(|it| state.get(&it.map, &it.key)).collect();
         let mut record = Record::new(proposal);
         for vote in votes {

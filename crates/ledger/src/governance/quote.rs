@@ -8,7 +8,9 @@ use super::name::letters;
 pub fn visible(text: &str) -> String {
     let mut shown = String::new();
     for character in text.chars() {
-        if matches!(character, ' '..='~') || (!character.is_ascii() && letters::in_ascii(character).is_some()) {
+        if matches!(character, ' '..='~')
+            || (!character.is_ascii() && letters::in_ascii(character).is_some())
+        {
             shown.push(character);
         } else {
             shown.extend(character.escape_default());

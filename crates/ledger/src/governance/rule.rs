@@ -112,7 +112,11 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Result<(Coverage, Option<String>)
 /// What act 9 does.
 pub(super) fn words(coverage: &Coverage, expression: Option<&str>) -> String {
     let keys = coverage.words();
-    let limit = if *coverage == Coverage::all() { " It does not cover the maps of parallel chains." } else { "" };
+    let limit = if *coverage == Coverage::all() {
+        " It does not cover the maps of parallel chains."
+    } else {
+        ""
+    };
     let Some(expression) = expression else { return format!("Delete the rule for {keys}.") };
     format!("Set the rule for {keys}: each write must satisfy {}.{limit}", quoted(expression))
 }

@@ -94,11 +94,8 @@ async fn propose(
     terms: &Terms,
 ) -> Result<Reply, AskError> {
     let gives_up = acts == [Act::Nodes { trust: Vec::new(), retire: Vec::new() }];
-    let mut proposal = voice.draft(
-        acts,
-        terms,
-        (Uuid::new_v4().into_bytes(), time(voice.state, now_ns())),
-    )?;
+    let mut proposal =
+        voice.draft(acts, terms, (Uuid::new_v4().into_bytes(), time(voice.state, now_ns())))?;
     proposal.listed.extend(gives_up.then(|| Listed::of(voice.state, MEMBER_CHANGE, &SINGLE)));
     if terms.manner == Manner::Draft {
         return Ok(Reply::Drafted(Box::new(ProposalFile::new(proposal, &[], voice.state))));

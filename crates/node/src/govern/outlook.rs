@@ -73,7 +73,10 @@ impl Governance {
 
     /// That of a proposal that has ended.
     pub(super) fn ended_outlook(&self, proposal: &Proposal) -> Outlook {
-        Outlook { warnings: self.warnings_of_rules(proposal, false), ..self.lasting_outlook(proposal) }
+        Outlook {
+            warnings: self.warnings_of_rules(proposal, false),
+            ..self.lasting_outlook(proposal)
+        }
     }
 
     /// What follows from an open proposal or a draft.

@@ -134,7 +134,8 @@ impl Governance {
         if shown.status == ProposalStatus::Open {
             shown.outlook.warnings.extend(self.warning_of_rivals(id, &proposal));
         }
-        let (file, replaced) = shown::ProposalFile::split(&ProposalFile::new(proposal, &votes, &self.state));
+        let (file, replaced) =
+            shown::ProposalFile::split(&ProposalFile::new(proposal, &votes, &self.state));
         Some(Proposal { file: Some(file), replaced, ..shown })
     }
 

@@ -30,13 +30,23 @@ impl Governance {
         let mut warnings = Vec::new();
         for act in &proposal.acts {
             let Act::Rule { coverage, expression: Some(source) } = act else { continue };
-            if !is_open && self.state.get(RULES, &coverage.row()).is_none_or(|now| *now != *rule_value(source)) {
+            if !is_open
+                && self
+                    .state
+                    .get(RULES, &coverage.row())
+                    .is_none_or(|now| *now != *rule_value(source))
+            {
                 continue;
             }
             let rule = format!("the rule for {}", coverage.words());
             match self.reviewer(source).review(coverage, source) {
-                Ok(found) => warnings.extend(found.iter().map(|it| format!("{rule}, {}", located(source, it.span, &it.text)))),
-                Err(error) => warnings.push(format!("{rule} has a mistake {}", located(source, error.span, &error))),
+                Ok(found) => warnings.extend(
+                    found
+                        .iter()
+                        .map(|it| format!("{rule}, {}", located(source, it.span, &it.text))),
+                ),
+                Err(error) => warnings
+                    .push(format!("{rule} has a mistake {}", located(source, error.span, &error))),
             }
         }
         warnings
@@ -73,14 +83,20 @@ impl Governance {
             let rest = name.and_then(|name| text.strip_prefix(name));
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/')) || Some(text) == key
         };
-        let rules = governance::rules(&self.state)
-            .filter(|(_, source)| Rule::parse(source).is_ok_and(|rule| rule.strings().any(is_named)));
+        let rules = governance::rules(&self.state).filter(|(_, source)| {
+            Rule::parse(source).is_ok_and(|rule| rule.strings().any(is_named))
+        });
         let account = governance::account(&self.state, address);
         let is_its = |key: &Vec<u8>| {
-            MemberPublicKey::from_bytes(key).is_ok_and(|key| governance::account(&self.state, &key.address()) == account)
+            MemberPublicKey::from_bytes(key)
+                .is_ok_and(|key| governance::account(&self.state, &key.address()) == account)
         };
-        let lists = writers::rules(&self.state).into_iter().filter(|list| name.is_some() && list.writers.iter().any(is_its));
-        let lists = lists.map(|WritersItem { map, prefix, .. }| format!("the writers of {}", Coverage { map, prefix }.words()));
+        let lists = writers::rules(&self.state)
+            .into_iter()
+            .filter(|list| name.is_some() && list.writers.iter().any(is_its));
+        let lists = lists.map(|WritersItem { map, prefix, .. }| {
+            format!("the writers of {}", Coverage { map, prefix }.words())
+        });
         rules.map(|(keys, _)| format!("the rule for {}", keys.words())).chain(lists).collect()
     }
 }

@@ -5,7 +5,9 @@ pub mod chains;
 use std::cell::RefCell;
 
 use quorate_cel::{Budget, Edition, Obstacle, Rule, Write};
-use quorate_client::answers::rules::{RefusedEntry, RefusedWrite, RuleCheck, RuleTest, ValueRule, ValueRules};
+use quorate_client::answers::rules::{
+    RefusedEntry, RefusedWrite, RuleCheck, RuleTest, ValueRule, ValueRules,
+};
 use quorate_consensus::core::Time;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::group::Encryption;
@@ -94,7 +96,11 @@ impl Draft {
     ///
     /// # Errors
     /// Its first mistake with the place, or why no rule of the group can cover these keys.
-    pub fn new((group, reviewer): (&Hosted, &Reviewer), coverage: Coverage, expression: &str) -> Result<Self, String> {
+    pub fn new(
+        (group, reviewer): (&Hosted, &Reviewer),
+        coverage: Coverage,
+        expression: &str,
+    ) -> Result<Self, String> {
         values::check(&coverage, matches!(group, Hosted::Group(group) if is_private(group)))?;
         let rule = reviewer.review(&coverage, expression).and_then(|_| Rule::parse(expression));
         let rule = rule.map_err(|error| {
@@ -231,7 +237,13 @@ impl Present {
             Resolved::Signer(signer) => Asker::Signer(signer),
             Resolved::Stated(stated) => stated.asker(),
         };
-        Case { edition: self.edition(), state, private: self.private, time_ns: self.time_ns, sender }
+        Case {
+            edition: self.edition(),
+            state,
+            private: self.private,
+            time_ns: self.time_ns,
+            sender,
+        }
     }
 
     fn edition(&self) -> Edition {
@@ -274,7 +286,8 @@ impl Present {
             let value = state.compared(map, &key);
             let new = value.as_deref();
             spent += new.map_or(0, |value| value.len() as u64 / 64);
-            let (mut budget, writes) = (Budget::new(MAX_TRX_UNITS), [Write { map, key: &key, old: new, new }]);
+            let (mut budget, writes) =
+                (Budget::new(MAX_TRX_UNITS), [Write { map, key: &key, old: new, new }]);
             let obstacle = case.in_scope(&writes, |scope| rule.obstacle(scope, &mut budget));
             spent += MAX_TRX_UNITS - budget.left() + rule.source().len() as u64 / 8;
             let message = obstacle.map(|obstacle| {
@@ -344,7 +357,9 @@ pub fn refusal_of(group: &Group, mut item: ProvedItem) -> Option<RefusedWrite> {
 
 /// The sentence about a write to the group's own maps that a block has refused.
 pub(super) async fn sentence_of(group: &Group, item: &ProvedItem) -> Option<String> {
-    let (Some(TrxResult::RefusedByRule(breach)), Some(Sender::Key(sender))) = (item.result, item.trx.sender()) else {
+    let (Some(TrxResult::RefusedByRule(breach)), Some(Sender::Key(sender))) =
+        (item.result, item.trx.sender())
+    else {
         return None;
     };
     item.trx.trx_type().filter(|kind| *kind == TrxType::MapWrite)?;
@@ -389,7 +404,8 @@ fn certain_objection(
         return None;
     }
     let (state, sender) = (&StateView::new(rules), &Sender::Key(sender));
-    let case = Case { edition: values::edition(rules), state, private, time_ns: 0, sender: sender.into() };
+    let case =
+        Case { edition: values::edition(rules), state, private, time_ns: 0, sender: sender.into() };
     let writes = net_effect(state, entries)?;
     JUDGE.with_borrow_mut(|judge| judge.certain_objection(&case, &writes))
 }

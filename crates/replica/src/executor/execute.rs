@@ -79,7 +79,7 @@ pub fn execute<'a>(
     generations::close(&mut state, position, change, next_view.as_ref())
         .and_then(|()| govern::close(ground, &mut state, position))
         .expect("the rules keep writes within the limits of the state");
-    super::revising::close(&mut state, position.view, change);
+    super::revising::close(&mut state, (position.view, position.block), change);
     let (writes, log) = state.into_logged();
     // The block's secret follows from its trxs, and no trx has read it.
     let entering = if postponed.is_empty() {

@@ -82,7 +82,13 @@ impl BlockRules {
     ) -> Option<Self> {
         let (private, time_ns) = (ground.private(), position.timestamp);
         let has_rules = state.iter(RULES).next().is_some();
-        has_rules.then(|| Self { judge: Rc::default(), edition: edition(state), private, time_ns, is_spent: false })
+        has_rules.then(|| Self {
+            judge: Rc::default(),
+            edition: edition(state),
+            private,
+            time_ns,
+            is_spent: false,
+        })
     }
 
     /// The units that the trxs so far have paid from their own budgets.
@@ -110,8 +116,13 @@ impl BlockRules {
         writes: &WriteSet,
         units: u64,
     ) -> Option<Objection> {
-        let case =
-            Case { edition: self.edition, state, private: self.private, time_ns: self.time_ns, sender: sender.into() };
+        let case = Case {
+            edition: self.edition,
+            state,
+            private: self.private,
+            time_ns: self.time_ns,
+            sender: sender.into(),
+        };
         self.judge.borrow_mut().objection(&case, writes, units)
     }
 

@@ -76,7 +76,13 @@ impl<'a> ChainRules<'a> {
         let (ruled, entries) = (Ruled { chain, rows }, &trx.writes.entries);
         let (state, sender) = (&StateView::new(&ruled), &Sender::Key(sender));
         // Also in a private group the members of a chain read all its maps.
-        let case = Case { edition: edition(rows), state, private: false, time_ns: self.time_ns, sender: sender.into() };
+        let case = Case {
+            edition: edition(rows),
+            state,
+            private: false,
+            time_ns: self.time_ns,
+            sender: sender.into(),
+        };
         let (own, before) =
             (budget(entries.iter().map(|write| write.value.len())), self.judge.spent());
         let objection = self.judge.objection(&case, writes, MAX_TRX_UNITS.min(own + self.reserve));

@@ -172,6 +172,8 @@ pub const fn flag_of(command: &mut Command) -> Option<&mut GroupFlag> {
         )
         | Command::Kv(KvCommand::Rules(
             RulesCommand::List { target }
+            | RulesCommand::Export { target, .. }
+            | RulesCommand::Apply(crate::args::ApplyArgs { target, .. })
             | RulesCommand::Set { keys: CoveredArgs { target, .. }, .. }
             | RulesCommand::Remove { keys: CoveredArgs { target, .. }, .. }
             | RulesCommand::Check { keys: CoveredArgs { target, .. }, .. }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_client::answers::consortium::{ProposalFile, Verdict};
+use quorate_client::answers::consortium::{Difference, ProposalFile, Verdict};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::encoding::ids::GroupId;
 use quorate_ledger::governance::{self, Alone, FileError, Names};
@@ -38,10 +38,14 @@ struct Voted {
 }
 
 /// Writes the file of a node's answer, and says what to do with it.
-pub fn write(path: &Path, file: Option<&ProposalFile>, group: &str) -> Result<()> {
+pub fn write(
+    path: &Path,
+    (file, replaced): (Option<&ProposalFile>, &[String]),
+    group: &str,
+) -> Result<()> {
     let file =
         file.ok_or_else(|| CliError::failed("the node's answer has no file of the proposal"))?;
-    write_for_owners(path, file, group)
+    write_for_owners(path, &ProposalFile { replaced: replaced.to_vec(), ..file.clone() }, group)
 }
 
 /// Writes a file that `quorate proposal sign` takes, and says what to do with it.
@@ -89,8 +93,11 @@ fn words(file: &governance::ProposalFile) -> String {
         _ => format!("proposal {} of {}", proposal.digest(), names.key(&proposal.proposer)),
     };
     text += &format!("\nfor group {}, until {}", proposal.group, utc(proposal.expiry));
-    text +=
-        &super::text::acts(&file.words(), &[Alone::after(proposal, &names).words], &proposal.memo);
+    text += &super::text::acts(
+        (&file.words(), &Difference::in_file(file)),
+        &[Alone::after(proposal, &names).words],
+        &proposal.memo,
+    );
     for vote in &file.record.votes {
         text +=
             &format!("\nvote of {}: {}", names.key(&vote.key), Verdict::from(vote.verdict).name());

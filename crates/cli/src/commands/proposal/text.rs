@@ -1,7 +1,9 @@
 //! Proposals in words. The group stands in the printed commands as its id, because a name may fit another group on
 //! the reader's node.
 
-use quorate_client::answers::consortium::{NamedKey, Proposal, ProposalStatus, Verdict};
+use quorate_client::answers::consortium::{
+    Difference, NamedKey, Proposal, ProposalStatus, Verdict,
+};
 
 use super::newcomer;
 use crate::output::{count, inline};
@@ -63,9 +65,24 @@ pub fn consequences(sentences: &[String]) -> String {
     sentences.iter().map(|sentence| format!("\n  {}", inline(sentence))).collect()
 }
 
+/// An act about a rule, line by line. Each line begins with a line break.
+pub fn difference(Difference { title, lines, .. }: &Difference) -> String {
+    let lines = lines.iter().map(|line| format!("\n      {}", inline(line)));
+    format!("\n  * {}{}", inline(title), String::from_iter(lines))
+}
+
 /// The lines that say what a proposal does. Each begins with a line break.
-pub fn acts(words: &[String], following: &[String], memo: &str) -> String {
-    let mut lines: String = words.iter().map(|act| format!("\n  * {}", inline(act))).collect();
+pub fn acts(
+    (words, differences): (&[String], &[Difference]),
+    following: &[String],
+    memo: &str,
+) -> String {
+    let act = |(place, words): (usize, &String)| match differences.iter().find(|it| it.act == place)
+    {
+        Some(found) => difference(found),
+        None => format!("\n  * {}", inline(words)),
+    };
+    let mut lines: String = words.iter().enumerate().map(act).collect();
     lines += &consequences(following);
     if !memo.is_empty() {
         lines += &format!("\nthe proposer's memo, which binds nobody: {memo:?}");
@@ -76,7 +93,11 @@ pub fn acts(words: &[String], following: &[String], memo: &str) -> String {
 /// Who proposes what.
 pub fn heading(proposal: &Proposal) -> String {
     let (id, proposer) = (inline(&proposal.proposal_id), listed([&proposal.proposer]));
-    let acts = acts(&proposal.words, &proposal.outlook.consequences, &proposal.memo);
+    let acts = acts(
+        (&proposal.words, &proposal.differences),
+        &proposal.outlook.consequences,
+        &proposal.memo,
+    );
     format!("proposal {id} of {proposer}{acts}")
 }
 

@@ -93,7 +93,11 @@ impl Difference {
 
     /// That of a list of writers. `None` stands for no list.
     #[must_use]
-    pub fn of_writers(keys: &Coverage, before: Option<WriterList>, after: Option<WriterList>) -> Self {
+    pub fn of_writers(
+        keys: &Coverage,
+        before: Option<WriterList>,
+        after: Option<WriterList>,
+    ) -> Self {
         let what = format!("the list of who may write {}", keys.words());
         Self::new(&what, before.map(WriterList::lines), after.map(WriterList::lines))
     }
@@ -140,7 +144,8 @@ impl Difference {
                     let OwnerItem::Writers(item) = &**item else { return None };
                     let keys = Coverage { map: item.map.clone(), prefix: item.prefix.clone() };
                     let before = replaced(WRITERS, &keys.row());
-                    let list = |value: &Value| WriterList::of(&WritersItem::decode(&**value).ok()?, names);
+                    let list =
+                        |value: &Value| WriterList::of(&WritersItem::decode(&**value).ok()?, names);
                     let list = before.iter().flatten().find_map(list);
                     (before, Self::of_writers(&keys, list, WriterList::of(item, names)))
                 }

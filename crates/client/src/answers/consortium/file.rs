@@ -26,7 +26,8 @@ impl ProposalFile {
     /// The file without `replaced`, and that field.
     #[must_use]
     pub fn split(file: &governance::ProposalFile) -> (Self, Vec<String>) {
-        let mut file: Self = serde_json::from_value(file.to_json()).expect("both types have the same JSON");
+        let mut file: Self =
+            serde_json::from_value(file.to_json()).expect("both types have the same JSON");
         let replaced = std::mem::take(&mut file.replaced);
         (file, replaced)
     }

@@ -129,7 +129,8 @@ impl Planner<'_> {
                 all
             }
             Intent::Together(all) => {
-                let plans: Vec<_> = all.into_iter().map(|one| self.plan(one)).collect::<Result<_, _>>()?;
+                let plans: Vec<_> =
+                    all.into_iter().map(|one| self.plan(one)).collect::<Result<_, _>>()?;
                 Vec::from_iter(plans.into_iter().flat_map(|plan| plan.acts)).into()
             }
             Intent::Replace(wish) => self.replace(&wish)?,

@@ -17,7 +17,11 @@ pub fn located(source: &str, span: Span, finding: &impl ToString) -> String {
     let (line, column) = span.line_and_column(source);
     let part: String = span.of(source).chars().take(200).collect();
     let part = Vec::from_iter(part.split('\n').map(str::trim)).join(" ");
-    format!("at {} (line {line}, column {column}): {}", quoted(&part), visible(&finding.to_string()))
+    format!(
+        "at {} (line {line}, column {column}): {}",
+        quoted(&part),
+        visible(&finding.to_string())
+    )
 }
 
 /// Checks that a rule can cover these keys, in a group that is `private` or not.
@@ -61,8 +65,9 @@ pub(crate) fn set(
         state.get(RULES, &row).ok_or_else(|| format!("there is no rule for {coverage}"))?;
         return state.delete(RULES, row).map_err(|error| error.to_string());
     };
-    Rule::parse(expression)
-        .map_err(|error| format!("the expression has a mistake {}", located(expression, error.span, &error)))?;
+    Rule::parse(expression).map_err(|error| {
+        format!("the expression has a mistake {}", located(expression, error.span, &error))
+    })?;
     state.put(RULES, row, rule_value(expression)).map_err(|error| error.to_string())?;
     let lengths: Vec<_> = governance::rules(state).map(|(_, source)| source.len() as u64).collect();
     if lengths.len() > MAX_RULES || lengths.iter().sum::<u64>() > MAX_RULE_BYTES {

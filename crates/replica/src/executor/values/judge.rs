@@ -71,7 +71,13 @@ impl Case<'_> {
         let signer = match self.sender {
             Asker::Signer(signer) => signer,
             Asker::Stated(sender) => {
-                return with(&mut Scope::new(Transaction { edition, sender, time_ns, writes, store: self }));
+                return with(&mut Scope::new(Transaction {
+                    edition,
+                    sender,
+                    time_ns,
+                    writes,
+                    store: self,
+                }));
             }
         };
         let (state, address) = (self.state, governance::address_of(signer));
@@ -252,7 +258,10 @@ impl Judge {
                     {
                         let reasons = self.reasons(&rule, (scope, place), &error);
                         let failed = Some((rule, error));
-                        return Err(Objection { reasons, ..objection(map, key, stored.scope, failed) });
+                        return Err(Objection {
+                            reasons,
+                            ..objection(map, key, stored.scope, failed)
+                        });
                     }
                 }
             }
@@ -260,7 +269,12 @@ impl Judge {
         })
     }
 
-    fn reasons(&mut self, rule: &Rule, write: (&mut Scope<'_>, usize), refusal: &Error) -> Vec<String> {
+    fn reasons(
+        &mut self,
+        rule: &Rule,
+        write: (&mut Scope<'_>, usize),
+        refusal: &Error,
+    ) -> Vec<String> {
         if !self.explains {
             return Vec::new();
         }

@@ -7,8 +7,8 @@ use quorate_client::answers::consortium::OwnersAct;
 use quorate_client::answers::error::Cause;
 use quorate_client::answers::rules::{RuleChange, RuleCheck, RuleTest, ValueRules, WritersEdit};
 use quorate_ledger::chain::map_write::check_write;
-use quorate_ledger::encoding::proto::{MapWrite, MapWriteOp, TrxType, WritersItem};
 use quorate_ledger::encoding::limits::MAX_ACTS;
+use quorate_ledger::encoding::proto::{MapWrite, MapWriteOp, TrxType, WritersItem};
 use quorate_ledger::governance::Coverage;
 use quorate_ledger::service::ccf::maps::is_reserved;
 use quorate_ledger::service::stamp;
@@ -25,7 +25,8 @@ use super::members::unused;
 use super::{DRAFT, Directory, EXPIRES_IN, MEMO, propose_with_outlook, terms};
 use crate::http::access::Authorization;
 use crate::http::input::{ExactInput, JsonInput};
-use crate::http::route::{Endpoint, endpoint, may, must, schema};
+use crate::http::openapi::answers::schema;
+use crate::http::route::{Endpoint, endpoint, may, must};
 use crate::kv::ops::amount_of;
 use crate::own::parallel::followed;
 use crate::{ApiError, Context};
@@ -139,12 +140,17 @@ async fn change_several(
     ExactInput(input): ExactInput,
 ) -> Result<Json<OwnersAct>, ApiError> {
     let (terms, hosted) = (terms(&pass, &input)?, ctx.hosted(&gid)?);
-    let (mut rules, lists) = (listed::<RuleChange>(&input, "rules")?, listed::<WritersEdit>(&input, "writers")?);
+    let (mut rules, lists) =
+        (listed::<RuleChange>(&input, "rules")?, listed::<WritersEdit>(&input, "writers")?);
     if !(1..=MAX_ACTS).contains(&(rules.len() + lists.len())) {
-        return Err(ApiError::invalid(format!("a proposal changes 1 to {MAX_ACTS} rules and lists of writers")));
+        return Err(ApiError::invalid(format!(
+            "a proposal changes 1 to {MAX_ACTS} rules and lists of writers"
+        )));
     }
     let keys = rules.iter().map(|it| (true, &it.map, &it.prefix));
-    let keys = std::collections::BTreeSet::from_iter(keys.chain(lists.iter().map(|it| (false, &it.map, &it.prefix))));
+    let keys = std::collections::BTreeSet::from_iter(
+        keys.chain(lists.iter().map(|it| (false, &it.map, &it.prefix))),
+    );
     if keys.len() < rules.len() + lists.len() {
         return Err(ApiError::invalid("the request changes the same map and prefix twice"));
     }
@@ -159,7 +165,8 @@ async fn change_several(
         intents.push(Intent::Rule { map, prefix, expression });
     }
     for WritersEdit { map, prefix, writers, everyone } in lists {
-        let (remove, writers) = (writers.is_none() && !everyone, directory.writers(writers.unwrap_or_default())?);
+        let (remove, writers) =
+            (writers.is_none() && !everyone, directory.writers(writers.unwrap_or_default())?);
         let payload = WritersItem { map, prefix, writers, everyone, remove }.encode_to_vec();
         intents.push(Intent::Item { kind: TrxType::Writers, payload });
     }

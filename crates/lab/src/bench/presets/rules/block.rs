@@ -18,7 +18,7 @@ use quorate_ledger::encoding::proto::{MapWriteBatch, Trx, TrxType};
 use quorate_ledger::governance::maps::{RULES, rule_key};
 use quorate_ledger::governance::rule_value;
 use quorate_ledger::state::{State, StateView, WriteSet};
-use quorate_replica::executor::values::{Case, Judge};
+use quorate_replica::executor::values::{Case, Judge, edition};
 use quorate_replica::executor::{self, Admitted, Executed, Payload, Position, RuleContext};
 use quorate_replica::limits::{MAX_BLOCK_UNITS, MAX_TRX_UNITS};
 use serde::Serialize;
@@ -146,7 +146,13 @@ impl Stage {
         for Admitted { sender, payload, .. } in &block.admitted[..trxs] {
             let (Payload::Maps(batch), mut writes) = (payload, WriteSet::new()) else { continue };
             if executor::evaluate(state, batch, &mut writes) == Ok(TrxResult::Done) {
-                let case = Case { edition: values::edition(state), state, private: false, time_ns: TIME_NS, sender: sender.into() };
+                let case = Case {
+                    edition: edition(state),
+                    state,
+                    private: false,
+                    time_ns: TIME_NS,
+                    sender: sender.into(),
+                };
                 ms += timed(|| judge.objection(&case, &writes, MAX_TRX_UNITS)).1;
             }
         }

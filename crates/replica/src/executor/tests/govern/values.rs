@@ -260,8 +260,16 @@ fn only_a_refusal_that_has_read_nothing_of_the_ledger_is_certain() {
         let firms = Firms::ruled(Encryption::Public, &[("m", "", expression)]);
         let (state, sender) =
             (&quorate_ledger::state::StateView::new(firms.state()), &Sender::Key(key(0)));
-        let (case, mut writes) =
-            (Case { edition: values::edition(state), state, private: false, time_ns: 0, sender: sender.into() }, WriteSet::new());
+        let (case, mut writes) = (
+            Case {
+                edition: values::edition(state),
+                state,
+                private: false,
+                time_ns: 0,
+                sender: sender.into(),
+            },
+            WriteSet::new(),
+        );
         writes.put("m", "k", &b"1"[..]).expect("it fits");
         assert!(Judge::default().objection(&case, &writes, MAX_TRX_UNITS).is_some());
         assert_eq!(

@@ -1,0 +1,290 @@
+//! `quorate kv rules apply` and `export`: the rules of a group as a file.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write as _;
+use std::path::Path;
+
+use quorate_cel::Edition;
+use quorate_client::Api;
+use quorate_client::answers::consortium::Difference;
+use quorate_client::answers::rules::{RuleChange, ValueRule, WritersEdit};
+use quorate_client::calls::kv::KvApi;
+use quorate_ledger::governance::{Coverage, quoted};
+use quorate_node::review::{Party, Reviewer};
+use serde::Serialize;
+
+use super::examples::Bench;
+use super::file::{Keys, RuleSet, RulesFile, Writers, coverage, plain};
+use crate::args::ApplyArgs;
+use crate::commands::proposal::{difference, made, options, warn};
+use crate::error::{CliError, Result};
+use crate::input;
+use crate::output::{Report, count, inline, print_for_people};
+
+/// So many entries that a rule is at odds with the text names. `kv rules check` lists all.
+const SHOWN_ENTRIES: usize = 10;
+
+/// A group, as far as its rules depend on it.
+struct Present {
+    set: RuleSet,
+    edition: Edition,
+    is_cft: bool,
+    private: bool,
+}
+
+impl Present {
+    async fn of(api: &Api, group: &str) -> Result<Self> {
+        let (info, listed) = (api.group(group).await?, api.rules(group).await?.answer);
+        let rules = listed.rules.into_iter().map(|it| ((it.map, it.prefix), plain(&it.expression)));
+        let mut set = RuleSet { rules: rules.collect(), ..RuleSet::default() };
+        let is_cft = info.consensus_type.eq_ignore_ascii_case("cft");
+        if !is_cft {
+            let lists = api.writers(group).await?.answer;
+            for list in lists.rules {
+                let names =
+                    list.writers.iter().map(|key| lists.names.get(key).unwrap_or(key).clone());
+                let writers =
+                    if list.everyone { Writers::Everyone } else { Writers::Only(names.collect()) };
+                set.writers.insert((list.map, list.prefix), writers);
+            }
+        }
+        let edition = if listed.exact { Edition::Exact } else { Edition::First };
+        let private = !is_cft && info.encryption_type.eq_ignore_ascii_case("private");
+        Ok(Self { set, edition, is_cft, private })
+    }
+
+    async fn reviewer(&self, api: &Api, group: &str) -> Result<Reviewer> {
+        if self.is_cft {
+            return Ok(Reviewer { edition: self.edition, parties: None });
+        }
+        let members = api.group_members(group).await?.answer.members;
+        let present = members.into_iter().filter(|member| member.removed.is_none());
+        let parties =
+            present.filter_map(|it| Some(Party { key: it.key, name: it.name?, role: it.role? }));
+        Ok(Reviewer { edition: self.edition, parties: Some(parties.collect()) })
+    }
+}
+
+pub async fn export(api: &Api, group: &str, path: Option<&Path>) -> Result<Report> {
+    #[derive(Serialize)]
+    struct Exported<'a> {
+        text: &'a str,
+    }
+    let set = Present::of(api, group).await?.set;
+    let text = &format!(
+        "# The rules of group {group}. `quorate kv rules apply` proposes what you change here.\n\n{}",
+        set.to_toml()
+    );
+    let Some(path) = path.filter(|path| !input::is_stdin(path)) else {
+        return Ok(Report::verbatim(crate::output::to_json(&Exported { text }), text.trim_end()));
+    };
+    // The group has neither the comments nor the examples of a file, so they must not be overwritten.
+    if path.exists() {
+        return Err(CliError::usage(format!("{} exists", path.display())).hint("name another file"));
+    }
+    let written =
+        std::fs::File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
+    written.map_err(|error| CliError::file("write", path, &error))?;
+    Ok(Report::of(&Exported { text }, format!("wrote {}", path.display())))
+}
+
+/// What the command has found before it proposes anything.
+#[derive(Default, Serialize)]
+struct Findings {
+    examples: usize,
+    failed_examples: Vec<String>,
+    warnings: Vec<String>,
+    checked: u64,
+    refused: Vec<RefusedEntry>,
+    differences: Vec<Difference>,
+}
+
+#[derive(Serialize)]
+struct RefusedEntry {
+    map: String,
+    key: String,
+    message: String,
+}
+
+/// The keys for which the two differ, with what each has.
+fn changed<'a, T: PartialEq>(
+    before: &'a BTreeMap<Keys, T>,
+    after: &'a BTreeMap<Keys, T>,
+) -> impl Iterator<Item = (&'a Keys, Option<&'a T>, Option<&'a T>)> {
+    let all = BTreeSet::from_iter(before.keys().chain(after.keys())).into_iter();
+    all.map(|keys| (keys, before.get(keys), after.get(keys))).filter(|(_, was, now)| was != now)
+}
+
+impl Findings {
+    fn review(&mut self, file: &RulesFile, reviewer: &Reviewer) -> Result<()> {
+        for (keys, rule) in &file.wanted.rules {
+            let warnings = reviewer.review(&coverage(keys), rule);
+            let warnings =
+                warnings.map_err(|it| file.mistake(file.place(keys, it.span), &it.to_string()))?;
+            self.warnings.extend(
+                warnings.iter().map(|it| file.finding(file.place(keys, it.span), &it.text)),
+            );
+        }
+        Ok(())
+    }
+
+    async fn check_entries(
+        &mut self,
+        api: &Api,
+        (group, private): (&str, bool),
+        change: &RuleChange,
+    ) -> Result<()> {
+        let RuleChange { map, prefix, expression: Some(expression) } = change else {
+            return Ok(());
+        };
+        let keys = Coverage { map: map.clone(), prefix: prefix.clone() };
+        let maps = match keys.chain() {
+            Some(_) => {
+                let note = format!(
+                    "the stored entries of {} are not checked: `quorate kv rules check` does that",
+                    keys.words()
+                );
+                self.warnings.push(note);
+                return Ok(());
+            }
+            None if map == Coverage::ALL_MAPS && !private => {
+                let all = KvApi::new(api.clone(), Some(group)).maps().await?.into_iter();
+                all.filter(|it| !it.system && !it.name.contains('/') && it.name != *map)
+                    .map(|it| it.name)
+                    .collect()
+            }
+            None => vec![map.clone()],
+        };
+        for map in maps {
+            let draft = ValueRule { map, prefix: prefix.clone(), expression: expression.clone() };
+            let found = super::checked_entries(api, group, &draft).await?;
+            self.checked += found.checked;
+            let named = found.refused.into_iter().map(|it| RefusedEntry {
+                map: draft.map.clone(),
+                key: it.key,
+                message: it.message,
+            });
+            self.refused.extend(named);
+        }
+        Ok(())
+    }
+
+    fn entries(&self) -> String {
+        let line = |it: &RefusedEntry| {
+            format!(
+                "\n  key {} of map {}: {}",
+                quoted(&it.key),
+                quoted(&it.map),
+                inline(&it.message)
+            )
+        };
+        let lines = String::from_iter(self.refused.iter().take(SHOWN_ENTRIES).map(line));
+        format!(
+            "the changed rules refuse {} of {} stored entries{lines}",
+            self.refused.len(),
+            self.checked
+        )
+    }
+}
+
+pub async fn apply(api: &Api, group: &str, args: &ApplyArgs) -> Result<Report> {
+    let (file, mut found) = (RulesFile::read(&args.file)?, Findings::default());
+    let present = Present::of(api, group).await?;
+    let reviewer = present.reviewer(api, group).await?;
+    found.review(&file, &reviewer)?;
+    let (now, mut next) = (&present.set, present.set.clone());
+    next.rules.retain(|(map, _), _| !file.maps.contains(map));
+    next.writers.retain(|(map, _), _| !file.maps.contains(map));
+    next.rules.extend(file.wanted.rules.clone());
+    next.writers.extend(file.wanted.writers.clone());
+
+    let mut bench =
+        Bench::new(&next, &reviewer, present.private).map_err(|why| file.mistake(0, &why))?;
+    let (mut rules, mut lists) = (Vec::new(), Vec::new());
+    for (keys @ (map, prefix), was, rule) in changed(&now.rules, &next.rules) {
+        found.differences.push(Difference::of_rule(
+            &coverage(keys),
+            was.map(|it| &**it),
+            rule.map(|it| &**it),
+        ));
+        rules.push(RuleChange {
+            map: map.clone(),
+            prefix: prefix.clone(),
+            expression: rule.cloned(),
+        });
+    }
+    for (keys @ (map, prefix), was, list) in changed(&now.writers, &next.writers) {
+        let names = if let Some(Writers::Only(names)) = list {
+            Some(Vec::from_iter(names.iter().cloned()))
+        } else {
+            None
+        };
+        if present.is_cft {
+            return Err(file.mistake(
+                file.lists[keys],
+                "a cft group has no lists of writers: let a rule compare `sender`",
+            ));
+        }
+        if let Some(name) = names.iter().flatten().find(|name| bench.key(name).is_none()) {
+            return Err(
+                file.mistake(file.lists[keys], &format!("no member has the name {}", quoted(name)))
+            );
+        }
+        found.differences.push(Difference::of_writers(
+            &coverage(keys),
+            was.map(Into::into),
+            list.map(Into::into),
+        ));
+        let everyone = list == Some(&Writers::Everyone);
+        lists.push(WritersEdit {
+            map: map.clone(),
+            prefix: prefix.clone(),
+            writers: names,
+            everyone,
+        });
+    }
+    found.differences.iter_mut().enumerate().for_each(|(act, it)| it.act = act);
+
+    (found.examples, found.failed_examples) = (file.examples.len(), bench.run(&file)?);
+    if !found.failed_examples.is_empty() {
+        warn(&found.warnings);
+        let (failed, all) = (found.failed_examples.len(), count(found.examples as u64, "example"));
+        return Err(CliError::failed(format!(
+            "{failed} of {all} failed:\n  {}",
+            found.failed_examples.join("\n  ")
+        ))
+        .with(&found));
+    }
+    for change in &rules {
+        found.check_entries(api, (group, present.private), change).await?;
+    }
+    let passed = format!("{} passed", count(found.examples as u64, "example"));
+    let changes = String::from_iter(found.differences.iter().map(difference));
+    let is_stopped = !found.refused.is_empty() && !args.force;
+    let proposes = !is_stopped && !args.check && !found.differences.is_empty();
+    // The node repeats the warnings with a proposal.
+    if !proposes {
+        warn(&found.warnings);
+    }
+    if is_stopped {
+        print_for_people(&format!("{passed}; the file would change this:{changes}"));
+        return Err(CliError::failed(found.entries())
+            .hint("change the rule or these entries; with --force the entries stay as they are")
+            .with(&found));
+    }
+    if found.differences.is_empty() {
+        return Ok(Report::of(&found, format!("{passed}, and the group has these rules already")));
+    }
+    let summary = format!("{passed}, and {}", found.entries());
+    if !proposes {
+        return Ok(Report::of(&found, format!("{summary}\nthe file would change this:{changes}")));
+    }
+    print_for_people(&summary);
+    // A proposal that takes effect at once no longer has what it replaces.
+    if args.flags.out.is_some() || api.owners(group).await?.threshold == 1 {
+        print_for_people(&format!("the file changes this:{changes}"));
+    }
+    let act =
+        api.change_rules(group, (&rules, &lists), &options(api, group, &args.flags).await?).await?;
+    Ok(made(api, group, &act, &args.flags).await?.with(&found))
+}
