@@ -63,6 +63,10 @@ def the_partners_set_a_rule(story: Story) -> None:
     story.agree("kv", "rules", "set", MAP, "old == null", "--group", story.group)
 
 
+def a_rule_uses_the_later_functions(story: Story) -> None:
+    story.agree("kv", "rules", "set", "lots", 'old == null || changesOnly(["state"])', "--group", story.group)
+
+
 def a_firm_with_its_real_name_joins(story: Story) -> None:
     made = story.agree("group", "invite", story.group, "--name", WRITER, "--role", "writer")
     story.spare.pop().run("group", "join", made["invitation"])
@@ -85,6 +89,7 @@ def a_key_is_replaced(story: Story) -> None:
 STEPS: list[Callable[[Story], None]] = [
     a_partner_joins_and_is_elected,
     the_partners_set_a_rule,
+    a_rule_uses_the_later_functions,
     a_firm_with_its_real_name_joins,
     an_invitation_ends,
     a_key_is_replaced,

@@ -27,6 +27,8 @@ NOT_TRIED = [
     ("rules.md", "more than 19 digits", "it is a cost, which crates/cel/golden.txt pins"),
     ("rules.md", "years 1 to 9999", "it is the range of a type of CEL, which `make test-conformance` tries"),
     ("rules.md", "at most 4,096 bytes", OF_RULES),
+    ("rules.md", "up to 38 digits", OF_RULES),
+    ("rules.md", "if it has at most 15", NO_INPUT),
     ("http.md", "at most 8 MiB after", "it takes a group with 20 readers, which these cases do not make"),
     ("http.md", "(at most 25,000)", OF_OWNERS),
     ("http.md", "at most 4 MiB of values", "crates/replica/src/cft/tests/versions.rs tests it"),

@@ -60,6 +60,8 @@ export interface Proposal {
   stored: boolean;
   proposer: NamedKey;
   words: string[];
+  /** For the acts about rules and writers. Each line begins with its mark: `-`, `+` or a space. */
+  differences: { act: number; title: string; lines: string[] }[];
   memo: string;
   expires_at: string;
   votes: (NamedKey & { verdict: Verdict; stored: boolean; for_key?: string })[];

@@ -101,7 +101,7 @@ export class Rules {
     return { accepted: answer.has("accepted"), message: answer.has("message") ? answer.text("message") : null };
   }
 
-  /** The entries whose value a draft accepts neither for a new key nor in place of itself. */
+  /** The entries that no write could make under a draft, and those on which it fails. */
   async *check(map: string, expression: string, { prefix }: PrefixOption = {}): AsyncGenerator<RefusedEntry, void> {
     for (let from = ""; ;) {
       const page = await this.#ask(new Call(this.#ledger.http), "check", { map, expression, prefix, from });

@@ -21,6 +21,7 @@ import {
   keyed,
   keyOf,
   naming,
+  objectionTo,
   outcomeOf,
   postReceipt,
   requireEffect,
@@ -76,7 +77,7 @@ export class Together {
         const confirmed = await ledger.confirmed(call, await final(call), asked);
         // The items of a batch share one budget for rules, so others may have used up this write's.
         if (confirmed.receipt.breach?.cause === "budget" && givenKey === undefined) return undefined;
-        requireEffect(confirmed.receipt, said);
+        requireEffect(confirmed.receipt, said ?? (await objectionTo(ledger, call, confirmed.receipt)));
         return outcomeOf(confirmed, asked, share.identity.idempotencyKey);
       });
       return receipt ?? alone();

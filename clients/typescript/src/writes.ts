@@ -153,6 +153,17 @@ export async function sendSigned(
   };
 }
 
+/** The node's sentence about a write that a rule has refused. The receipt proves the refusal, so silence is no error. */
+export async function objectionTo(ledger: Ledger, call: Call, { refusal, trxId }: Receipt): Promise<string> {
+  if (!refusal) return "";
+  try {
+    return (await call.get(`${ledger.path}/app/tx`, { transaction_id: trxId })).text("message");
+  } catch (error) {
+    if (error instanceof QuorateError) return "";
+    throw error;
+  }
+}
+
 /** Throws unless a transaction has taken effect. `said` is the node's sentence about a rule, which may add a part of it. */
 export function requireEffect(receipt: Receipt, said = ""): void {
   const { status, reason, refusal, block, trxId, verified } = receipt;
@@ -260,7 +271,7 @@ export async function write(
     // What the node has said of a rule, and its results.
     let [said, results]: [string?, Answer[]?] = [];
     const outcome = async ({ receipt, left }: Confirmed): Promise<Receipt> => {
-      requireEffect(receipt, said);
+      requireEffect(receipt, said ?? (await objectionTo(ledger, call, receipt)));
       const shown = hides ? { ...receipt, verified: false, basis: null } : receipt;
       return outcomeOf({ receipt: shown, left }, asked, key, results);
     };
@@ -308,11 +319,6 @@ export async function write(
       );
     };
     const confirmed = await sending.repeat(attempt, (error) => mayPass(error) || (!ownId && isUndone(error)));
-    if (byReceipt && confirmed.receipt.refusal) {
-      // The node has answered before the block. A repetition writes nothing, and gets its sentence about the rule.
-      const again = sending.post(`${ledger.path}/app/batch`, body, nodeWait(sending), { "Idempotency-Key": key });
-      await again.catch((error: unknown) => (said = error instanceof RefusedByRule ? error.bare : undefined));
-    }
     return outcome(confirmed);
   });
 }

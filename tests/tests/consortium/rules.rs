@@ -21,6 +21,9 @@ pub(super) fn run_page(firms: &Consortium, path: &str) -> String {
     let (page, dir) =
         (std::fs::read_to_string(root().join(path)).expect("the page"), firms.net.dir());
     std::os::unix::fs::symlink(binary(), dir.join("quorate")).expect("a link");
+    if let Some(file) = page.split("```").find_map(|block| block.strip_prefix("toml\n")) {
+        std::fs::write(dir.join("rules.toml"), file).expect("the file of the page");
+    }
     let mut shell = Command::new("/bin/sh");
     shell.env_clear().env("PATH", format!("{}:/usr/bin:/bin", dir.display())).current_dir(dir);
     let urls = firms.partners.iter().map(|node| firms.net.url(node));
@@ -35,26 +38,26 @@ pub(super) fn run_page(firms: &Consortium, path: &str) -> String {
 async fn no_firm_breaks_the_order_book_of_the_page() {
     let firms = Consortium::found(3, 3).await;
     let printed = run_page(&firms, "docs/start/rules.md");
-    assert!(
-        printed.starts_with("false\n") && printed.ends_with("the draft refuses 1 of 1 entries\n"),
-        "{printed}"
-    );
+    let shown = "      -   : changesOnly([\"state\"])\n      +   : changesOnly([\"state\", \"tracking\"])\n";
+    assert!(printed.starts_with("false\n") && printed.contains(shown), "{printed}");
     assert_eq!(crate::documents::jargon_in(&printed), None, "{printed}");
     firms.level(&[]).await;
     for (key, value) in [
         ("stock bolts", "70"),
-        ("orders 2001", "paid"),
-        ("payments 2001", "250"),
+        ("orders 2001", r#"{"state": "paid", "amount": 250.10}"#),
+        ("payments 2001", "250.10"),
+        ("orders 2002", r#"{"state": "shipped", "amount": 80, "tracking": "X7"}"#),
         ("audit 0001", "order 2001 is paid"),
     ] {
         assert_eq!(firms.read("p2", &format!("kv get {key}")).trim_end(), value);
     }
 
     // The founder's own node does not refuse this one, so the block does, and a receipt proves that.
-    let sent = firms.at("p1", "kv put orders 2001 cancelled --early");
+    let sent = firms.at("p1", r#"kv put orders 2001 '{"state": "paid", "amount": 1}' --early"#);
     let id = field(&sent, "transaction_id");
     let status = firms.read("p1", &format!("tx status {id} --wait"));
     let waited = firms.refused("p1", &format!("trx get trade {id} --wait"));
+    assert!(status.contains(r#"the field "amount" changes from 250.1 to 1"#), "{status}");
     for said in [status, waited] {
         assert!(said.contains(r#"the rule for map "orders" refuses key "2001""#), "{said}");
     }
@@ -67,4 +70,66 @@ async fn no_firm_breaks_the_order_book_of_the_page() {
         json!({ "map": "orders", "key": "2001", "rule": rule, "cause": "false" })
     );
     assert_eq!(firms.at("p1", &format!("trx get trade {id}"))["refused"], receipt["refused"]);
+}
+
+#[tokio::test]
+async fn partners_see_what_a_file_of_rules_changes_before_they_vote() {
+    let firms = Consortium::found(3, 3).await;
+    let path = |name: &str| firms.net.dir().join(name).display().to_string();
+    let apply = |text: &str, flags: &str| {
+        std::fs::write(path("rules.toml"), text).expect("a file");
+        format!("kv rules apply {} {flags}", path("rules.toml"))
+    };
+    let file = |limit: u32| {
+        format!(
+            "[map.lots]\nwriters = ['Alice GmbH', 'Carol SA']\nrule = '''\nsender.member != 'Carol SA'\n  || new.qty <= {limit}\n'''\n\
+             [[example]]\nname = 'large'\nsender = 'Carol SA'\nput.lots.a = '{{\"qty\": 500}}'\nrefused = '`new.qty` is 500'\n"
+        )
+    };
+    firms.at("p1", "kv put lots older 5");
+    for (text, words) in [
+        (file(900), "line 8, column 8: the example \"large\" must be refused"),
+        (
+            file(10).replace("new.qty <= 10", "size(new) > '3'"),
+            "line 5, column 6: `>` does not take",
+        ),
+        (file(10).replace("'Alice GmbH'", "'Alise'"), "line 2, column 11: no member has the name"),
+        (
+            "[map.lots]\nrule = 'old == null || new.qty <= old.qty'".to_owned(),
+            "no write can change this entry",
+        ),
+    ] {
+        let said = firms.refused("p1", &apply(&text, "--check"));
+        assert!(said.contains(words), "{said}");
+    }
+    let warned = firms.at("p1", &apply("[map.a]\nrule = 'sender.name != \"alice\"'", "--check"));
+    assert!(warned["warnings"][0].to_string().contains("Alice GmbH"), "{warned}");
+    assert_eq!(firms.at("p1", "proposal list trade")["proposals"], json!([]));
+
+    firms.agree(&apply(&file(10), ""));
+    firms.at("p1", &format!("kv rules export {}", path("exported.toml")));
+    let again = firms.at("p1", &format!("kv rules apply {}", path("exported.toml")));
+    assert_eq!((&again["differences"], &again["proposal_id"]), (&json!([]), &json!(null)));
+
+    let made = firms.at("p1", &apply(&file(90).replace("'Alice GmbH'", "'Bob Ltd'"), ""));
+    let id = field(&made, "proposal_id");
+    let shown = firms.read("p2", &format!("proposal show trade {id} --out {}", path("votes")));
+    for line in
+        ["-   || new.qty <= 10", "+   || new.qty <= 90", "- \"Alice GmbH\"", "+ \"Bob Ltd\""]
+    {
+        assert!(shown.contains(line), "{shown}");
+    }
+    let bytes = std::fs::read(path("votes")).expect("the file");
+    let mut offline = quorate_ledger::governance::ProposalFile::read(&bytes).expect("a proposal");
+    let lines = quorate_client::answers::consortium::Difference::in_file(&offline).remove(0).lines;
+    assert_eq!(json!(lines), made["differences"][0]["lines"]);
+    offline.replaced[0] = quorate_ledger::governance::rule_value("true").into();
+    let forged = offline.to_json().to_string();
+    assert!(quorate_ledger::governance::ProposalFile::read(forged.as_bytes()).is_err());
+
+    let removal = firms.at("p1", "group remove trade 'Carol SA'")["warnings"].to_string();
+    assert!(
+        removal.contains("the rule for map") && removal.contains("the writers of map"),
+        "{removal}"
+    );
 }

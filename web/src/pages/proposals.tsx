@@ -10,6 +10,7 @@ import { Asking, Facts, Foreign, Key, Part, Prose, State, Trouble, When, Whole }
 import { Named, OwnersFact, Warnings } from "../parts/owners";
 import { usePage } from "../parts/payload";
 import { save } from "../parts/prove";
+import { Difference } from "../parts/rule";
 import { Writing } from "../parts/write";
 import type { GroupProps } from "./group";
 
@@ -44,11 +45,15 @@ function Words({ proposal }: { proposal: Proposal }): JSX.Element {
   return (
     <>
       <ul class="acts">
-        {proposal.words.map((sentence, place) => (
-          <li key={place}>
-            <Foreign>{sentence}</Foreign>
-          </li>
-        ))}
+        {proposal.words.map((sentence, place) => {
+          const difference = proposal.differences.find(({ act }) => act === place);
+          return (
+            <li key={place}>
+              <Foreign>{difference?.title ?? sentence}</Foreign>
+              {difference && <Difference lines={difference.lines} />}
+            </li>
+          );
+        })}
       </ul>
       <p>
         <Foreign>{proposal.consequences.join(" ")}</Foreign>
@@ -152,8 +157,8 @@ function Card({ group, own, proposal, vote }: CardProps): JSX.Element {
   const lacks = proposal.effect_waits ?? proposal.effect_lost;
   const [problem, setProblem] = useState<Problem>();
   const saveFile = (): void => {
-    get<{ file: object }>(apiPath(group, proposal)).then(
-      ({ file }) => save(`proposal-${id.slice(0, 8)}.json`, file),
+    get<{ file: object; replaced?: string[] }>(apiPath(group, proposal)).then(
+      ({ file, replaced }) => save(`proposal-${id.slice(0, 8)}.json`, { ...file, replaced }),
       (error: unknown) => setProblem(problemOf(error)),
     );
   };

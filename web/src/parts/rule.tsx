@@ -57,3 +57,19 @@ export function Expression({
     </>
   );
 }
+
+/** A rule or a list of writers beside the one that it replaces. The marks stay in the text, for those who see no colours. */
+export function Difference({ lines }: { lines: readonly string[] }): JSX.Element {
+  return (
+    <pre class="expression difference">
+      {lines.map((line, place) => {
+        const Line = line.startsWith("+") ? "ins" : line.startsWith("-") ? "del" : "span";
+        return (
+          <Line key={place}>
+            <Foreign>{line}</Foreign>
+          </Line>
+        );
+      })}
+    </pre>
+  );
+}

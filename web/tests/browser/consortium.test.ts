@@ -139,6 +139,19 @@ test("a partner's rule is only a proposal until the other has approved it", asyn
   await quorate("proposal", "approve", group, id ?? "", "--api", alice.api);
   await view.page.getByRole("list", { name: "Rules" }).getByText("write once").waitFor();
   await checkSizes(view);
+
+  const next = 'new != null\n  && sender.member != "<b>"';
+  await quorate("kv", "rules", "set", "audit", next, "--group", group, "--api", alice.api);
+  await view.open(`group/${group}/proposals`);
+  await text('Change the rule for map "audit".');
+  await text("no member has the name");
+  const open = view.page.locator(".proposal", { hasText: "Change the rule" });
+  expect(await open.locator("del").allInnerTexts()).toEqual(["- new != null && (old == null || new == old)"]);
+  expect(await open.locator("ins").allInnerTexts()).toEqual([
+    "+ new != null",
+    '+   && sender.member != "<b>"',
+  ]);
+  await checkSizes(view);
 });
 
 test("history and transactions have names and open under each key, and a removed node says so", async () => {

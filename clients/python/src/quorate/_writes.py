@@ -140,14 +140,12 @@ def _done(request: Request, writes: list[MapWrite], by_receipt: bool, collector:
     return receipt
 
 
-def _ask_for_objection(request: Request, writes: list[MapWrite]) -> None:
-    """The node has answered before the block. A repetition writes nothing, and gets its sentence about the rule."""
+def _ask_for_objection(request: Request, receipt: Receipt) -> None:
+    """The receipt has proved the refusal, so a node that does not explain it causes no error."""
     ledger = request.ledger
-    if isinstance(ledger, BlockLedger) and not ledger.signer and request.trx_id == ledger.id_of(request.key):
-        try:
-            ledger.http.post(f"{ledger.path}/app/batch", _body(writes), {}, {"Idempotency-Key": request.key})
-        except QuorateError as error:
-            request.objection = error.message
+    with suppress(QuorateError):
+        status = ledger.http.get(f"{ledger.path}/app/tx", {"transaction_id": receipt.trx_id})
+        request.objection = member(status, "message", str)
 
 
 def write(request: Request, writes: list[MapWrite], names_versions: bool, collector: Collector | None) -> Receipt:
@@ -186,7 +184,7 @@ def write(request: Request, writes: list[MapWrite], names_versions: bool, collec
         message = f"a key had another value or version than expected in block {receipt.block}"
         raise ConditionFailed(message, verified=verified)
     if receipt.refusal and not request.objection:
-        _ask_for_objection(request, writes)
+        _ask_for_objection(request, receipt)
     require_effect(receipt, request.objection)
     if adds and hides and isinstance(ledger, ServiceLedger):
         receipt = replace(receipt, sums={**_claimed_sums(answer, writes), **receipt.sums})

@@ -85,7 +85,7 @@ class Rules:
         return RuleTest(accepted, None if accepted else member(answer, "message", str))
 
     def check(self, map: str, expression: str, *, prefix: str = "") -> Iterator[RefusedEntry]:
-        """The node's word on the entries whose value a draft accepts neither for a new key nor in place of itself."""
+        """The node's word on the entries that no write could make under a draft, and those on which it fails."""
         return self._refused({"expression": _expression(expression), **_coverage(map, prefix)._asdict()})
 
     def _refused(self, body: dict[str, str]) -> Iterator[RefusedEntry]:

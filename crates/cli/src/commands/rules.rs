@@ -106,7 +106,7 @@ fn marked(kind: ErrorKind, source: &str, error: &Error) -> CliError {
 
 fn checked(source: &str) -> Result<&str> {
     let checked = Rule::parse(source).and_then(|rule| rule.review(Edition::Exact));
-    checked.map(|()| source).map_err(|error| marked(ErrorKind::Usage, source, &error))
+    checked.map(|_| source).map_err(|error| marked(ErrorKind::Usage, source, &error))
 }
 
 async fn change(

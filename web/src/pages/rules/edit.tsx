@@ -7,6 +7,7 @@ import { GroupOwners, type Proposal } from "../../consortium";
 import { number, plural } from "../../format";
 import { proposalLink } from "../../links";
 import { Foreign, Prose, Table, Trouble } from "../../parts/basics";
+import { Warnings } from "../../parts/owners";
 import { usePage } from "../../parts/payload";
 import { PRESETS } from "../../parts/rule";
 import { Writing } from "../../parts/write";
@@ -30,12 +31,18 @@ export function Proposed({ group, id, done }: { group: string; id: string; done:
   const link = <a href={proposalLink(group, id)}>The proposal</a>;
   if (!data?.stored)
     return <p class="banner warn">Accepted, but not final yet. {link} waits to be ordered.</p>;
-  if (data.status === "done") return <p class="banner good">{done}</p>;
-  if (data.status === "open") {
+  if (data.status === "done" || data.status === "open") {
     return (
-      <p class="banner warn">
-        Nothing has changed yet. {link} has {data.approvals} of {plural(data.threshold, "approval")}.
-      </p>
+      <>
+        {data.status === "done" ? (
+          <p class="banner good">{done}</p>
+        ) : (
+          <p class="banner warn">
+            Nothing has changed yet. {link} has {data.approvals} of {plural(data.threshold, "approval")}.
+          </p>
+        )}
+        <Warnings all={data.warnings} />
+      </>
     );
   }
   return (

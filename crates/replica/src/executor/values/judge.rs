@@ -102,19 +102,20 @@ impl Case<'_> {
 #[derive(Clone, Debug)]
 pub struct Objection {
     map: String,
-    key: Vec<u8>,
+    key: Box<[u8]>,
     scope: u16,
     /// `None` if the budget has ended outside an expression.
     failed: Option<(Arc<Rule>, Error)>,
     /// The values that have decided, if the judge explains.
-    reasons: Vec<String>,
+    reasons: Box<[String]>,
 }
 
 impl Objection {
     /// What a block records of it, for a trx with these writes to the group's own maps.
     #[must_use]
     pub fn breach(&self, entries: &[MapWrite]) -> Breach {
-        let last = entries.iter().rposition(|entry| entry.map == self.map && entry.key == self.key);
+        let last =
+            entries.iter().rposition(|entry| entry.map == self.map && entry.key == *self.key);
         let cause = match self.failed.as_ref().map(|(_, error)| &error.fault) {
             Some(Fault::False) => BreachCause::False,
             Some(Fault::Budget) | None => BreachCause::Budget,
@@ -211,10 +212,10 @@ impl Judge {
     ) -> Result<(), Objection> {
         let objection = |map: &str, key: &[u8], scope, failed| Objection {
             map: map.to_owned(),
-            key: key.to_vec(),
+            key: key.into(),
             scope,
             failed,
-            reasons: Vec::new(),
+            reasons: Box::default(),
         };
         let (mut keys, mut search) = (Vec::new(), Search::new(case.state));
         for (map, key, new) in writes.iter() {
@@ -256,7 +257,7 @@ impl Judge {
                         && !(only_certain && may_change)
                         && !is_overlooked(case, (place, &keys[place]), stored, &error.fault)
                     {
-                        let reasons = self.reasons(&rule, (scope, place), &error);
+                        let reasons = self.reasons(&rule, (scope, place), &error).into();
                         let failed = Some((rule, error));
                         return Err(Objection {
                             reasons,

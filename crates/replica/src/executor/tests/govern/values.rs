@@ -279,3 +279,64 @@ fn only_a_refusal_that_has_read_nothing_of_the_ledger_is_certain() {
         );
     }
 }
+
+#[test]
+fn from_revision_1_on_a_rule_compares_all_digits_and_has_the_later_functions() {
+    let rules = [
+        rule("once", "", Some("new != null && (old == null || new == old)")),
+        rule("text", "", Some("text(new) == '1.50'")),
+    ];
+    for is_revised in [false, true] {
+        let firms = Firms::open(Encryption::Public, Protocol::Bft);
+        let mut firms = if is_revised { firms.revised() } else { firms };
+        assert_eq!(firms.decide(rules.to_vec(), &[0]), Ok(Status::Done));
+        for (old, new) in [("90071992547409.91", "90071992547409.90"), ("0e12345", "0e99999")] {
+            assert_eq!(firms.writes(vec![write("once", old, Some(old))]), DONE);
+            let result = firms.writes(vec![write("once", old, Some(new))]);
+            assert_eq!(result, if is_revised { is_false(0, 0) } else { DONE });
+        }
+        let result = firms.writes(vec![write("text", "k", Some("1.50"))]);
+        assert_eq!(result, if is_revised { DONE } else { refused(0, BreachCause::Error, 0) });
+    }
+}
+
+#[test]
+fn an_int_of_a_rule_is_exactly_what_add_takes() {
+    let mut firms = Firms::open(Encryption::Public, Protocol::Bft).revised();
+    let ints = rule("m", "", Some("type(new) == int"));
+    assert_eq!(firms.decide(vec![ints], &[0]), Ok(Status::Done));
+    let edges = ["-9223372036854775808", "9223372036854775807", "9223372036854775808"];
+    for text in ["0", "-7", "-0", "07", "+7", " 7", "7\n", "7.0", "7e0"].into_iter().chain(edges) {
+        let is_int = firms.writes(vec![write("m", "k", Some(text))]) == DONE;
+        assert_eq!(
+            is_int,
+            quorate_ledger::state::number::parse(text.as_bytes()).is_some(),
+            "{text:?}"
+        );
+    }
+}
+
+#[test]
+fn a_chain_judges_a_trx_in_the_edition_of_its_place_whenever_it_executes_it() {
+    use quorate_cel::Edition;
+    use quorate_ledger::encoding::ids::BlockId;
+    use quorate_ledger::encoding::ids::TrxId;
+    use quorate_ledger::governance::maps::{GROUP, REVISION};
+
+    use crate::executor::parallel::terms::{Past, note_revision};
+
+    let base = quorate_ledger::state::State::new();
+    let (mut state, title) =
+        (quorate_ledger::state::StateView::new(&base), "store".parse().expect("a title"));
+    let keys = Coverage { map: "store/m".into(), prefix: String::new() };
+    values::set(&mut state, (BlockId(1), 0), false, &keys, Some("true")).expect("a rule");
+    note_revision(&mut state, BlockId(5))
+        .and_then(|()| state.put(GROUP, REVISION, [1]))
+        .expect("rows");
+    let sender = quorate_crypto::member::MemberKey::from_bytes(&[7; 32]).expect("a key").public();
+    for (block, edition) in [(5, Edition::First), (6, Edition::Exact)] {
+        let trxs = [(0, TrxId(uuid::Uuid::nil()), sender)];
+        let terms = Past::since(&state, &title, BlockId(2)).terms(BlockId(block), &trxs);
+        assert_eq!(values::edition(&terms[0].rows), edition);
+    }
+}
