@@ -1,8 +1,8 @@
 //! Turns the errors of the libraries into those of commands, with hints that name commands and flags.
 
+use quorate_client::ApiError;
 use quorate_client::answers::error::{Cause, see};
 use quorate_client::stream::FollowError;
-use quorate_client::{ApiError, tls};
 
 use crate::error::{CliError, ErrorKind};
 use crate::output::Detail;
@@ -54,10 +54,10 @@ impl From<ApiError> for CliError {
             ApiError::Refused { code, hint, .. } if dropped => {
                 Self::failed(message).with(Detail::Reason(&code)).hint(hint)
             }
-            ApiError::Unreachable { reason, .. } => {
+            ApiError::Unreachable { tls, .. } => {
                 let usual = "start a node with `quorate node run`, or name a running one with --api URL or \
                              QUORATE_API";
-                let advice = tls::advice(&reason, "SSL_CERT_FILE=FILE");
+                let advice = tls.map(|failure| failure.advice("SSL_CERT_FILE=FILE"));
                 Self::new(ErrorKind::Unreachable, message).hint(advice.as_deref().unwrap_or(usual))
             }
             ApiError::Refused { status, code, cause, hint, .. } => {

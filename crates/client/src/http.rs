@@ -22,8 +22,8 @@ pub enum ApiError {
         url: String,
         /// The underlying error.
         reason: String,
-        /// Whether the TLS handshake has failed for a reason that waiting does not remove.
-        is_lasting: bool,
+        /// Why the TLS handshake has failed, if waiting does not help.
+        tls: Option<tls::Failure>,
     },
     /// The node refused.
     #[error("{message}")]
@@ -54,7 +54,7 @@ pub enum ApiError {
 impl ApiError {
     /// A connection that has ended or is silent, and may work again.
     pub(crate) fn lost(url: &str, reason: impl Into<String>) -> Self {
-        Self::Unreachable { url: url.to_owned(), reason: reason.into(), is_lasting: false }
+        Self::Unreachable { url: url.to_owned(), reason: reason.into(), tls: None }
     }
 
     pub(crate) fn of_body(status: u16, body: ErrorBody) -> Self {
@@ -244,8 +244,8 @@ impl Api {
     }
 
     pub(crate) fn unreachable(&self, error: &reqwest::Error) -> ApiError {
-        let (reason, is_lasting) = (innermost(error), tls::is_lasting(error));
-        ApiError::Unreachable { url: self.base.clone(), reason, is_lasting }
+        let (reason, tls) = (innermost(error), tls::Failure::among(error));
+        ApiError::Unreachable { url: self.base.clone(), reason, tls }
     }
 
     /// Sends a request with the token, and returns when the response headers have arrived.

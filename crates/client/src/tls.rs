@@ -125,7 +125,8 @@ impl ServerCertVerifier for CertificateVerifier {
             all,
         ) {
             // The library checks the dates before this. A test with an expired certificate guards that order.
-            Err(error) if is_trusted && error.to_string().contains("CaUsedAsEndEntity") => {}
+            Err(Error::InvalidCertificate(error))
+                if is_trusted && is(&error, &webpki::Error::CaUsedAsEndEntity) => {}
             other => other?,
         }
         match verify_server_name(&parsed, host) {
@@ -162,64 +163,91 @@ impl ServerCertVerifier for CertificateVerifier {
     }
 }
 
-/// Whether an error has a failed handshake among its causes that will fail again.
-pub(crate) fn is_lasting(error: &(dyn std::error::Error + 'static)) -> bool {
-    use rustls::AlertDescription as Alert;
-    // The `source` of an I/O error skips the error that it wraps.
-    let mut causes =
-        std::iter::successors(Some(error), |error| match error.downcast_ref::<std::io::Error>() {
-            Some(error) => error.get_ref().map(|inner| inner as _),
-            None => error.source(),
-        });
-    matches!(
-        causes.find_map(|cause| cause.downcast_ref::<Error>()),
-        Some(
-            Error::InvalidCertificate(_)
-                | Error::PeerIncompatible(_)
-                | Error::InvalidMessage(_)
-                | Error::AlertReceived(
-                    Alert::BadCertificate
-                        | Alert::CertificateExpired
-                        | Alert::CertificateRequired
-                        | Alert::CertificateRevoked
-                        | Alert::CertificateUnknown
-                        | Alert::UnknownCA
-                        | Alert::HandshakeFailure
-                        | Alert::ProtocolVersion
-                )
-        )
-    )
+/// Whether the error is this one of webpki, for which rustls has no variant.
+fn is(error: &CertificateError, wanted: &webpki::Error) -> bool {
+    matches!(error, CertificateError::Other(other) if other.0.downcast_ref() == Some(wanted))
 }
 
-/// Advice for a failed handshake; `None` unless `reason` is a permanent TLS error. `option` is how
-/// the user names trusted certificates. Clients wrap the errors of rustls in several ways, so this
-/// matches their text.
-pub fn advice(reason: &str, option: &str) -> Option<String> {
-    const REISSUE: &str = "`openssl x509 -req -in server.csr -CA root.crt -CAkey root.key -days 365 \
-                           -extfile <(echo subjectAltName=DNS:HOST) -out server.crt`";
-    let says = |parts: &[&str]| parts.iter().any(|part| reason.contains(part));
-    Some(if says(&["UnsupportedCertVersion"]) {
-        format!("the server's certificate is of X.509 version 1; issue it again with {REISSUE}")
-    } else if says(&["not valid for name", "NotValidForName"]) {
-        format!(
-            "use a host in the URL that is a subjectAltName of the certificate, or issue it again with {REISSUE}"
-        )
-    } else if says(&["certificate expired", "certificate not valid yet", "certificate: Expired"]) {
-        "renew the server's certificate, or set the clock of this machine".to_owned()
-    } else if says(&["invalid peer certificate"]) {
-        format!(
-            "name the certificate of the server's authority, or its self-signed certificate, with {option}"
-        )
-    } else if says(&["alert: Certificate", "alert: BadCertificate", "alert: UnknownCA"]) {
-        "the server asks for a valid client certificate from an authority that it knows".to_owned()
-    } else if says(&[
-        "alert: HandshakeFailure",
-        "alert: ProtocolVersion",
-        "peer is incompatible",
-        "corrupt message",
-    ]) {
-        "check that the server offers TLS 1.2 or 1.3 at this port".to_owned()
-    } else {
-        return None;
-    })
+/// Why a handshake has failed, and will fail again.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Failure {
+    /// The server's certificate is of X.509 version 1.
+    OldVersion,
+    /// The server's certificate does not name the host.
+    OtherHost,
+    /// The server's certificate has expired, or is not valid yet.
+    OutOfDate,
+    /// The client does not trust the server's certificate for another reason.
+    Untrusted,
+    /// The server refuses the client's certificate, or asks for one.
+    ClientRefused,
+    /// The server speaks no version of TLS that the client does.
+    Incompatible,
+}
+
+impl Failure {
+    /// The failure among the causes of an error, if there is one.
+    #[must_use]
+    pub fn among(error: &(dyn std::error::Error + 'static)) -> Option<Self> {
+        use CertificateError as Bad;
+        use rustls::AlertDescription as Alert;
+        // The `source` of an I/O error skips the error that it wraps.
+        let mut causes = std::iter::successors(Some(error), |error| {
+            match error.downcast_ref::<std::io::Error>() {
+                Some(error) => error.get_ref().map(|inner| inner as _),
+                None => error.source(),
+            }
+        });
+        Some(match causes.find_map(|cause| cause.downcast_ref::<Error>())? {
+            Error::InvalidCertificate(error) => match error {
+                _ if is(error, &webpki::Error::UnsupportedCertVersion) => Self::OldVersion,
+                Bad::NotValidForName | Bad::NotValidForNameContext { .. } => Self::OtherHost,
+                Bad::Expired
+                | Bad::ExpiredContext { .. }
+                | Bad::NotValidYet
+                | Bad::NotValidYetContext { .. } => Self::OutOfDate,
+                _ => Self::Untrusted,
+            },
+            Error::AlertReceived(
+                Alert::BadCertificate
+                | Alert::CertificateExpired
+                | Alert::CertificateRequired
+                | Alert::CertificateRevoked
+                | Alert::CertificateUnknown
+                | Alert::UnknownCA,
+            ) => Self::ClientRefused,
+            Error::AlertReceived(Alert::HandshakeFailure | Alert::ProtocolVersion)
+            | Error::PeerIncompatible(_)
+            | Error::InvalidMessage(_) => Self::Incompatible,
+            _ => return None,
+        })
+    }
+
+    /// What the user can do. `option` is how the user names trusted certificates.
+    #[must_use]
+    pub fn advice(self, option: &str) -> String {
+        const REISSUE: &str = "`openssl x509 -req -in server.csr -CA root.crt -CAkey root.key -days 365 \
+                               -extfile <(echo subjectAltName=DNS:HOST) -out server.crt`";
+        match self {
+            Self::OldVersion => format!(
+                "the server's certificate is of X.509 version 1; issue it again with {REISSUE}"
+            ),
+            Self::OtherHost => format!(
+                "use a host in the URL that is a subjectAltName of the certificate, or issue it again with {REISSUE}"
+            ),
+            Self::OutOfDate => {
+                "renew the server's certificate, or set the clock of this machine".to_owned()
+            }
+            Self::Untrusted => format!(
+                "name the certificate of the server's authority, or its self-signed certificate, with {option}"
+            ),
+            Self::ClientRefused => {
+                "the server asks for a valid client certificate from an authority that it knows"
+                    .to_owned()
+            }
+            Self::Incompatible => {
+                "check that the server offers TLS 1.2 or 1.3 at this port".to_owned()
+            }
+        }
+    }
 }

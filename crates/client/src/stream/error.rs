@@ -58,7 +58,7 @@ impl FollowError {
     #[must_use]
     pub fn may_pass(&self) -> bool {
         match self {
-            Self::Api(ApiError::Unreachable { is_lasting, .. }) => !is_lasting,
+            Self::Api(ApiError::Unreachable { tls, .. }) => tls.is_none(),
             Self::Api(error) => matches!(error.status(), Some(429 | 502..=504)),
             other => matches!(other, Self::Interrupted(_)),
         }

@@ -248,8 +248,8 @@ fn if_present(answer: Result<StreamMessage, RawMessageError>) -> Result<Option<S
 
 fn not_connected(error: &ConnectError) -> SinkError {
     let why = format!("{SERVER}: {}", innermost(error));
-    if let Some(advice) = tls::advice(&why, "--ca FILE") {
-        return lasting(why, advice);
+    if let Some(failure) = tls::Failure::among(error) {
+        return lasting(why, failure.advice("--ca FILE"));
     }
     match error.kind() {
         ConnectErrorKind::Dns | ConnectErrorKind::TimedOut | ConnectErrorKind::Io => passing(why),

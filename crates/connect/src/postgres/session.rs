@@ -134,8 +134,8 @@ pub fn sort_with(error: &Error, other: &dyn Fn(&str) -> String) -> SinkError {
         return sort_refusal(refusal.code().code(), refusal.message(), other);
     }
     let why = format!("{SERVER}: {}", innermost(error));
-    if let Some(advice) = tls::advice(&why, "--ca FILE") {
-        return lasting(why, advice);
+    if let Some(failure) = tls::Failure::among(error) {
+        return lasting(why, failure.advice("--ca FILE"));
     }
     // The library shows the kind of an error only as text.
     let hint = match error.to_string().as_str() {

@@ -98,7 +98,7 @@ pub async fn bytes_of(body: Body, limit: usize) -> Result<Bytes, ApiError> {
         return Err(ApiError::too_large(limit));
     }
     to_bytes(body, limit).await.map_err(|error| {
-        let mut cause: &dyn std::error::Error = &error;
+        let mut cause: &(dyn std::error::Error + 'static) = &error;
         while let Some(next) = cause.source() {
             cause = next;
         }
@@ -107,7 +107,7 @@ pub async fn bytes_of(body: Body, limit: usize) -> Result<Bytes, ApiError> {
         }
         // If the body is too large, that is the innermost cause. Every other error means a broken
         // connection.
-        if cause.to_string().contains("length limit exceeded") {
+        if cause.is::<http_body_util::LengthLimitError>() {
             ApiError::too_large(limit)
         } else {
             ApiError::body(format!("the body could not be read: {error}"))
