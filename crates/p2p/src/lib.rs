@@ -564,6 +564,7 @@ impl Network {
 
     /// Sends a packet to one connected peer of the group, chosen at random. If there is none, a peer will do that
     /// has the group's key and claims a later head: it may be a member of which this node does not know yet.
+    /// Members tell no head to a node that has yet to join, so such a node asks any peer with the key.
     pub fn send_to_somebody(&self, group: GroupId, packet: Arc<[u8]>) {
         // Not by turns: two questions with the same period would each go to the same one of two peers for ever.
         let turn = usize::from(rand::random::<u16>());
@@ -573,9 +574,10 @@ impl Network {
             let count = member.peers.len().max(1);
             member.peers.iter().nth(turn % count).copied().or_else(|| {
                 let strangers = member.door.strange_key_holders();
-                let ahead: Vec<_> =
-                    strangers.filter(|peer| member.reports.is_ahead(peer)).collect();
-                ahead.get(turn % ahead.len().max(1)).map(|peer| **peer)
+                let is_outside = !member.door.rule.audience.lists(&member.key);
+                let asked: Vec<_> =
+                    strangers.filter(|peer| is_outside || member.reports.is_ahead(peer)).collect();
+                asked.get(turn % asked.len().max(1)).map(|peer| **peer)
             })
         };
         match peer {

@@ -83,6 +83,26 @@ async fn a_removed_partner_stays_while_it_is_needed_and_returns_with_its_node() 
 }
 
 #[tokio::test]
+async fn a_firm_returns_when_all_members_of_its_old_ledger_are_gone() {
+    let mut firms = Consortium::found(1, 3).await;
+    let retire = async |firms: &Consortium, node: &str, name: &str| {
+        firms.agree(&format!("group remove trade '{name}'"));
+        found(firms, node, "retired", |it| it["command"].is_array()).await;
+        firms.at(node, "group leave trade");
+    };
+    firms.admit("p2", "writer").await;
+    retire(&firms, "p2", "Bob Ltd").await;
+    firms.admit("p3", "partner").await;
+    firms.partners.reverse();
+    retire(&firms, "p1", "Alice GmbH").await;
+    firms.partners.pop();
+
+    firms.at("p2", &invite(&firms, "Bob Ltd 2", "writer"));
+    firms.at("p2", &format!("kv put returns 1 back {PATIENT}"));
+    firms.net.stop().await;
+}
+
+#[tokio::test]
 async fn after_pruning_a_node_takes_a_state_unless_it_needs_all_blocks() {
     let mut firms = Consortium::found(1, 3).await;
     let archive = firms.net.file("archive");

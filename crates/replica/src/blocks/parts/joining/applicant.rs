@@ -126,9 +126,11 @@ impl Joining {
         let Some(Credential { member, has_key }) = credential else { return false };
         let is_member = has_key && audience.lists(&member);
         if let Some(invitation) = invitation {
+            // A firm that returns has an old ledger, whose members may all be gone.
+            let may_be_member = is_member || (has_key && local.removal_of(&member).is_none());
             let joining = self.applicant.joining.as_mut();
             if let Some(it) =
-                joining.filter(|it| is_member && it.knock.join.invitation == *invitation)
+                joining.filter(|it| may_be_member && it.knock.join.invitation == *invitation)
             {
                 let since = it.failure.take().map_or(now, |(_, since)| since);
                 if admission.has_failed() {
