@@ -63,3 +63,8 @@ fn newcomers_begin_with_a_state() {
         &["state_taken_over"],
     );
 }
+
+#[test]
+fn a_newcomer_that_has_asked_too_early_asks_again() {
+    holds(&Options { first: 720_258, ..options(Protocol::Bft, 4, 1, 1) }, &[]);
+}

@@ -135,6 +135,12 @@ impl<P: SimulatedProtocol> World<P> {
                 if self.nodes.len() > 1 {
                     let mut node = self.rng.random_range(0..self.nodes.len() - 1);
                     node += usize::from(node >= from.node);
+                    // A node asks connected peers. Only while faults last does it take a dead one for connected.
+                    let all = self.nodes.len();
+                    let mut next = (node..node + all).map(|node| node % all);
+                    let is_asked =
+                        |it: &usize| *it != from.node && (self.faulty || self.is_up(*it));
+                    let node = next.find(is_asked).unwrap_or(node);
                     self.route(from.node, MemberId { node, group }, packet);
                 }
             }

@@ -6,16 +6,16 @@ use quorate_simulator::{Options, Protocol, run_seed};
 use super::hunt;
 
 /// Tries the seeds from `first` on, in a `bft` consortium of so many partners.
-fn caught(mutant: Mutant, (partners, first): (usize, u64), property: &str) {
+fn caught(mutant: Mutant, (partners, first): (usize, u64), properties: &[&str]) {
     let options = Options { consortium: true, ..Options::new(Protocol::Bft, partners, first) };
-    hunt(mutant, 40, &[property], |seed| run_seed(&options, first + seed - 1));
+    hunt(mutant, 40, properties, |seed| run_seed(&options, first + seed - 1));
 }
 
 macro_rules! caught {
-    ($($test:ident: $mutant:ident, $seeds:expr, $property:literal;)*) => {$(
+    ($($test:ident: $mutant:ident, $seeds:expr, $($property:literal)|+;)*) => {$(
         #[test]
         fn $test() {
-            caught(Mutant::$mutant, $seeds, $property);
+            caught(Mutant::$mutant, $seeds, &[$($property),+]);
         }
     )*};
 }
@@ -25,11 +25,11 @@ caught! {
     forged_votes: GovernUnsigned, (2, 3), "owners_decide";
     a_direct_act_of_one_owner: GovernOneOwnerActs, (2, 1), "owners_decide";
     former_owners: GovernOldOwnersDecide, (2, 1), "owners_decide";
-    a_proposal_that_passes_twice: GovernEndedForgotten, (2, 1), "owners_decide";
+    a_proposal_that_passes_twice: GovernEndedForgotten, (2, 1), "owners_decide" | "proposals_end";
     a_change_by_the_founder: ChangeByFounder, (2, 5), "owners_decide";
     a_takeover_by_one_owner: TakeoverByOneOwner, (2, 1), "owners_decide";
     an_approved_proposal_that_stays_open: GovernApprovedStaysOpen, (2, 1), "proposals_end";
-    owners_whose_keys_are_lost: GovernNoAcceptance, (2, 7), "owners_remain";
+    owners_whose_keys_are_lost: GovernNoAcceptance, (2, 7), "owners_remain" | "owners_decide";
     an_old_key_after_a_removal: GovernOldKeyStays, (2, 1), "removed_reads_nothing";
     a_new_key_for_a_removed_member: KeysForRemoved, (2, 7), "removed_reads_nothing";
     a_leader_whose_clock_is_slow: GovernTimeLags, (3, 1), "time_bounded";
