@@ -84,8 +84,11 @@ async fn after_a_fast_founder_a_newcomer_is_told_and_only_a_nonce_shows_freshnes
     );
     assert!(firms.refused("p2", &format!("verify old.json {new}")).contains("nonce"));
     assert_eq!(firms.at("p2", &format!("verify new.json {new}"))["value"], "revoked");
-    for age in [0, 60] {
-        let read = firms.read("p2", &format!("kv get licences 7 {anchor} --max-age {age}"));
+    firms.at("p2", &format!("kv history licences 7 --prove history.json {new}"));
+    firms.at("p2", &format!("verify history.json {new}"));
+    assert!(firms.refused("p2", &format!("verify history.json {old}")).contains("nonce"));
+    for (command, age) in [("get", 0), ("get", 60), ("history", 0)] {
+        let read = firms.read("p2", &format!("kv {command} licences 7 {anchor} --max-age {age}"));
         assert!(read.contains("revoked") && !read.contains("ahead"), "{read}");
     }
 }

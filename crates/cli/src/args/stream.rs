@@ -3,10 +3,11 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use quorate_ledger::chain::anchor::Anchor;
+use quorate_ledger::chain::heads::Nonce;
 
 use super::GroupFlag;
-use crate::input::anchor_flag;
-use quorate_ledger::chain::anchor::Anchor;
+use crate::input::{anchor_flag, time};
 
 /// `quorate stream`.
 #[derive(Args, Clone, Debug)]
@@ -104,6 +105,14 @@ pub struct HistoryArgs {
     /// Write a proof of the latest 1000 writes at most, for `quorate verify`. Needs block format 5.
     #[arg(long, value_name = "FILE")]
     pub prove: Option<PathBuf>,
+    /// Add the producers' signatures that the block is still their last, for the verifier's 64 hexadecimal digits.
+    #[arg(long, value_name = "HEX", requires = "prove", conflicts_with = "from")]
+    #[arg(value_parser = super::proof::nonce_flag)]
+    pub nonce: Option<Nonce>,
+    /// Demand all that was final so long ago. With 0 the producers must sign for a new nonce, and no clock has a say.
+    #[arg(requires = "anchor", conflicts_with_all = ["prove", "from"])]
+    #[arg(long, value_name = "SECONDS", value_parser = time::seconds(..))]
+    pub max_age: Option<u64>,
     /// Which group.
     #[command(flatten)]
     pub target: GroupFlag,

@@ -132,6 +132,8 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             let flags = ReadFlags {
                 anchor: args.anchor,
                 allow_takeover: args.allow_takeover,
+                nonce: args.nonce,
+                max_age: args.max_age,
                 ..ReadFlags::default()
             };
             let (group, file) = (args.target.group.clone(), args.prove.clone());
