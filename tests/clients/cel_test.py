@@ -1,6 +1,7 @@
 """Compares `quorate kv rules eval` with Google's CEL in C++, on random expressions.
 
-It leaves out `int` of a bool, and `string` of doubles and fractions of seconds, in which the two differ.
+It leaves out `int` of a bool, and `string` of doubles and fractions of seconds, in which the two differ, and
+arithmetic of an int and a double, which only quorate has.
 """
 
 import json
@@ -93,6 +94,7 @@ FORMS = {
 }
 ANY_FORMS = ["({bool} ? {same} : {same})", "({list})[{int}]", "({map})[{string}]", "({map}).a", "dyn({same})"]
 ERROR = object()
+MIXED = re.compile(r"_[-+*/]_\((double, int64|int64, double)\)")
 
 
 def expression(rng: random.Random, kind: str, depth: int, has_x: bool = False) -> str:
@@ -117,7 +119,8 @@ def judged(count: int) -> Iterator[tuple[str, object]]:
         source = expression(rng, rng.choice(["bool", "bool", "int", "double", "string"]), 4)
         result = environment.compile(source, disable_check=True).eval()
         if str(result.type()) == "ERROR":
-            yield source, ERROR
+            if not MIXED.search(str(result.value())):
+                yield source, ERROR
         elif str(result.type()) in ("BOOL", "INT", "DOUBLE", "STRING"):
             value = result.plain_value()
             yield source, json.dumps(value) if isinstance(value, float) and not math.isfinite(value) else value

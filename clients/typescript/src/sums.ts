@@ -5,7 +5,8 @@ import { nameOf, type AskedWrite, type Confirmed } from "./ledger.js";
 /** The number in a counter's text; `undefined` for any other text. */
 export function numberIn(value: Uint8Array | string | null): bigint | undefined {
   const text = value instanceof Uint8Array ? String.fromCharCode(...value.subarray(0, 21)) : value;
-  return text && /^(0|-?[1-9]\d{0,18})$/.test(text) ? BigInt(text) : undefined;
+  const number = text && /^(0|-?[1-9]\d{0,18})$/.test(text) ? BigInt(text) : undefined;
+  return number !== undefined && BigInt.asIntN(64, number) === number ? number : undefined;
 }
 
 function required(value: Uint8Array | string | null): bigint {

@@ -116,6 +116,13 @@ async fn the_leader_judges_what_a_follower_is_asked_and_the_past_stays_readable(
         assert!(firms.refused("p2", line).contains(r#"the rule for map "deeds""#), "{line}");
     }
 
+    let file = "[map.a]\nrule = 'new > 0'\n[map.b]\nrule = 'new < 0'";
+    std::fs::write(firms.net.file("rules.toml"), file).expect("written");
+    assert_eq!(firms.at("p1", "kv rules apply rules.toml")["status"], "done");
+    for map in ["a", "b"] {
+        assert!(firms.refused("p2", &format!("kv put {map} k 0")).contains("the rule for map"));
+    }
+
     assert_eq!(firms.at("p1", "kv rules remove stock")["status"], "done");
     assert_eq!(firms.at("p2", "kv add stock bolts -500")["sum"], "-493");
 }

@@ -1,5 +1,6 @@
 //! Runs the commands of docs/start/rules.md.
 
+use quorate_client::group::{Error, Group, Options, Write};
 use quorate_tests::prelude::*;
 
 use super::firms::{Consortium, field};
@@ -119,6 +120,9 @@ async fn partners_see_what_a_file_of_rules_changes_before_they_vote() {
     {
         assert!(shown.contains(line), "{shown}");
     }
+    std::fs::write(path("key"), "11".repeat(32)).expect("a key");
+    let asked = firms.read("p2", "proposal sign votes --key-file key");
+    assert!(asked.contains("-   || new.qty <= 10"), "{asked}");
     let bytes = std::fs::read(path("votes")).expect("the file");
     let mut offline = quorate_ledger::governance::ProposalFile::read(&bytes).expect("a proposal");
     let lines = quorate_client::answers::consortium::Difference::in_file(&offline).remove(0).lines;
@@ -126,6 +130,18 @@ async fn partners_see_what_a_file_of_rules_changes_before_they_vote() {
     offline.replaced[0] = quorate_ledger::governance::rule_value("true").into();
     let forged = offline.to_json().to_string();
     assert!(quorate_ledger::governance::ProposalFile::read(forged.as_bytes()).is_err());
+
+    let anchor = firms.at("p3", "group anchor trade");
+    let mut carol = Group::open(firms.net.api("p3"), field(&anchor, "anchor"), Options::default())
+        .expect("an anchor");
+    firms.agree(&apply("[map.lots]\nrule = 'old == null'", ""));
+    firms.level(&[]).await;
+    let outcomes = carol
+        .write_all(&["new", "older"].map(|key| vec![Write::put("lots", key, "6")]), None)
+        .await;
+    assert!(matches!(outcomes[..], [Ok(_), Err(Error::RefusedByRule(_))]), "{outcomes:?}");
+    assert!(carol.objection().is_some_and(|it| it.contains("old == null")));
+    firms.agree(&apply(&file(10), ""));
 
     let removal = firms.at("p1", "group remove trade 'Carol SA'")["warnings"].to_string();
     assert!(

@@ -35,8 +35,9 @@ def added_to(writes: list[MapWrite]) -> dict[tuple[str, bytes], int]:
 
 
 def read_sum(value: bytes | None) -> int:
-    require(value and re.fullmatch(rb"-?[0-9]{1,19}", value), "the sum is no number")
-    return int(value or b"")
+    text = value or b""
+    require(re.fullmatch(rb"0|-?[1-9][0-9]{0,18}", text) and -(2**63) <= int(text) < 2**63, "the sum is no number")
+    return int(text)
 
 
 def payload_of(writes: list[MapWrite], cipher: bytes, readers: list[str] | None, *, nodes_seal: bool) -> bytes:

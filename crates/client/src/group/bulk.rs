@@ -242,6 +242,7 @@ impl Group {
                 }
             }));
         }
+        self.explain_last(outcomes.iter().zip(batches)).await;
         Ok(Some(outcomes))
     }
 

@@ -92,7 +92,8 @@ pub struct ProposedRule {
 
 impl Group {
     /// After [`Self::batch`], `put`, `delete` or `add` has failed with [`Error::RefusedByRule`]: the part of the
-    /// expression and the values that have decided, by the node's word.
+    /// expression and the values that have decided, by the node's word. After [`Self::write_all`] it is about the
+    /// last write that a block has refused.
     #[must_use]
     pub fn objection(&self) -> Option<&str> {
         self.objection.as_deref()
@@ -102,6 +103,21 @@ impl Group {
     /// does not answer causes no error.
     pub(super) async fn asked_objection(&self, id: TrxId) -> Option<String> {
         self.ask::<TransactionStatus>(&format!("app/tx?transaction_id={id}")).await.ok()?.message
+    }
+
+    /// Keeps the objection to the last of these writes that a block has refused.
+    pub(super) async fn explain_last(
+        &mut self,
+        outcomes: impl DoubleEndedIterator<Item = (&Result<Committed, Error>, &Vec<Write>)>,
+    ) {
+        let last = outcomes.rev().find_map(|(outcome, writes)| {
+            let Err(error @ Error::RefusedByRule(refused)) = outcome else { return None };
+            Some((TrxId::from_canonical(&refused.receipt.as_ref()?.transaction_id)?, error, writes))
+        });
+        if let Some((id, error, writes)) = last {
+            self.objection = self.asked_objection(id).await;
+            self.explained(error.clone(), writes);
+        }
     }
 
     /// As [`typed`]. It keeps what the node's sentence adds to the refusal.

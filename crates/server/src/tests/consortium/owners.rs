@@ -78,6 +78,10 @@ fn acts(gid: &str, own: &str, other: &str, offline: &str) -> Vec<(&'static str, 
             json!({ "action": "set", "map": "public:stock", "expression": "new >= 0" }),
         ),
         (
+            "/api/v1/group/{gid}/rules/changes",
+            json!({ "rules": [{ "map": "public:stock", "expression": "new > 0" }] }),
+        ),
+        (
             "/api/v1/group/{gid}/members",
             json!({ "action": "admit", "member": other, "name": "Bob Ltd", "role": "reader" }),
         ),
