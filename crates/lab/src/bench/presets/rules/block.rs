@@ -15,7 +15,7 @@ use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::{BlockId, Epoch, GroupId, TrxId, ViewNumber};
 use quorate_ledger::encoding::limits::{MAX_CONTENT, MAX_TRXS};
 use quorate_ledger::encoding::proto::{MapWriteBatch, Trx, TrxType};
-use quorate_ledger::governance::maps::{RULES, rule_key};
+use quorate_ledger::governance::maps::{GROUP, REVISION, RULES, rule_key};
 use quorate_ledger::governance::rule_value;
 use quorate_ledger::state::{State, StateView, WriteSet};
 use quorate_replica::executor::values::{Case, Judge, edition};
@@ -34,6 +34,7 @@ const TIME_NS: i64 = 1_700_000_000_123_456_789;
 #[derive(Serialize)]
 struct Timed {
     name: &'static str,
+    revision: u8,
     trxs: usize,
     units: u64,
     /// Whether the budget has ended the block, and not its size.
@@ -118,7 +119,8 @@ impl Stage {
         let rules =
             extreme.rules.iter().map(|(prefix, it)| (RULES, rule_key(MAP, prefix), rule_value(it)));
         let values = extreme.stored.iter().map(|(key, value)| (MAP, key.clone(), value.clone()));
-        for (map, key, value) in rules.chain(values) {
+        let revision = (GROUP, REVISION.to_vec(), vec![extreme.revision.0]);
+        for (map, key, value) in rules.chain(values).chain([revision]) {
             rows.put(map, key, value).expect("it is within the limits");
         }
         let mut block = Prepared { state: State::new(), trxs: Vec::new(), admitted: Vec::new() };
@@ -170,7 +172,15 @@ impl Stage {
             rules.push(rules_ms);
         }
         let [ms, rules_ms] = [times, rules].map(|times| median(times).unwrap_or_default());
-        Timed { name: extreme.name, trxs, units, is_spent: trxs < block.trxs.len(), ms, rules_ms }
+        Timed {
+            name: extreme.name,
+            revision: extreme.revision.0,
+            trxs,
+            units,
+            is_spent: trxs < block.trxs.len(),
+            ms,
+            rules_ms,
+        }
     }
 }
 
@@ -191,8 +201,8 @@ pub fn measure(rounds: u16) -> Figures {
         let rate =
             if it.is_spent { format!("{:.0}", it.ms_per_unit() * 1e6) } else { String::new() };
         format!(
-            "{} | {} | {} | {:.0} | {:.0} | {rate}",
-            it.name, it.trxs, it.units, it.ms, it.rules_ms
+            "{}, revision {} | {} | {} | {:.0} | {:.0} | {rate}",
+            it.name, it.revision, it.trxs, it.units, it.ms, it.rules_ms
         )
     };
     let rows: Vec<_> = blocks.iter().take(SHOWN).map(row).collect();

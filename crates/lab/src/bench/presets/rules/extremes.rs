@@ -2,6 +2,7 @@
 
 use quorate_ledger::encoding::limits::{MAX_MAP_WRITES, MAX_TRX_DATA};
 use quorate_ledger::encoding::proto::{MapWrite, MapWriteOp};
+use quorate_ledger::encoding::revision::Revision;
 use quorate_replica::limits::{MAX_RULE_BYTES, MAX_RULE_PREFIX};
 
 /// The encrypted map of all rules, values and writes.
@@ -16,6 +17,8 @@ const HARD_LARGE_DOUBLE: &str = "1.7976931348623156083e308";
 /// What a block is made of.
 pub struct Extreme {
     pub name: &'static str,
+    /// It decides how rules read numbers.
+    pub revision: Revision,
     /// With their prefixes.
     pub rules: Vec<(Vec<u8>, String)>,
     /// The keys and values that the map has.
@@ -53,6 +56,7 @@ fn looping(name: &'static str, part: &str, value: String) -> Extreme {
     let it = if part.contains("get(") { "0" } else { r#"get("m","v")"# };
     Extreme {
         name,
+        revision: Revision::FIRST,
         rules: vec![(Vec::new(), format!("[{it}].all(it,new.all(a,new.all(b,{body})))"))],
         stored: vec![(b"v".into(), value.into())],
         writes: Box::new(|_| vec![put(*b"k", array(400, "1"))]),
@@ -73,6 +77,7 @@ fn long_rules(name: &'static str, rule: &str, keys: usize) -> Extreme {
     let key = move |number| [vec![b'a'; count], short_key(number)].concat();
     Extreme {
         name,
+        revision: Revision::FIRST,
         rules: (0..count).map(|length| (vec![b'a'; length], format!("{rule:SOURCE$}"))).collect(),
         stored: Vec::new(),
         writes: Box::new(move |trx| (0..keys).map(|at| put(key(trx * keys + at), [])).collect()),
@@ -90,6 +95,7 @@ fn search() -> Extreme {
     let key = move |number| [stem(MAX_RULE_PREFIX), short_key(number)].concat();
     Extreme {
         name: "the search for rules",
+        revision: Revision::FIRST,
         rules: (0..MAX_RULE_PREFIX).map(rule).collect(),
         stored: Vec::new(),
         writes: Box::new(move |trx| (0..250).map(|at| put(key(trx * 250 + at), [])).collect()),
@@ -100,6 +106,7 @@ fn search() -> Extreme {
 fn overwriting(name: &'static str, rule: &str, keys: usize) -> Extreme {
     Extreme {
         name,
+        revision: Revision::FIRST,
         rules: vec![(Vec::new(), rule.to_owned())],
         stored: (0..(4_000 * keys).min(40_000))
             .map(|number| (short_key(number), b"0".into()))
@@ -114,6 +121,7 @@ fn overwriting(name: &'static str, rule: &str, keys: usize) -> Extreme {
 fn large_value(name: &'static str, op: MapWriteOp) -> Extreme {
     Extreme {
         name,
+        revision: Revision::FIRST,
         rules: vec![(Vec::new(), "false".to_owned())],
         stored: vec![(b"v".into(), vec![b'x'; MAX_TRX_DATA - 100])],
         writes: Box::new(move |_| vec![MapWrite { op: op as i32, ..put(*b"v", []) }]),
@@ -121,6 +129,22 @@ fn large_value(name: &'static str, op: MapWriteOp) -> Extreme {
 }
 
 pub fn all() -> Vec<Extreme> {
+    let long = "1234567890123456789.1234567890123456789";
+    let exact = [
+        looping("quotients of decimals", "it/7.000000000000000001", long.into()),
+        looping("products of decimals", "it*it", long.into()),
+        looping("sums of decimals", "it+0.5", long.into()),
+        looping("decimals beside doubles", "it<1e300", long.into()),
+        looping("doubles from decimals", "double(it)", long.into()),
+        looping("texts of decimals", "string(it)", long.into()),
+        reading("JSON with decimals", array(1_000, "1.5")),
+        reading("JSON with long decimals", array(100, HARD_DOUBLE)),
+    ];
+    let exact = exact.map(|it| Extreme { revision: Revision::NEWEST, ..it });
+    of_all_revisions().into_iter().chain(exact).collect()
+}
+
+fn of_all_revisions() -> Vec<Extreme> {
     let text = |text: &str| format!("{text:?}");
     let entries = joined(150, |at| format!(r#""{:015}":a"#, at * 67 % 150));
     vec![
