@@ -66,6 +66,21 @@ async fn two_partners_replace_a_key_and_the_member_stays_what_it_was() {
     firms.net.stop().await;
 }
 
+#[tokio::test]
+async fn the_next_key_of_a_dead_partner_takes_its_seat_in_an_idle_group() {
+    let mut firms = Consortium::found(3, 4).await;
+    firms.ordered_by("p1", &["p1", "p2", "p3"]).await;
+    firms.agree("group owners set trade --threshold 1");
+    firms.level(&[]).await;
+    firms.net.kill("p2");
+    let invited = firms.at("p1", "group replace trade 'Bob Ltd'");
+    let new = ask_to_join(&firms, "p4", &invited);
+    firms.at("p1", &approve(&invited, &format!("--key {new}")));
+    firms.at("p4", &join(&invited));
+    firms.ordered_by("p4", &["p1", "p3", "p4"]).await;
+    firms.net.stop().await;
+}
+
 fn an_application_gets_a_new_key(firms: &Consortium) {
     let keys = ["first.key", "second.key"].map(|file| {
         let key = quorate_crypto::member::MemberKey::generate(&mut rand::rng());

@@ -62,6 +62,29 @@ async fn a_partner_whose_clock_is_wrong_is_named_and_passes_no_deadline() {
 }
 
 #[tokio::test]
+async fn partners_whose_clocks_were_fast_remove_a_dead_one_at_the_true_time() {
+    let net = crate::clocks::start(&[("p1", 0), ("p2", 0), ("p3", 0)]).await;
+    let mut firms = Consortium::create_on(net, CREATE);
+    for node in ["p2", "p3"] {
+        firms.admit(node, "partner").await;
+    }
+    firms.ordered_by("p1", &["p1", "p2", "p3"]).await;
+    for node in ["p2", "p3"] {
+        set_clock(&firms, node, 365 * 86_400);
+        firms.at(node, &format!("kv put bids lot 1 {PATIENT}"));
+        set_clock(&firms, node, 0);
+        names(&firms, "p1", &[]).await;
+    }
+    firms.net.stop_node("p1").await;
+    firms.approve("p3", &firms.at("p2", "group remove trade 'Alice GmbH'"));
+    firms.ordered_by("p2", &["p2", "p3"]).await;
+    let anchor = firms.at("p2", "group anchor trade");
+    firms.at("p2", &format!("kv put bids lot 2 {PATIENT}"));
+    let read = firms.read("p2", &format!("kv get bids lot --anchor {}", field(&anchor, "anchor")));
+    assert!(read.contains("verified") && !read.contains("ahead"), "{read}");
+}
+
+#[tokio::test]
 async fn after_a_fast_founder_a_newcomer_is_told_and_only_a_nonce_shows_freshness() {
     let net = crate::clocks::start(&[("p1", 365 * 86_400), ("p2", 0)]).await;
     let firms = Consortium::create_on(net, CREATE);

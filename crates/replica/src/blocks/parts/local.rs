@@ -103,6 +103,12 @@ impl Local {
         self.chain().is_some_and(|chain| time::is_bounded(chain.view(), &chain.state))
     }
 
+    /// The clock by which this member makes and judges blocks. Where producers bound that time, it follows a clock
+    /// that was set back. Otherwise a corrected machine would go on making blocks of the future.
+    pub(crate) fn block_clock(&self) -> Time {
+        if self.bounds_time() { self.wall_clock() } else { self.now }
+    }
+
     /// The time for a trx that this member signs, in nanoseconds. It is never before the last
     /// block, which the client may have read. That matters when this machine's clock is slow, or
     /// when the producers' clocks were fast for a while, because block times never go back.

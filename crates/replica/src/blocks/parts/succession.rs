@@ -79,6 +79,12 @@ impl Succession {
         self.wake
     }
 
+    /// Notes that this member could not name its key, for example because it lacks the group's newest key. An idle
+    /// group makes no block that would bring another attempt.
+    pub(crate) const fn try_again(&mut self, now: Time) {
+        self.wake = Some(now.after((TURN_NS / 1_000_000) as u64));
+    }
+
     /// Notes that a COMMITTEE trx of this member waits.
     pub(crate) fn sent(&mut self, id: TrxId) {
         self.sent.insert(id);
@@ -156,13 +162,15 @@ impl Succession {
         }
         let turn = elected.deadline.saturating_add(TURN_NS.saturating_mul(i64::from(place.0) + 1));
         let turn = turn.max(self.quiet_until_ns);
-        if nanoseconds(env.now) > turn {
-            self.quiet_until_ns = nanoseconds(env.now).saturating_add(TURN_NS - 1);
+        let clock = local.block_clock();
+        if nanoseconds(clock) > turn {
+            self.quiet_until_ns = nanoseconds(clock).saturating_add(TURN_NS - 1);
             // If this trx is not ordered, the next producer tries.
             self.wake = Some(env.now.after((TURN_NS / 1_000_000) as u64));
             self.unless_waiting(local, pool, chain, item(view, CommitteeAction::Rotate))
         } else {
-            self.wake = Some(Time(u64::try_from(turn / 1_000_000 + 1).unwrap_or(0)));
+            let due = u64::try_from(turn / 1_000_000 + 1).unwrap_or(0);
+            self.wake = Some(env.now.after(due.saturating_sub(clock.0)));
             None
         }
     }

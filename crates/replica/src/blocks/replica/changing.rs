@@ -9,6 +9,7 @@ use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::block::Block;
 use quorate_ledger::chain::trx::TrxType;
 use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::proto::CommitteeAction;
 
 use super::Replica;
 use crate::blocks::api::{CommandError, Reply};
@@ -199,7 +200,12 @@ impl<C: Core> Replica<C> {
         let text = match self.send_own(env, journal, TrxType::Committee, &item.encode_to_vec(), out)
         {
             Ok(id) => format!("trx {id} says {:?}", item.action()),
-            Err(error) => format!("cannot say {:?}: {error}", item.action()),
+            Err(error) => {
+                if item.action() == CommitteeAction::Key {
+                    self.succession.try_again(env.now);
+                }
+                format!("cannot say {:?}: {error}", item.action())
+            }
         };
         out.trace(Trace::said("SUC-1", text));
     }

@@ -112,7 +112,8 @@ impl<C: Core> Replica<C> {
         out: &mut Out,
     ) {
         let Some(chain) = self.local.chain().filter(|_| self.may_make_block()) else { return };
-        let latest = nanoseconds(self.local.now.after(MAX_AHEAD_MS)).max(chain.head.timestamp);
+        let latest =
+            nanoseconds(self.local.block_clock().after(MAX_AHEAD_MS)).max(chain.head.timestamp);
         let header = Block::peek(bytes).ok().filter(|header| header.timestamp <= latest);
         if header.is_none_or(|header| !self.ordering.has_missed(&header, chain.next_epoch())) {
             return;

@@ -183,7 +183,7 @@ impl<C: Core> Changing<C> {
             if let Some(request) = record.proposal.change()
                 && record.tally() == Tally::Approved
                 && approved.iter().all(|(known, _)| known != request)
-                && let Some((_, planned)) = cx.plan_alone(cx.local.now, journal, &[trx])
+                && let Some((_, planned)) = cx.plan_alone(cx.local.block_clock(), journal, &[trx])
             {
                 let mut state = chain.state.clone();
                 state.apply(&planned.writes);

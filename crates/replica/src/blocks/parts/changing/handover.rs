@@ -66,7 +66,7 @@ impl<C: Core> Changing<C> {
         out: &mut Out,
     ) -> Option<(Decision, Planned)> {
         self.handover_due(cx).filter(|at| *at <= cx.local.now && cx.ordering.may_stop())?;
-        let (decision, planned) = self.plan_end_of_view(cx, cx.local.now, journal)?;
+        let (decision, planned) = self.plan_end_of_view(cx, cx.local.block_clock(), journal)?;
         let id = planned.checked[0].id;
         out.trace(Trace::said(
             "HND-2",

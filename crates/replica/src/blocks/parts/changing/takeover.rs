@@ -161,7 +161,7 @@ impl<C: Core> Changing<C> {
         if !is_due(self.handover_due(cx)) || !is_due(self.taking.wake().or(Some(cx.local.now))) {
             return;
         }
-        let Some(new) = self.own_motion(cx, cx.local.now, journal) else { return };
+        let Some(new) = self.own_motion(cx, cx.local.block_clock(), journal) else { return };
         match &self.taking.motion {
             Some(own) if own.request.nonce >= new.request.nonce => {}
             Some(own) if !own.is_marked() => {

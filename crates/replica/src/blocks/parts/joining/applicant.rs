@@ -38,11 +38,12 @@ struct Application {
 }
 
 impl Application {
-    fn admission(&self, now: Time) -> Admission {
+    fn admission(&self, local: &Local) -> Admission {
+        let now = local.now;
         let patience = |why: &Admission| {
             if *why == Admission::Unknown { UNKNOWN_FAILED_MS } else { KNOCK_FAILED_MS }
         };
-        let has_expired = nanoseconds(now) > self.expiry;
+        let has_expired = nanoseconds(local.wall_clock()) > self.expiry;
         match (&self.failure, &self.hope) {
             // The state forgets a proposal at its expiry.
             (Some((Admission::Unknown, _)), _) if has_expired => Admission::Expired,
@@ -97,7 +98,7 @@ impl Joining {
         }
         let (group, now) = (local.group(), local.now);
         if let Some(joining) = self.applicant.joining.as_mut().filter(|it| it.ask_at <= now) {
-            let has_failed = joining.admission(now).has_failed();
+            let has_failed = joining.admission(local).has_failed();
             joining.ask_at = now.after(if has_failed { POLL_MS } else { KNOCK_MS });
             send(Address::Somebody, wire::encode_knock(&group, &joining.knock), out);
         }
@@ -176,7 +177,7 @@ impl Joining {
         let has_members =
             local.state().is_some_and(|state| state.len(governance::maps::MEMBERS) > 0);
         let removed = has_members.then(|| local.removal_of(&own)).flatten();
-        let joining = || self.applicant.joining.as_ref().map(|it| it.admission(local.now));
+        let joining = || self.applicant.joining.as_ref().map(|it| it.admission(local));
         let refused = || self.refusal(local).map(|refusal| refusal.why.clone());
         removed.map(Admission::Removed).or_else(joining).or_else(refused)
     }

@@ -80,7 +80,7 @@ impl<C: Core> Ordering<C> {
         };
         self.skip_alone(env, local.head_id(), out);
         let is_bounded = local.bounds_time();
-        let time_ns = nanoseconds(if is_bounded { local.wall_clock() } else { env.now });
+        let time_ns = nanoseconds(local.block_clock());
         // The pool compares expiry times with the last block's time and not with this machine's
         // clock, which may be ahead of the time that the next block will get.
         let (trxs, names) = match selection {

@@ -85,8 +85,7 @@ impl<C: Core> Changing<C> {
 
     /// TKO-8: whether the view has made no progress for so long that a takeover may be due.
     pub(super) fn is_stalled(&self, cx: &Context<'_, C>, chain: &Chain) -> bool {
-        let is_old =
-            chain.head.timestamp < nanoseconds(Time(cx.local.now.0.saturating_sub(HANDOVER_MS)));
+        let is_old = chain.head.timestamp < nanoseconds(cx.local.block_clock().before(HANDOVER_MS));
         let is_overdue =
             self.change_waits_since.is_some_and(|at| at.after(HANDOVER_LATEST_MS) <= cx.local.now);
         is_overdue
@@ -103,7 +102,8 @@ impl<C: Core> Changing<C> {
     ) -> Result<(), String> {
         let (chain, header) =
             (cx.local.chain().expect("a motion follows a chain"), &motion.block.header);
-        let latest = nanoseconds(cx.local.now.after(MAX_AHEAD_MS)).max(chain.head.timestamp);
+        let latest =
+            nanoseconds(cx.local.block_clock().after(MAX_AHEAD_MS)).max(chain.head.timestamp);
         let last_epoch =
             cx.ordering.epoch().0.saturating_add(VOTE_WINDOW + cx.ordering.furthest_leap());
         if header.timestamp > latest || (cx.ordering.is_producer() && header.epoch.0 > last_epoch) {
