@@ -32,6 +32,20 @@ async fn firms_keep_their_real_names_and_their_room() {
     firms.net.stop().await;
 }
 
+/// A renewal has such a list if an election has ended since the owners wrote it.
+#[tokio::test]
+async fn a_change_that_fills_all_seats_drops_no_partner() {
+    let firms = Consortium::found(5, 5).await;
+    let members = || firms.at("p1", "committee show trade")["members"].as_array().cloned();
+    let mut roster = members().expect("a list");
+    roster.sort_by_key(|it| !it["place"].is_null());
+    let listed = roster[..4].iter().map(|it| format!(" --producer {}", field(it, "member")));
+    firms.agree(&format!("consensus change trade{}", String::from_iter(listed)));
+    let is_seated = |it: &Value| it["member"] == roster[0]["member"] && !it["place"].is_null();
+    let after = async || members().unwrap_or_default();
+    assert_eq!(wait_for("the change", after, |all| all.iter().any(is_seated)).await.len(), 5);
+}
+
 async fn deleted_keys_leave_the_quota(firms: &Consortium) {
     let proposed = firms.agree("group quota trade 4KB --member 'OBrien UK Ltd'");
     let shown =

@@ -41,6 +41,9 @@ super::format::properties! {
         /// Whether the threshold that the owners have chosen outlasts a time with fewer owners.
         keeps_threshold,
 
+        /// Whether a consensus change that fills all seats leaves the other partners of a consortium in its roster.
+        keeps_partners,
+
         /// Whether the owners can end an invitation, and forbid those that any key can use.
         ends_invitations,
 

@@ -11,6 +11,7 @@
 //! | COM-7 | From format 4 on, `n - f` producers can call off an election, unless it replaces a producer that is no member any more. The blocks until the next rotation count from then. |
 //! | COM-8 | A consensus change by the owner keeps members, weights and settings if the next view is of `bft` and format 4 or later, and all present producers know that format. Otherwise it resets them. |
 //! | COM-9 | From format 5 on, an approved proposal does what the votes would. A partner needs no announcement, and a key that may not order is not added. The roster follows the owners' decisions about members. |
+//! | COM-10 | From revision 1 on, a change that lists as many producers as a closed group has seats takes no member out of the roster. |
 //!
 //! Everything is derived from the ledger, so all nodes find the same committee. The producers erase
 //! their keys of the old view when its last block is certified. A certificate takes `2f + 1`
@@ -185,7 +186,13 @@ impl Roster {
 
     /// COM-8: prepares the roster for a view whose producers the owner has listed. With the same producers an
     /// election goes on. Otherwise the list replaces the election, and the producers that it omits are members no more.
-    fn follow_change(&mut self, position: &Position<'_>, listed: &[MemberPublicKey]) {
+    /// COM-10 is an exception: an election may have seated them since the owners wrote the list.
+    fn follow_change(
+        &mut self,
+        state: &dyn Maps,
+        position: &Position<'_>,
+        listed: &[MemberPublicKey],
+    ) {
         self.votes.clear();
         self.keys.clear();
         let orders = |member: &MemberPublicKey| position.view.index_of(member).is_some();
@@ -196,12 +203,15 @@ impl Roster {
             return;
         }
         self.elected = None;
+        let keeps_partners = governance::revision(state).keeps_partners()
+            && governance::is_closed(state)
+            && listed.len() >= self.seats(self.members.len());
         let before = std::mem::take(&mut self.members);
         let listed =
             listed.iter().map(|member| (*member, before.get(member).copied().unwrap_or(1)));
         self.members.extend(listed);
         for (member, weight) in before {
-            if !orders(&member) && self.members.len() < MAX_MEMBERS {
+            if (keeps_partners || !orders(&member)) && self.members.len() < MAX_MEMBERS {
                 self.members.insert(member, weight);
             }
         }
@@ -564,7 +574,7 @@ pub(super) fn close(
     if let Some(change) = change {
         match keeps_roster(ground, view, change) {
             Some(listed) => {
-                roster.follow_change(position, &listed);
+                roster.follow_change(state, position, &listed);
                 successor::after_change(state, position, &mut roster, &listed);
                 roster.save(state)?;
             }
