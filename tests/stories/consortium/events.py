@@ -3,6 +3,7 @@
 import json
 import os
 import time
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -43,7 +44,7 @@ class Events:
         self.promises = Promises(machines, self.model, self.owners)
         self.invitations: list[str] = []
         """Those that were used or revoked."""
-        self.used_names: set[str] = set()
+        self.names_used = Counter[str]()
         founder, first = self.model.firms[:2]
         founder.name, founder.role = self._new_name(founder), "partner"
         create = ["group", "create", "--name", GROUP, "--consortium", "--as", founder.name]
@@ -267,11 +268,12 @@ class Events:
 
     def _new_name(self, firm: Firm) -> str:
         name = NAMES[self.model.firms.index(firm)]
+        # The two spellings of a firm look the same, so they share their numbers.
+        self.names_used[name] += 1
+        number = self.names_used[name]
         if not self._has_revision():
             name = "".join(letter for letter in name if letter.isascii() and letter not in "'()")
-        name = next(it for it in (name, *(f"{name} {n}" for n in range(2, 99))) if it not in self.used_names)
-        self.used_names.add(name)
-        return name
+        return name if number == 1 else f"{name} {number}"
 
     def _key_for(self, node: Node, invitation: str) -> str:
         """Begins a join that waits for the approval, and returns the key that it shows."""
