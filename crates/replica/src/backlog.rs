@@ -8,6 +8,9 @@ use quorate_ledger::state::State;
 
 use crate::limits::SNAPSHOT_BYTES;
 
+/// A state of at most so many bytes costs less to store than a few blocks do. All members must agree on this value.
+const SMALL_STATE: u64 = 128 * 1024;
+
 /// The part of a ledger that follows its last stored state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Image)]
 pub(crate) struct Backlog {
@@ -44,6 +47,12 @@ impl Backlog {
     /// a state can grow faster than its ledger.
     pub(crate) fn is_due(&self, state: &State, least: u64) -> bool {
         self.bytes >= self.stored.min(state.size()).max(least)
+    }
+
+    /// Whether `state` is small, or the backlog has half as many bytes. A few small blocks are not worth storing a
+    /// large state.
+    pub(crate) const fn is_worth(&self, state: &State) -> bool {
+        state.size() <= SMALL_STATE || self.bytes >= state.size() / 2
     }
 }
 

@@ -234,6 +234,13 @@ pub const HISTORY_STEP: usize = 1_024;
 
 /// Most tiles of the history in one question, in one answer, and in one turn's check of the disk: 512 KiB.
 pub const MAX_FETCH_TILES: usize = 32;
+
+/// Most tiles of the history that a node keeps in memory for proofs: 1 MiB. Each anchor in use takes one or two.
+pub const MAX_KNOWN_TILES: usize = 64;
+
+/// Most roots of the history's subtrees that it keeps. Each anchor in use takes some twenty.
+pub const MAX_KNOWN_SUBTREES: usize = 4_096;
+
 /// Most generations of the group's key in one question or answer. Each costs both sides a key exchange.
 pub const MAX_FETCH_KEYS: usize = 16;
 /// The first pause between two questions for keys, in milliseconds.

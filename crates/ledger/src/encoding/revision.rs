@@ -61,6 +61,9 @@ super::format::properties! {
 
         /// Whether rules keep all digits of stored numbers, and have the functions `decimal`, `text` and `changesOnly`.
         has_exact_rules,
+
+        /// Whether members store a large state only after many bytes of blocks, however many blocks have them.
+        stores_by_bytes,
     }
 }
 

@@ -11,6 +11,25 @@ use quorate_ledger::encoding::codec::{Canonical as _, Reader};
 use quorate_ledger::encoding::ids::BlockId;
 
 use super::{Edge, HEIGHT, Tile, WIDTH, full_tiles};
+use crate::limits::{MAX_KNOWN_SUBTREES, MAX_KNOWN_TILES};
+
+/// What earlier questions have read and computed. Full tiles and complete subtrees never change.
+#[derive(Default)]
+pub struct Memo {
+    /// The full tiles that were read and checked.
+    tiles: RefCell<BTreeMap<TileId, Arc<Tile>>>,
+    /// The roots of subtrees, by level and index.
+    roots: RefCell<BTreeMap<(u32, u64), Digest>>,
+}
+
+/// Adds an entry. A map that has `most` entries begins anew.
+fn keep<K: Ord, V>(map: &RefCell<BTreeMap<K, V>>, most: usize, key: K, value: V) {
+    let mut map = map.borrow_mut();
+    if map.len() >= most {
+        map.clear();
+    }
+    map.insert(key, value);
+}
 
 /// The tree over the hashes of a ledger's blocks, for one question. A path reads one or two tiles of each level.
 ///
@@ -18,14 +37,24 @@ use super::{Edge, HEIGHT, Tile, WIDTH, full_tiles};
 pub struct Tree<'a, J> {
     edge: &'a Edge,
     journal: &'a J,
-    /// The full tiles that were read and checked.
-    read: RefCell<BTreeMap<TileId, Arc<Tile>>>,
+    own: Memo,
+    shared: Option<&'a Memo>,
 }
 
 impl<'a, J: Journal> Tree<'a, J> {
     /// The tree that ends with this edge.
-    pub const fn new(edge: &'a Edge, journal: &'a J) -> Self {
-        Self { edge, journal, read: RefCell::new(BTreeMap::new()) }
+    pub fn new(edge: &'a Edge, journal: &'a J) -> Self {
+        Self { edge, journal, own: Memo::default(), shared: None }
+    }
+
+    /// Shares its work with other questions about the same ledger. It then says nothing about what the disk has now.
+    #[must_use]
+    pub fn with(self, memo: &'a Memo) -> Self {
+        Self { shared: Some(memo), ..self }
+    }
+
+    fn memo(&self) -> &Memo {
+        self.shared.unwrap_or(&self.own)
     }
 
     /// A tile, full or unfinished.
@@ -34,12 +63,12 @@ impl<'a, J: Journal> Tree<'a, J> {
         if id.index >= full {
             return self.edge.tile(id.level).filter(|_| id.index == full).cloned();
         }
-        if let Some(tile) = self.read.borrow().get(&id) {
+        if let Some(tile) = self.memo().tiles.borrow().get(&id) {
             return Some(Arc::clone(tile));
         }
         let tile = Tile::read(&mut Reader::new(&self.journal.tile(id).ok()??)).ok();
         let tile = Arc::new(tile.filter(|tile| self.has_root_of(id, tile))?);
-        self.read.borrow_mut().insert(id, Arc::clone(&tile));
+        keep(&self.memo().tiles, MAX_KNOWN_TILES, id, Arc::clone(&tile));
         Some(tile)
     }
 
@@ -88,9 +117,17 @@ impl<J: Journal> Subtrees for Tree<'_, J> {
     }
 
     fn subtree(&self, level: u32, index: u64) -> Option<Digest> {
+        let (name, roots) = ((level, index), &self.memo().roots);
+        let is_complete = self.size().checked_shr(level).is_some_and(|all| index < all);
+        if let Some(root) = roots.borrow().get(&name).filter(|_| is_complete) {
+            return Some(*root);
+        }
         let (level, count) = (u8::try_from(level / HEIGHT).ok()?, 1 << (level % HEIGHT));
         let first = index.checked_mul(count as u64)?;
         let start = (first % WIDTH as u64) as usize;
-        self.tile(TileId { level, index: first >> HEIGHT })?.root(level, start..start + count)
+        let tile = self.tile(TileId { level, index: first >> HEIGHT })?;
+        let root = tile.root(level, start..start + count)?;
+        keep(roots, MAX_KNOWN_SUBTREES, name, root);
+        Some(root)
     }
 }

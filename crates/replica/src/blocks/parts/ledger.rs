@@ -44,7 +44,7 @@ use super::genesis::genesis_note;
 use crate::backlog::{Backlog, period};
 use crate::blocks::api::{GroupConfig, Notice, Output};
 use crate::blocks::block_maker::{Head, Pending};
-use crate::blocks::history::Edge;
+use crate::blocks::history::{Edge, Memo};
 use crate::executor::order::Accounts;
 use crate::limits::{SNAPSHOT_BACKLOG, SNAPSHOT_BLOCKS};
 use before::LedgerPrefix;
@@ -170,16 +170,18 @@ impl Chain {
     /// Counts the block that has just become the head. Returns the record of the state, if members store it there.
     ///
     /// A node that joins needs the same state from several producers. So the rule depends only on the ledger since the
-    /// last stored state, from which every start executes. Earlier releases store at the multiples of the period alone.
+    /// last stored state, from which every start executes. Release 0.4.0 stores at every multiple of the period,
+    /// so only a later revision leaves one out.
     fn count(&mut self, config: &GroupConfig, block: &Block) -> Option<Record> {
         let (id, blocks) = (block.header.id, config.snapshot_blocks);
-        let bytes = block.trxs.iter().map(|trx| trx.encoded_len()).sum();
-        self.backlog.add(bytes);
+        let bytes: usize = block.trxs.iter().map(|trx| trx.encoded_len()).sum();
+        let by_bytes = self.revision.stores_by_bytes();
+        self.backlog.add(bytes + if by_bytes { BLOCK_COST as usize } else { 0 });
         self.state.add_backlog(bytes as u64 + BLOCK_COST);
         let least = SNAPSHOT_BACKLOG / SNAPSHOT_BLOCKS * blocks.max(1);
-        if !id.0.is_multiple_of(period(blocks, &self.state))
-            && !self.backlog.is_due(&self.state, least)
-        {
+        let is_periodic = id.0.is_multiple_of(period(blocks, &self.state))
+            && (!by_bytes || self.backlog.is_worth(&self.state));
+        if !is_periodic && !self.backlog.is_due(&self.state, least) {
             return None;
         }
         self.backlog = Backlog::after(&self.state);
@@ -303,6 +305,9 @@ pub(crate) struct Ledger {
     /// The links that proofs have needed. Each has cost the reading of a block.
     #[unsaved]
     summary_links: RefCell<BTreeMap<ViewNumber, link::Link>>,
+    /// What proofs have needed of the history.
+    #[unsaved]
+    pub(crate) memo: Memo,
 }
 
 impl Ledger {

@@ -19,7 +19,7 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     pub fn history(&self) -> Result<Option<Tree<'a, J>>, QueryError> {
         let chain = self.chain()?;
         let edge = chain.edge.as_ref().filter(|_| chain.origin.is_some());
-        Ok(edge.map(|edge| Tree::new(edge, self.journal)))
+        Ok(edge.map(|edge| Tree::new(edge, self.journal).with(&self.replica.local().ledger.memo)))
     }
 
     /// The link that makes a view, as proofs have it. Only the first call for a view reads its block.

@@ -233,3 +233,24 @@ fn a_genesis_gives_a_row_only_to_format_5_and_a_later_revision_stops_a_joiner() 
     net.deliver(0, 0, packet.bytes());
     has_stopped(&mut net, 0);
 }
+
+#[test]
+fn a_few_small_blocks_do_not_store_a_large_state_again() {
+    use quorate_consensus::core::Journal as _;
+    use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch};
+    for (revision, stores_again) in [(FIRST, true), (NEWEST, false)] {
+        let mut net = group(Format::WITH_HISTORY, revision, 1, 1);
+        net.store_states_every(2);
+        let large =
+            MapWrite { map: "m".to_owned(), value: vec![1; 200_000], ..MapWrite::default() };
+        let payload = MapWriteBatch { entries: vec![large] }.encode_to_vec();
+        net.submit(0, TrxType::MapWrite, payload).expect("accepted");
+        let mut stored = Vec::new();
+        for round in 0..2 {
+            (0..4).for_each(|post| net.order_post(0, &format!("{round} {post}")));
+            stored.push(net.nodes[0].driver().journal().checkpoints().expect("readable"));
+        }
+        assert!(!stored[0].is_empty());
+        assert_eq!(stored[0] != stored[1], stores_again, "{revision}");
+    }
+}
