@@ -7,6 +7,7 @@
 mod cache;
 mod pages;
 mod recent;
+mod schedule;
 #[cfg(test)]
 mod tests;
 
@@ -17,7 +18,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use parking_lot::{Mutex, RwLock};
 use quorate_crypto::cipher::SymmetricKey;
@@ -32,6 +33,7 @@ pub use self::cache::Cache;
 use self::cache::CacheShare;
 use self::pages::{Backend, PAGE, Pages, Sealer, seals_of};
 use self::recent::RecentRows;
+use self::schedule::Schedule;
 use crate::disk::{Disk, DiskError};
 use crate::{background, blob};
 
@@ -39,8 +41,11 @@ use crate::{background, blob};
 pub const DIR: &str = "state";
 const TABLE: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("state");
 
-/// Changes wait so long for a commit at most, if the group takes turns. So a start seldom has blocks to execute again.
-const COMMIT_EVERY: Duration = Duration::from_secs(5);
+/// A start compacts a file that has so many times the bytes of its state, beyond [`SMALL_FILE`]. One whose rows were
+/// never deleted has up to four times as many.
+const BLOAT: u64 = 6;
+/// The bytes of a file whose space is not worth that.
+const SMALL_FILE: u64 = 4 << 20;
 
 /// Each piece of a commit also writes pages of redb itself. In a smaller one they cost more than the piece saves.
 const LEAST_PIECE: usize = 768 << 10;
@@ -74,8 +79,8 @@ pub struct StateFolder {
     share: CacheShare,
     numbers: Mutex<Numbers>,
     sealer: Arc<Sealer>,
-    /// When the last commit has begun, if another thread writes the commits.
-    aside_since: Option<Mutex<Instant>>,
+    /// `Some` if another thread writes the commits.
+    schedule: Option<Mutex<Schedule>>,
     thread: Mutex<Option<JoinHandle<()>>>,
     on_loss: Mutex<Option<OnLoss>>,
     failure: Mutex<Option<String>>,
@@ -104,7 +109,7 @@ impl StateFolder {
             share: cache.share(),
             numbers: Mutex::default(),
             sealer: Arc::new(Sealer::new(key, rng)),
-            aside_since: commits_aside.then(|| Mutex::new(Instant::now())),
+            schedule: commits_aside.then(|| Mutex::new(Schedule::after_commit(Instant::now()))),
             thread: Mutex::default(),
             on_loss: Mutex::default(),
             failure: Mutex::default(),
@@ -147,11 +152,20 @@ impl StateFolder {
         number: u64,
         fits: impl Fn(&KeptState) -> bool,
     ) -> Option<KeptState> {
-        let file = File::open(self, number).ok()?;
-        let content = Arc::clone(&file).content().ok()?;
-        let kept = KeptState::open(self.clone(), file.clone(), content).filter(fits)?;
-        file.is_whole();
-        Some(kept)
+        let open = |compacts| {
+            let file = File::open(self, number, compacts).ok()?;
+            let content = Arc::clone(&file).content().ok()?;
+            let kept = KeptState::open(self.clone(), file.clone(), content).filter(&fits)?;
+            file.is_whole();
+            Some((kept, file.pages.len()))
+        };
+        let (kept, length) = open(false)?;
+        if length <= SMALL_FILE + BLOAT * kept.state.size() {
+            return Some(kept);
+        }
+        // redb moves pages only while nobody reads them.
+        drop(kept);
+        Some(open(true)?.0)
     }
 
     fn next_number(&self) -> Result<u64, DiskError> {
@@ -202,7 +216,7 @@ impl StateFolder {
 impl StateFiles for StateFolder {
     fn create(&self) -> Option<Arc<dyn StateFile>> {
         let number = self.next_number().inspect_err(|error| self.note_failure(error)).ok()?;
-        let file = File::open(&self.this.upgrade()?, number).inspect_err(|error| {
+        let file = File::open(&self.this.upgrade()?, number, false).inspect_err(|error| {
             self.note_failure(error);
             self.remove(number);
         });
@@ -214,8 +228,8 @@ impl StateFiles for StateFolder {
         Ok(Arc::new(Spool { folder, number: self.next_number()? }))
     }
 
-    fn is_commit_overdue(&self) -> bool {
-        self.aside_since.as_ref().is_some_and(|since| since.lock().elapsed() >= COMMIT_EVERY)
+    fn is_commit_overdue(&self, uncommitted: u64) -> bool {
+        self.schedule.as_ref().is_some_and(|it| it.lock().is_due(Instant::now(), uncommitted))
     }
 
     fn allowance(&self) -> u64 {
@@ -228,8 +242,8 @@ impl StateFiles for StateFolder {
 
     fn begin(&self, work: Box<dyn FnOnce() + Send>) {
         self.wait();
-        let Some(since) = &self.aside_since else { return work() };
-        *since.lock() = Instant::now();
+        let Some(schedule) = &self.schedule else { return work() };
+        *schedule.lock() = Schedule::after_commit(Instant::now());
         // At the usual priority, because the group may have to wait for it.
         let thread = std::thread::Builder::new().name("state".to_owned()).spawn(work);
         *self.thread.lock() = Some(thread.expect("the system has a thread for the state's file"));
@@ -298,17 +312,21 @@ struct File {
 }
 
 impl File {
-    fn open(folder: &Arc<StateFolder>, number: u64) -> Result<Arc<Self>, redb::Error> {
+    fn open(
+        folder: &Arc<StateFolder>,
+        number: u64,
+        compacts: bool,
+    ) -> Result<Arc<Self>, redb::Error> {
         let disks = [&folder.disk, &folder.reader].map(Arc::clone);
         let pages = Arc::new(Pages::open(disks, Arc::clone(&folder.sealer), path(number))?);
         let cache = folder.share.read_cache();
         // redb's buffer takes half of its cache, and also holds the branches above the rows.
         let piece = (cache / 8 * 3).max(LEAST_PIECE);
-        let database = Database::builder()
+        let mut database = Database::builder()
             .set_cache_size(cache)
             // Each commit has all that a start needs. Anything else would be a read of the whole file.
             .set_repair_callback({
-                let is_new = pages.is_empty();
+                let is_new = pages.len() == 0;
                 move |repair| {
                     if !is_new {
                         repair.abort()
@@ -316,6 +334,12 @@ impl File {
                 }
             })
             .create_with_backend(Backend(Arc::clone(&pages)))?;
+        if compacts {
+            database.compact()?;
+            let mut transaction = database.begin_write()?;
+            transaction.set_quick_repair(true);
+            transaction.commit()?;
+        }
         folder.numbers.lock().open.insert(number);
         let folder = Arc::clone(folder);
         let (is_refuted, commits, recent) = Default::default();

@@ -77,8 +77,9 @@ pub trait StateFiles: Debug + Send + Sync {
     /// An empty file for a blob.
     fn create_blob(&self) -> Result<Arc<dyn BlobFile>, BlobError>;
 
-    /// Whether the last commit is so long ago that any change calls for the next.
-    fn is_commit_overdue(&self) -> bool;
+    /// Whether the time has come to commit changes that are too few to call for that themselves. The group asks before
+    /// each turn, with the bytes of these changes.
+    fn is_commit_overdue(&self, uncommitted: u64) -> bool;
 
     /// How many bytes of memory the group's state may take now.
     fn allowance(&self) -> u64;

@@ -21,7 +21,7 @@ const MOST_WITHOUT_FILE: u64 = 256 << 20;
 const MOST_GROWTH: u64 = 64 << 20;
 /// A commit is due after changes and blocks of so many times that growth, which a start executes again. It is rarer
 /// because rows that are overwritten in memory need no room, and go to the file once for all their writes.
-const BACKLOG_PER_GROWTH: u64 = 16;
+const BACKLOG_PER_GROWTH: u64 = 8;
 /// The first byte of a summary. A file with another one is made again.
 const LAYOUT: u8 = 2;
 
@@ -204,8 +204,9 @@ impl Keeper<'_> {
             // Only a commit frees changed pages, however few bytes have changed them.
             Some(_) if self.memory() > self.allowance => self.uncommitted() > 0,
             Some(_) => {
+                let is_overdue = self.files.is_commit_overdue(self.state.keeping.uncommitted);
                 self.uncommitted() > (self.allowance / 3).min(MOST_GROWTH)
-                    || self.uncommitted() > 0 && self.files.is_commit_overdue()
+                    || self.uncommitted() > 0 && is_overdue
             }
             None => self.memory() > (self.allowance / 2).min(MOST_WITHOUT_FILE),
         };

@@ -146,8 +146,9 @@ impl Pages {
         })
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.refused.lock().length == 0
+    /// The length of the file in bytes.
+    pub(super) fn len(&self) -> u64 {
+        self.refused.lock().length
     }
 
     /// Whether a page did not open.
@@ -232,7 +233,7 @@ pub(super) struct Backend(pub(super) Arc<Pages>);
 
 impl redb::StorageBackend for Backend {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.0.refused.lock().length)
+        Ok(self.0.len())
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {

@@ -20,7 +20,7 @@ fn open(dir: &Path) -> Arc<File> {
 fn open_on<D: Disk + Sync>(disk: impl Fn() -> D) -> Arc<File> {
     let keys = (&SymmetricKey([1; 32]), &mut ChaCha8Rng::seed_from_u64(1));
     let folder = StateFolder::new(disk, &Cache::new(32 << 20), keys, false);
-    File::open(&folder, folder.next_number().expect("a directory")).expect("it opens")
+    File::open(&folder, folder.next_number().expect("a directory"), false).expect("it opens")
 }
 
 fn fill(put: Put<'_>, step: usize, byte: u8) {
@@ -116,5 +116,39 @@ fn a_long_commit_that_fills_the_disk_stays_readable_and_ends_once_there_is_room(
         assert!(file.is_writable());
         assert_eq!(disk.unsynced(&path(0)), 0);
         assert_eq!(rows_of(&after_a_kill(), 3), ROWS as usize);
+    }
+}
+
+#[test]
+fn a_start_gives_the_space_of_deleted_rows_back() {
+    use quorate_ledger::state::{State, WriteSet};
+    let dir = tempfile::tempdir().expect("a directory");
+    let folder = || {
+        let keys = (&SymmetricKey([1; 32]), &mut ChaCha8Rng::seed_from_u64(1));
+        StateFolder::new(|| RealDisk::existing(dir.path()), &Cache::new(4 << 20), keys, false)
+    };
+    let length = || dir.path().join(path(0)).metadata().expect("the file").len();
+    let (first, mut state) = (folder(), State::new());
+    state.set_files(Some(first.clone()));
+    for deletes in [false, true] {
+        let mut writes = WriteSet::new();
+        for key in (0..2 * ROWS).map(u32::to_be_bytes) {
+            match deletes && key[3] != 0 {
+                true => writes.delete("m", key).expect("it fits"),
+                false => writes.put("m", key, vec![1; 1000]).expect("it fits"),
+            }
+        }
+        state.apply(&writes);
+        state.add_backlog(u64::MAX);
+        state.keep(None, Default::default(), &[]).expect("written");
+    }
+    let (digest, before) = (state.digest(), length());
+    first.close();
+    for _ in 0..2 {
+        let next = folder();
+        let kept = next.recover(|_| true).expect("the disk works").expect("a whole state");
+        assert_eq!(kept.state.digest(), digest);
+        assert!(length() < before / 4, "{} of {before}", length());
+        next.close();
     }
 }
