@@ -306,8 +306,39 @@ pub fn admit_payload(
     timestamp: i64,
     admitted: &Admitted,
 ) -> Result<(), Refusal> {
-    let admit = |part| admit_payload_in(ground.state, ground, view, timestamp, part);
+    let mut judge = PartJudge::default();
+    let admit = |part| judge.admit(ground.state, ground, (view, timestamp), part);
     batches::verdict(view.format, admitted.parts().iter().map(admit))
+}
+
+/// Judges the [parts](Admitted::parts) of one trx in their order. The items of a batch have one sender, and none
+/// changes its rights. So once it may write a key, only the keys and values of further items need a look.
+#[derive(Default)]
+struct PartJudge {
+    may_write: bool,
+}
+
+impl PartJudge {
+    fn admit(
+        &mut self,
+        state: &dyn Maps,
+        ground: &RuleContext<'_>,
+        (view, timestamp): (&View, i64),
+        part: &Admitted,
+    ) -> Result<(), Refusal> {
+        let Payload::Maps(batch) = &part.payload else {
+            return admit_payload_in(state, ground, view, timestamp, part);
+        };
+        let targets = || access::Target::all("", &batch.entries);
+        if !self.may_write
+            || writers::permit(state, &part.sender, targets()).is_err()
+            || entries::admit(ground, view, batch).is_err()
+        {
+            admit_payload_in(state, ground, view, timestamp, part)?;
+            self.may_write |= targets().next().is_some();
+        }
+        Ok(())
+    }
 }
 
 /// [`admit_payload`] for one of the [parts](Admitted::parts) of a trx, with the roster and the records of the chains in `state`.

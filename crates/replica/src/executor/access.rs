@@ -56,7 +56,15 @@ impl<'a> Target<'a> {
             _ => (&[][..], None),
         };
         let parts = parts.iter().filter_map(|part| Some((&part.title[..], part.writes.as_ref()?)));
-        parts.chain(single).flat_map(|(ledger, batch)| Self::all(ledger, &batch.entries))
+        let items = if let Payload::Writes(items) = payload { &items[..] } else { &[] };
+        let items = items.iter().filter_map(|item| match &item.payload {
+            Payload::Maps(batch) => Some(("", batch)),
+            _ => None,
+        });
+        parts
+            .chain(single)
+            .chain(items)
+            .flat_map(|(ledger, batch)| Self::all(ledger, &batch.entries))
     }
 }
 

@@ -27,7 +27,7 @@ use super::layout::{self, Proof, ViewEntry};
 use super::quotas::Purchase;
 use super::rules::{Admitted, Payload, RuleContext};
 use super::values::{self, BlockRules};
-use super::{admit_payload_in, authority, gate, generations, govern, parallel, users, writers};
+use super::{PartJudge, authority, gate, generations, govern, parallel, users, writers};
 
 /// The result of executing the trxs of a block.
 #[derive(Clone, PartialEq, Debug)]
@@ -116,6 +116,8 @@ impl<'t> Execution<'_, 't> {
     fn trx(&mut self, trx: &Trx, admitted: &'t Admitted) {
         let charged = |run: &Self| run.block.rules.as_ref().map_or(0, BlockRules::charged);
         let (parts, before) = (admitted.parts(), charged(self));
+        let mut judges = Default::default();
+        self.block.rules.iter().for_each(BlockRules::begin_trx);
         for (index, part) in parts.iter().enumerate() {
             let units = values::item_budget((index, parts.len()), charged(self) - before);
             let result = match self.results.last() {
@@ -126,7 +128,10 @@ impl<'t> Execution<'_, 't> {
                 {
                     *last
                 }
-                _ => self.item(trx, part, units),
+                _ => match refusal(self.ground, &self.state, self.position, part, &mut judges) {
+                    Some(reason) => TrxResult::Refused { reason },
+                    None => self.item(trx, part, units),
+                },
             };
             let places = self.results.len() + part.payload.items();
             self.results.resize(places, result);
@@ -136,9 +141,6 @@ impl<'t> Execution<'_, 't> {
 
     /// Executes one of the [parts](Admitted::parts) of a trx. The rules for its values may cost so many units.
     fn item(&mut self, trx: &Trx, item: &'t Admitted, units: u64) -> TrxResult {
-        if let Some(reason) = refusal(self.ground, &self.state, self.position, item) {
-            return TrxResult::Refused { reason };
-        }
         let mark = self.state.mark();
         let purchase = (self.meter.as_ref())
             .and_then(|_| Purchase::begin(&mut self.state, &self.block, &item.payload));
@@ -218,6 +220,7 @@ fn refusal(
     state: &StateView<'_>,
     position: &Position<'_>,
     admitted: &Admitted,
+    [at_parent, at_place]: &mut [PartJudge; 2],
 ) -> Option<Reason> {
     let Position { view, timestamp, .. } = *position;
     if !view.format.records_refusals() {
@@ -230,8 +233,9 @@ fn refusal(
     if let Payload::Govern(_) = admitted.payload {
         return gate::may_send(state, &admitted.sender, TrxType::Govern).err();
     }
-    let admit = |state: &dyn Maps| admit_payload_in(state, ground, view, timestamp, admitted);
-    admit(ground.state).and_then(|()| admit(state)).err()?.recorded_at_its_place(view.format)
+    let verdict = at_parent.admit(ground.state, ground, (view, timestamp), admitted);
+    let verdict = verdict.and_then(|()| at_place.admit(state, ground, (view, timestamp), admitted));
+    verdict.err()?.recorded_at_its_place(view.format)
 }
 
 /// The state after block 0: it has the owner's announcement, the genesis proof and view 0. If that has format 5,

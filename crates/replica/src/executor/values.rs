@@ -25,7 +25,7 @@ use quorate_ledger::state::{Maps, StateView, WriteSet};
 
 pub(crate) use self::act::set;
 pub use self::act::{check, located};
-pub use self::judge::{Asker, Case, Judge, Objection};
+pub use self::judge::{Asker, Case, Judge, Objection, Signer};
 use super::access::Target;
 use super::committee::Position;
 use super::rules::{Admitted, Payload, RuleContext};
@@ -67,6 +67,8 @@ pub(super) fn item_budget((index, items): (usize, usize), spent: u64) -> u64 {
 #[derive(Clone, Debug)]
 pub(super) struct BlockRules {
     judge: Rc<RefCell<Judge>>,
+    /// The signer of the present trx, once a rule has seen it. No item of a batch changes its name or role.
+    signer: Rc<RefCell<Option<Signer>>>,
     edition: Edition,
     private: bool,
     time_ns: i64,
@@ -84,11 +86,17 @@ impl BlockRules {
         let has_rules = state.iter(RULES).next().is_some();
         has_rules.then(|| Self {
             judge: Rc::default(),
+            signer: Rc::default(),
             edition: edition(state),
             private,
             time_ns,
             is_spent: false,
         })
+    }
+
+    /// Call it before each trx.
+    pub(super) fn begin_trx(&self) {
+        self.signer.take();
     }
 
     /// The units that the trxs so far have paid from their own budgets.
@@ -112,7 +120,7 @@ impl BlockRules {
     pub(super) fn objection(
         &self,
         state: &StateView<'_>,
-        sender: &Sender,
+        sender: Asker<'_>,
         writes: &WriteSet,
         units: u64,
     ) -> Option<Objection> {
@@ -121,7 +129,7 @@ impl BlockRules {
             state,
             private: self.private,
             time_ns: self.time_ns,
-            sender: sender.into(),
+            sender,
         };
         self.judge.borrow_mut().objection(&case, writes, units)
     }
@@ -134,6 +142,8 @@ impl BlockRules {
         (batch, writes): (&MapWriteBatch, &WriteSet),
         units: u64,
     ) -> TrxResult {
+        let mut signer = self.signer.borrow_mut();
+        let sender = Asker::Known(signer.get_or_insert_with(|| Signer::of(state, sender)));
         let breach =
             self.objection(state, sender, writes, units).map(|it| it.breach(&batch.entries));
         breach.map_or(TrxResult::Done, TrxResult::RefusedByRule)

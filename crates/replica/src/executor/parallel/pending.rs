@@ -296,7 +296,7 @@ impl Pending {
             }
         }
         let units = waiting_budget(self.writes.len());
-        let objection = rules.objection(state, &Sender::Key(self.sender), &left, units);
+        let objection = rules.objection(state, (&Sender::Key(self.sender)).into(), &left, units);
         Ok(objection.map(|objection| {
             let named = |(map, key, _): (&str, &[u8], _)| MapWrite {
                 map: map.to_owned(),

@@ -29,8 +29,44 @@ pub(super) const PARSED_BYTE: u64 = 4;
 pub enum Asker<'a> {
     /// The signer of a trx, whose name and role are in the state.
     Signer(&'a Sender),
+    /// A signer that was looked up before.
+    Known(&'a Signer),
     /// A caller that is already described.
     Stated(quorate_cel::Sender<'a>),
+}
+
+/// The signer of a trx, as rules see it.
+#[derive(Debug)]
+pub struct Signer {
+    sender: Sender,
+    key: String,
+    name: String,
+    role: &'static str,
+}
+
+impl Signer {
+    pub(super) fn of(state: &StateView<'_>, sender: &Sender) -> Self {
+        let address = governance::address_of(sender);
+        let key = match sender {
+            Sender::Key(key) => Some(*key),
+            Sender::Address(_) => governance::member(state, &address).map(|member| member.key),
+        };
+        Self {
+            sender: sender.clone(),
+            key: key.map(|key| key.to_string()).unwrap_or_default(),
+            name: governance::name_of(state, &address).unwrap_or_default(),
+            role: governance::standing(state, &address).map_or("", |it| it.role.as_str()),
+        }
+    }
+
+    fn stated(&self) -> quorate_cel::Sender<'_> {
+        let Self { key, name, role, .. } = self;
+        let of_sponsor =
+            name.rsplit_once('/').filter(|_| *role == governance::Role::Application.as_str());
+        let member = of_sponsor.map_or(name.as_str(), |(sponsor, _)| sponsor);
+        let name = if mutated(Mutant::RulesSponsorsName) { member } else { name };
+        quorate_cel::Sender { key, name, role, member }
+    }
 }
 
 impl<'a> From<&'a Sender> for Asker<'a> {
@@ -68,32 +104,15 @@ impl Case<'_> {
     /// Calls `with` with the scope of these writes.
     pub fn in_scope<T>(&self, writes: &[Write<'_>], with: impl FnOnce(&mut Scope<'_>) -> T) -> T {
         let Self { edition, time_ns, .. } = *self;
-        let signer = match self.sender {
-            Asker::Signer(signer) => signer,
-            Asker::Stated(sender) => {
-                return with(&mut Scope::new(Transaction {
-                    edition,
-                    sender,
-                    time_ns,
-                    writes,
-                    store: self,
-                }));
+        let signer;
+        let sender = match self.sender {
+            Asker::Signer(sender) => {
+                signer = Signer::of(self.state, sender);
+                signer.stated()
             }
+            Asker::Known(signer) => signer.stated(),
+            Asker::Stated(sender) => sender,
         };
-        let (state, address) = (self.state, governance::address_of(signer));
-        let key = match signer {
-            Sender::Key(key) => Some(*key),
-            Sender::Address(_) => governance::member(state, &address).map(|member| member.key),
-        };
-        let key = key.map(|key| key.to_string()).unwrap_or_default();
-        let name = governance::name_of(state, &address).unwrap_or_default();
-        let role =
-            governance::standing(state, &address).map_or("", |standing| standing.role.as_str());
-        let of_sponsor =
-            name.rsplit_once('/').filter(|_| role == governance::Role::Application.as_str());
-        let member = of_sponsor.map_or(name.as_str(), |(sponsor, _)| sponsor);
-        let name = if mutated(Mutant::RulesSponsorsName) { member } else { &name };
-        let sender = quorate_cel::Sender { key: &key, name, role, member };
         with(&mut Scope::new(Transaction { edition, sender, time_ns, writes, store: self }))
     }
 }
@@ -311,7 +330,7 @@ fn is_overlooked(
         owners
             .keys()
             .iter()
-            .any(|owner| matches!(case.sender, Asker::Signer(signer) if signer.is(owner)))
+            .any(|owner| matches!(case.sender, Asker::Signer(sender) | Asker::Known(Signer { sender, .. }) if sender.is(owner)))
     };
     (mutated(Mutant::RulesSkipDeletions) && key.new.is_none())
         || (mutated(Mutant::RulesFirstKeyOnly) && place > 0)

@@ -192,8 +192,8 @@ impl<'a, G: KeyGeneration> Judge<'a, G> {
         self.admit_payload(pool, chain, trx, &admitted)?;
         // BAT-4: the node can cut a batch of its own member apart, and so tell each caller at once.
         let is_members = trx.sender.is(&self.local.me());
-        for part in if is_members { admitted.parts() } else { std::slice::from_ref(&*admitted) } {
-            admit_writes(&rules, chain.view(), &chain.state, &part.sender, &part.payload)?;
+        if is_members || !matches!(admitted.payload, Payload::Writes(_)) {
+            admit_writes(&rules, chain.view(), &chain.state, &admitted.sender, &admitted.payload)?;
         }
         keys::check_wraps(self.local, chain, trx)?;
         if let executor::Payload::User(item) = &admitted.payload {
