@@ -220,20 +220,19 @@ fn each_write_has_its_own_outcome_and_a_repetition_adds_nothing() {
             );
             assert_eq!(other[0], (None, Some(409)), "{flags}");
 
-            // With a rule new writes are single trxs, and without it batches again. Repetitions keep their form.
+            // Under a rule, writes for which nobody waits are single trxs. Repetitions keep their form.
             let mut adds = 1;
             if flags == "bft" {
+                let path = format!("{}/app/writes?batch=true&wait=response", kv.root());
+                let unawaited = async || api.call(Method::POST, &path, put("e").into(), &[]).await;
                 object(&api, &format!("kv rules set audit old==null --group {group} --wait"));
+                unawaited().await.expect("no rule covers its map");
+                object(&api, &format!("kv rules set {MAP} old==null --group {group} --wait"));
+                assert_eq!(refusal(unawaited().await).1, "NotABatch");
                 let second =
                     outline(write(&[add.clone(), put("d")], "second").await.expect("answers"));
-                assert!(second[0].0.is_some() && !is_item(&second[0]));
-                let path = format!("{}/app/writes?batch=true", kv.root());
-                assert_eq!(
-                    refusal(api.call(Method::POST, &path, add.clone().into(), &[]).await).1,
-                    "NotABatch"
-                );
+                assert!(is_item(&second[0]) && is_item(&second[1]));
                 assert_eq!(outline(write(&lines, "first").await.expect("answers")), first);
-                object(&api, &format!("kv rules remove audit --group {group} --wait"));
                 assert_eq!(
                     outline(write(&[add, put("d")], "second").await.expect("answers")),
                     second

@@ -161,7 +161,7 @@ impl<C: Caller> Store<C> {
             // The box keeps this large future out of each request to a `cft` group.
             Hosted::Group(group) => {
                 let permit = &mut blocks::ResultPermit::default();
-                return Box::pin(blocks::call(group, &self.caller, call, permit)).await;
+                return Box::pin(blocks::call(group, &self.caller, (call, true), permit)).await;
             }
             Hosted::Cft(cft) => cft,
         };

@@ -7,6 +7,7 @@ pub mod together;
 mod values;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use prost::Message as _;
 use quorate_ledger::chain::block::{Block, Item};
@@ -30,6 +31,9 @@ use super::{
 };
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
+
+/// Each attempt of a write encrypts its values again.
+const SHORTEST_WAIT_FOR_ROOM: Duration = Duration::from_millis(50);
 
 /// Whether only the group itself writes this map.
 pub fn is_system(map: &str) -> bool {
@@ -57,13 +61,15 @@ impl ResultPermit {
     }
 }
 
-/// Carries out a call. The caller keeps `permit` as long as the answer.
+/// Carries out a call. The caller keeps `permit` as long as the answer. With `may_share`, a write can become an item of
+/// a batch together with those of other callers.
 pub async fn call(
     group: &Arc<Group>,
     caller: &dyn Caller,
-    call: Call,
+    (call, may_share): (Call, bool),
     permit: &mut ResultPermit,
 ) -> Result<Answer, Error> {
+    let may_share = may_share && call.can_share_a_batch();
     let Call { ops, mode, session, timeout_ms } = call;
     let deadline = deadline(timeout_ms);
     check_ops(&ops, matches!(mode, Mode::Read(_)), None)?;
@@ -75,9 +81,28 @@ pub async fn call(
         }
         Mode::Write { idempotency, wait, .. } => {
             catch_up(group, caller, None, session, deadline).await?;
-            write(group, caller, &ops, idempotency.as_deref(), (wait, deadline), permit).await
+            let (key, until) = (idempotency.as_deref(), (wait, deadline));
+            loop {
+                let answer = write(group, caller, (&ops, may_share), key, until, permit).await;
+                if !waits_for_room(answer.as_ref().err(), until).await {
+                    return answer;
+                }
+            }
         }
     }
+}
+
+/// Waits as long as a full pool has asked, if that has refused a caller who waits for its block and has the time.
+async fn waits_for_room(error: Option<&Error>, (wait, deadline): (Wait, Instant)) -> bool {
+    let Some(Error::Group(AskError::Command(CommandError::PoolFull { retry_ms }))) = error else {
+        return false;
+    };
+    let again = Instant::now() + Duration::from_millis(*retry_ms).max(SHORTEST_WAIT_FOR_ROOM);
+    let waits = wait != Wait::Response && again < deadline;
+    if waits {
+        tokio::time::sleep_until(again).await;
+    }
+    waits
 }
 
 /// Waits until this node's state is as recent as a caller asks for.
@@ -163,7 +188,7 @@ async fn read(group: &Arc<Group>, ops: Vec<Op>) -> Result<Answer, Error> {
 async fn write(
     group: &Arc<Group>,
     caller: &dyn Caller,
-    ops: &[Op],
+    (ops, may_share): (&[Op], bool),
     key: Option<&[u8]>,
     (wait, deadline): (Wait, Instant),
     permit: &mut ResultPermit,
@@ -184,6 +209,15 @@ async fn write(
     {
         return Err(Error::Rule(Box::new(refused)));
     }
+    if may_share
+        && permitted.is_ok()
+        && together::is_possible(group, ops, wait)
+        && group.can_collect_write(&sealed.payload)
+        && let Some(answer) =
+            together::collect(group, (ops, &plain, &sealed.payload), (wait, deadline)).await
+    {
+        return answer;
+    }
     let mut awaited = group.await_trx(id)?;
     let submitted = match permitted {
         Ok(()) => group.write_maps(id, &sealed.payload).await,
@@ -199,7 +233,7 @@ async fn write(
         if error.leaves_open() { Error::from(error).unconfirmed(id) } else { error.into() }
     })?;
     let replayed = earlier.is_some();
-    let sent = Submission { group, id, plain, payload: sealed.payload, replayed };
+    let sent = Submission { group, id, plain, payload: Some(sealed.payload), replayed };
     let waiting = match &earlier {
         Some(Progress::Waiting(trx)) => trx.items().find(|item| item.id == id),
         _ => None,
@@ -218,13 +252,7 @@ async fn write(
     {
         permit.take().await;
     }
-    let answer = match end {
-        Some(Progress::Ordered(block, place)) => sent.ordered(ops, &block, place).await,
-        Some(Progress::Dropped(dropped)) => Err(Error::Dropped { id, dropped }),
-        Some(Progress::Pruned) => Err(Error::Pruned { id, first: group.first_block() }),
-        None | Some(Progress::Unknown | Progress::Waiting(_)) => Ok(sent.pending()),
-    };
-    answer.map_err(|error| error.unconfirmed(id))
+    sent.answer(ops, end.as_ref(), 0).await
 }
 
 /// A write whose trx id the group knows.
@@ -233,7 +261,8 @@ struct Submission<'a> {
     id: TrxId,
     /// The writes that the caller asks for, before their values are encrypted.
     plain: Arc<Vec<MapWrite>>,
-    payload: Vec<u8>,
+    /// `None` for an item of this member's batch. A batch's id covers its sender, so nobody else can have sent the item.
+    payload: Option<Vec<u8>>,
     replayed: bool,
 }
 
@@ -250,10 +279,29 @@ impl Submission<'_> {
         }
     }
 
+    /// The answer after this end. `offset` counts from the item that was awaited to this one.
+    async fn answer(
+        &self,
+        ops: &[Op],
+        end: Option<&Progress>,
+        offset: usize,
+    ) -> Result<Answer, Error> {
+        let id = self.id;
+        let answer = match end {
+            Some(Progress::Ordered(block, first)) => self.ordered(ops, block, first + offset).await,
+            Some(Progress::Dropped(dropped)) => {
+                Err(Error::Dropped { id, dropped: Arc::clone(dropped) })
+            }
+            Some(Progress::Pruned) => Err(Error::Pruned { id, first: self.group.first_block() }),
+            None | Some(Progress::Unknown | Progress::Waiting(_)) => Ok(self.pending()),
+        };
+        answer.map_err(|error| error.unconfirmed(id))
+    }
+
     /// Checks that a trx with this id has the caller's writes. Any member can send one with others.
     async fn compare(&self, item: &Item<'_>) -> Result<(), Error> {
         let same = match values::payload_of(self.group, item) {
-            Some(payload) if payload == self.payload => true,
+            Some(payload) if Some(&payload) == self.payload.as_ref() => true,
             Some(payload) => values::opens_to(self.group, payload, &self.plain).await?,
             None => false,
         };
@@ -261,11 +309,13 @@ impl Submission<'_> {
     }
 
     async fn ordered(&self, ops: &[Op], block: &Block, place: usize) -> Result<Answer, Error> {
-        let (group, item) = (self.group, outcome::item_at(block, place));
-        self.compare(&item).await?;
+        let (group, mut replayed) = (self.group, self.replayed);
+        if self.payload.is_some() {
+            let item = outcome::item_at(block, place);
+            self.compare(&item).await?;
+            replayed |= item.sender_text() != group.keys().member.public().to_string();
+        }
         outcome::require_effect(group, ops, self.id, block, place).await?;
-        let replayed =
-            self.replayed || item.sender_text() != group.keys().member.public().to_string();
         let id = block.header.id;
         let version = results::version(block, place).filter(|_| results::puts_a_value(&self.plain));
         let results = if replayed && !results::are_repeated(ops) {

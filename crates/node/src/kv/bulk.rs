@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 
-use super::blocks::together::Writes;
+use super::blocks::together::{Writes, has_lacked_budget};
 use super::{
     Answer, Caller, Code, Error, IdempotencyKey, Op, Pipeline, Store, Terms, blocks, deadline,
 };
@@ -47,21 +47,25 @@ impl<C: Caller + Clone + 'static> Store<C> {
                 .map(|call| call.sharing(may_share))
         };
         let calls = lines.into_iter().enumerate().map(call).collect::<Result<Vec<_>, _>>()?;
+        let mut batched = None;
         if let (Hosted::Group(group), Some(first)) = (&self.group, calls.first()) {
             let (caller, wait, deadline) = (&self.caller, first.wait(), deadline(terms.timeout_ms));
             blocks::catch_up(group, caller, None, terms.session, deadline).await?;
             let lines = calls.iter().map(|call| call.ops.as_slice()).collect();
-            if let Some(answers) = (Writes { group, caller, lines, wait, deadline }).send(key).await
-            {
-                return Ok(answers);
-            }
+            batched = Writes { group, caller, lines, wait, deadline }.send(key).await;
         }
+        // Such a caller sends again itself what has lacked budget.
         if must_batch {
-            return Err(Error::NoBatch);
+            return batched.ok_or(Error::NoBatch);
         }
         let (mut pipeline, now) = (Pipeline::new(self.clone()), Instant::now());
-        let mut answers = Vec::from_iter(calls.iter().map(|_| Err(AskError::Stopped.into())));
-        calls.into_iter().enumerate().for_each(|(line, call)| pipeline.push_alone(line, call, now));
+        let (mut batched, mut answers) = (batched.into_iter().flatten(), Vec::new());
+        for (line, call) in calls.into_iter().enumerate() {
+            answers.push(batched.next().filter(|it| !has_lacked_budget(it)).unwrap_or_else(|| {
+                pipeline.push_alone(line, call, now);
+                Err(AskError::Stopped.into())
+            }));
+        }
         pipeline.flush();
         loop {
             while let Some(decided) = pipeline.pop() {

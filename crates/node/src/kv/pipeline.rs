@@ -54,10 +54,10 @@ pub fn begin_task<T: Send + 'static>(
 }
 
 /// How a task has ended.
-enum Ended<T> {
-    Decided(Vec<Decided<T>>),
-    /// These writes cannot share a batch. None was sent.
-    Apart(Vec<(T, Call)>),
+struct Ended<T> {
+    decided: Vec<Decided<T>>,
+    /// These writes have written nothing, and must go as trxs of their own.
+    apart: Vec<(T, Call)>,
 }
 
 /// A call to a `cft` group that has no answer yet.
@@ -114,7 +114,9 @@ impl<C: Caller + Clone + 'static, T: Send + 'static> Pipeline<C, T> {
 
     /// Adds a call that has arrived at `now`. It begins after the next [`Self::flush`], in [`Self::collect`] at the latest.
     pub fn push(&mut self, tag: T, call: Call, now: Instant) {
-        let can_share = |group: &Group| call.can_share_a_batch() && together::is_possible(group);
+        let can_share = |group: &Group| {
+            call.can_share_a_batch() && together::is_possible(group, &call.ops, call.wait())
+        };
         if !matches!(&self.store.group, Hosted::Group(group) if can_share(group)) {
             return self.push_alone(tag, call, now);
         }
@@ -138,11 +140,19 @@ impl<C: Caller + Clone + 'static, T: Send + 'static> Pipeline<C, T> {
             let (tags, calls): (Vec<T>, Vec<Call>) = calls.into_iter().unzip();
             let lines = calls.iter().map(|call| call.ops.as_slice()).collect();
             let writes = Writes { group: &group, caller: &caller, lines, wait, deadline };
-            let Some(answers) = writes.send(None).await else {
-                return Ended::Apart(tags.into_iter().zip(calls).collect());
-            };
-            let decided = |(tag, answer)| Decided { tag, answer, _permit: ResultPermit::default() };
-            Ended::Decided(tags.into_iter().zip(answers).map(decided).collect())
+            let mut answers = writes.send(None).await.into_iter().flatten();
+            let mut ended = Ended { decided: Vec::new(), apart: Vec::new() };
+            for (tag, call) in tags.into_iter().zip(calls) {
+                match answers.next().filter(|answer| !together::has_lacked_budget(answer)) {
+                    Some(answer) => ended.decided.push(Decided {
+                        tag,
+                        answer,
+                        _permit: ResultPermit::default(),
+                    }),
+                    None => ended.apart.push((tag, call)),
+                }
+            }
+            ended
         });
     }
 
@@ -158,8 +168,8 @@ impl<C: Caller + Clone + 'static, T: Send + 'static> Pipeline<C, T> {
             let mut permit = ResultPermit::of(&self.permits);
             self.begun += 1;
             begin_task(&mut self.tasks, async move {
-                let answer = blocks::call(&group, &caller, call, &mut permit).await;
-                Ended::Decided(vec![Decided { tag, answer, _permit: permit }])
+                let answer = blocks::call(&group, &caller, (call, false), &mut permit).await;
+                Ended { decided: vec![Decided { tag, answer, _permit: permit }], apart: Vec::new() }
             });
             return;
         }
@@ -194,14 +204,10 @@ impl<C: Caller + Clone + 'static, T: Send + 'static> Pipeline<C, T> {
                 return std::future::pending().await;
             }
             while let Some(done) = next {
-                match done {
-                    Ok(Ended::Decided(decided)) => {
-                        self.begun -= decided.len();
-                        self.decided.extend(decided);
-                    }
-                    Ok(Ended::Apart(calls)) => self.send_apart(calls),
-                    Err(_) => return false,
-                }
+                let Ok(Ended { decided, apart }) = done else { return false };
+                self.begun -= decided.len();
+                self.decided.extend(decided);
+                self.send_apart(apart);
                 next = self.tasks.try_join_next();
             }
             return true;

@@ -88,7 +88,7 @@ impl Ledger<'_> {
                     if self.singles.replace(Some(1)).is_none() {
                         self.job.note(
                             "warning: the group takes no batches, so the source is many times slower. The usual cause \
-                             is a rule for values, on any map; `quorate kv rules list` shows them",
+                             is a rule for values that covers its maps; `quorate kv rules list` shows them",
                         );
                     }
                 }

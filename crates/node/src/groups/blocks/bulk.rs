@@ -30,23 +30,29 @@ const PATIENCE: Duration = Duration::from_secs(25);
 /// The caller's thread seals so many bytes or payloads itself, because that takes no longer than waking another thread.
 const AT_ONCE: (usize, usize) = (16 * 1024, 32);
 
-/// What a group keeps for requests with many posts.
+/// What a group keeps for requests with many posts or writes.
 pub(super) struct Intake {
     /// A permit for each KiB of the posts on their way to the group's thread, plain and sealed.
     room: Arc<Semaphore>,
-    collector: Collector,
+    posts: Collector,
+    writes: Collector,
 }
 
 impl Default for Intake {
     fn default() -> Self {
         Self {
             room: Arc::new(Semaphore::new(MAX_UNSUBMITTED_KIB)),
-            collector: Collector::default(),
+            posts: Collector::default(),
+            writes: Collector::default(),
         }
     }
 }
 
 impl Intake {
+    const fn collector(&self, kind: TrxType) -> &Collector {
+        if matches!(kind, TrxType::Post) { &self.posts } else { &self.writes }
+    }
+
     /// Takes room for payloads, each of which grows by so many bytes.
     fn admit(&self, payloads: &[Vec<u8>], growth: usize) -> Result<OwnedSemaphorePermit, AskError> {
         let kib: usize = payloads.iter().map(|payload| 1 + (payload.len() + growth) / 1024).sum();
@@ -110,15 +116,20 @@ impl Group {
         .await
     }
 
-    /// Seals posts as single trxs with these ids. They share signatures if the format allows that.
-    async fn seal_singly(&self, posts: &Payloads, ids: Vec<TrxId>) -> Result<Sealed, AskError> {
+    /// Seals payloads as single trxs with these ids. They share signatures if the format allows that.
+    async fn seal_singly(
+        &self,
+        kind: TrxType,
+        payloads: &Payloads,
+        ids: Vec<TrxId>,
+    ) -> Result<Sealed, AskError> {
         let shares = self.format().is_some_and(Format::shares_signatures);
-        self.seal_with(TrxType::Post, posts, move |author, posts, readers| {
-            let draft = |(post, id): (&Vec<u8>, TrxId)| {
-                let draft = author.draft(&mut rand::rng(), now_ns(), TrxType::Post, post, readers);
+        self.seal_with(kind, payloads, move |author, payloads, readers| {
+            let draft = |(payload, id): (&Vec<u8>, TrxId)| {
+                let draft = author.draft(&mut rand::rng(), now_ns(), kind, payload, readers);
                 draft.map(|draft| draft.with_id(id))
             };
-            let drafts = posts.iter().zip(ids).map(draft).collect::<Result<Vec<_>, _>>()?;
+            let drafts = payloads.iter().zip(ids).map(draft).collect::<Result<Vec<_>, _>>()?;
             Ok(match shares {
                 true => author.sign_together(drafts),
                 false => drafts.into_iter().map(|draft| author.sign(draft)).collect(),

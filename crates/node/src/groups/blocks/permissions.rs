@@ -12,7 +12,6 @@ use quorate_ledger::chain::view::View;
 use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::encoding::proto::{MapWrite, TrxAuthMode};
 use quorate_ledger::governance;
-use quorate_ledger::governance::maps::RULES;
 use quorate_ledger::state::State;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::executor::access::{Target, may_submit};
@@ -52,8 +51,8 @@ impl BlockWorker {
             return;
         };
         if self.port.permissions.load().as_ref().is_none_or(|known| known.head != head) {
-            // A copy of all maps makes the next block's writes slower. Only the check of rules reads other maps.
-            let state = if state.len(RULES) > 0 { state.clone() } else { state.system_maps() };
+            // A copy of all maps would make the next block's writes slower.
+            let state = state.system_maps();
             let (view, lists) = (Arc::clone(view), OnceLock::new());
             let known = Permissions { head, state, view, obstacles: Arc::default(), lists };
             self.port.permissions.store(Some(Arc::new(known)));
@@ -71,7 +70,7 @@ impl Group {
 }
 
 impl Permissions {
-    /// The maps of the system after that block. If the group has rules for values, also all other maps.
+    /// The maps of the system after that block.
     #[must_use]
     pub const fn state(&self) -> &State {
         &self.state

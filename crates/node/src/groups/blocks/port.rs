@@ -69,7 +69,7 @@ pub struct Port {
     /// The last [`MAX_LEADERS`] leaders that this node has seen, oldest first.
     pub(super) leaders: Mutex<VecDeque<LeaderTerm>>,
     pub(super) pulse: Pulse,
-    pub(super) waiters: waiters::Waiters,
+    pub(super) waiters: Arc<waiters::Waiters>,
     pub(super) decoded: writes::DecodedWrites,
     pub(crate) sightings: Sightings,
     pub(crate) door: door::Door,
@@ -99,7 +99,7 @@ impl Port {
             epochs: Mutex::default(),
             leaders: Mutex::default(),
             pulse: Pulse::new(group),
-            waiters: waiters::Waiters::default(),
+            waiters: Arc::default(),
             decoded: writes::DecodedWrites::default(),
             sightings: Sightings::default(),
             door: door::Door::new(descriptor.cipher_key.clone()),

@@ -75,14 +75,14 @@ impl Waiters {
 }
 
 /// A caller's registration for the end of one trx.
-pub(crate) struct Awaited<'a> {
-    waiters: &'a Waiters,
+pub(crate) struct Awaited {
+    waiters: Arc<Waiters>,
     key: Key,
     /// `None` only during the drop.
     end: Option<watch::Receiver<Option<Progress>>>,
 }
 
-impl Awaited<'_> {
+impl Awaited {
     /// Returns when the trx is ordered or dropped; `None` at the deadline, or if the group stops.
     pub(crate) async fn until(&mut self, deadline: Instant) -> Option<Progress> {
         let end = self.end.as_mut()?;
@@ -91,7 +91,7 @@ impl Awaited<'_> {
     }
 }
 
-impl Drop for Awaited<'_> {
+impl Drop for Awaited {
     fn drop(&mut self) {
         self.end = None;
         let mut waiting = self.waiters.trxs.lock();
@@ -103,14 +103,14 @@ impl Drop for Awaited<'_> {
 
 impl Group {
     /// Registers for a later end of a trx or of a batch's item. Register before you submit it or look it up.
-    pub(crate) fn await_trx(&self, id: TrxId) -> Result<Awaited<'_>, AskError> {
+    pub(crate) fn await_trx(&self, id: TrxId) -> Result<Awaited, AskError> {
         let (waiters, key) = (&self.port.waiters, key_of(id));
         let mut waiting = waiters.trxs.lock();
         if waiting.len() >= MAX_AWAITED_TRXS {
             return Err(AskError::Busy);
         }
         let end = Some(waiting.entry(key).or_default().subscribe());
-        Ok(Awaited { waiters, key, end })
+        Ok(Awaited { waiters: Arc::clone(waiters), key, end })
     }
 
     /// How far a trx has come when it ends, or else at the deadline.

@@ -54,7 +54,7 @@ fn read_by(op: &Op) -> Option<Name<'_>> {
     }
 }
 
-fn written_by(op: &Op) -> Option<Name<'_>> {
+pub(super) fn written_by(op: &Op) -> Option<Name<'_>> {
     match op {
         Op::Put { map, key, .. }
         | Op::Delete { map, key }

@@ -3,28 +3,70 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use quorate_ledger::chain::result::TrxResult;
+use quorate_ledger::chain::result::BreachCause;
 use quorate_ledger::chain::trx::batch::MAX_ITEM_PAYLOAD;
 use quorate_ledger::encoding::ids::TrxId;
 use quorate_ledger::encoding::proto::{MapWrite, TrxType};
-use quorate_ledger::governance::maps::RULES;
+use quorate_ledger::governance::Coverage;
+use quorate_ledger::governance::maps::{RULES, rule_key};
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::query::progress::Progress;
 use quorate_replica::kv::check_ops;
 use tokio::time::Instant;
 
-use super::{Submission, results, values};
+use super::{Submission, results, values, waits_for_room};
 use crate::groups::AskError;
-use crate::groups::blocks::{Earlier, Form, Group, align};
-use crate::kv::{Answer, Caller, Code, Error, Found, Op, TxStatus, Wait};
+use crate::groups::blocks::{Earlier, Form, Group, Permissions, PostError, align};
+use crate::kv::{Answer, Caller, Code, Error, Op, Wait, rules};
 use crate::limits::MAX_SEALED_BYTES;
 
 /// The answer to each write.
 pub type Answers = Vec<Result<Answer, Error>>;
 
-/// Whether a batch changes nothing for its writes. Its items would share one budget for rules.
-pub fn is_possible(group: &Group) -> bool {
-    group.takes_batches() && group.permissions().is_some_and(|it| it.state().len(RULES) == 0)
+/// Whether a write with this kind of wait may share a batch. The items share one budget for rules, so under a rule
+/// somebody must wait for the result, and send again what [has lacked budget](has_lacked_budget).
+pub fn is_possible(group: &Group, ops: &[Op], wait: Wait) -> bool {
+    let has_no_rule = |known: Arc<Permissions>| {
+        let has_rule = |map: &str| {
+            let first = rule_key(map, &[]);
+            known
+                .state()
+                .iter_from(RULES, &first)
+                .next()
+                .is_some_and(|(row, _)| row.starts_with(&first))
+        };
+        let maps = ops.iter().filter_map(results::written_by).map(|(map, _)| map);
+        !maps.chain([Coverage::ALL_MAPS]).any(has_rule)
+    };
+    group.takes_batches()
+        && (wait != Wait::Response || group.permissions().is_some_and(has_no_rule))
+}
+
+/// Whether the rules have run out of the budget that this item shared. It has written nothing, and may pass alone.
+pub fn has_lacked_budget(answer: &Result<Answer, Error>) -> bool {
+    matches!(answer, Err(Error::Rule(refused)) if refused.breach.cause == BreachCause::Budget
+        && refused.ordered.is_some_and(|(id, _)| id.in_batch().is_some()))
+}
+
+/// Sends one write together with those of other callers. `None`: it has written nothing, and must go alone.
+pub(super) async fn collect(
+    group: &Arc<Group>,
+    (ops, plain, payload): (&[Op], &Arc<Vec<MapWrite>>, &[u8]),
+    (wait, deadline): (Wait, Instant),
+) -> Option<Result<Answer, Error>> {
+    let (id, mut awaited) = match group.collect_write(payload.to_vec()).await {
+        Ok(collected) => collected,
+        Err(PostError::Open(id, error)) => return Some(Err(Error::from(error).unconfirmed(id))),
+        Err(PostError::Refused(AskError::Command(error))) if is_about_content(&error) => {
+            return None;
+        }
+        Err(PostError::Refused(error)) => return Some(Err(error.into())),
+        Err(other) => unreachable!("only posts with a key are compared: {other}"),
+    };
+    let end = if wait == Wait::Response { None } else { awaited.until(deadline).await };
+    let (plain, payload) = (Arc::clone(plain), id.in_batch().is_none().then(|| payload.to_vec()));
+    let sent = Submission { group, id, plain, payload, replayed: false };
+    Some(sent.answer(ops, end.as_ref(), 0).await).filter(|answer| !has_lacked_budget(answer))
 }
 
 /// Writes that have no gets, with the terms that they share.
@@ -42,6 +84,17 @@ type Entries = Vec<Arc<Vec<MapWrite>>>;
 impl Writes<'_> {
     /// Carries them out. `None`: nothing was sent, and each must go as a trx of its own.
     pub async fn send(&self, key: Option<&[u8]>) -> Option<Answers> {
+        loop {
+            let answers = self.attempt(key).await?;
+            // A full pool refuses all lines or none.
+            let error = answers.first().and_then(|answer| answer.as_ref().err());
+            if !waits_for_room(error, (self.wait, self.deadline)).await {
+                return Some(answers);
+            }
+        }
+    }
+
+    async fn attempt(&self, key: Option<&[u8]>) -> Option<Answers> {
         let group = self.group;
         if let Some(key) = key.filter(|_| group.takes_batches()) {
             match group.earlier_form(TrxType::MapWrite, key, self.lines.len()).await {
@@ -51,7 +104,7 @@ impl Writes<'_> {
                 Err(error) => return Some(self.all(|| error.clone().into())),
             }
         }
-        if !is_possible(group) {
+        if !self.lines.iter().all(|ops| is_possible(group, ops, self.wait)) {
             return None;
         }
         let (entries, payloads) = self.prepare().await?;
@@ -96,6 +149,9 @@ impl Writes<'_> {
             values::check_supported(self.group, ops).ok()?;
             let plain = Arc::new(values::entries(ops).ok()?);
             self.caller.may_send(self.group, TrxType::MapWrite, &plain).ok()?;
+            if rules::foresee(self.group, &plain).is_some() {
+                return None;
+            }
             let sealed = values::seal(self.group, &plain).await.ok()?;
             bytes += sealed.payload.len();
             if sealed.must_fail
@@ -176,35 +232,8 @@ impl Writes<'_> {
         for (items, end) in batches(ids).zip(ends) {
             for ((index, &id), (ops, plain)) in items.iter().enumerate().zip(&mut lines) {
                 let replayed = repeated.contains(&id);
-                let sent = Submission { group, id, plain, payload: Vec::new(), replayed };
-                let answer = match &end {
-                    Some(Progress::Ordered(block, first)) => {
-                        let place = first + index;
-                        let adds = ops.iter().any(|op| matches!(op, Op::Add { .. }));
-                        if adds || block.results.get(place) != Some(&TrxResult::Done) {
-                            sent.ordered(ops, block, place).await
-                        } else {
-                            // A batch's id covers its sender, so the item is this write, and need not be opened.
-                            let version = results::version(block, place);
-                            let version = version.filter(|_| results::puts_a_value(&sent.plain));
-                            let done = ops.iter().filter(|_| !replayed).map(|_| Found::Done);
-                            Ok(Answer {
-                                undecided: false,
-                                status: Some(TxStatus::Committed),
-                                block: Some(block.header.id),
-                                version: version.map(|version| version.to_string()),
-                                results: done.collect(),
-                                ..sent.pending()
-                            })
-                        }
-                    }
-                    Some(Progress::Dropped(dropped)) => {
-                        Err(Error::Dropped { id, dropped: Arc::clone(dropped) })
-                    }
-                    Some(Progress::Pruned) => Err(Error::Pruned { id, first: group.first_block() }),
-                    None | Some(Progress::Unknown | Progress::Waiting(_)) => Ok(sent.pending()),
-                };
-                answers.push(answer.map_err(|error| error.unconfirmed(id)));
+                let sent = Submission { group, id, plain, payload: None, replayed };
+                answers.push(sent.answer(ops, end.as_ref(), index).await);
             }
         }
         answers

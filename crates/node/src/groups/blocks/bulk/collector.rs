@@ -1,6 +1,6 @@
-//! Puts the posts of small requests that wait at the same time into one batch.
+//! Puts the posts or the writes of small requests that wait at the same time into one batch.
 //!
-//! One batch at a time is on its way to the disk, and the next one collects meanwhile. So a lone post does not wait,
+//! One batch at a time is on its way to the disk, and the next one collects meanwhile. So a lone request does not wait,
 //! and batches grow with the load. A fast disk would keep them small, although each costs every producer a signature, a
 //! packet and a turn. So in a busy group the next batch also waits briefly for the callers of the last one.
 
@@ -15,16 +15,20 @@ use quorate_replica::limits::BUSY_POOL;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-use super::{PostError, Sealed};
+use super::{PostError, is_small};
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
 use crate::groups::blocks::signing::SPACING;
+use crate::groups::blocks::waiters::Awaited;
 use crate::limits::MAX_COLLECTED_BYTES;
 
+/// The ids of a request's payloads. A write also has its registration, which must precede the submission.
+type Collected = (Vec<TrxId>, Option<Awaited>);
+
 struct Request {
-    posts: Vec<Vec<u8>>,
+    payloads: Vec<Vec<u8>>,
     began: Instant,
-    answer: oneshot::Sender<Result<Vec<TrxId>, PostError>>,
+    answer: oneshot::Sender<Result<Collected, PostError>>,
 }
 
 #[derive(Default)]
@@ -50,11 +54,11 @@ impl Collector {
         let mut queue = waiting.take()?;
         // A caller that has given up would never learn its ids.
         queue.retain(|request| !request.answer.is_closed());
-        let (mut posts, mut bytes) = (0, 0);
+        let (mut items, mut bytes) = (0, 0);
         let fitting = queue.iter().take_while(|request| {
-            posts += request.posts.len();
-            bytes += request.posts.iter().map(Vec::len).sum::<usize>();
-            posts <= MAX_BATCH_ITEMS && bytes <= MAX_COLLECTED_BYTES
+            items += request.payloads.len();
+            bytes += request.payloads.iter().map(Vec::len).sum::<usize>();
+            items <= MAX_BATCH_ITEMS && bytes <= MAX_COLLECTED_BYTES
         });
         let count = fitting.count();
         let taken = Vec::from_iter(queue.drain(..count));
@@ -64,49 +68,70 @@ impl Collector {
 }
 
 impl Group {
-    /// Orders the posts of a [small](super::is_small) request together with others that wait.
+    /// Whether [`Self::collect_write`] takes this payload.
+    pub(crate) fn can_collect_write(&self, payload: &[u8]) -> bool {
+        self.takes_batches() && is_small(&[payload])
+    }
+
+    /// Orders a write of this node's member together with others that wait. Returns when it is durable on this node.
+    pub(crate) async fn collect_write(
+        self: &Arc<Self>,
+        payload: Vec<u8>,
+    ) -> Result<(TrxId, Awaited), PostError> {
+        let payloads = vec![payload];
+        let _room = self.intake.admit(&payloads, 0)?;
+        let (ids, awaited) = self.collect(TrxType::MapWrite, payloads, Instant::now()).await?;
+        Ok((ids[0], awaited.expect("each write is awaited")))
+    }
+
+    /// Orders the payloads of a [small](is_small) request together with others that wait.
     pub(super) async fn collect(
         self: &Arc<Self>,
-        posts: Vec<Vec<u8>>,
+        kind: TrxType,
+        payloads: Vec<Vec<u8>>,
         began: Instant,
-    ) -> Result<Vec<TrxId>, PostError> {
+    ) -> Result<Collected, PostError> {
         self.port.check_room().map_err(AskError::from)?;
-        let (answer, answered) = oneshot::channel();
+        let (collector, (answer, answered)) = (self.intake.collector(kind), oneshot::channel());
         {
-            let mut waiting = self.intake.collector.waiting.lock();
+            let mut waiting = collector.waiting.lock();
             if waiting.is_none() {
-                tokio::spawn(Arc::clone(self).make_batches());
+                tokio::spawn(Arc::clone(self).make_batches(kind));
             }
-            waiting.get_or_insert_default().push_back(Request { posts, began, answer });
+            waiting.get_or_insert_default().push_back(Request { payloads, began, answer });
         }
-        self.intake.collector.arrived.notify_one();
+        collector.arrived.notify_one();
         answered.await.map_err(|_| AskError::Stopped)?
     }
 
-    async fn make_batches(self: Arc<Self>) {
-        let collector = &self.intake.collector;
+    async fn make_batches(self: Arc<Self>, kind: TrxType) {
+        let collector = self.intake.collector(kind);
         while let Some(requests) = collector.take() {
             let next = Instant::now() + SPACING;
-            let (mut posts, mut callers, began) = (Vec::new(), Vec::new(), requests[0].began);
+            let (mut all, mut callers, began) = (Vec::new(), Vec::new(), requests[0].began);
             for request in requests {
-                callers.push((request.answer, posts.len()..posts.len() + request.posts.len()));
-                posts.extend(request.posts);
+                callers.push((request.answer, all.len()..all.len() + request.payloads.len()));
+                all.extend(request.payloads);
             }
-            let posts = Arc::new(posts);
-            // A lone post keeps a signature that every reader can check.
-            let sealed = match posts.len() {
-                1 => self.seal_singly(&posts, vec![self.fresh_id()]).await,
-                _ => self.seal_batches(TrxType::Post, &posts, None).await,
+            let (mut awaited, mut ids) = (Vec::new(), Vec::new());
+            let submitted = async {
+                let all = Arc::new(all);
+                // A lone payload keeps a signature that every reader can check.
+                let sealed = match all.len() {
+                    1 => self.seal_singly(kind, &all, vec![self.fresh_id()]).await?,
+                    _ => self.seal_batches(kind, &all, None).await?,
+                };
+                ids = sealed.ids();
+                for id in ids.iter().filter(|_| kind == TrxType::MapWrite) {
+                    awaited.push(self.await_trx(*id)?);
+                }
+                self.submit(sealed, began).await
             };
-            let ids = sealed.as_ref().map(Sealed::ids).unwrap_or_default();
-            let submitted = match sealed {
-                Ok(sealed) => self.submit(sealed, began).await,
-                Err(error) => Err(error),
-            };
-            let expected = callers.len() + collector.len();
+            let submitted = submitted.await;
+            let (expected, mut awaited) = (callers.len() + collector.len(), awaited.into_iter());
             for (answer, own) in callers {
                 let _ = answer.send(match (&submitted, ids.get(own.start)) {
-                    (Ok(_), _) => Ok(ids[own].to_vec()),
+                    (Ok(_), _) => Ok((ids[own].to_vec(), awaited.next())),
                     (Err(error), Some(id)) => Err(PostError::of_submission(error.clone(), *id)),
                     (Err(error), None) => Err(error.clone().into()),
                 });

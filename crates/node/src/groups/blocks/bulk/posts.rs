@@ -102,7 +102,7 @@ impl Group {
         let Some(key) = key else {
             permitted?;
             let ids = match self.can_collect(&posts) {
-                true => self.collect(posts, began).await?,
+                true => self.collect(TrxType::Post, posts, began).await?.0,
                 false => {
                     let sealed = self.seal_posts(&Arc::new(posts), None).await?;
                     self.submit_posts(sealed, began).await?.0
@@ -141,7 +141,7 @@ impl Group {
             self.seal_batches(TrxType::Post, posts, key).await
         } else {
             let id = |line| key.map_or_else(|| self.fresh_id(), |key| self.line_id(key, line));
-            self.seal_singly(posts, (0..posts.len()).map(id).collect()).await
+            self.seal_singly(TrxType::Post, posts, (0..posts.len()).map(id).collect()).await
         };
         sealed.map_err(|error| PostError::of_sealing(error, posts))
     }
@@ -226,7 +226,7 @@ impl Group {
         let replayed = missing.is_empty();
         if !replayed {
             permitted?;
-            let sealed = self.seal_singly(&Arc::new(missing), missing_ids).await?;
+            let sealed = self.seal_singly(TrxType::Post, &Arc::new(missing), missing_ids).await?;
             self.submit_posts(sealed, began).await?;
         }
         Ok(Accepted { ids, replayed })
