@@ -9,6 +9,9 @@ use crate::input::time;
 /// `quorate bench`.
 #[derive(Debug, Subcommand)]
 pub enum BenchCommand {
+    /// Measure writes, reads and proofs of four partners with default settings and a rule, beside
+    /// an earlier program and etcd.
+    Consortium(ConsortiumBenchArgs),
     /// Measure throughput and latency of signed posts, with all producers on this machine.
     Load(LoadArgs),
     /// Measure posts and writes against an earlier program, in large committees, over slow lines
@@ -30,6 +33,32 @@ pub enum BenchCommand {
     Rules(RulesArgs),
     /// Measure the lag of `source postgres` beside pgbench, and the memory of source and audit.
     Source(SourceBenchArgs),
+}
+
+/// Flags of `bench consortium`.
+#[derive(Args, Clone, Debug)]
+pub struct ConsortiumBenchArgs {
+    /// The program of an earlier release, whose consortium takes the same loads by turns.
+    #[arg(long, value_name = "PROGRAM")]
+    pub against: Option<PathBuf>,
+    /// The etcd executable, whose three nodes take the single writes and linearizable reads.
+    #[arg(long, value_name = "FILE")]
+    pub etcd: Option<PathBuf>,
+    /// Number of keys. The benchmark writes each before it measures.
+    #[arg(long, default_value_t = 600_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
+    pub keys: u64,
+    /// Number of partners.
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=16))]
+    pub nodes: u16,
+    /// How often each system takes each load.
+    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=100))]
+    pub rounds: u16,
+    /// Length of each load of concurrent writes, in seconds. The others take a quarter of it.
+    #[arg(long, default_value_t = 12, value_parser = time::seconds(1..=3600))]
+    pub seconds: u64,
+    /// Write the result into the section `consortium` of this Markdown file.
+    #[arg(long, value_name = "FILE")]
+    pub write: Option<PathBuf>,
 }
 
 /// A measurement of `bench posts`.

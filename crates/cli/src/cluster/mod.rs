@@ -3,6 +3,7 @@
 //! `quorate dev`, `quorate bench load` and the cross-process tests all run on this.
 
 mod cft;
+mod consortium;
 mod group;
 mod poster;
 mod process;
@@ -15,6 +16,7 @@ use rand::RngExt as _;
 use crate::error::{CliError, Result};
 
 pub use cft::{CftGroup, CftMember};
+pub use consortium::Consortium;
 pub use group::{CompletedChange, Group, GroupNode, hash_of, same_blocks};
 pub use poster::{PostResults, Poster, note};
 pub use process::{Listen, NodeProcess, NodeSpec, ProcessError, Ready, Role};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_client::answers::consortium::{MemberRole, ProposalStatus, Proposed, Verdict};
+use quorate_client::answers::consortium::ProposalStatus;
 use quorate_client::answers::error::Cause;
 use quorate_client::calls::consortium::{ProposalOptions, Until};
 use quorate_client::calls::kv::WriteOptions;
@@ -10,23 +10,14 @@ use quorate_client::calls::own::WritersAction;
 use quorate_client::{Api, ApiError, KvApi};
 
 use super::Steps;
-use crate::cluster::Cluster;
-use crate::commands::join::invited;
+use crate::cluster::{Cluster, Consortium};
 use crate::error::{CliError, Result};
-use crate::wait::{look, until};
 
 /// The group's name.
 const GROUP: &str = "trade";
 /// The partners, on the first nodes. A network with one producer has room for two.
 const FIRMS: [&str; 3] = ["Alice GmbH", "Bob Ltd", "Carol SA"];
-/// How long a request waits for a block.
-const LIMIT: Duration = Duration::from_secs(25);
-
-/// A consortium, and the nodes of its partners.
-struct Consortium {
-    id: String,
-    partners: Vec<Api>,
-}
+const LIMIT: Duration = Consortium::LIMIT;
 
 /// Runs the steps, and returns commands to try on the group.
 pub async fn run(cluster: &Cluster, steps: &mut Steps) -> Result<String> {
@@ -48,55 +39,19 @@ pub async fn run(cluster: &Cluster, steps: &mut Steps) -> Result<String> {
 }
 
 async fn found(founder: &Api) -> Result<(Consortium, String)> {
-    let id = founder.create_consortium(GROUP, "quorate_dev", FIRMS[0]).await?.answer.group_id;
-    let what = format!("{} founds the closed group {GROUP}, {id}", FIRMS[0]);
-    Ok((Consortium { id, partners: vec![founder.clone()] }, what))
-}
-
-fn id_of(proposed: Proposed) -> Result<String> {
-    proposed.proposal_id.ok_or_else(|| CliError::failed("the founder has acted without a proposal"))
+    let firms = Consortium::found(founder, GROUP, FIRMS[0]).await?;
+    let what = format!("{} founds the closed group {GROUP}, {}", FIRMS[0], firms.id);
+    Ok((firms, what))
 }
 
 impl Consortium {
     async fn invite(&mut self, nodes: &[Api]) -> Result<((), String)> {
         for (node, name) in nodes.iter().zip(&FIRMS[1..]) {
-            let options = ProposalOptions::default();
-            let invited = self.partners[0]
-                .invite(&self.id, name, MemberRole::Partner, None, &options)
-                .await?
-                .answer;
-            let joined = node.join_group(&invited.invitation, false).await?;
-            self.approve(&id_of(invited.act.proposed)?, Some(&joined.user_pubkey)).await?;
-            invited::wait(node, &joined, Some(4 * LIMIT)).await?;
-            self.partners.push(node.clone());
+            self.admit(node, name, true).await?;
         }
         let owners = self.partners[self.partners.len() - 1].owners(&self.id).await?;
         let (names, needed) = (FIRMS[..self.partners.len()].join(", "), owners.threshold);
         Ok(((), format!("{names} order and own it; {needed} must approve an act")))
-    }
-
-    /// Lets the second partner approve a proposal, if there is one, and waits until all nodes have its effect.
-    /// The approval of an invitation names the `newcomer`'s key.
-    async fn approve(&self, id: &str, newcomer: Option<&str>) -> Result<()> {
-        let known = async |node: &Api| {
-            until("the proposal", LIMIT, async || look(node.proposal(&self.id, id).await.map(Some)))
-                .await
-        };
-        if let Some(second) = self.partners.get(1) {
-            known(second).await?;
-            match newcomer {
-                Some(key) => second.approve_key(&self.id, id, key).await?,
-                None => second.vote(&self.id, id, Verdict::Approve).await?,
-            };
-        }
-        for node in &self.partners {
-            known(node).await?;
-            let status = node.wait_for_proposal(&self.id, id, Until::Ended, LIMIT).await?.status;
-            if status != ProposalStatus::Done {
-                return Err(CliError::failed(format!("proposal {id} is {}", status.name())));
-            }
-        }
-        Ok(())
     }
 
     /// The founder asks for a rule about `tracking`, and waits until its proposal is in a block.
@@ -104,7 +59,7 @@ impl Consortium {
         let (founder, options) = (&self.partners[0], ProposalOptions::default());
         let action = WritersAction::Set { writers: vec![writer.to_owned()], everyone: false };
         let change = founder.change_writers(&self.id, ("tracking", ""), &action, &options).await?;
-        let id = id_of(change.proposed)?;
+        let id = Self::id_of(change.proposed)?;
         let now = founder.wait_for_proposal(&self.id, &id, Until::Stored, LIMIT).await?;
         if !now.stored || now.status != ProposalStatus::Open {
             return Err(CliError::failed(format!(

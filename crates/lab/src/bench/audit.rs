@@ -62,11 +62,15 @@ pub async fn ledger(
     Ok(Audit { found, lost: missing.len(), receipts })
 }
 
-/// Asks `p1` for proofs of random ones of so many keys, one at a time, and then checks each. Returns the
+/// Asks `p1` for proofs of random ones of so many keys of a map, one at a time, and then checks each. Returns the
 /// median time of a request in milliseconds, and the proof files.
-pub async fn values(network: &Network, keys: u64, anchor: Anchor) -> Result<(f64, Vec<String>)> {
+pub async fn values(
+    network: &Network,
+    (map, keys): (&str, u64),
+    anchor: Anchor,
+) -> Result<(f64, Vec<String>)> {
     let answers = RefCell::new(Vec::new());
-    let path = || maps::path(network.id(), rand::random_range(0..keys));
+    let path = || maps::path_in(network.id(), map, rand::random_range(0..keys));
     let request = |_| Request::get(&format!("{}?prove=true&anchor={anchor}", path()));
     let workload = Workload::new(1, request).times(PROOFS).checked(|_, answer| {
         answers.borrow_mut().push(answer.clone());

@@ -16,6 +16,7 @@ pub mod lines;
 mod measured;
 mod per_post;
 mod presets {
+    pub mod consortium;
     pub mod kv;
     pub mod ledger;
     pub mod load;
@@ -57,6 +58,7 @@ pub async fn run(command: BenchCommand) -> Result<Report> {
         print_note(&format!("warning: these figures come from {QUICK_BUILD}"));
     }
     match command {
+        BenchCommand::Consortium(args) => presets::consortium::run(&args).await,
         BenchCommand::Load(args) => presets::load::run(&args).await,
         BenchCommand::Posts(args) => presets::posts::run(&args).await,
         BenchCommand::Kv(args) => presets::kv::run(&args).await,

@@ -82,7 +82,7 @@ pub async fn run(args: &StateArgs) -> Result<Report> {
         costs.start_ms[place] = restart(network, &last).await?;
         sleep(SETTLE).await;
         costs.memory_bytes[place] = network.memory(&last)?.0 as f64;
-        let (ms, files) = audit::values(network, keys, anchor).await?;
+        let (ms, files) = audit::values(network, (MAP, keys), anchor).await?;
         costs.proof_ms[place] = ms;
         costs.proof_bytes[place] = files.iter().map(String::len).max().unwrap_or(0) as f64;
         if let (Some(path), 0) = (&args.proof, place) {

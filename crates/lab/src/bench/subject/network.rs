@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use quorate_cli::cluster::{CftGroup, Cluster, Group, NodeProcess, Role};
+use quorate_cli::cluster::{CftGroup, Cluster, Consortium, Group, GroupNode, NodeProcess, Role};
 use quorate_cli::error::Result;
 use quorate_cli::programs::product;
 use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
@@ -140,6 +140,28 @@ pub struct Network {
 }
 
 impl Network {
+    /// Founds a consortium whose partners are the members of all nodes, and adds it to the groups.
+    pub async fn found(&mut self) -> Result<Consortium> {
+        let nodes = self.cluster.nodes();
+        let mut firms = Consortium::found(&nodes[0].api(), "bench", nodes[0].name()).await?;
+        for node in &nodes[1..] {
+            firms.admit(&node.api(), node.name(), false).await?;
+        }
+        let mut members = Vec::new();
+        for node in nodes {
+            let key = node.api().group(&firms.id).await?.user_pubkey;
+            members.push(GroupNode { name: node.name().to_owned(), api: node.api(), key });
+        }
+        let late = "not all partners have become producers";
+        poll(POLL, PATIENCE, late, async || {
+            let producers = members[0].api.consensus(&firms.id).await?.producers.len();
+            Ok((producers == members.len()).then_some(()))
+        })
+        .await?;
+        self.groups.push(Group { id: firms.id.clone(), seed: firms.seed.clone(), members });
+        Ok(firms)
+    }
+
     /// The first `poa` or `bft` group.
     pub fn group(&self) -> &Group {
         &self.groups[0]

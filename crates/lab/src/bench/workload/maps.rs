@@ -25,7 +25,12 @@ pub fn put(number: u64) -> String {
 
 /// The path of the key with this number.
 pub fn path(group: &str, number: u64) -> String {
-    format!("/api/v1/group/{group}/app/kv/{MAP}/{}", key(number))
+    path_in(group, MAP, number)
+}
+
+/// As [`path`], in another map.
+pub fn path_in(group: &str, map: &str, number: u64) -> String {
+    format!("/api/v1/group/{group}/app/kv/{map}/{}", key(number))
 }
 
 /// Requests with `count` writes each.

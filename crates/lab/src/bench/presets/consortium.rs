@@ -1,0 +1,107 @@
+//! `quorate bench consortium`: the keys of partners that have default settings and a rule.
+//!
+//! This program, an earlier one and etcd take each load by turns. At the end all partners are killed under load, and
+//! the verified ledger must have each acknowledged write.
+
+mod subject;
+
+use std::time::Duration;
+
+use quorate_cli::args::ConsortiumBenchArgs;
+use quorate_cli::error::Result;
+use quorate_cli::output::{Report, spinner};
+use serde_json::json;
+
+use self::subject::{Partners, Spent, etcd_takes, filled_etcd};
+use crate::bench::measured::turns;
+use crate::bench::report::{Figures, command, round};
+
+const COLUMNS: [&str; 9] = [
+    "load",
+    "system",
+    "per second",
+    "this program / that",
+    "p50, ms",
+    "p99, ms",
+    "us for each node",
+    "share of the group's thread",
+    "disk bytes for each node",
+];
+const SYSTEMS: [&str; 3] = ["this program", "the earlier program", "etcd"];
+
+/// What the callers of a load ask for. Each chooses a random key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Calls {
+    Put,
+    /// So many independent writes in a request.
+    Bulk(usize),
+    Get,
+    LinearizableGet,
+    /// Proofs from the anchor that the group had before the loads.
+    OldProof,
+    NewProof,
+}
+
+/// The name of each load, its calls, and the number of its callers.
+const LOADS: [(&str, Calls, usize); 7] = [
+    ("single puts, 256 callers", Calls::Put, 256),
+    ("100 writes in a request, 32 callers", Calls::Bulk(100), 32),
+    ("a lone put", Calls::Put, 1),
+    ("reads, 64 callers", Calls::Get, 64),
+    ("linearizable reads, 64 callers", Calls::LinearizableGet, 64),
+    ("proofs from the first anchor, 64 callers", Calls::OldProof, 64),
+    ("proofs from the newest anchor, 64 callers", Calls::NewProof, 64),
+];
+
+pub async fn run(args: &ConsortiumBenchArgs) -> Result<Report> {
+    let bar = spinner("writing all keys");
+    let mut groups = vec![Partners::filled(None, args).await?];
+    if let Some(earlier) = &args.against {
+        groups.push(Partners::filled(Some(earlier), args).await?);
+    }
+    let etcd = match &args.etcd {
+        Some(program) => Some(filled_etcd(program, args.keys).await?),
+        None => None,
+    };
+    let (whole, mut rows, mut runs) = (Duration::from_secs(args.seconds), Vec::new(), Vec::new());
+    for (name, calls, callers) in LOADS {
+        bar.set_message(name);
+        let is_long = callers > 1 && matches!(calls, Calls::Put | Calls::Bulk(_));
+        let load = (calls, callers, if is_long { whole } else { whole / 4 });
+        let mut sums: [Spent; 3] = Default::default();
+        for place in turns(args.rounds.into(), SYSTEMS.len()) {
+            match (groups.get_mut(place), &etcd) {
+                (Some(group), _) => group.take(load, &mut sums[place]).await?,
+                (None, Some(etcd)) if place == 2 => {
+                    etcd_takes(etcd, args.keys, load, &mut sums[place]).await?;
+                }
+                _ => {}
+            }
+        }
+        for (system, spent) in SYSTEMS.iter().zip(&sums).filter(|(_, it)| it.nodes > 0) {
+            let (it, nodes) = (&spent.measured, spent.nodes as f64);
+            let (rate, ratio) = (it.per_second(), sums[0].measured.per_second() / it.per_second());
+            let [p50, p99] = [0.5, 0.99].map(|share| it.latencies.ms(share).unwrap_or_default());
+            let us = it.us_each(it.server_cpu_seconds) / nodes;
+            let share = spent.group_seconds / it.server_cpu_seconds;
+            let bytes = spent.disk_bytes as f64 / it.acknowledged.max(1) as f64 / nodes;
+            rows.push(format!(
+                "{name} | {system} | {rate:.0} | {ratio:.2} | {p50:.1} | {p99:.0} | {us:.0} | {share:.2} | {bytes:.0}"
+            ));
+            runs.push(json!({
+                "load": name, "system": system, "per_second": round(rate, 1), "p50_ms": p50, "p99_ms": p99,
+                "cpu_us": round(us, 1), "thread_share": round(share, 2), "disk_bytes": bytes.round(),
+            }));
+        }
+    }
+    bar.set_message("killing all partners, and verifying the ledger");
+    groups.truncate(1);
+    let writes = groups[0].kill_and_audit(whole / 4).await?;
+    bar.finish_and_clear();
+    let verdict = format!(
+        "All partners were then killed under load. The verified ledger has all {writes} acknowledged writes."
+    );
+    let figures = Figures::of(json!({ "runs": runs, "verified_writes": writes }));
+    let figures = figures.table(COLUMNS, rows).paragraph(verdict);
+    figures.publish(args.write.as_deref(), "consortium", &command())
+}

@@ -1,0 +1,190 @@
+//! The consortium and the etcd of `bench consortium`, and the same loads in the protocol of each.
+
+use std::path::Path;
+use std::time::Duration;
+
+use quorate_cli::args::ConsortiumBenchArgs;
+use quorate_cli::cluster::Consortium;
+use quorate_cli::error::Result;
+use quorate_client::calls::consortium::ProposalOptions;
+use quorate_ledger::chain::anchor::Anchor;
+use serde_json::json;
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use super::Calls;
+use crate::bench::generator::{Load, Window};
+use crate::bench::measured::Measured;
+use crate::bench::process_usage::{cpu_of, named_threads_ns, written_bytes};
+use crate::bench::subject::etcd::{self, Etcd};
+use crate::bench::subject::network::{Network, Site, restart_all};
+use crate::bench::subject::rest;
+use crate::bench::wire::{Request, Transport};
+use crate::bench::workload::maps::{Writes, key, path_in};
+use crate::bench::workload::{BACK_OFF, Reaction, Workload};
+use crate::bench::{audit, failed};
+
+/// An encrypted map, so that the rule's `old` must be decrypted.
+const MAP: &str = "orders";
+const RULE: &str = r#"new.qty >= 0 && (old == null || old.status != "paid")"#;
+/// A write counts when it is committed, also on a machine that is far too slow for its load.
+const COMMITTED: &str = "?wait=committed&timeout_ms=60000";
+/// Servers rest when they use less than this share of a core.
+const AT_REST: f64 = 0.1;
+/// The keys in a `Txn` that fills etcd, which takes 128.
+const IN_A_TXN: u64 = 100;
+
+/// The calls of a load, the number of its callers, and its length.
+type Turn = (Calls, usize, Duration);
+
+/// The sums of a system's turns at one load. They include the work that a load leaves behind, such as storing a state.
+#[derive(Default)]
+pub struct Spent {
+    pub measured: Measured,
+    /// 0 if the system has taken no turn.
+    pub nodes: usize,
+    pub group_seconds: f64,
+    pub disk_bytes: u64,
+}
+
+impl Spent {
+    async fn add(
+        &mut self,
+        pids: &[u32],
+        load: impl Future<Output = Result<Measured>>,
+    ) -> Result<()> {
+        let usage = || -> Result<(f64, u64, u64)> {
+            let of_group = |pid: &u32| named_threads_ns(*pid, |name| name.starts_with("group-"));
+            let ns = pids.iter().map(of_group).sum::<Result<_>>()?;
+            Ok((cpu_of(pids)?, ns, pids.iter().map(|pid| written_bytes(*pid)).sum::<Result<_>>()?))
+        };
+        let (before, measured) = (usage()?, load.await?);
+        if measured.server_cpu_seconds > 1.0 {
+            rest(pids, AT_REST).await?;
+        }
+        let after = usage()?;
+        self.measured.add(Measured { server_cpu_seconds: after.0 - before.0, ..measured });
+        self.group_seconds += (after.1 - before.1) as f64 / 1e9;
+        self.disk_bytes += after.2 - before.2;
+        self.nodes = pids.len();
+        Ok(())
+    }
+}
+
+/// A JSON value of 100 bytes that passes the rule.
+fn order() -> String {
+    let (qty, note) = (rand::random_range(100..1000), rand::random::<u128>());
+    format!(r#"{{"qty":{qty},"status":"ordered","note":"{note:060x}"}}"#)
+}
+
+fn put(number: u64) -> String {
+    json!({ "op": "put", "map": MAP, "key": key(number), "value": order() }).to_string()
+}
+
+/// A consortium whose map has all its keys, and the rule.
+pub struct Partners {
+    network: Network,
+    keys: u64,
+    /// The group's anchor and last block before the loads.
+    first: (Anchor, u64),
+    /// The writes that the loads have got acknowledged.
+    written: Vec<(Uuid, Instant)>,
+}
+
+impl Partners {
+    pub async fn filled(program: Option<&Path>, args: &ConsortiumBenchArgs) -> Result<Self> {
+        let site = Site { program, groups: 0, ..Site::new("bft", args.nodes.into()) };
+        let mut network = site.start().await?;
+        let firms = network.found().await?;
+        let (founder, options) = (&firms.partners[0], ProposalOptions::default());
+        let anchor = founder.anchor(&firms.id).await?.anchor;
+        network.fill(args.keys, &put).await?;
+        let act = founder.set_rule(&firms.id, (MAP, ""), Some(RULE), &options).await?;
+        firms.approve(&Consortium::id_of(act.answer.proposed)?, None).await?;
+        let first = (anchor, network.idle().await?);
+        rest(&network.pids(), AT_REST).await?;
+        Ok(Self { network, keys: args.keys, first, written: Vec::new() })
+    }
+
+    async fn workload(&self, calls: Calls) -> Result<Workload<'_>> {
+        let (id, keys) = (self.network.id(), self.keys);
+        let path = move |query: &str| path_in(id, MAP, rand::random_range(0..keys)) + query;
+        let get = move |query: String| Workload::new(1, move |_| Request::get(&path(&query)));
+        let proof = move |anchor: Anchor| get(format!("?prove=true&anchor={anchor}"));
+        Ok(match calls {
+            Calls::Put => {
+                let put = move |_| {
+                    Request::http(
+                        Transport::Http1,
+                        "PUT",
+                        &path(COMMITTED),
+                        &[],
+                        order().as_bytes(),
+                    )
+                };
+                Workload::new(1, put).with_ids(1)
+            }
+            Calls::Bulk(count) => {
+                let writes = Writes::new(id, count, &put);
+                Writes { independent: true, query: COMMITTED, ..writes }.random(keys).with_ids(1)
+            }
+            Calls::Get => get(String::new()),
+            Calls::LinearizableGet => get("?consistency=linearizable".to_owned()),
+            Calls::OldProof => proof(self.first.0),
+            Calls::NewProof => proof(self.network.group().owner().api.anchor(id).await?.anchor),
+        })
+    }
+
+    pub async fn take(&mut self, (calls, callers, length): Turn, sum: &mut Spent) -> Result<()> {
+        let load = self.network.load(self.workload(calls).await?, callers, Window::Drained(length));
+        sum.add(&self.network.pids(), load).await?;
+        self.written.append(&mut sum.measured.trxs);
+        Ok(())
+    }
+
+    /// Kills all partners after so much load. Returns the number of all acknowledged writes, if the ledger has them.
+    pub async fn kill_and_audit(&mut self, length: Duration) -> Result<usize> {
+        let load = Load::closed(self.network.target(), 256, Window::Drained(length));
+        let load = Load { linger: Some(Duration::ZERO), ..load };
+        let workload = self.workload(Calls::Put).await?.when_busy(Reaction::Repeat(BACK_OFF));
+        let acknowledged = load.run(&workload).await?.trxs;
+        drop(workload);
+        self.written.extend(acknowledged);
+        restart_all(&mut self.network.cluster).await?;
+        let blocks = self.first.1 + 1..=self.network.idle().await?;
+        let lost = audit::ledger(self.network.group(), blocks, &self.written).await?.lost;
+        if lost > 0 {
+            return Err(failed(format!("the ledger lacks {lost} acknowledged writes")));
+        }
+        audit::values(&self.network, (MAP, self.keys), self.first.0).await?;
+        self.network.cluster.stop().await?;
+        Ok(self.written.len())
+    }
+}
+
+fn etcd_put(numbers: impl Iterator<Item = u64>) -> Request {
+    let rows = Vec::from_iter(numbers.map(|number| (key(number), order())));
+    etcd::put(rows.iter().map(|(key, value)| (key.as_str(), value.as_bytes())))
+}
+
+pub async fn filled_etcd(program: &Path, keys: u64) -> Result<Etcd> {
+    let etcd = Etcd::start(program, Duration::from_secs(1)).await?;
+    let txn = |number: u64| etcd_put(number * IN_A_TXN..keys.min((number + 1) * IN_A_TXN));
+    let workload = Workload::new(IN_A_TXN as usize, txn).times(keys.div_ceil(IN_A_TXN));
+    let leader = etcd.target().only(etcd.leader().await?);
+    Load::closed(leader, 16, Window::Whole).run(&workload).await?;
+    Ok(etcd)
+}
+
+/// Lets etcd's leader take a load, if etcd has such calls.
+pub async fn etcd_takes(etcd: &Etcd, keys: u64, turn: Turn, sum: &mut Spent) -> Result<()> {
+    let ((calls, callers, length), any) = (turn, move || rand::random_range(0..keys));
+    let workload = match calls {
+        Calls::Put => Workload::new(1, move |_| etcd_put([any()].into_iter())),
+        Calls::LinearizableGet => Workload::new(1, move |_| etcd::get(&key(any()))),
+        _ => return Ok(()),
+    };
+    let leader = etcd.target().only(etcd.leader().await?);
+    let load = Load::closed(leader, callers, Window::Drained(length));
+    sum.add(&load.target.pids, load.run(&workload)).await
+}
