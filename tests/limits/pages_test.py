@@ -46,6 +46,7 @@ NOT_TRIED = [
     ("ledger.md", "has 64 MiB, or as many bytes", NO_INPUT),
     ("ledger.md", "compacts it at 16 MiB, under load at up to 64 MiB", NO_INPUT),
     ("ledger.md", "doubles at 128 MiB of state", NO_INPUT),
+    ("ledger.md", "counts 4 KiB more, and for a state above 128 KiB", NO_INPUT),
     ("older-formats.md", "A chain has at most 1 GiB", "it bounds a file, which is too large for this test"),
     ("older-formats.md", "Its nonce is at most 2^52", OF_FORMAT),
     ("cft.md", "fit into 64 KiB", "it bounds what a leader puts into one entry, and refuses nothing"),
