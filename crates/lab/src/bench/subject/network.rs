@@ -226,7 +226,9 @@ impl Network {
 
     /// Writes each of so many keys once. `put` makes the operation for the key with a number.
     pub async fn fill(&self, keys: u64, put: &dyn Fn(u64) -> String) -> Result<()> {
-        let writes = Writes::new(self.id(), FILLED_AT_ONCE, put).each(0..keys);
+        // So many writes at once can take longer than a request waits by default.
+        let writes = Writes::new(self.id(), FILLED_AT_ONCE, put);
+        let writes = Writes { query: "?timeout_ms=60000", ..writes }.each(0..keys);
         self.load(writes, usize::MAX, Window::Whole).await.map(drop)
     }
 }
