@@ -220,7 +220,7 @@ fn each_write_has_its_own_outcome_and_a_repetition_adds_nothing() {
             );
             assert_eq!(other[0], (None, Some(409)), "{flags}");
 
-            // Under a rule, writes for which nobody waits are single trxs. Repetitions keep their form.
+            // Under a rule, writes whose caller does not wait are single trxs. Repetitions keep their form.
             let mut adds = 1;
             if flags == "bft" {
                 let path = format!("{}/app/writes?batch=true&wait=response", kv.root());

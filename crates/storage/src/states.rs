@@ -163,7 +163,7 @@ impl StateFolder {
         if length <= SMALL_FILE + BLOAT * kept.state.size() {
             return Some(kept);
         }
-        // redb moves pages only while nobody reads them.
+        // redb moves pages only while no copy of the state reads them.
         drop(kept);
         Some(open(true)?.0)
     }

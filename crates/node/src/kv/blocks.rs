@@ -261,7 +261,7 @@ struct Submission<'a> {
     id: TrxId,
     /// The writes that the caller asks for, before their values are encrypted.
     plain: Arc<Vec<MapWrite>>,
-    /// `None` for an item of this member's batch. A batch's id covers its sender, so nobody else can have sent the item.
+    /// `None` for an item of this member's batch. A batch's id covers its sender, so only this member can have sent the item.
     payload: Option<Vec<u8>>,
     replayed: bool,
 }

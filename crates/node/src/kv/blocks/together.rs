@@ -24,7 +24,7 @@ use crate::limits::MAX_SEALED_BYTES;
 pub type Answers = Vec<Result<Answer, Error>>;
 
 /// Whether a write with this kind of wait may share a batch. The items share one budget for rules, so under a rule
-/// somebody must wait for the result, and send again what [has lacked budget](has_lacked_budget).
+/// the node must wait for the result, and send again what [has lacked budget](has_lacked_budget).
 pub fn is_possible(group: &Group, ops: &[Op], wait: Wait) -> bool {
     let has_no_rule = |known: Arc<Permissions>| {
         let has_rule = |map: &str| {
