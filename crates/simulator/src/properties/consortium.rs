@@ -72,7 +72,7 @@ pub const PROPERTIES: &[Property] = &[
     Property {
         name: "time_bounded",
         source: "docs/spec/modsmart.md#time-in-a-consortium",
-        text: "one wrong clock neither holds the time of a block back nor sets it ahead",
+        text: "from revision 1 on, one wrong clock neither holds the time of a block back nor sets it ahead",
         checker: "World::check_time",
     },
     Property {

@@ -5,6 +5,7 @@ use quorate_ledger::chain::block::Block;
 use quorate_ledger::chain::view::View;
 use quorate_ledger::encoding::proto::TrxType;
 use quorate_replica::blocks::api::Command;
+use quorate_replica::blocks::time;
 use quorate_replica::limits::{MAX_AHEAD_MS, MAX_BEHIND_MS, MAX_FLOW_WAIT_MS};
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -30,13 +31,15 @@ pub(super) struct Clocks {
     tampered: Vec<MemberPublicKey>,
     /// The largest difference that jumps and drift have made between two clocks, in ms.
     spread_ms: u64,
+    /// Whether the voters bound the time of the next block. They do not at revision 0.
+    is_bounded: bool,
 }
 
 impl Clocks {
     /// It draws nothing from `keys`, so the other choices of a seed do not depend on these.
     pub(super) fn new(keys: &ChaCha20Rng) -> Self {
         let rng = ChaCha8Rng::from_seed(keys.get_seed());
-        Self { rng, wrong: None, tampered: Vec::new(), spread_ms: 0 }
+        Self { rng, wrong: None, tampered: Vec::new(), spread_ms: 0, is_bounded: false }
     }
 }
 
@@ -140,10 +143,12 @@ impl<C: ObservedCore> PoaWorld<C> {
 
     /// Checks the time of a new block. Its proposal has named its trxs, so it cannot have arrived before they were made.
     pub(super) fn check_time(&mut self, view: &View, block: &Block) {
-        if self.play.consortium.is_none()
-            || !self.may_have_a_wrong_clock()
-            || view.producers.len() < 2
-        {
+        if self.play.consortium.is_none() {
+            return;
+        }
+        let next = time::is_bounded(view, self.play.groups[GROUP].checks.states.state());
+        let is_bounded = std::mem::replace(&mut self.clocks().is_bounded, next);
+        if !is_bounded || !self.may_have_a_wrong_clock() || view.producers.len() < 2 {
             return;
         }
         self.note_spread();
