@@ -8,6 +8,8 @@
 //! as portable code. With these instructions, a call of it costs more than hashing a Merkle node, so the
 //! crate `sha2` hashes short inputs.
 
+mod many;
+
 use std::cell::Cell;
 use std::fmt;
 use std::io::{self, BufRead};
@@ -16,6 +18,8 @@ use std::str::FromStr;
 use aws_lc_rs::digest::{self, Context, SHA256};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha3::{Digest as _, Keccak256};
+
+pub use self::many::Messages;
 
 /// Parts of at most so many bytes together are copied and hashed in one call: a [`Context`] costs as much as half
 /// a block. A Merkle node with its prefix, or a `cft` leaf, fits.

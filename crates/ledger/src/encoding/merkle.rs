@@ -4,20 +4,23 @@
 //! number of nodes hands its last one up unchanged. Used for the trxs of a block and for the shards
 //! of reliable broadcast, so leaves may be long: each is hashed exactly once.
 
-use quorate_crypto::hash::{Digest, sha256, sha256_concat};
+use quorate_crypto::hash::{Digest, Messages, sha256, sha256_concat};
 
 pub use crate::encoding::limits::MAX_PATH;
+
+const LEAF: &[u8] = &[0];
+const NODE: &[u8] = &[1];
 
 /// Hash of a leaf.
 #[must_use]
 pub fn leaf_hash(leaf: &[u8]) -> Digest {
-    sha256_concat(&[&[0], leaf])
+    sha256_concat(&[LEAF, leaf])
 }
 
 /// Hash of an inner node.
 #[must_use]
 pub fn node_hash(left: &Digest, right: &Digest) -> Digest {
-    sha256_concat(&[&[1], &left.0, &right.0])
+    sha256_concat(&[NODE, &left.0, &right.0])
 }
 
 /// A tree with all its nodes.
@@ -35,22 +38,20 @@ impl MerkleTree {
         I: IntoIterator,
         I::Item: AsRef<[u8]>,
     {
-        Self::from_leaf_hashes(leaves.into_iter().map(|leaf| leaf_hash(leaf.as_ref())).collect())
+        let mut messages = Messages::default();
+        leaves.into_iter().for_each(|leaf| messages.push(&[LEAF, leaf.as_ref()]));
+        Self::from_leaf_hashes(messages.take_digests())
     }
 
     /// The tree over leaves hashed already with [`leaf_hash`].
     #[must_use]
     pub fn from_leaf_hashes(hashes: Vec<Digest>) -> Self {
-        let mut levels = Vec::new();
-        let mut level = hashes;
+        let (mut levels, mut level, mut messages) = (Vec::new(), hashes, Messages::default());
         while level.len() > 1 {
-            let above = level
-                .chunks(2)
-                .map(|pair| match pair {
-                    [left, right] => node_hash(left, right),
-                    alone => alone[0],
-                })
-                .collect();
+            let (pairs, alone) = level.as_chunks();
+            pairs.iter().for_each(|[left, right]| messages.push(&[NODE, &left.0, &right.0]));
+            let mut above = messages.take_digests();
+            above.extend(alone);
             levels.push(std::mem::replace(&mut level, above));
         }
         if !level.is_empty() {

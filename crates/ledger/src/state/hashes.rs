@@ -18,9 +18,14 @@ pub(crate) fn key_hash(map: &str, key: &[u8]) -> Digest {
     sha256_concat(&[&length.to_be_bytes(), map.as_bytes(), key])
 }
 
-/// The hash of a subtree with at least two leaves. The spelling of the domain is that of `jmt`.
+/// The hash of a subtree with at least two leaves.
 pub(super) fn node_hash(left: &Digest, right: &Digest) -> Digest {
-    sha256_concat(&[b"JMT::IntrnalNode", &left.0, &right.0])
+    sha256_concat(&node_parts(left, right))
+}
+
+/// What [`node_hash`] hashes. The spelling of the domain is that of `jmt`.
+pub(super) const fn node_parts<'a>(left: &'a Digest, right: &'a Digest) -> [&'a [u8]; 3] {
+    [b"JMT::IntrnalNode", &left.0, &right.0]
 }
 
 /// Whether the path of a key turns right at `depth`. The root has depth 0.
@@ -45,6 +50,11 @@ impl Leaf {
     }
 
     pub(super) fn hash(&self) -> Digest {
-        sha256_concat(&[b"JMT::LeafNode", &self.key.0, &self.value.0])
+        sha256_concat(&self.parts())
+    }
+
+    /// What [`Self::hash`] hashes.
+    pub(super) const fn parts(&self) -> [&[u8]; 3] {
+        [b"JMT::LeafNode", &self.key.0, &self.value.0]
     }
 }

@@ -6,6 +6,7 @@
 
 mod pages;
 mod part;
+mod stages;
 
 use std::borrow::Cow;
 use std::fmt;
@@ -16,6 +17,7 @@ use quorate_crypto::hash::{Digest, sha256};
 use smallvec::SmallVec;
 
 use self::pages::{Builder, PAGE_LEAVES, toward};
+use self::stages::UNHASHED;
 use super::file::Committed;
 use super::hashes::{EMPTY, Leaf, key_hash, node_hash, turns_right};
 use super::{State, WriteSet};
@@ -55,7 +57,8 @@ pub struct WrongState(pub BlockId);
 
 impl StateTree {
     fn empty() -> Self {
-        Self { top: Subtree::of(&[], 0, 0), version: 0, file: None, stored: 0, memory: 0 }
+        let top = Subtree { hash: EMPTY, ..Subtree::of(&[], 0, 0) };
+        Self { top, version: 0, file: None, stored: 0, memory: 0 }
     }
 
     /// Builds the tree of a state, with about 4.5 hashes for each entry. The first tree of a state with a file goes
@@ -116,6 +119,7 @@ impl StateTree {
         changes.dedup_by_key(|(key, _)| *key);
         let mut tree = Self { version: self.version + 1, ..self.clone() };
         tree.top = self.top.changed(&mut tree, &changes, 0, false);
+        tree.top.hash_new_nodes();
         tree
     }
 
@@ -169,19 +173,18 @@ enum Content {
 }
 
 impl Subtree {
-    /// The subtree of sorted leaves.
+    /// The subtree of sorted leaves, without its hashes.
     fn of(leaves: &[Leaf], depth: usize, version: u64) -> Self {
         if leaves.len() <= BUCKET {
             let content = Content::Leaves(leaves.into());
-            return Self { hash: hash_of(leaves, depth), version, content };
+            return Self { hash: UNHASHED, version, content };
         }
         Self::join(split(leaves, depth).map(|half| Self::of(half, depth + 1, version)), version)
     }
 
     fn join(halves: [Self; 2], version: u64) -> Self {
-        let hash = node_hash(&halves[0].hash, &halves[1].hash);
         let leaves = halves[0].leaves().saturating_add(halves[1].leaves());
-        Self { hash, version, content: Content::Halves(leaves, Arc::new(halves)) }
+        Self { hash: UNHASHED, version, content: Content::Halves(leaves, Arc::new(halves)) }
     }
 
     /// The number of its leaves, up to 255.
@@ -192,8 +195,8 @@ impl Subtree {
         }
     }
 
-    /// This subtree in the new `tree`, after sorted changes of different keys. `loaded` says whether a caller has
-    /// preloaded their paths.
+    /// This subtree in the new `tree`, after sorted changes of different keys. The new nodes lack their hashes.
+    /// `loaded` says whether a caller has preloaded the paths.
     fn changed(
         &self,
         tree: &mut StateTree,

@@ -1,0 +1,91 @@
+//! Hashes many independent messages together.
+//!
+//! With AVX-512 a processor hashes 16 short messages of one length in about the time of three. Trees and blocks have
+//! thousands of these.
+
+use std::ops::Range;
+
+use commonware_cryptography::{Hasher as _, Sha256};
+use commonware_parallel::Sequential;
+
+use super::{Digest, count, sha256_concat};
+
+/// Longest message that waits for others, in bytes. Longer ones seldom have equal lengths, and AWS-LC is faster for one.
+const LONGEST_WAITING: usize = 512;
+/// So many messages wait at most. Their bytes stay in the processor's cache.
+const MOST_WAITING: usize = 256;
+
+fn has_lanes() -> bool {
+    #[cfg(target_arch = "x86_64")]
+    return is_x86_feature_detected!("avx512vl") && is_x86_feature_detected!("avx512bw");
+    #[cfg(not(target_arch = "x86_64"))]
+    false
+}
+
+/// Messages whose SHA-256 digests are needed only when all of them are known.
+#[derive(Debug, Default)]
+pub struct Messages {
+    /// One for each message; zeros for those that wait.
+    digests: Vec<Digest>,
+    /// The index of each message that waits, and its place in `bytes`.
+    waiting: Vec<(usize, Range<usize>)>,
+    bytes: Vec<u8>,
+}
+
+impl Messages {
+    /// Adds the message that consists of these parts.
+    pub fn push(&mut self, parts: &[&[u8]]) {
+        let length: usize = parts.iter().map(|part| part.len()).sum();
+        if length > LONGEST_WAITING || !has_lanes() {
+            return self.digests.push(sha256_concat(parts));
+        }
+        count(length);
+        self.waiting.push((self.digests.len(), self.bytes.len()..self.bytes.len() + length));
+        parts.iter().for_each(|part| self.bytes.extend_from_slice(part));
+        self.digests.push(Digest::default());
+        if self.waiting.len() == MOST_WAITING {
+            self.hash_waiting();
+        }
+    }
+
+    /// The digests of the messages since the last call, in their order.
+    pub fn take_digests(&mut self) -> Vec<Digest> {
+        self.hash_waiting();
+        std::mem::take(&mut self.digests)
+    }
+
+    fn hash_waiting(&mut self) {
+        // The library hashes neighbours of equal length together.
+        self.waiting.sort_unstable_by_key(|(_, range)| range.len());
+        let texts = self.waiting.iter().map(|(_, range)| &self.bytes[range.clone()]);
+        let digests = Sha256::hash_many(&Vec::from_iter(texts), &Sequential);
+        for ((index, _), digest) in self.waiting.drain(..).zip(digests) {
+            self.digests[index] = Digest(digest.0);
+        }
+        self.bytes.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::hash::{hashed_blocks, sha256};
+
+    proptest! {
+        #[test]
+        fn each_message_gets_the_digest_and_the_count_that_it_has_alone(
+            lengths in prop::collection::vec(prop_oneof![Just(80), 54..66_usize, 0..600_usize], 0..600),
+        ) {
+            let text = |(index, length): (usize, &usize)| (index..index + length).map(|n| n as u8).collect();
+            let texts: Vec<Vec<u8>> = lengths.iter().enumerate().map(text).collect();
+            let (mut messages, before) = (Messages::default(), hashed_blocks());
+            texts.iter().for_each(|text| messages.push(&<[_; 2]>::from(text.split_at(text.len() / 3))));
+            let (together, between) = (messages.take_digests(), hashed_blocks());
+            prop_assert_eq!(together, Vec::from_iter(texts.iter().map(|text| sha256(text))));
+            prop_assert_eq!(between - before, hashed_blocks() - between);
+            prop_assert_eq!(messages.take_digests(), []);
+        }
+    }
+}
