@@ -178,8 +178,8 @@ struct Bill {
     deleted: Changes,
 }
 
-/// Follows the usage while a block is executed. It reads the log only when it is asked, so a group without quotas
-/// pays nothing for it.
+/// Follows the usage while a block is executed. It looks up what the items have replaced only when an account may be
+/// near its quota.
 #[derive(Debug)]
 pub struct Meter<'a> {
     base: &'a State,
@@ -187,6 +187,10 @@ pub struct Meter<'a> {
     payers: Payers<'a>,
     /// How many items it has read.
     items: usize,
+    /// The mark of the log up to which it has read or estimated the writes.
+    mark: usize,
+    /// The most bytes that the estimated writes can have added to the usage of any account.
+    estimate: u64,
     held: BTreeMap<(MapName, Key), Held>,
     /// The maps that have had no count before the block.
     counted: BTreeSet<MapName>,
@@ -205,6 +209,8 @@ impl<'a> Meter<'a> {
             private,
             payers: Payers::new(base),
             items: 0,
+            mark: 0,
+            estimate: 0,
             held,
             counted,
             changes,
@@ -220,19 +226,36 @@ impl<'a> Meter<'a> {
     pub fn admits(&mut self, view: &StateView<'_>, ends: &[usize]) -> bool {
         let log = view.log.as_ref().expect("the view is logged");
         let start = |item: usize| item.checked_sub(1).map_or(0, |before| ends[before]);
+        let own = start(ends.len())..log.mark();
+        let Some((.., write)) = log.writes[own.clone()].last() else { return true };
+        let account = self.payers.account(&log.authors[write.author.expect("it has an author")]);
+        if self.has_ample_room(view, log, &account) {
+            return true;
+        }
         for (item, end) in ends.iter().enumerate().skip(self.items) {
             let bill = self.bill(log, start(item)..*end);
             self.pay(bill);
         }
-        let own = start(ends.len())..log.mark();
-        let Some((.., write)) = log.writes[own.clone()].last() else { return true };
-        let account = self.payers.account(&log.authors[write.author.expect("it has an author")]);
+        (self.mark, self.estimate) = (own.start, 0);
         let bill = self.bill(log, own);
         if self.exceeds(view, &account, &bill) {
             return false;
         }
         self.pay(bill);
+        self.mark = log.mark();
         true
+    }
+
+    /// Whether an account stays within its quota even if it pays for all unread writes, and none of them frees a byte.
+    fn has_ample_room(&mut self, view: &StateView<'_>, log: &WriteLog, account: &Address) -> bool {
+        for (map, key, write) in &log.writes[std::mem::replace(&mut self.mark, log.mark())..] {
+            // USE-5 adds to the cost of such a row.
+            let most =
+                if map == PENDING { u64::MAX } else { reserve(map, key, write.value.as_ref()) };
+            self.estimate = self.estimate.saturating_add(most);
+        }
+        let most = || self.changes.bytes(self.base, USAGE, account).saturating_add(self.estimate);
+        readers::quota(view, account).is_none_or(|quota| most() <= quota)
     }
 
     /// Whether a bill raises what counts towards an account's quota, and leaves it above that.

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 use quorate_crypto::cipher::{self, COMMITTED_OVERHEAD, SymmetricKey};
-use quorate_crypto::hash::{Digest, sha256_concat};
+use quorate_crypto::hash::{Digest, Messages, sha256_concat};
 use quorate_crypto::mac::MacKey;
 use quorate_crypto::recipient::EncryptKey;
 
@@ -209,6 +209,13 @@ impl Entry {
     #[must_use]
     pub fn hash(&self) -> Digest {
         sha256_concat(&[&self.head(), self.rest()])
+    }
+
+    /// The [hash](Self::hash) of each of many entries.
+    pub(crate) fn hashes<'a>(entries: impl Iterator<Item = &'a Self>) -> Vec<Digest> {
+        let mut messages = Messages::default();
+        entries.for_each(|entry| messages.push(&[&entry.head(), entry.rest()]));
+        messages.take_digests()
     }
 }
 

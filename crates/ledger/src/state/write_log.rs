@@ -77,6 +77,8 @@ pub struct Version {
 pub struct WriteLog {
     pub(crate) authors: Vec<Author>,
     pub(crate) writes: Vec<(MapName, Key, Version)>,
+    /// What each write has replaced, if a [`Recorder`](crate::governance::billing::Recorder) has looked that up.
+    pub(crate) found: Vec<Before>,
     /// The indexes of the writes for which their authors pay also in system maps, ascending.
     pub(crate) billed: Vec<Range<usize>>,
 }
@@ -99,6 +101,11 @@ impl WriteLog {
             self.push(&write.map, &write.key, value);
         }
         self.attribute(mark, author);
+    }
+
+    /// Forgets what the writes have replaced, because the state before their block has its values in another form.
+    pub fn forget_found(&mut self) {
+        self.found.clear();
     }
 
     /// The present end of the log, for [`Self::attribute`].
@@ -151,19 +158,24 @@ pub struct BlockWrites {
 }
 
 impl BlockWrites {
-    /// Joins a write set with its log. `before` reads the state before the block. A key whose last
-    /// write is not in the log gets no author.
+    /// Joins a write set with its log. `before` reads the state before the block, where the log does not tell.
+    /// A key whose last write is not in the log gets no author.
     #[must_use]
     pub fn new(writes: WriteSet, log: WriteLog, before: impl Fn(&str, &[u8]) -> Before) -> Self {
-        let WriteLog { authors, writes: mut log, .. } = log;
+        let WriteLog { authors, writes: log, found, .. } = log;
+        let found = found.into_iter().chain(std::iter::repeat(Before::Unknown));
+        let mut log = Vec::from_iter(log.into_iter().zip(found));
         // The sort is stable, so the writes to one key stay in the order of execution.
-        log.sort_by(|a, b| (&a.0, &a.1).cmp(&(&b.0, &b.1)));
+        log.sort_by(|(a, _), (b, _)| (&a.0, &a.1).cmp(&(&b.0, &b.1)));
         let mut log = log.into_iter().peekable();
         let (mut keys, mut room) = (Vec::with_capacity(writes.len()), MAX_REPLACED_BYTES);
         for (map, key, value) in writes.iter() {
-            let (mut change, mut last) = (KeyChange::default(), None::<Version>);
-            while log.next_if(|next| (next.0.as_str(), &*next.1) < (map, key)).is_some() {}
-            while let Some((.., version)) = log.next_if(|next| next.0 == map && *next.1 == *key) {
+            let (mut change, mut last, mut first) = (KeyChange::default(), None::<Version>, None);
+            while log.next_if(|(next, _)| (next.0.as_str(), &*next.1) < (map, key)).is_some() {}
+            while let Some(((.., version), found)) =
+                log.next_if(|(next, _)| next.0 == map && *next.1 == *key)
+            {
+                first.get_or_insert(found);
                 let author = version.author;
                 let earlier = last.replace(version).filter(|earlier| earlier.author != author);
                 change.overwritten.extend(earlier.filter(|_| !map.starts_with(SYSTEM)));
@@ -172,7 +184,8 @@ impl BlockWrites {
                 Some(last) if last.value.as_ref() == value => change.author = last.author,
                 _ => change.overwritten.clear(),
             }
-            let before = before(map, key);
+            let before =
+                first.filter(|it| *it != Before::Unknown).unwrap_or_else(|| before(map, key));
             if let Some(left) = room.checked_sub(before.size()) {
                 (change.before, room) = (before, left);
             }

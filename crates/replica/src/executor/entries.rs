@@ -152,7 +152,10 @@ impl<'a> Entering<'a> {
                 charter(self.ground.state).unwrap_or_else(|| charter_of_upgraded(&self.ground));
             log.push(GROUP, CHARTER, Some(charter.to_bare_bytes().into()));
         }
-        let (writes, log) = self.recorder.record(self.base(), log, ends);
+        let (writes, mut log) = self.recorder.record(self.base(), log, ends);
+        if self.converted.is_some() {
+            log.forget_found();
+        }
         (writes.with_converted(self.converted), log, self.salting)
     }
 }

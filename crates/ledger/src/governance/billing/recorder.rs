@@ -20,7 +20,7 @@ use crate::mutants::{Mutant, mutated};
 use crate::state::entry::{Entry, GROUP, Kind, MAPS, MapCount, ShownEntry};
 use crate::state::hashes::key_hash;
 use crate::state::records::{RecordedWrite, WriteRecord};
-use crate::state::write_log::{self, WriteLog};
+use crate::state::write_log::{self, Before, WriteLog};
 use crate::state::{Key, MapName, SYSTEM, State, Value, WriteSet, sealed};
 
 /// Makes the entries of one block.
@@ -145,7 +145,7 @@ impl<'a> Recorder<'a> {
                 self.write(base, &mut made, name, (WriteRecord::NO_ITEM, None), write);
             }
         }
-        let Made { mut list, logged, counts, .. } = made;
+        let Made { mut list, logged, found, counts, .. } = made;
         let version = Version { block: self.block, place: Version::SYSTEM_PLACE };
         for (map, counted) in counts.iter().filter(|(_, counted)| counted.now != counted.before) {
             let (key, value) = (map.as_bytes(), counted.now.encode().into());
@@ -159,7 +159,9 @@ impl<'a> Recorder<'a> {
             ));
         }
         list.sort_by(|a, b| a.order().cmp(&b.order()));
-        (WriteSet::of_records(list), WriteLog { writes: logged, billed: Vec::new(), ..log })
+        let hashes = Entry::hashes(list.iter().map(|write| &write.shown.entry));
+        list.iter_mut().zip(hashes).for_each(|(write, hash)| write.record.entry = hash);
+        (WriteSet::of_records(list), WriteLog { writes: logged, found, billed: Vec::new(), ..log })
     }
 
     /// Makes the entry and the record of one write. Without a `payer`, the key keeps the one that it has.
@@ -179,7 +181,7 @@ impl<'a> Recorder<'a> {
         if value.is_none() && !had_value {
             return;
         }
-        let is_system = map.starts_with(SYSTEM);
+        let (is_system, found) = (map.starts_with(SYSTEM), before.and_then(Entry::stored).into());
         let payer = payer.or(before.map(|entry| entry.payer)).unwrap_or(NOBODY);
         let version = Version { block: self.block, place };
         let entry = self.entry((&map, &hash), version, payer, value);
@@ -202,6 +204,7 @@ impl<'a> Recorder<'a> {
         if !write.stays() {
             counted.now.forgotten = version;
         }
+        made.found.push(found);
         made.logged.push((map, key, write_log::Version { author, value: entry.stored().cloned() }));
         made.newest.insert(hash, made.list.len());
         made.list.push(write);
@@ -216,6 +219,7 @@ type Name = (u32, MapName, Key);
 struct Made {
     list: Vec<RecordedWrite>,
     logged: Vec<(MapName, Key, write_log::Version)>,
+    found: Vec<Before>,
     /// The index in `list` of the latest record of each key.
     newest: BTreeMap<Digest, usize>,
     counts: BTreeMap<MapName, Counted>,
@@ -265,6 +269,7 @@ fn last_writes<'a>(base: &State, log: &'a WriteLog, ends: &[usize]) -> Vec<LastW
     all
 }
 
+/// A write whose record lacks the hash of its entry. Those of a block are made together.
 fn recorded(
     (map, key, hash): (&str, &[u8], Digest),
     before: Option<&Entry>,
@@ -272,7 +277,7 @@ fn recorded(
     entry: Entry,
 ) -> RecordedWrite {
     let replaced = before.map_or(Version::NONE, |before| before.version);
-    let record = WriteRecord { key: hash, replaced, item, entry: entry.hash() };
+    let record = WriteRecord { key: hash, replaced, item, entry: Digest::default() };
     RecordedWrite { record, shown: ShownEntry::closed(map, key, entry) }
 }
 
