@@ -182,6 +182,10 @@ impl ViewSignature {
 /// verifies on its own, so also for none; which one is wrong must be searched one by one.
 #[must_use]
 pub fn verify_batch(items: &[(ViewPublicKey, &str, Digest, ViewSignature)]) -> bool {
+    // The batch equation costs a single signature more than its own does.
+    if let [(key, domain, digest, signature)] = items {
+        return key.verify(domain, digest, signature);
+    }
     let known = |(key, domain, of, sign): &(ViewPublicKey, &str, Digest, ViewSignature)| {
         hook().and_then(|hook| hook.known(&key.0, domain, of, &sign.0))
     };

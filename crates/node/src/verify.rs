@@ -194,7 +194,7 @@ impl Inner {
     fn trxs(&self, trxs: Trxs) {
         let Trxs { port, bytes, source } = trxs;
         let from = self.origin(&port, &source);
-        let Some(inbound) = self.check(&port, &bytes, source) else { return };
+        let Some(inbound) = self.check(&port, &bytes, source, from.1) else { return };
         if let Inbound::Trxs { trxs, .. } = &inbound {
             port.recent().extend(trxs.iter().map(|trx| trx.get().leaf));
             if port.keeps_trxs() {
@@ -215,7 +215,7 @@ impl Inner {
         if *audience == Audience::Anybody {
             source.end_streams_here();
         }
-        let inbound = self.check(&port, &bytes, source);
+        let inbound = self.check(&port, &bytes, source, from.1);
         drop((bytes, budget));
         if let Some(inbound) = inbound.as_ref().filter(|_| audience.admits(from.1)) {
             port.sightings.look_at_blocks(&from.0, inbound);
@@ -246,9 +246,21 @@ impl Inner {
     }
 
     /// Checks a packet and tells the network the verdict. `None` if the packet was refused.
-    fn check(&self, port: &Port, bytes: &[u8], source: PacketSource) -> Option<Inbound<Message>> {
+    fn check(
+        &self,
+        port: &Port,
+        bytes: &[u8],
+        source: PacketSource,
+        shown: Option<Credential>,
+    ) -> Option<Inbound<Message>> {
         let context = port.context();
-        match wire::verify::<Message>(bytes, &context) {
+        // The next node would blame this one for a false signature, so a packet that travels on is checked whole.
+        let is_direct = source.gossip.is_none() && !source.is_passed_on();
+        let checked = match shown.filter(|shown| shown.has_key && is_direct) {
+            Some(shown) => wire::verify_from::<Message>(bytes, shown.member, &context),
+            None => wire::verify(bytes, &context),
+        };
+        match checked {
             Ok(inbound) => {
                 if let Inbound::Head { id, .. } = &inbound {
                     self.network.hear_head(context.group, &source, id.0);

@@ -49,7 +49,7 @@ use quorate_ledger::encoding::codec::{Canonical as _, Reader, Writer};
 use quorate_ledger::encoding::ids::GroupId;
 
 pub use self::admission::{Knock, encode_admission, encode_knock};
-pub use self::check::{VerifiedLookup, VerifyContext, verify, verify_held};
+pub use self::check::{VerifiedLookup, VerifyContext, verify, verify_from, verify_held};
 use self::check::{check_producer, read_sender};
 pub(crate) use self::encode::encode_checked;
 pub use self::encode::{

@@ -25,7 +25,8 @@ use super::{
     KIND_GOVERN_TRXS, KIND_HEAD, KIND_IDS, KIND_KEYS, KIND_KNOCK, KIND_LINKS, KIND_MEMBER,
     KIND_OFFER, KIND_SEGMENT, KIND_SIGNED_HEAD, KIND_STATES, KIND_TILES, KIND_TRXS, Knock,
     MemberFrame, PAYLOAD_BLOCK, PAYLOAD_COMPACT, PAYLOAD_CORE, PAYLOAD_STATUS, PAYLOAD_VOTE,
-    Packet, PacketError, Signer, admission, header, history, joining, keys, member_digest,
+    Packet, PacketError, Signer, VIEW_SIGNATURE, admission, header, history, joining, keys,
+    member_digest,
 };
 use crate::blocks::change::ChangeMessage;
 use crate::blocks::compact::CompactMessage;
@@ -66,6 +67,28 @@ pub fn verify<M: Message>(
     check(packet, packet.len(), None, context)
 }
 
+/// Like [`verify`], for a packet that has come directly from the node of `member`, and that this node passes on to no other.
+/// The link then shows who has sent a frame of that member. What third parties need has signatures of its own.
+///
+/// # Errors
+/// [`PacketError`]; the packet must be dropped.
+pub fn verify_from<M: Message>(
+    packet: &[u8],
+    member: MemberPublicKey,
+    context: &VerifyContext,
+) -> Result<Inbound<M>, PacketError> {
+    let mut reader = Reader::new(packet);
+    let is_frame = header(&mut reader).is_ok_and(|it| it == (KIND_COMMITTEE, context.group));
+    let sender = is_frame.then(|| read_sender(&mut reader.clone(), context).ok()).flatten();
+    if packet.len() > MAX_PACKET || sender.is_none_or(|(.., producer)| producer.member != member) {
+        return verify(packet, context);
+    }
+    committee(reader, context, |mut rest, _| {
+        rest.raw(VIEW_SIGNATURE)?;
+        Ok(rest.finish()?)
+    })
+}
+
 /// Like [`verify`], for a caller that has the [`Packet`] itself and not only its bytes. A packet
 /// made in this process carries its signing key, and comparing that key with the sender's takes the
 /// place of a signature check. The result is the same as that of [`verify`] with [`Packet::bytes`].
@@ -98,7 +121,11 @@ fn check<M: Message>(
         return Err(PacketError::Group(group));
     }
     let inbound = match kind {
-        KIND_COMMITTEE => return committee(text, reader, signer, context),
+        KIND_COMMITTEE => {
+            return committee(reader, context, |rest, producer| {
+                check_producer(text, rest, signer, producer, "committee")
+            });
+        }
         KIND_MEMBER => return member(text, reader, signer),
         KIND_TRXS | KIND_BATCHED_TRXS | KIND_GOVERN_TRXS | KIND_ENVELOPES => {
             trxs(&mut reader, context)?
@@ -152,11 +179,11 @@ fn check<M: Message>(
     Ok(inbound)
 }
 
+/// Reads a frame. `authenticate` gets the bytes after its payloads, and the producer that it names.
 fn committee<M: Message>(
-    text: &[u8],
     mut reader: Reader<'_>,
-    signer: Option<&Signer>,
     context: &VerifyContext,
+    authenticate: impl FnOnce(Reader<'_>, &Producer) -> Result<(), PacketError>,
 ) -> Result<Inbound<M>, PacketError> {
     let (view, sender, producer) = read_sender(&mut reader, context)?;
     let count = reader.count("payloads", MAX_FRAME_PAYLOADS)?;
@@ -164,7 +191,7 @@ fn committee<M: Message>(
     for _ in 0..count {
         raw.push((reader.u8()?, reader.bytes("payload", MAX_PACKET)?));
     }
-    check_producer(text, reader, signer, producer, "committee")?;
+    authenticate(reader, producer)?;
     let mut payloads = Vec::with_capacity(raw.len());
     let mut faults = Vec::new();
     for (kind, bytes) in raw {

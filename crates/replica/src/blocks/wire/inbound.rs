@@ -49,7 +49,7 @@ pub struct CommitteeFrame<M> {
     pub sender: NodeIndex,
     /// The valid messages, in order.
     pub payloads: Vec<CommitteeMessage<M>>,
-    /// What was wrong with the other messages. The signature proves that the sender made them.
+    /// What was wrong with the other messages. Signature or link shows that the sender has made them.
     pub faults: Vec<(Fault, &'static str)>,
 }
 

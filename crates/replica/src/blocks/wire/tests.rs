@@ -282,6 +282,27 @@ fn frames_are_by_their_sender_in_a_known_view() {
 }
 
 #[test]
+fn a_link_vouches_only_for_the_frames_of_its_own_member() {
+    let world = world();
+    let mut forged = world.vote(1);
+    forged.hash = Digest([9; 32]);
+    let vote = encode_payload(&CommitteeMessage::<Word>::Vote(Box::new(forged)));
+    let signed = world.frame(1, &[encode_payload(&CommitteeMessage::Core(Word(1))), vote]);
+    let unsigned = [&signed[..signed.len() - 64], &[0; 64]].concat();
+    let from = |link: usize, packet: &[u8]| {
+        verify_from::<Word>(packet, world.keys[link].1.public(), &world.context)
+    };
+    let Ok(Inbound::Committee(frame)) = from(1, &unsigned) else { panic!("its own frame") };
+    assert_eq!((frame.get().payloads.len(), frame.get().faults.len()), (1, 1));
+    assert_eq!(from(2, &unsigned).err(), Some(PacketError::Signature("committee")));
+    assert!(from(2, &signed).is_ok());
+    assert!(
+        from(1, &signed[..signed.len() - 1]).is_err()
+            && from(1, &[&signed[..], &[0]].concat()).is_err()
+    );
+}
+
+#[test]
 fn bad_payloads_are_faults_and_the_good_ones_stay() {
     let world = world();
     let mut forged = world.vote(2);
