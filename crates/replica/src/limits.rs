@@ -156,6 +156,10 @@ pub const BATCH_BYTES: usize = 216 * 1024;
 /// some of them would save nothing.
 pub const WINDOW_SMALL: usize = 64 * 1024;
 
+/// A certified block of fewer bytes also goes to the other producers, which saves one that is behind a fetch. A larger one
+/// would cost them more than its votes do.
+pub const SMALL_BLOCK: usize = 8 * 1024;
+
 /// Largest number of trxs in one proposal. A proposal with more is malformed.
 pub const MAX_PROPOSAL_TRXS: usize = WINDOW_TRXS;
 
@@ -234,6 +238,12 @@ pub const HISTORY_STEP: usize = 1_024;
 
 /// Most tiles of the history in one question, in one answer, and in one turn's check of the disk: 512 KiB.
 pub const MAX_FETCH_TILES: usize = 32;
+
+/// Most blocks that a node keeps in memory for further receipts. Writers ask for those of the last few blocks.
+pub const MAX_RECEIPT_BLOCKS: usize = 8;
+
+/// Most bytes of these blocks, unless there is only one: four full blocks of writes. In memory they take three times as many.
+pub const MAX_RECEIPT_BYTES: usize = 4 << 20;
 
 /// Most tiles of the history that a node keeps in memory for proofs: 1 MiB. Each anchor in use takes one or two.
 pub const MAX_KNOWN_TILES: usize = 64;

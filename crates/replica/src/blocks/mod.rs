@@ -43,6 +43,7 @@ pub mod names;
 pub(crate) mod parts;
 pub mod pool;
 pub mod query;
+mod receipts;
 mod replica;
 pub mod rest;
 pub mod seen;

@@ -1,31 +1,37 @@
 //! The trees of a block, built once for the receipts and claims of any number of its items.
 
-use std::cell::OnceCell;
+use std::borrow::Cow;
+use std::ops::Range;
+use std::sync::OnceLock;
+
+use quorate_crypto::member::MemberSignature;
 
 use super::{ItemClaim, Receipt};
-use crate::chain::block::{BatchLeaf, Block, ItemLeaf, Run, TrxLeaf, with_places};
+use crate::chain::block::{BatchLeaf, Block, Item, ItemLeaf, Run, TrxLeaf, with_places};
 use crate::chain::certificate::Certificate;
 use crate::chain::legacy::result_tree;
-use crate::chain::trx::batch::Batch;
+use crate::chain::trx::batch::{BatchHead, SIGNED_HEAD};
 use crate::encoding::merkle::MerkleTree;
 
 /// Makes receipts and claims of a block's items. The items of a batch are hashed when the first of them is asked for.
 #[derive(Debug)]
 pub struct ItemPaths<'a> {
-    block: &'a Block,
+    block: Cow<'a, Block>,
     trxs: MerkleTree,
     /// For each trx the place of its first item.
     firsts: Vec<u32>,
-    batches: Vec<OnceCell<Option<Hashed<'a>>>>,
+    batches: Vec<OnceLock<Option<Box<Hashed>>>>,
     /// Empty before format 5.
     runs: Vec<Run>,
     results: MerkleTree,
 }
 
 #[derive(Debug)]
-struct Hashed<'a> {
-    batch: Batch<'a>,
-    items: Vec<&'a [u8]>,
+struct Hashed {
+    head: BatchHead,
+    signature: MemberSignature,
+    /// Where the envelope's data has each item.
+    items: Vec<Range<usize>>,
     tree: MerkleTree,
 }
 
@@ -33,15 +39,39 @@ impl<'a> ItemPaths<'a> {
     /// Builds the trees over transactions and results.
     #[must_use]
     pub fn new(block: &'a Block) -> Self {
+        Self::of(Cow::Borrowed(block))
+    }
+
+    /// As [`Self::new`], and keeps the block.
+    #[must_use]
+    pub fn owning(block: Block) -> Self {
+        Self::of(Cow::Owned(block))
+    }
+
+    fn of(block: Cow<'a, Block>) -> Self {
         let runs = block.salting.as_ref().map(|it| Run::all(&it.secret, &block.results));
         Self {
-            block,
             trxs: block.trx_tree(),
             firsts: with_places(&block.trxs).map(|(first, _)| first).collect(),
-            batches: block.trxs.iter().map(|_| OnceCell::new()).collect(),
+            batches: block.trxs.iter().map(|_| OnceLock::new()).collect(),
             results: runs.as_deref().map_or_else(|| result_tree(&block.results), Run::tree),
             runs: runs.unwrap_or_default(),
+            block,
         }
+    }
+
+    /// The block.
+    #[must_use]
+    pub fn block(&self) -> &Block {
+        &self.block
+    }
+
+    /// The item with this index in the block's trx with that index. Unlike [`Block::item`] it reads no other trx.
+    #[must_use]
+    pub fn item(&self, trx: usize, index: usize) -> Option<Item<'_>> {
+        let item = self.block.trxs.get(trx)?.items().nth(index)?;
+        let place = self.firsts[trx] + item.place;
+        Some(Item { place, result: self.block.results.get(place as usize).copied(), ..item })
     }
 
     /// The claim of the item at a place, which leaves its content closed. `None` before format 5.
@@ -69,15 +99,22 @@ impl<'a> ItemPaths<'a> {
         }
         let hashed = self.batches[index].get_or_init(|| {
             let batch = trx.batch()?;
-            Some(Hashed { batch, items: batch.stored_items().collect(), tree: batch.tree() })
+            // Four bytes count the items, and four more precede each with its length.
+            let items = batch.stored_items().scan(SIGNED_HEAD + 4, |end, item| {
+                *end += 4 + item.len();
+                Some(*end - item.len()..*end)
+            });
+            let (head, signature, items) = (batch.head, batch.signature, items.collect());
+            Some(Box::new(Hashed { head, signature, items, tree: batch.tree() }))
         });
-        let (Hashed { batch, items, tree }, at) = (hashed.as_ref()?, (place - first) as usize);
+        let (Hashed { head, signature, items, tree }, at) =
+            (hashed.as_deref()?, (place - first) as usize);
         Some(ItemLeaf::InBatch(BatchLeaf {
             first,
-            head: batch.head,
-            signature: batch.signature,
+            head: *head,
+            signature: *signature,
             index: at.try_into().ok()?,
-            stored: items.get(at)?.to_vec(),
+            stored: trx.data[items.get(at)?.clone()].to_vec(),
             path: tree.proof(at)?,
         }))
     }
@@ -92,6 +129,6 @@ impl<'a> ItemPaths<'a> {
                 certificate.clone(),
             ));
         }
-        Receipt::legacy(self.block, (&self.trxs, &self.results), place, certificate.clone())
+        Receipt::legacy(&self.block, (&self.trxs, &self.results), place, certificate.clone())
     }
 }

@@ -45,6 +45,7 @@ use crate::backlog::{Backlog, period};
 use crate::blocks::api::{GroupConfig, Notice, Output};
 use crate::blocks::block_maker::{Head, Pending};
 use crate::blocks::history::{Edge, Memo};
+use crate::blocks::receipts::ReceiptBlocks;
 use crate::executor::order::Accounts;
 use crate::limits::{SNAPSHOT_BACKLOG, SNAPSHOT_BLOCKS};
 use before::LedgerPrefix;
@@ -308,6 +309,8 @@ pub(crate) struct Ledger {
     /// What proofs have needed of the history.
     #[unsaved]
     pub(crate) memo: Memo,
+    #[unsaved]
+    pub(crate) receipt_blocks: ReceiptBlocks,
 }
 
 impl Ledger {

@@ -47,7 +47,7 @@ use crate::blocks::names::Names;
 use crate::blocks::rest::counts_epochs;
 use crate::blocks::wire;
 use crate::limits::{
-    HANDOVER_LATEST_MS, HANDOVER_MS, MAX_QUEUED_DECISIONS, READ_RETRY_MS, VOTE_WINDOW, WINDOW_SMALL,
+    HANDOVER_LATEST_MS, HANDOVER_MS, MAX_QUEUED_DECISIONS, READ_RETRY_MS, SMALL_BLOCK, VOTE_WINDOW,
 };
 use begun::EpochHeads;
 use producer::Producing;
@@ -401,7 +401,7 @@ impl<C: Core> Ordering<C> {
             let packet = wire::encode_blocks(&self.group, &[pair]);
             // Producers make the block themselves. One that is behind learns so now and then: under flow control
             // from a hint at the block before, which one that only waits for the last votes has.
-            let (is_small, tells) = (packet.len() < WINDOW_SMALL, id.is_multiple_of(VOTE_WINDOW));
+            let (is_small, tells) = (packet.len() < SMALL_BLOCK, id.is_multiple_of(VOTE_WINDOW));
             let hints = tells && !is_small && self.flow.is_known();
             if hints {
                 let header = &pending.block.header;

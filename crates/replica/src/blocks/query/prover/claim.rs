@@ -11,8 +11,7 @@ use quorate_ledger::chain::group::Encryption;
 use quorate_ledger::chain::header::BlockHeader;
 use quorate_ledger::chain::keyring::KeyRing;
 use quorate_ledger::chain::map_write::{Version, check_write, read_map_writes};
-use quorate_ledger::chain::receipt::{ItemClaim, ItemPaths, Receipt};
-use quorate_ledger::chain::stored;
+use quorate_ledger::chain::receipt::{ItemClaim, ItemPaths};
 use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::encoding::proto::TrxType;
@@ -21,17 +20,18 @@ use quorate_ledger::state::entry::Discloser;
 use quorate_ledger::state::write_log::BlockWrites;
 use quorate_ledger::state::{SYSTEM, State, StateTree, sealed};
 
-use super::super::{BlockLedger, block_bytes, certificate, storage};
+use super::super::{BlockLedger, Location, block_bytes, certificate, storage};
 use super::past::Stored;
 use super::{ProveError, Subject};
 use crate::api::QueryError;
 use crate::blocks::api::GroupConfig;
+use crate::blocks::receipts::ReceiptBlock;
 use crate::limits::{MAX_PROVED_BYTES, MAX_PROVED_KEYS};
 
 /// What a claim is made from. It shares or borrows nothing that the group's thread changes.
 pub(super) enum Material {
     Block,
-    Trx { id: TrxId, block: Arc<[u8]>, certificate: Certificate },
+    Trx { id: TrxId, at: Location, block: Arc<ReceiptBlock> },
     Values { keys: Vec<(String, Vec<u8>)>, state: State, tree: StateTree },
     Map { map: String, state: State, tree: StateTree },
     Write { map: String, key: Vec<u8>, version: Version, writes: Arc<[u8]> },
@@ -138,13 +138,22 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     }
 
     fn material_of_trx(&self, id: TrxId) -> Result<(BlockHeader, Material), ProveError> {
-        let found = match self.block_of(id) {
+        let at = match self.locate(id) {
             Err(QueryError::NotFound(_)) => return Err(ProveError::NoTrx),
             found => found?,
         };
-        let block = block_bytes(self.journal, self.head()?, found).map_err(lacking(found))?;
-        let certificate = certificate(self.journal, found).map_err(lacking(found))?;
-        Ok((Block::peek(&block).map_err(storage)?, Material::Trx { id, block, certificate }))
+        let read = || {
+            let bytes = block_bytes(self.journal, self.head()?, at.block)?;
+            let header = Block::peek(&bytes).map_err(storage)?;
+            Ok(ReceiptBlock::new(header, bytes, certificate(self.journal, at.block)?))
+        };
+        // A block that the node has pruned must not answer from memory.
+        let block = match at.block < self.status.first {
+            true => read().map(Arc::new),
+            false => self.replica.local().ledger.receipt_blocks.get(at.block, read),
+        };
+        let block = block.map_err(lacking(at.block))?;
+        Ok((block.header.clone(), Material::Trx { id, at, block }))
     }
 }
 
@@ -172,14 +181,9 @@ impl Material {
     pub(super) fn into_claim(self, secrets: &Keys) -> Result<(Claim, Option<State>), ProveError> {
         Ok(match self {
             Self::Block => (Claim::Block, None),
-            Self::Trx { id, block, certificate } => {
-                let block = stored::block(&block).map_err(storage)?;
-                let claim = if block.header.format().proves_history() {
-                    item(&block, id, secrets).map(|item| Claim::Item(Box::new(item)))
-                } else {
-                    Receipt::new(&block, &certificate, id)
-                        .map(|old| Claim::OldReceipt(Box::new(old)))
-                };
+            Self::Trx { id, at, block } => {
+                let paths = block.paths().map_err(storage)?;
+                let claim = claim_of((id, at), (paths, &block.certificate), secrets);
                 (claim.ok_or(ProveError::NoTrx)?, None)
             }
             Self::Values { keys, state, tree } => {
@@ -207,11 +211,18 @@ impl Material {
     }
 }
 
-/// The claim of an item in a block of format 5.
-fn item(block: &Block, id: TrxId, secrets: &Keys) -> Option<ItemClaim> {
-    let item = block.item(id)?;
-    let claim = ItemPaths::new(block).claim(item.place)?;
-    Some(ItemClaim { disclosed: secrets.disclose(&item, block), ..claim })
+/// The claim of the item with this id, which the index has at this location.
+fn claim_of(
+    (id, at): (TrxId, Location),
+    (paths, certificate): (&ItemPaths<'_>, &Certificate),
+    secrets: &Keys,
+) -> Option<Claim> {
+    let (block, item) = (paths.block(), paths.item(at.trx, at.index).filter(|item| item.id == id)?);
+    if !block.header.format().proves_history() {
+        return Some(Claim::OldReceipt(Box::new(paths.receipt(item.place, certificate)?)));
+    }
+    let disclosed = secrets.disclose(&item, block);
+    Some(Claim::Item(Box::new(ItemClaim { disclosed, ..paths.claim(item.place)? })))
 }
 
 #[cfg(test)]
