@@ -5,19 +5,31 @@ use std::sync::Arc;
 
 use libp2p::PeerId;
 use quorate_ledger::encoding::ids::GroupId;
+use rand::seq::SliceRandom as _;
 
-use crate::Network;
+use crate::behaviour::MAX_GOSSIP;
 use crate::expected::Expected;
+use crate::limits::FORWARDERS;
+use crate::{Network, spread};
 
 impl Network {
     /// Sends a packet to the group's followers: by stream if this node is connected to all that it knows,
-    /// else by gossip, which other nodes pass on.
+    /// else by gossip, which other nodes pass on. Many followers get it through a few of them.
     pub fn send_to_followers(&self, group: GroupId, packet: Arc<[u8]>) {
         let Some(followers) = self.connected_followers(group) else {
             return self.gossip(group, packet);
         };
-        for peer in followers {
-            self.send(group, peer, Arc::clone(&packet));
+        let mut followers = Vec::from_iter(followers);
+        let is_forwarded = followers.len() > 2 * FORWARDERS && packet.len() <= MAX_GOSSIP;
+        // Each sender draws its own forwarders, so one that fails seldom leaves a follower without the block.
+        followers.shuffle(&mut rand::rng());
+        let parts = (&*self.shared, &*self.links);
+        for peers in followers.chunks(followers.len().div_ceil(FORWARDERS).max(1)) {
+            if !(is_forwarded
+                && spread::send_through_first(parts, &self.local, (group, peers), &packet))
+            {
+                peers.iter().for_each(|peer| self.send(group, *peer, Arc::clone(&packet)));
+            }
         }
     }
 

@@ -79,6 +79,9 @@ pub const MAX_COMMANDS: usize = 4096;
 /// Most peers that a message of gossip by streams lists as reached. The others may get it twice.
 pub const MAX_REACHED: usize = 1024;
 
+/// A producer with more than twice so many followers sends a large block only to so many, which pass it on to the others.
+pub const FORWARDERS: usize = 4;
+
 /// Most messages of gossip by streams that a group remembers, to drop their copies.
 pub const MAX_SEEN: usize = 8192;
 

@@ -12,8 +12,10 @@
 //! once in a group whose members are all connected. A node with another audience than the publisher passes nothing on:
 //! it may not know yet of the removal that the message, a block, contains or follows.
 //!
-//! A group that anybody may join sends only its trxs this way, for the sake of flow control. Such a group can be large,
-//! so they go only to the producers.
+//! A publisher can list further peers, which then do not get the message. So trxs go only to the producers, and each
+//! forwarder of a block serves its own part of the followers.
+//!
+//! A group that anybody may join sends only its trxs this way, for the sake of flow control.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -102,7 +104,11 @@ impl<'a> Message<&'a [u8]> {
 impl<C: AsRef<[u8]>> Message<C> {
     /// Sends the message to the admitted peers that it has not reached. Returns its length, if there are any.
     pub fn send(&self, shared: &Shared, links: &Links) -> Option<usize> {
-        let peers = Some(self.unreached(shared)).filter(|peers| !peers.is_empty())?;
+        self.send_to(&self.unreached(shared), shared, links)
+    }
+
+    fn send_to(&self, peers: &[PeerId], shared: &Shared, links: &Links) -> Option<usize> {
+        peers.first()?;
         let marks = self.reached.iter().copied().chain(peers.iter().map(mark));
         let marks: Vec<Mark> = marks.take(MAX_REACHED).collect();
         let (count, kind) = ((marks.len() as u16).to_be_bytes(), [self.kind as u8]);
@@ -110,7 +116,7 @@ impl<C: AsRef<[u8]>> Message<C> {
             [&self.audience, &count, marks.as_flattened(), &kind, self.content.as_ref()];
         let payload: Arc<[u8]> = parts.concat().into();
         let is_guarded = shared.groups.read().get(&self.group)?.door.is_guarded();
-        for peer in peers {
+        for &peer in peers {
             let (kind, payload) = if is_guarded || links.acknowledges(&peer) {
                 (FrameKind::Gossip, Arc::clone(&payload))
             } else {
@@ -164,8 +170,8 @@ impl<C: AsRef<[u8]>> Message<C> {
     }
 }
 
-/// The connected peers that are producers, and whether they or this node include a correct one.
-fn connected_producers(shared: &Shared, group: GroupId) -> Option<(Vec<PeerId>, bool)> {
+/// The connected peers that are producers, and which others are missing.
+fn connected_producers(shared: &Shared, group: GroupId) -> Option<(Vec<PeerId>, Missing)> {
     let producers = match shared.expected.lock().get(&group)? {
         Expected::AllBut(_, producers) => Arc::clone(producers),
         Expected::At(_) => return None,
@@ -174,24 +180,74 @@ fn connected_producers(shared: &Shared, group: GroupId) -> Option<(Vec<PeerId>, 
     let local = groups.get(&group)?;
     let peers = producers.iter().filter_map(|key| Some(local.table.get(key)?.peer));
     let peers = BTreeSet::from_iter(peers.filter(|peer| local.peers.contains(peer)));
-    let has_correct = peers.len() + usize::from(producers.contains(&local.key))
-        > producers.len().saturating_sub(1) / 3;
-    Some((Vec::from_iter(peers), has_correct))
+    let missing = match peers.len() + usize::from(producers.contains(&local.key)) {
+        reached if reached >= producers.len() => Missing::None,
+        reached if reached > producers.len().saturating_sub(1) / 3 => Missing::Some,
+        _ => Missing::MaybeAllCorrect,
+    };
+    Some((Vec::from_iter(peers), missing))
 }
 
-/// Publishes a packet of this node, `local`, to the producers of a group that anybody may join. Returns false, and does
-/// nothing, unless the connected ones all acknowledge streams and one of them is sure to pass it on.
+/// Which producers a node lacks a connection to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Missing {
+    None,
+    Some,
+    MaybeAllCorrect,
+}
+
+impl<'a> Message<&'a [u8]> {
+    /// A packet of this node, `local`, that of its peers only `receivers` get. `None` if the audience is not limited.
+    fn only_for(
+        (shared, local): (&Shared, &PeerId),
+        group: GroupId,
+        receivers: &[PeerId],
+        content: &'a [u8],
+    ) -> Option<Self> {
+        let groups = shared.groups.read();
+        let member = groups.get(&group).filter(|member| member.door.is_guarded())?;
+        let others = member.peers.iter().filter(|peer| !receivers.contains(peer));
+        let (audience, reached) = (member.door.rule.tag, others.chain([local]).map(mark).collect());
+        Some(Self { group, audience, reached, kind: FrameKind::Packet, content })
+    }
+}
+
+/// Sends a packet of this node, `local`, to the first of these peers, which passes it on to the others. Returns false if the
+/// group's audience is not limited, and does nothing then.
+pub(crate) fn send_through_first(
+    (shared, links): (&Shared, &Links),
+    local: &PeerId,
+    (group, peers): (GroupId, &[PeerId]),
+    content: &[u8],
+) -> bool {
+    let message = Message::only_for((shared, local), group, peers, content);
+    message.is_some_and(|message| message.send_to(&peers[..1], shared, links).is_some())
+}
+
+/// Publishes a packet of this node, `local`, to the producers. Returns false, and does nothing, if other members may have
+/// to pass it on. In a group that anybody may join, the connected producers must also acknowledge streams.
 pub(crate) fn publish_to_producers(
     (shared, links): (&Shared, &Links),
     local: &PeerId,
     group: GroupId,
     content: &[u8],
 ) -> bool {
+    let Some((peers, missing)) = connected_producers(shared, group) else { return false };
+    if missing == Missing::None
+        && let Some(message) = Message::only_for((shared, local), group, &peers, content)
+    {
+        if !peers.is_empty() {
+            message.publish(shared, links);
+        }
+        return true;
+    }
     let open =
         |member: &crate::LocalMember| (!member.door.is_guarded()).then_some(member.door.rule.tag);
     let Some(audience) = shared.groups.read().get(&group).and_then(open) else { return false };
-    let Some((peers, true)) = connected_producers(shared, group) else { return false };
-    if peers.is_empty() || !peers.iter().all(|peer| links.acknowledges(peer)) {
+    if missing == Missing::MaybeAllCorrect
+        || peers.is_empty()
+        || !peers.iter().all(|peer| links.acknowledges(peer))
+    {
         return false;
     }
     let (reached, kind) = ([mark(local)].into(), FrameKind::Packet);

@@ -93,3 +93,36 @@ async fn peers_prove_the_key_only_when_one_of_them_limits_its_audience() {
     until("both have answered", shown).await;
     assert_eq!(first.group_peers(group()), [second.peer_id()]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn trxs_go_only_to_producers_and_a_block_to_many_followers_through_a_few() {
+    let (numbers, mut nodes) = (Vec::from_iter(1..=14), Vec::<(Network, Inbox)>::new());
+    for n in &numbers {
+        let network = start(*n, &Vec::from_iter(nodes.iter().map(|(network, _)| network))).await;
+        network.expect_members(group(), [11, 12].map(|n| key(n).public()).into(), [].into());
+        let inbox = join_with(&network, *n, &CIPHER_KEY, members(&numbers)).await;
+        nodes.push((network, inbox));
+    }
+    for (network, _) in &nodes {
+        has_peers(network, 13).await;
+    }
+    let [(producer, _), (_, at_other), followers @ ..] = &mut nodes[..] else { unreachable!() };
+    until("the items have arrived", || producer.known_members(group()).len() == 13).await;
+
+    producer.gossip_to_producers(group(), b"trxs"[..].into());
+    let (bytes, source) = packet(at_other).await;
+    assert_eq!((&bytes[..], source.is_passed_on()), (&b"trxs"[..], false));
+
+    producer.send_to_followers(group(), b"block"[..].into());
+    let from = producer.peer_id();
+    let takes_it = followers.iter_mut().map(|(network, inbox)| async move {
+        let (bytes, source) = packet(inbox).await;
+        assert_eq!(bytes, b"block");
+        let is_direct = source.peer == from;
+        network.judge(source, Verdict::Good);
+        usize::from(is_direct)
+    });
+    let direct = futures::future::join_all(takes_it).await.into_iter().sum::<usize>();
+    assert_eq!(direct, crate::limits::FORWARDERS);
+    has_got_nothing(&nodes[0].0.clone(), &nodes[1].0.clone(), &mut nodes[1].1).await;
+}
