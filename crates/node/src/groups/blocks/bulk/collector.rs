@@ -3,9 +3,12 @@
 //! One batch at a time is on its way to the disk, and the next one collects meanwhile. So a lone request does not wait,
 //! and batches grow with the load. A fast disk would keep them small, although each costs every producer a signature, a
 //! packet and a turn. So in a busy group the next batch also waits briefly for the callers of the last one.
+//! So does the first batch after a pause, because callers that one block has answered return together.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
 use quorate_ledger::chain::trx::TrxType;
@@ -36,6 +39,8 @@ pub(super) struct Collector {
     /// The requests that wait for the next batch; `None` while no task makes batches.
     waiting: Mutex<Option<VecDeque<Request>>>,
     arrived: Notify,
+    /// How many requests the last task has taken.
+    last_wave: AtomicUsize,
 }
 
 impl Collector {
@@ -106,7 +111,13 @@ impl Group {
 
     async fn make_batches(self: Arc<Self>, kind: TrxType) {
         let collector = self.intake.collector(kind);
+        let is_busy = || self.live.load().status.pool >= BUSY_POOL;
+        let last_wave = collector.last_wave.swap(0, Relaxed);
+        if is_busy() {
+            collector.gather(last_wave, Instant::now() + SPACING).await;
+        }
         while let Some(requests) = collector.take() {
+            collector.last_wave.fetch_add(requests.len(), Relaxed);
             let next = Instant::now() + SPACING;
             let (mut all, mut callers, began) = (Vec::new(), Vec::new(), requests[0].began);
             for request in requests {
@@ -136,7 +147,7 @@ impl Group {
                     (Err(error), None) => Err(error.clone().into()),
                 });
             }
-            if expected > 1 && self.live.load().status.pool >= BUSY_POOL {
+            if expected > 1 && is_busy() {
                 collector.gather(expected, next).await;
             }
         }
