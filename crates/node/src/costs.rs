@@ -1,4 +1,4 @@
-//! Counts what a post costs each of four producers. The counts do not depend on the machine.
+//! Counts what a post or a write costs each of four producers. The counts do not depend on the machine.
 //!
 //! Production replicas run on the production store, on one thread and in virtual time. The count has the sealing of
 //! batches, the checks of all packets, agreement, the certified block with its index, and the ring of incidents.
@@ -6,6 +6,7 @@
 //! and the hashes and allocations inside the libraries for signatures and AES.
 
 mod disk;
+mod writes;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,6 +22,7 @@ use quorate_ledger::encoding::proto::{AnnounceType, TrxType};
 use quorate_ledger::governance::audience::Credential;
 use quorate_replica::api::{Address, Ticket};
 use quorate_replica::blocks::api::{Command, GroupConfig, Input, Notice, Output};
+use quorate_replica::blocks::govern::{Intent, Request, Terms};
 use quorate_replica::blocks::wire::{VerifyContext, verify};
 use quorate_replica::blocks::{BlockDriver, TurnOutput};
 use quorate_replica::incident::{Entry, Filed, SegmentLimits, Sink};
@@ -104,13 +106,17 @@ struct Committee {
 }
 
 impl Committee {
-    /// Forms a committee in memory, and starts its producers again on real stores.
-    fn new(protocol: Protocol) -> Self {
+    /// Forms a committee in memory, whose founder carries out these acts, and starts its producers again on real stores.
+    fn new(protocol: Protocol, acts: Vec<Intent>) -> Self {
         let mut net = Net::with_format(Format::WITH_HISTORY, PRODUCERS, 1);
         net.run_until("ready", |net| net.nodes.iter().all(|node| node.driver().status().ready));
         let ids =
             Vec::from_iter((1..PRODUCERS).map(|at| net.announce(at, AnnounceType::AsProducer)));
         net.run_until("announced", |net| ids.iter().all(|id| net.everywhere(id)));
+        for act in acts {
+            net.command(0, Command::Govern(Box::new(Request::Act(act, Terms::default()))));
+            net.run_for(2_000);
+        }
         let change = net.change_to((0..PRODUCERS).collect(), 1, Some(protocol));
         net.run_until("changed", |net| net.everywhere(&change));
         let (dir, network) = (tempfile::tempdir().expect("made"), Network::new(1, net.now, 8..=10));
@@ -216,15 +222,18 @@ impl Committee {
         }
     }
 
+    /// Gives a producer these payloads of its own member, in batches.
+    fn submit(&mut self, at: usize, kind: TrxType, payloads: &[impl AsRef<[u8]>]) {
+        let Producer { driver, env, .. } = &mut self.producers[at];
+        let (author, now_ms) = (driver.replica().author(), self.network.now.0);
+        let batches =
+            author.batches(&mut env.rng, now_ms as i64 * 1_000_000, kind, payloads, &[], None);
+        self.turn(at, Input::Command(Ticket(now_ms), Command::SubmitAll(batches.expect("sealed"))));
+    }
+
     fn post_and_wait(&mut self, payloads: &[[u8; PAYLOAD]]) {
         for round in 0..ROUNDS * PRODUCERS {
-            let at = round % PRODUCERS;
-            let Producer { driver, env, .. } = &mut self.producers[at];
-            let (author, now_ns) =
-                (driver.replica().author(), self.network.now.0 as i64 * 1_000_000);
-            let batches = author.batches(&mut env.rng, now_ns, TrxType::Post, payloads, &[], None);
-            let command = Command::SubmitAll(batches.expect("sealed"));
-            self.turn(at, Input::Command(Ticket(round as u64), command));
+            self.submit(round % PRODUCERS, TrxType::Post, payloads);
             self.run_for(ROUND_MS / PRODUCERS as u64);
         }
         (0..20).for_each(|_| self.run_for(100));
@@ -250,7 +259,7 @@ struct Costs {
 }
 
 fn costs(protocol: Protocol) -> Costs {
-    let mut committee = Committee::new(protocol);
+    let mut committee = Committee::new(protocol, Vec::new());
     let (payloads, hashed, before) =
         (vec![[7; PAYLOAD]; BATCH], hashed_blocks(), committee.written());
     let allocations = allocation_counter::measure(|| committee.post_and_wait(&payloads));

@@ -11,11 +11,13 @@ pub(super) struct PageCounter {
     disk: RealDisk,
     /// For each file: how many pages have become dirty, and those that are dirty since its last sync.
     files: BTreeMap<String, (u64, BTreeSet<u64>)>,
+    /// How many files it was asked to sync.
+    pub syncs: u64,
 }
 
 impl PageCounter {
     pub fn new(root: &Path) -> Self {
-        Self { disk: RealDisk::open(root).expect("a directory"), files: BTreeMap::new() }
+        Self { disk: RealDisk::open(root).expect("a directory"), files: BTreeMap::new(), syncs: 0 }
     }
 
     /// The bytes written to files whose names begin with `prefix`, in whole pages.
@@ -34,6 +36,7 @@ impl Disk for PageCounter {
     }
 
     fn sync(&mut self, path: &str) -> Result<()> {
+        self.syncs += 1;
         self.files.get_mut(path).into_iter().for_each(|(_, dirty)| dirty.clear());
         Ok(())
     }
