@@ -208,7 +208,15 @@ impl Reader<'_> {
     }
 
     async fn proved(&self, map: &str, key: Option<&[u8]>) -> Result<Found<'_>> {
-        kv::catch_up(&self.kv(), map, self.consistency).await?;
+        let kv = self.kv();
+        match (self.flags.at, self.consistency) {
+            // Only a read at a time makes the group order the block that follows that time.
+            (Some(at @ At::Time(_)), Some(Consistency::Linearizable)) => {
+                // Any key will do, and one without a past costs least.
+                indexed(|| kv.read_at(map, "-", at, self.consistency)).await.map_err(explain)?;
+            }
+            _ => kv::catch_up(&kv, map, self.consistency).await?,
+        }
         match (&self.file, self.flags.at) {
             (Some(file), Some(at)) => self.saved_at((map, key, at), file).await,
             (Some(file), None) => self.saved(map, key, file).await,

@@ -2,6 +2,7 @@
 
 mod all_blocks;
 mod bulk;
+mod current;
 mod door;
 mod generations;
 mod keeper;
@@ -117,6 +118,7 @@ pub struct Group {
     signer: Arc<BatchSigner>,
     intake: bulk::Intake,
     sent_proposals: proposing::SentProposals,
+    rounds: current::Rounds,
     /// See [`Opening::batch_signatures`].
     batches_posts: bool,
     /// See [`Opening::from_checkpoint`].

@@ -20,7 +20,7 @@ use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::query::progress::Progress;
 use quorate_replica::kv::check_ops;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 pub use self::outcome::status;
 pub use self::values::{match_conditions, open, open_all};
@@ -124,14 +124,30 @@ pub async fn catch_up(
         let message = "this node has not reached the block or transaction of the session";
         return Err(Error::new(Code::NodeCannotHandleRequest, message));
     }
-    if consistency == Some(Consistency::Linearizable) {
-        if !caller.may_write(group.id()) {
-            return Err(Error::ReadWouldWrite);
-        }
-        caller.may_send(group, TrxType::MapWrite, &[]).map_err(AskError::from)?;
-        barrier(group, deadline).await?;
+    if consistency != Some(Consistency::Linearizable) {
+        return Ok(());
     }
-    Ok(())
+    let may_order = may_order_barrier(group, caller);
+    if group.has_signed_heads() {
+        // A producer that may have lost votes signs no head before its next block, which a barrier then brings.
+        let spared = deadline.saturating_duration_since(Instant::now()) / 2;
+        let until = if may_order.is_ok() { deadline - spared } else { deadline };
+        if timeout_at(until, group.confirm_current()).await == Ok(true) {
+            return Ok(());
+        }
+        may_order.map_err(|_| Error::NotCurrent)?;
+    } else {
+        may_order?;
+    }
+    barrier(group, deadline).await
+}
+
+/// Whether a caller may make this node's member send a [`barrier`].
+pub fn may_order_barrier(group: &Group, caller: &dyn Caller) -> Result<(), Error> {
+    if !caller.may_write(group.id()) {
+        return Err(Error::ReadWouldWrite);
+    }
+    Ok(caller.may_send(group, TrxType::MapWrite, &[]).map_err(AskError::from)?)
 }
 
 /// The payload of a MAP_WRITE trx that changes nothing.
@@ -160,7 +176,7 @@ pub async fn reach_a_provable_head(group: &Group, deadline: Instant) -> Result<(
 }
 
 /// Orders a trx that changes nothing. Its block follows every block that was final before.
-async fn barrier(group: &Group, deadline: Instant) -> Result<(), Error> {
+pub async fn barrier(group: &Group, deadline: Instant) -> Result<(), Error> {
     let id = group.fresh_id();
     let mut awaited = group.await_trx(id)?;
     let sent = group.write_maps(id, &marker()).await;

@@ -35,7 +35,7 @@ pub enum Error {
     /// The caller may not write.
     #[error("this token may only read")]
     ReadOnly,
-    /// The caller may not write, which a linearizable read in a `poa` or `bft` group does.
+    /// The caller may not write, which a linearizable read does before block format 5.
     #[error("a linearizable read orders a transaction in this group")]
     ReadWouldWrite,
     /// Only the group itself writes this map.
@@ -89,8 +89,10 @@ pub enum Error {
     /// The trx is in a block of format 1, and this node has not noted what that block has written.
     #[error("transaction {0} is in a block whose results this node lacks")]
     NoResult(TrxId),
-    /// The block that a linearizable read needs has not come in time.
-    #[error("this node cannot confirm that its state is current: no block has come in time")]
+    /// The signed heads or the block that a linearizable read needs have not come in time.
+    #[error(
+        "this node cannot confirm that its state is current: too few producers have answered in time"
+    )]
     NotCurrent,
     /// At this position the key has a value that only other members of the private group can read.
     #[error("the value is not encrypted to this node's member")]

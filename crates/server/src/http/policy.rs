@@ -189,7 +189,10 @@ impl Policy {
         // A question about the session's own transaction must learn that it is pending or lost.
         let asked = parameter(query, "transaction_id")?.and_then(|id| store.position(id));
         terms.session.take_if(|session| self.obeys(Wait) && Some(*session) == asked);
-        // The box keeps this large future out of all other requests.
+        // The boxes keep these large futures out of all other requests.
+        if parameter(query, "at")?.is_some_and(|at| at.parse::<u64>().is_err()) {
+            return Ok(Box::pin(store.catch_up_to_time(&terms)).await?);
+        }
         Ok(Box::pin(store.catch_up(&terms)).await?)
     }
 }

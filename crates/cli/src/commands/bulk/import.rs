@@ -78,7 +78,7 @@ pub async fn run(api: &Api, args: KvImportArgs) -> Result<Report> {
     notes.iter().for_each(|note| print_note(note));
     let kv = KvApi::new(api.clone(), target.group.as_deref());
     let probe = kv.read_all(&map, &[b"?"], Consistency::Committed).await.map_err(explain)?;
-    // Only the positions of `cft` groups have a view. In other groups a linearizable read adds to the ledger.
+    // Only the positions of `cft` groups have a view. In other groups a linearizable read may add to the ledger.
     let is_cft = probe.transaction_id.contains('.');
     let consistency = if is_cft { Consistency::Linearizable } else { Consistency::Committed };
     let importer = Importer { kv, map, consistency, limit: Duration::from_secs(timeout) };

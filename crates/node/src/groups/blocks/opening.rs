@@ -260,6 +260,7 @@ impl Group {
             invitation: opening.invitation,
             key_index: Arc::default(),
             sent_proposals: Mutex::default(),
+            rounds: super::current::Rounds::default(),
             author,
             port,
             live,
