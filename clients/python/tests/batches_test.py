@@ -224,6 +224,13 @@ class Collected(BatchCase):
             self.assertIsInstance(refused, (quorate.NodeError, quorate.Rejected))
             self.assertEqual({one.key: one.version for one in direct.entries(M)}, {b"a": a.version, b"c": c.version})
 
+    def test_writes_share_a_batch_under_a_rule(self) -> None:
+        for group, direct in self.behind():
+            direct.rules.set(M, "new >= 0")
+            done = together(group, MAP_WRITE, [partial(group.put, M, str(key), "1") for key in range(3)])
+            places = [batch_and_index(one.trx_id) for one in done]
+            self.assertEqual(sorted(place and place[1] for place in places), [0, 1, 2])
+
     def test_a_neighbour_cannot_use_up_the_budget_of_rules(self) -> None:
         for group, direct in self.behind():
             direct.rules.set(M, "new.all(a, new.all(b, a + b >= 0))")

@@ -32,8 +32,8 @@ _LINGER = 0.02
 """Most seconds for which calls wait for the request before them, so that a slow one holds up no other."""
 _QUIET = 0.002
 """Seconds without a further call that end this wait. Two or three threads gain less by a batch than they would wait."""
-_PAUSE = 60.0
-"""Seconds for which calls go alone after the node has said that it makes no batch of them."""
+_PAUSE = 1.0
+"""Seconds for which calls go alone after the node has made no batch of them. One write that a rule refuses causes that."""
 
 
 @dataclass

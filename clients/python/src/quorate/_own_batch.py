@@ -5,7 +5,7 @@ from functools import partial
 from typing import NamedTuple
 
 from ._blocks import BlockLedger
-from ._request import Request, Signed
+from ._request import Request, Signed, until_committed
 from ._sent import signed_batch
 from .errors import NodeError
 from .verify.batch import batch_id, item_id, tag_of
@@ -74,6 +74,7 @@ class OwnBatch:
         if self._kind == POST:
             ids = member(request.send_lines(f"{ledger.path}/posts", texts, query), "trx_ids", list)
         else:
-            query |= {"batch": "true", "wait": "response"}
-            ids = request.send_lines(f"{ledger.path}/app/writes", texts, query, _written_ids)
+            # Under a rule a node makes a batch only for a caller that waits for the results.
+            terms = {**query, **until_committed(), "batch": "true"}
+            ids = request.send_lines(f"{ledger.path}/app/writes", texts, terms, _written_ids)
         require(ids == [item_id(self.id, index) for index in range(len(lines))], OTHER_IDS)

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from ._blocks import BlockLedger
+from ._deadline import left
 from ._http import Http, Query, checked_timeout, did_nothing, may_pass
 from ._ledger import Ledger, Meanwhile
 from ._open_keys import as_open, is_open
@@ -22,6 +23,8 @@ from .verify.trx import MAP_WRITE, POST
 
 _SHORTEST_WAIT = 1.0
 """Seconds that a `wait` has at least, so that its first request can end."""
+_NODE_WAIT = 10.0
+"""Most seconds for which the node holds back its answer to a write, well below the timeouts of proxies."""
 _KNOWN_ID = "trx is on the ledger already", "another trx has this id"
 """The messages of the cause `trx_id_taken`. Nodes before 0.4.0 name no cause."""
 _KEY_CHECK = 1.0
@@ -123,6 +126,11 @@ class Request:
         trx_id = member(answer, name, str)
         require(self.ledger.id_pattern.fullmatch(trx_id), "the answer has no valid transaction id")
         return trx_id
+
+
+def until_committed() -> Query:
+    """The parameters with which a node answers when a write is final, or else well before the call's deadline."""
+    return {"wait": "committed", "timeout_ms": max(1, int(min(left() / 2, _NODE_WAIT) * 1000))}
 
 
 def waiting(http: Http, timeout: float | None) -> tuple[float, bool]:

@@ -7,11 +7,10 @@ from dataclasses import replace
 
 from ._blocks import BlockLedger
 from ._collector import Collector
-from ._deadline import left
 from ._http import Query
 from ._own_batch import Line, refusal_of_line
 from ._refusals import claimed_refusal, require_effect
-from ._request import Request, readers_of, submit_signed
+from ._request import Request, readers_of, submit_signed, until_committed
 from ._sent import added_to, check_writes, payload_of, read_sum
 from ._service import ServiceLedger
 from .errors import (
@@ -29,9 +28,6 @@ from .verify.codec import member, require
 from .verify.items import Item
 from .verify.maps import MapWrite, is_encrypted, looks_encrypted
 from .verify.trx import MAP_WRITE
-
-_NODE_WAIT = 10.0
-"""Most seconds for which the node holds back its answer to a write, well below the timeouts of proxies."""
 
 
 def _operation(write: MapWrite) -> dict[str, str]:
@@ -61,9 +57,7 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
     """Returns when the write has its id: with the node's answer, or None if a block may have refused it."""
 
     def query() -> Query:
-        if by_receipt:
-            return {"wait": "response"}
-        return {"wait": "committed", "timeout_ms": max(1, int(min(left() / 2, _NODE_WAIT) * 1000))}
+        return {"wait": "response"} if by_receipt else until_committed()
 
     ledger, known = request.ledger, request.ledger.id_of(request.key)
     request.trx_id = known
