@@ -308,7 +308,7 @@ fmt: $(LINTERS)/.installed ## Format the code.
 
 bench: program $(OLD) $(WITHOUT_BATCHES) $(IN_MEMORY) ## Measure the figures of docs/develop/benchmarks.md, into target/benchmarks.md.
 	.ci/setup build etcd web postgres
-	$(PROGRAM) bench consortium --against $(OLD) --etcd etcd --write target/benchmarks.md
+	$(PROGRAM) bench consortium --against $(OLD) --etcd etcd --readers 30 --write target/benchmarks.md
 	$(PROGRAM) bench posts many single format4 --against $(WITHOUT_BATCHES) --write target/benchmarks.md
 	$(PROGRAM) bench posts many single --protocol poa --against $(WITHOUT_BATCHES) --write target/benchmarks.md
 	$(PROGRAM) bench posts light lone --against $(WITHOUT_BATCHES) --write target/benchmarks.md

@@ -50,6 +50,9 @@ pub struct ConsortiumBenchArgs {
     /// Number of partners.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=16))]
     pub nodes: u16,
+    /// Also measure what a partner sends for a write with so many readers, and with a tenth of them.
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=45))]
+    pub readers: Option<u16>,
     /// How often each system takes each load.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=100))]
     pub rounds: u16,

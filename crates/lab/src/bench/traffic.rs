@@ -35,6 +35,11 @@ impl SentBytes {
         self.all.iter().sum()
     }
 
+    /// The bytes of the nodes that were started first, over all transports.
+    pub fn of_first(&self, nodes: usize) -> u64 {
+        self.all.iter().take(nodes).sum()
+    }
+
     /// What each sent since `before`, in Mbit/s: in all, and on streams.
     pub fn mbit_since(&self, before: &Self, seconds: f64) -> (Vec<f64>, Vec<f64>) {
         let rate = |now: &[u64], before: &[u64]| {

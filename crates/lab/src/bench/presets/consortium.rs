@@ -3,6 +3,7 @@
 //! This program, an earlier one and etcd take each load by turns. At the end all partners are killed under load, and
 //! the verified ledger must have each acknowledged write.
 
+mod readers;
 mod subject;
 
 use std::time::Duration;
@@ -40,10 +41,12 @@ enum Calls {
     /// Proofs from the anchor that the group had before the loads.
     OldProof,
     NewProof,
+    /// Receipts of writes from the middle of the last load in bulk, from the newest anchor.
+    Receipt,
 }
 
 /// The name of each load, its calls, and the number of its callers.
-const LOADS: [(&str, Calls, usize); 7] = [
+const LOADS: [(&str, Calls, usize); 8] = [
     ("single puts, 256 callers", Calls::Put, 256),
     ("100 writes in a request, 32 callers", Calls::Bulk(100), 32),
     ("a lone put", Calls::Put, 1),
@@ -51,6 +54,7 @@ const LOADS: [(&str, Calls, usize); 7] = [
     ("linearizable reads, 64 callers", Calls::LinearizableGet, 64),
     ("proofs from the first anchor, 64 callers", Calls::OldProof, 64),
     ("proofs from the newest anchor, 64 callers", Calls::NewProof, 64),
+    ("receipts in a full block, 64 callers", Calls::Receipt, 64),
 ];
 
 pub async fn run(args: &ConsortiumBenchArgs) -> Result<Report> {
@@ -97,11 +101,23 @@ pub async fn run(args: &ConsortiumBenchArgs) -> Result<Report> {
     bar.set_message("killing all partners, and verifying the ledger");
     groups.truncate(1);
     let writes = groups[0].kill_and_audit(whole / 4).await?;
+    let (mut sent, partners) = (Vec::new(), args.nodes.into());
+    if let Some(many) = args.readers.map(usize::from) {
+        bar.set_message("admitting readers");
+        let counts = [many / 10, many];
+        sent.extend(counts.into_iter().zip(readers::bytes_for_a_write(partners, counts).await?));
+    }
     bar.finish_and_clear();
-    let verdict = format!(
+    let mut verdict = format!(
         "All partners were then killed under load. The verified ledger has all {writes} acknowledged writes."
     );
-    let figures = Figures::of(json!({ "runs": runs, "verified_writes": writes }));
+    for (readers, bytes) in &sent {
+        verdict += &format!(
+            " With {readers} readers a partner sends {bytes:.0} bytes for a write in bulk."
+        );
+    }
+    let figures =
+        Figures::of(json!({ "runs": runs, "verified_writes": writes, "bytes_by_readers": sent }));
     let figures = figures.table(COLUMNS, rows).paragraph(verdict);
     figures.publish(args.write.as_deref(), "consortium", &command())
 }

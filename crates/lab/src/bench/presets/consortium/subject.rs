@@ -28,11 +28,14 @@ use crate::bench::{audit, failed};
 const MAP: &str = "orders";
 const RULE: &str = r#"new.qty >= 0 && (old == null || old.status != "paid")"#;
 /// A write counts when it is committed, also on a machine that is far too slow for its load.
-const COMMITTED: &str = "?wait=committed&timeout_ms=60000";
+pub const COMMITTED: &str = "?wait=committed&timeout_ms=60000";
 /// Servers rest when they use less than this share of a core.
 const AT_REST: f64 = 0.1;
 /// The keys in a `Txn` that fills etcd, which takes 128.
 const IN_A_TXN: u64 = 100;
+
+/// So many writes that were acknowledged one after the other lie in one or two full blocks.
+const NEIGHBOURS: usize = 1000;
 
 /// The calls of a load, the number of its callers, and its length.
 type Turn = (Calls, usize, Duration);
@@ -77,7 +80,7 @@ fn order() -> String {
     format!(r#"{{"qty":{qty},"status":"ordered","note":"{note:060x}"}}"#)
 }
 
-fn put(number: u64) -> String {
+pub fn put(number: u64) -> String {
     json!({ "op": "put", "map": MAP, "key": key(number), "value": order() }).to_string()
 }
 
@@ -89,6 +92,8 @@ pub struct Partners {
     first: (Anchor, u64),
     /// The writes that the loads have got acknowledged.
     written: Vec<(Uuid, Instant)>,
+    /// [`NEIGHBOURS`] from the middle of the last load in bulk.
+    in_bulk: Vec<Uuid>,
 }
 
 impl Partners {
@@ -103,7 +108,7 @@ impl Partners {
         firms.approve(&Consortium::id_of(act.answer.proposed)?, None).await?;
         let first = (anchor, network.idle().await?);
         rest(&network.pids(), AT_REST).await?;
-        Ok(Self { network, keys: args.keys, first, written: Vec::new() })
+        Ok(Self { network, keys: args.keys, first, written: Vec::new(), in_bulk: Vec::new() })
     }
 
     async fn workload(&self, calls: Calls) -> Result<Workload<'_>> {
@@ -111,6 +116,7 @@ impl Partners {
         let path = move |query: &str| path_in(id, MAP, rand::random_range(0..keys)) + query;
         let get = move |query: String| Workload::new(1, move |_| Request::get(&path(&query)));
         let proof = move |anchor: Anchor| get(format!("?prove=true&anchor={anchor}"));
+        let newest = self.network.group().owner().api.anchor(id).await?.anchor;
         Ok(match calls {
             Calls::Put => {
                 let put = move |_| {
@@ -131,13 +137,21 @@ impl Partners {
             Calls::Get => get(String::new()),
             Calls::LinearizableGet => get("?consistency=linearizable".to_owned()),
             Calls::OldProof => proof(self.first.0),
-            Calls::NewProof => proof(self.network.group().owner().api.anchor(id).await?.anchor),
+            Calls::NewProof => proof(newest),
+            Calls::Receipt => Workload::new(1, move |_| {
+                let trx = self.in_bulk[rand::random_range(0..self.in_bulk.len())];
+                Request::get(&format!("/api/v1/group/{id}/proof?trx_id={trx}&anchor={newest}"))
+            }),
         })
     }
 
     pub async fn take(&mut self, (calls, callers, length): Turn, sum: &mut Spent) -> Result<()> {
         let load = self.network.load(self.workload(calls).await?, callers, Window::Drained(length));
         sum.add(&self.network.pids(), load).await?;
+        if let Calls::Bulk(_) = calls {
+            let later = sum.measured.trxs.iter().skip(sum.measured.trxs.len() / 2);
+            self.in_bulk = later.take(NEIGHBOURS).map(|(id, _)| *id).collect();
+        }
         self.written.append(&mut sum.measured.trxs);
         Ok(())
     }
