@@ -83,9 +83,10 @@ async fn a_damaged_archive_begins_no_second_history() {
     while head().await < 260 {
         api.post_content(&group.id, &note("in the archive")).await.expect("posted");
     }
-    let sent = cluster.run(&["archive"]);
+    // Another thread writes that state.
+    let has_state = |sent: &Value| sent["groups"][&group.id]["state"].is_string();
+    let sent = wait_for("the archived state", async || cluster.run(&["archive"]), has_state).await;
     let last = sent["groups"][&group.id]["last"].as_u64().expect("a block");
-    assert!(sent["groups"][&group.id]["state"].is_string(), "{sent}");
     cluster.kill("p1");
     let dir = cluster.data_dir("p1");
     fs::remove_dir_all(&dir).expect("removed");

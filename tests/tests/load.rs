@@ -57,6 +57,6 @@ fn a_consortium_is_measured_and_keeps_its_writes_when_its_partners_are_killed() 
         "bench consortium --nodes 2 --keys 100 --readers 1 --rounds 1 --seconds 1 --output json";
     let said = json_of(&quorate(&words(line)));
     let runs = said["runs"].as_array().expect("the loads");
-    assert!(runs.len() == 7 && runs.iter().all(|run| run["per_second"].as_f64() > Some(0.0)));
+    assert!(runs.len() == 8 && runs.iter().all(|run| run["per_second"].as_f64() > Some(0.0)));
     assert!(said["verified_writes"].as_u64() > Some(256), "{said}");
 }

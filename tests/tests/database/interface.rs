@@ -133,7 +133,10 @@ async fn sessions_and_linearizable_reads_wait_for_the_block() {
     let block = db.ask("p1", "PUT kv/m/k 3").await.is(200).json["block"].as_u64();
     db.cluster.restart("u1").await;
     let read = db.ask("u1", "GET kv/m/k?consistency=linearizable").await;
-    assert!(read.text == "3" && read.at.parse::<u64>().ok() > block, "{read:?}");
+    assert!(
+        read.text == "3" && read.at.parse::<u64>().ok() == block,
+        "it orders nothing: {read:?}"
+    );
 }
 
 #[tokio::test]

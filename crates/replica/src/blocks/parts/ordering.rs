@@ -409,7 +409,8 @@ impl<C: Core> Ordering<C> {
                     wire::encode_head(&self.group, BlockId(id - 1), &header.previous, header.epoch);
                 out.output(Output::Send { to: Address::Everybody, packet });
             }
-            let all = is_small || (tells && !hints);
+            // The producers of the next view count as no followers, and only this block tells them of their seats.
+            let all = is_small || (tells && !hints) || pending.next_view.is_some();
             let to = if all { Address::Everybody } else { Address::Followers };
             out.output(Output::Send { to, packet });
         }
