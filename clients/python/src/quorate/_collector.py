@@ -33,7 +33,7 @@ _LINGER = 0.02
 _QUIET = 0.002
 """Seconds without a further call that end this wait. Two or three threads gain less by a batch than they would wait."""
 _PAUSE = 1.0
-"""Seconds for which calls go alone after the node has made no batch of them. One write that a rule refuses causes that."""
+"""Seconds for which calls go alone after the node has made no batch of them, as it does for one refused write."""
 
 
 @dataclass
