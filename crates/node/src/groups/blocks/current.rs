@@ -17,7 +17,7 @@ use super::Group;
 #[derive(Default)]
 pub(super) struct Rounds {
     begun: AtomicU64,
-    /// Whoever holds the lock runs the next round.
+    /// The caller that holds the lock runs the next round.
     last: Mutex<Option<Round>>,
 }
 
