@@ -44,6 +44,8 @@ fn options(seed: u64, trx_ids: TrxIds) -> Options {
     Options {
         chunk_size: CHUNK_SIZE,
         journal_size: JOURNAL_SIZE,
+        // One start in three has all chunks durable by themselves.
+        tail_bytes: if seed.is_multiple_of(3) { 0 } else { 32 << 10 },
         ..Options::new(SymmetricKey([7; 32]), ChaCha20Rng::seed_from_u64(seed), trx_ids)
     }
 }

@@ -28,7 +28,7 @@ use crate::error::{Corruption, StoreError};
 use crate::frame::Salt;
 use crate::journal::{self, Heads, Live, NoteLog};
 use crate::store::{CERTIFICATES, LEDGER, mark_amnesia};
-use crate::{cft, index, snapshot, tiles, vault, witness};
+use crate::{cft, index, snapshot, tail, tiles, vault, witness};
 
 const FROM_PEERS: &str = "repair puts it and all that follow aside; they come back from peers";
 const REWRITE: &str = "all entries are good; repair writes the chunk again";
@@ -126,16 +126,17 @@ impl ScannedChunk {
     }
 
     fn new(
-        disk: &impl Disk,
+        (disk, live): (&impl Disk, &Live),
         prefix: &str,
         name: ChunkName,
         head: Option<u64>,
     ) -> Result<Self, DiskError> {
         let file = name.text(prefix);
-        let (bytes, damage) = match sort(chunk::read_chunk(disk, &file))? {
+        let (mut bytes, damage) = match sort(chunk::read_chunk(disk, &file))? {
             Ok(bytes) => (bytes, None),
             Err(damage) => (Vec::new(), Some(Problem::new(damage, FROM_PEERS))),
         };
+        tail::complete(&mut bytes, &file, live);
         let last = name.last;
         let run = chunk::run(&bytes, name.first, |id, _| {
             last.map_or_else(|| head.is_some_and(|head| id >= head), |last| id > last)
@@ -239,7 +240,7 @@ fn missing(prefix: &str, before: Option<&ScannedChunk>, expected: u64) -> Proble
 /// Reads one kind of chunks through, in order, and notes in each what is wrong with it or missing
 /// behind it; apart from that, what is missing before the first.
 fn walk(
-    disk: &impl Disk,
+    (disk, live): (&impl Disk, &Live),
     prefix: &str,
     span: Option<Span>,
 ) -> Result<(Vec<ScannedChunk>, Option<Problem>), DiskError> {
@@ -260,7 +261,7 @@ fn walk(
         if let Some(before) = chunks.last_mut() {
             before.demand(prefix, first);
         }
-        chunks.push(ScannedChunk::new(disk, prefix, name, head)?);
+        chunks.push(ScannedChunk::new((disk, live), prefix, name, head)?);
     }
     if let (Some(last), Some(head)) = (chunks.last_mut(), head) {
         last.demand(prefix, head);
@@ -352,12 +353,12 @@ pub fn check_with<D: Disk>(disk: &D, read_only: Vec<D>) -> Result<Report, DiskEr
     let notes = read_notes(disk)?;
     report.files += usize::from(notes.number.is_some());
     report.files += usize::from(disk.exists(witness::FILE)?);
-    report.problems.extend(notes.problem);
+    report.problems.extend(notes.problem.clone());
     for (prefix, span) in [
         (LEDGER, notes.heads.map(|h| h.blocks)),
         (CERTIFICATES, notes.heads.map(|h| h.certificates)),
     ] {
-        let (chunks, lost) = walk(disk, prefix, span)?;
+        let (chunks, lost) = walk((disk, &notes.live), prefix, span)?;
         report.files += chunks.len();
         report.problems.extend(lost);
         for chunk in chunks {
@@ -413,6 +414,8 @@ pub fn repair(disk: &mut impl Disk) -> Result<Repaired, DiskError> {
         return Ok(done);
     }
     let notes = read_notes(disk)?;
+    tail::rewrite(disk, &notes.live)?;
+    disk.sync_all(&Vec::from_iter(tail::files(disk, &notes.live)?))?;
     let (mut live, mut next) = (notes.live.clone(), notes.next);
     if let Some(problem) = &notes.problem {
         mark_amnesia(disk)?;
@@ -426,6 +429,8 @@ pub fn repair(disk: &mut impl Disk) -> Result<Repaired, DiskError> {
     live.heads.certificates = repair_chunks(disk, CERTIFICATES, span, limit, &mut done)?;
     repair_derived(disk, &mut live, &mut done)?;
     if live != notes.live || notes.problem.is_some() {
+        // A tail may lie behind the end of a chunk that the repair has cut.
+        live.apply(tail::forget());
         let number = notes.number.map_or(1, |number| number + 1);
         let salt = new_salt(disk, notes.number)?;
         // Above every number that a lost frame can have had.
@@ -478,7 +483,7 @@ fn repair_chunks(
     limit: u64,
     done: &mut Repaired,
 ) -> Result<Span, DiskError> {
-    let (chunks, _) = walk(disk, prefix, span)?;
+    let (chunks, _) = walk((&*disk, &Live::default()), prefix, span)?;
     let mut expected = span.and_then(Span::start);
     let mut kept = Span::default();
     let mut broken = false;

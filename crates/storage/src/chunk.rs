@@ -160,10 +160,12 @@ impl OpenChunk {
 #[must_use = "staged entries count only when committed"]
 pub(crate) struct Staged {
     chunks: Vec<OpenChunk>,
-    /// Files to sync before they may count.
-    pub files: Vec<String>,
+    /// The file of each chunk, with the offset and the bytes of its new entries. They must be durable before they count.
+    pub written: Vec<(String, u64, Vec<u8>)>,
     /// Whether new names are to be synced, too.
     pub created: bool,
+    /// Whether a chunk is full, and is going to be closed.
+    pub fills: bool,
 }
 
 /// The chunks of one kind.
@@ -267,7 +269,7 @@ impl ChunkLog {
     }
 
     /// Writes entries with consecutive ids behind what counts. After a gap they begin a new chunk, and the
-    /// caller forgets the earlier ones. The caller syncs.
+    /// caller forgets the earlier ones. The caller makes them durable.
     pub fn stage(
         &mut self,
         disk: &mut impl Disk,
@@ -279,14 +281,16 @@ impl ChunkLog {
         self.suspect = true;
         let (chunks, writes) = self.plan(entries);
         let mut staged = Staged::default();
-        for (chunk, (start, bytes)) in chunks.iter().zip(&writes) {
+        for (chunk, (start, mut bytes)) in chunks.iter().zip(writes) {
             let file = self.name(chunk.first, None);
-            if *start == 0 {
+            if start == 0 {
                 self.orphans.push(file.clone());
                 staged.created = true;
             }
-            disk.write(&file, *start, bytes)?;
-            staged.files.push(file);
+            disk.write(&file, start, &bytes)?;
+            bytes.truncate((chunk.end - start) as usize);
+            staged.written.push((file, start, bytes));
+            staged.fills |= self.is_full(chunk.end);
         }
         staged.chunks = chunks;
         Ok(staged)

@@ -55,6 +55,13 @@ const STRETCH: u64 = 4;
 /// A frame of a compacted segment is cut after about this many bytes.
 const COMPACT_FRAME: usize = 1 << 20;
 
+/// Begins the keys of the notes of [`Topic::Group`] that are the store's own: the [tails](crate::tail) of chunk files.
+pub(crate) const TAIL: &[u8] = b"tail/";
+
+fn is_tail(topic: Topic, key: &[u8]) -> bool {
+    topic == Topic::Group && key.starts_with(TAIL)
+}
+
 /// Which entries of the chunk files count.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Heads {
@@ -107,7 +114,8 @@ impl Op {
         }
         match self {
             Self::Note { topic, key, bytes } => {
-                let is_large = bytes.len() >= LEAST_SOURCE;
+                // A tail stands whole, so that damage to another frame cannot take a block away.
+                let is_large = bytes.len() >= LEAST_SOURCE && !is_tail(*topic, key);
                 let pieces = (is_large && *topic != Topic::Pool).then(|| sources.divide(&[bytes]));
                 let pieces = pieces.filter(|pieces| pieces.shared() > 0);
                 out.extend_from_slice(&[if pieces.is_some() { 6 } else { 1 }, *topic as u8]);
@@ -121,7 +129,7 @@ impl Op {
                 } else {
                     text(out, bytes);
                 }
-                if is_large || !sources.is_empty() {
+                if (is_large || !sources.is_empty()) && !is_tail(*topic, key) {
                     sources.set(&source_name(*topic, key), bytes);
                 }
             }
@@ -281,8 +289,21 @@ impl Live {
         }
     }
 
-    /// Live notes in the order their keys were first written.
+    /// The member's live notes in the order their keys were first written.
     pub fn notes(&self) -> Vec<(Topic, Vec<u8>, Arc<[u8]>)> {
+        let mut notes = self.all_notes();
+        notes.retain(|(topic, key, _)| !is_tail(*topic, key));
+        notes
+    }
+
+    /// The notes whose keys begin with [`TAIL`], with the rest of their keys.
+    pub fn tails(&self) -> impl Iterator<Item = (&[u8], &Arc<[u8]>)> {
+        let from = self.notes.range((Topic::Group, TAIL.to_vec())..);
+        let tails = from.take_while(|((topic, key), _)| is_tail(*topic, key));
+        tails.map(|((_, key), note)| (&key[TAIL.len()..], &note.bytes))
+    }
+
+    fn all_notes(&self) -> Vec<(Topic, Vec<u8>, Arc<[u8]>)> {
         let mut notes: Vec<_> = self.notes.iter().collect();
         notes.sort_by_key(|(_, note)| note.order);
         notes.into_iter().map(|(key, n)| (key.0, key.1.clone(), Arc::clone(&n.bytes))).collect()
@@ -294,7 +315,7 @@ impl Live {
     }
 
     fn ops(&self) -> impl Iterator<Item = Op> {
-        let notes = self.notes().into_iter();
+        let notes = self.all_notes().into_iter();
         let notes = notes.map(|(topic, key, bytes)| Op::Note { topic, key, bytes });
         let secrets = self.secrets.iter();
         let secrets = secrets.map(|(name, v)| Op::SecretSet { name: name.clone(), version: *v });

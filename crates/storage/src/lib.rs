@@ -9,6 +9,7 @@
 //! | [`blocks`] | reads blocks beside the store |
 //! | [`keys`] | which entries have written each key, for its history |
 //! | `journal` | notes, and the commit point of every append |
+//! | `tail` | the ends of chunk files that are durable only in the journal |
 //! | `frame` | the frames of this journal and of that of a `cft` node |
 //! | [`sharing`] | finds bytes that the disk has already, so that journal and recordings name them |
 //! | `witness` | how far the journal was durable |
@@ -43,6 +44,7 @@ mod slots;
 mod snapshot;
 pub mod states;
 pub mod store;
+mod tail;
 #[cfg(test)]
 mod testing;
 mod tiles;

@@ -61,3 +61,12 @@ pub const MAX_SECRET_NAME: usize = 100;
 /// Highest number of a frame, a block or a version that a file may name. No group counts this far.
 /// Readers take a higher number for damage, so that counting on from any number cannot overflow.
 pub const MAX_NUMBER: u64 = 1 << 62;
+
+/// Most bytes of chunk files that are durable only in the journal of a running group. A compaction writes them again.
+pub const MAX_TAIL_BYTES: u64 = 1 << 20;
+
+/// Most notes with such bytes. Each append looks at all.
+pub const MAX_TAILS: usize = 128;
+
+/// Most threads that work on one block. The trxs run on one, so further ones would gain little.
+pub const MAX_BLOCK_THREADS: usize = 4;

@@ -4,7 +4,8 @@
 //! 1. The store removes what is left of an earlier failed append: from the journal first, durably,
 //!    so that no frame covers the bytes that follow.
 //! 2. Blocks and certificates go to the open chunks, secrets to new files of the vault, snapshots
-//!    to new files; each touched file is synced once. None of it counts yet.
+//!    to new files; each touched file is synced once. None of it counts yet. A small append leaves
+//!    the chunks unsynced, and puts their [new bytes](crate::tail) into the frame.
 //! 3. One frame goes to the journal: notes, which secrets and snapshots count, and the heads of the
 //!    chunk files. Its sync is the commit point: after a crash all of the append is there or
 //!    nothing.
@@ -45,13 +46,15 @@ use quorate_ledger::state::{KeptState, State};
 use rand_chacha::ChaCha20Rng;
 use rand_core::Rng;
 
-use crate::chunk::{ChunkLog, Span};
+use crate::chunk::{ChunkLog, Span, Staged};
 use crate::disk::{Disk, DiskError};
 use crate::error::{OpenError, StoreError};
 use crate::frame::Salt;
 use crate::index::{self, Key, TrxIndex};
 use crate::journal::{Heads, NoteLog, Op};
+pub use crate::limits::MAX_TAIL_BYTES;
 use crate::states::{Closer, StateFolder};
+use crate::tail::{self, Tail};
 use crate::{posts, snapshot, tiles, vault};
 
 /// Prefix of the files of blocks.
@@ -81,6 +84,9 @@ pub struct Options {
     pub chunk_size: u64,
     /// See [`JOURNAL_SIZE`].
     pub journal_size: u64,
+    /// How many bytes of chunk files may be durable only in the journal: [`MAX_TAIL_BYTES`] for a group that waits for
+    /// each append. By default none, so that the files are whole without [`GroupStore::sync_chunks`].
+    pub tail_bytes: u64,
     /// Takes a state that outgrows its memory. The store closes it when it ends.
     pub states: Option<Arc<StateFolder>>,
     /// Whether a state in a file is that after the block with this encoding. The flag says whether that is certified.
@@ -102,6 +108,7 @@ impl Options {
             trx_ids,
             chunk_size,
             journal_size,
+            tail_bytes: 0,
             states: None,
             fits: recovery::fits_block,
         }
@@ -166,6 +173,8 @@ pub struct GroupStore<D> {
     dead: Vec<String>,
     /// Closed chunks whose trxs are still in memory only.
     unindexed: Vec<(u64, u64)>,
+    /// A sync of a file with tails may have failed.
+    unsure_tails: bool,
     /// Names in the root changed without a sync.
     renamed: bool,
     surplus_snapshots: bool,
@@ -192,6 +201,8 @@ struct AppendPlan<'a> {
     writes: Vec<(u64, &'a [u8])>,
     secrets: BTreeMap<&'a str, Option<&'a [u8]>>,
     snapshots: Vec<(u64, &'a State)>,
+    /// Whether no tail may stay.
+    syncs_chunks: bool,
     /// The blocks before this one are to be removed.
     prune: Option<u64>,
     /// The ledger goes on with this block.
@@ -280,7 +291,52 @@ impl<D: Disk> GroupStore<D> {
     }
 
     fn try_append(&mut self, records: &[Record]) -> Result<(), StoreError> {
-        let mut plan = self.plan(records)?;
+        self.carry_out(self.plan(records)?)
+    }
+
+    /// Step 2 for the chunks: syncs their files, or adds their new bytes to the frame.
+    fn secure(
+        &mut self,
+        staged: [&mut Staged; 3],
+        plan: &mut AppendPlan<'_>,
+    ) -> Result<(), StoreError> {
+        let creates = staged.iter().any(|it| it.created);
+        let must_sync = plan.syncs_chunks
+            || plan.prune.or(plan.skip).is_some()
+            || creates
+            || staged.iter().any(|it| it.fills);
+        let written = Vec::from_iter(staged.into_iter().flat_map(|it| it.written.drain(..)));
+        let (live, bytes) = (self.journal.live(), written.iter().map(|it| it.2.len() as u64).sum());
+        if !must_sync && (written.is_empty() || tail::fit(live, bytes, self.options.tail_bytes)) {
+            let tails = written.into_iter().map(|(file, offset, bytes)| Tail {
+                file,
+                offset,
+                bytes: bytes.into(),
+            });
+            plan.ops.extend(tails.map(Tail::into_note));
+            return Ok(());
+        }
+        let mut files = tail::files(&self.disk, live)?;
+        files.extend(written.into_iter().map(|(file, ..)| file));
+        self.unsure_tails = true;
+        self.disk.sync_all(&Vec::from_iter(files))?;
+        self.unsure_tails = false;
+        if creates {
+            self.disk.sync_dir("")?;
+        }
+        plan.ops.extend(live.tails().next().map(|_| tail::forget()));
+        Ok(())
+    }
+
+    /// Makes the chunk files durable by themselves, for programs that read them without the journal.
+    ///
+    /// # Errors
+    /// The disk's; nothing is lost.
+    pub fn sync_chunks(&mut self) -> Result<(), StoreError> {
+        self.carry_out(AppendPlan { syncs_chunks: true, ..AppendPlan::default() })
+    }
+
+    fn carry_out(&mut self, mut plan: AppendPlan<'_>) -> Result<(), StoreError> {
         self.scrub()?;
         if let Some(before) = plan.prune {
             match self.mend_indexes(before) {
@@ -296,14 +352,10 @@ impl<D: Disk> GroupStore<D> {
             self.index.add_earlier(&mut self.disk, *first, ids)?;
         }
         tiles::write(&mut self.disk, &plan.tiles)?;
-        let blocks = self.blocks.stage(&mut self.disk, &plan.blocks)?;
-        let certificates = self.certificates.stage(&mut self.disk, &plan.certificates)?;
-        let writes = self.writes.stage(&mut self.disk, &plan.writes)?;
-        let files = [&blocks.files[..], &certificates.files, &writes.files].concat();
-        self.disk.sync_all(&files)?;
-        if blocks.created || certificates.created || writes.created {
-            self.disk.sync_dir("")?;
-        }
+        let mut blocks = self.blocks.stage(&mut self.disk, &plan.blocks)?;
+        let mut certificates = self.certificates.stage(&mut self.disk, &plan.certificates)?;
+        let mut writes = self.writes.stage(&mut self.disk, &plan.writes)?;
+        self.secure([&mut blocks, &mut certificates, &mut writes], &mut plan)?;
         let dead = self.stage_secrets(&mut plan)?;
         if let Some(aside) = &mut self.aside {
             self.written.extend(aside.ended());
@@ -435,6 +487,10 @@ impl<D: Disk> GroupStore<D> {
         self.blocks.scrub(&mut self.disk)?;
         self.certificates.scrub(&mut self.disk)?;
         self.writes.scrub(&mut self.disk)?;
+        if self.unsure_tails {
+            tail::rewrite(&mut self.disk, self.journal.live())?;
+            self.unsure_tails = false;
+        }
         self.dead.append(&mut self.unborn);
         self.erase_dead()
     }
@@ -591,7 +647,7 @@ impl<D: Disk> GroupStore<D> {
         &self.disk
     }
 
-    /// Gives the disk back. Nothing needs to be flushed.
+    /// Gives the disk back. All appends are durable.
     #[must_use]
     pub fn into_disk(self) -> D {
         self.disk

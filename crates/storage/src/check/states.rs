@@ -12,13 +12,15 @@ use crate::chunk::{self, list_chunks};
 use crate::disk::{Disk, DiskError};
 use crate::entry::{self, Parsed};
 use crate::error::StoreError;
-use crate::snapshot;
+use crate::journal::Live;
 use crate::store::{CERTIFICATES, LEDGER};
+use crate::{snapshot, tail};
 
 /// The stored states of a directory in which [`super::check`] has found no damage.
 #[derive(Debug)]
 pub struct StoredStates<'a, D> {
     disk: &'a D,
+    live: Live,
     /// The last block in each state whose block and certificate the directory has.
     pub blocks: Vec<u64>,
     /// The blocks that the directory has with their certificates.
@@ -37,7 +39,13 @@ impl<'a, D: Disk> StoredStates<'a, D> {
         let (blocks, certificates) = (live.heads.blocks, live.heads.certificates);
         let certified = blocks.first.max(certificates.first)..certificates.next;
         let blocks = live.snapshots.iter().copied().filter(|id| certified.contains(id)).collect();
-        Ok(Self { disk, blocks, range: certified.start.max(1)..certified.end, notes: live.notes() })
+        Ok(Self {
+            disk,
+            blocks,
+            range: certified.start.max(1)..certified.end,
+            notes: live.notes(),
+            live,
+        })
     }
 
     /// The state after a block; `None` if the file has the right checksum and is no state. A large one goes to `files`.
@@ -72,6 +80,7 @@ impl<'a, D: Disk> StoredStates<'a, D> {
                 let names = list_chunks(self.disk, prefix).ok()?;
                 let name = names.into_iter().rfind(|name| name.first <= id)?;
                 bytes = chunk::read_chunk(self.disk, &name.text(prefix)).ok()?;
+                tail::complete(&mut bytes, &name.text(prefix), &self.live);
                 first = name.first;
                 positions = chunk::run(&bytes, first, |_, _| false).positions;
             }

@@ -17,7 +17,7 @@ use crate::error::{OpenError, StoreError};
 use crate::index::{self, ClosedIndex, TrxIndex};
 use crate::journal::{Heads, Live, NoteLog, Op};
 use crate::states::Closer;
-use crate::{snapshot, vault, witness};
+use crate::{snapshot, tail, vault, witness};
 
 impl<D: Disk> GroupStore<D> {
     /// Opens a group's directory, new or not, and reads what a restart needs.
@@ -35,8 +35,9 @@ impl<D: Disk> GroupStore<D> {
         }
         let mut amnesia = disk.exists(AMNESIA)?;
         let journal = NoteLog::recover(&mut disk)?;
-        if journal.is_none() {
-            put_late_ledger_aside(&mut disk)?;
+        match &journal {
+            Some(journal) => tail::restore(&mut disk, journal.live())?,
+            None => put_late_ledger_aside(&mut disk)?,
         }
         let heads = journal.as_ref().map(|j| j.live().heads);
         let (size, journal_size) = (options.chunk_size, options.journal_size);
@@ -68,6 +69,7 @@ impl<D: Disk> GroupStore<D> {
             unborn: Vec::new(),
             dead: Vec::new(),
             unindexed: Vec::new(),
+            unsure_tails: true,
             renamed: false,
             surplus_snapshots: true,
             pruned: Vec::new(),

@@ -16,6 +16,10 @@ fn open(disk: &MemDisk) -> (GroupStore<MemDisk>, Recovered) {
     GroupStore::open(disk.clone(), options(1)).expect("opens")
 }
 
+fn keep_tails(store: &mut GroupStore<MemDisk>) {
+    store.options.tail_bytes = 2_000;
+}
+
 fn new_store() -> (MemDisk, GroupStore<MemDisk>) {
     let disk = MemDisk::default();
     let (store, _) = open(&disk);
@@ -52,6 +56,9 @@ fn run_history(seed: u64) {
     // What a crash may bring: the appends that failed since the last one that counted.
     let mut failed: Vec<Model> = Vec::new();
     for _ in 0..60 {
+        if seed % 2 == 1 {
+            keep_tails(&mut store);
+        }
         let records = random_records(&mut rng, &model);
         match below(&mut rng, 6) {
             0 => disk.fault(below(&mut rng, 15), Fault::Crash),
@@ -94,7 +101,7 @@ fn run_history(seed: u64) {
 
 #[test]
 fn a_crash_anywhere_keeps_what_was_acknowledged_and_no_half() {
-    (0..250).for_each(run_history);
+    (0..400).for_each(run_history);
 }
 
 /// Write sets can be made again: their damage is no damage of the store, and a store that lacks some begins anew.
@@ -302,6 +309,31 @@ fn each_touched_file_is_synced_once() {
     let before = disk.changes();
     store.append(&[]).expect("appends");
     assert_eq!(disk.changes(), before, "nothing to write touches nothing");
+}
+
+#[test]
+fn a_small_append_takes_one_sync_and_outlasts_the_loss_of_what_was_not_synced() {
+    for seed in 0..20 {
+        let (disk, mut store) = new_store();
+        keep_tails(&mut store);
+        let all = |id| [block(id, 1, 1), writes(id), certificate(id)];
+        store.append(&all(1)).expect("appends");
+        let before = disk.syncs();
+        (2..=3).for_each(|id| store.append(&all(id)).expect("appends"));
+        assert_eq!(disk.syncs() - before, 2);
+        assert!(disk.unsynced("ledger_1") > 0);
+        disk.crash(&mut rng(seed));
+        assert_eq!(check(&disk).expect("reads").problems, []);
+        assert!(crate::check::StoredStates::read(&disk).expect("reads").certified(3).is_some());
+        if seed % 2 == 0 {
+            assert_eq!(repair(&mut disk.clone()).expect("repairs").actions, [""; 0]);
+        }
+        let (mut store, recovered) = open(&disk);
+        assert_eq!((recovered.last_certificate, recovered.notes.len()), (BlockId(3), 0));
+        assert!(store.writes(BlockId(3)).expect("reads").is_some());
+        store.sync_chunks().expect("syncs");
+        assert_eq!((disk.unsynced("ledger_1"), store.stats().notes), (0, 0));
+    }
 }
 
 /// Content of the one file in the vault.
