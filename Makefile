@@ -306,9 +306,13 @@ fmt: $(LINTERS)/.installed ## Format the code.
 	$(LINTERS)/bin/ruff format
 	cargo fmt --all
 
-bench: program $(OLD) $(WITHOUT_BATCHES) $(IN_MEMORY) ## Measure the figures of docs/develop/benchmarks.md, into target/benchmarks.md.
+bench: program wheel npm-package $(OLD) $(WITHOUT_BATCHES) $(IN_MEMORY) ## Measure the figures of docs/develop/benchmarks.md, into target/benchmarks.md.
 	.ci/setup build etcd web postgres
-	$(PROGRAM) bench consortium --against $(OLD) --etcd etcd --readers 30 --write target/benchmarks.md
+	$(PY_APP)/bin/pip install --quiet --disable-pip-version-check --force-reinstall $(PACKAGES)/*.whl
+	clients/typescript/scripts/install-tests $(CURDIR)/$(PACKAGES)/*.tgz $(TS_APP)
+	$(PROGRAM) bench consortium --against $(OLD) --etcd etcd --readers 30 --write target/benchmarks.md \
+	    --client '$(PY_APP)/bin/python clients/python/tests/rate.py' --client 'node $(TS_APP)/tests/rate.js'
+	$(PROGRAM) bench indexes --write target/benchmarks.md
 	$(PROGRAM) bench posts many single format4 --against $(WITHOUT_BATCHES) --write target/benchmarks.md
 	$(PROGRAM) bench posts many single --protocol poa --against $(WITHOUT_BATCHES) --write target/benchmarks.md
 	$(PROGRAM) bench posts light lone --against $(WITHOUT_BATCHES) --write target/benchmarks.md

@@ -86,6 +86,10 @@ def a_key_is_replaced(story: Story) -> None:
     node.run("group", "join", made["invitation"])
 
 
+def the_map_gets_an_index(story: Story) -> None:
+    story.agree("kv", "index", "add", MAP, "state", "--group", story.group)
+
+
 STEPS: list[Callable[[Story], None]] = [
     a_partner_joins_and_is_elected,
     the_partners_set_a_rule,
@@ -93,6 +97,7 @@ STEPS: list[Callable[[Story], None]] = [
     a_firm_with_its_real_name_joins,
     an_invitation_ends,
     a_key_is_replaced,
+    the_map_gets_an_index,
 ]
 SPARE_NODES = 3
 """As many as the steps take from `Story.spare`."""

@@ -10,6 +10,7 @@ mod founder;
 mod generations;
 mod handover;
 mod history;
+mod indexes;
 mod invitations;
 mod losses;
 mod offline;

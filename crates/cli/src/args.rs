@@ -10,6 +10,7 @@ mod group;
 mod help;
 mod import;
 mod incident;
+mod indexes;
 mod kv;
 mod ledger;
 mod node;
@@ -35,8 +36,9 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 pub use self::audit::{AuditArgs, AuditCommand, AuditTrust, ProveRowArgs};
 pub use self::backup::{BackupArgs, BackupLedgers, RestoreArgs};
 pub use self::bench::{
-    BenchCommand, ConsortiumBenchArgs, KvArgs, KvSystem, KvWire, LedgerArgs, LoadArgs, MemoryArgs,
-    MemoryPart, PostsArgs, PostsWay, RulesArgs, RulesPart, SourceBenchArgs, StateArgs,
+    BenchCommand, ConsortiumBenchArgs, IndexesBenchArgs, KvArgs, KvSystem, KvWire, LedgerArgs,
+    LoadArgs, MemoryArgs, MemoryPart, PostsArgs, PostsWay, RulesArgs, RulesPart, SourceBenchArgs,
+    StateArgs,
 };
 pub use self::cft::{ChangeFlags, MemberCommand, RecoverArgs};
 pub use self::committee::{AdmissionPolicy, CommitteeCommand, CommitteeSettings};
@@ -50,6 +52,7 @@ pub use self::group::{
 };
 pub use self::import::{ImportCommand, ImportKeysArgs, ImportPostsArgs};
 pub use self::incident::{IncidentArgs, ReplayArgs};
+pub use self::indexes::{IndexArgs, IndexCommand};
 pub use self::kv::{
     CodePage, ColumnFlags, GroupFlag, KvCommand, KvImportArgs, TxCommand, WriteFlags,
 };

@@ -46,3 +46,6 @@ pub const MAX_TEXT: u64 = 4 * 1024 * 1024;
 
 /// Most senders without a name that a verified stream remembers. An open group has any number.
 pub const MAX_NAMELESS: usize = 4096;
+
+/// Entries that a client asks for in one page of a verified list. With small values that is a few megabytes.
+pub const MAX_LISTED_AT_ONCE: usize = 10_000;

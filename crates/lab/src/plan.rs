@@ -7,6 +7,9 @@ use quorate_cli::args::PlanArgs;
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::{Report, print_note, progress, table};
 use quorate_ledger::chain::view::Protocol;
+use quorate_ledger::encoding::limits::MAX_GROUP_MEMBERS;
+use quorate_p2p::limits::FORWARDERS;
+use quorate_replica::limits::SMALL_BLOCK;
 use quorate_simulator::whatif::costs::Costs;
 use quorate_simulator::whatif::{Demand, Prediction, Scenario, predict};
 use quorate_simulator::world::conditions::Conditions;
@@ -41,6 +44,11 @@ pub async fn run(args: &PlanArgs) -> Result<Report> {
             predictions.push(one(&scenario)?);
         }
     }
+    let readers = Vec::from_iter(
+        predictions
+            .iter()
+            .map(|it| args.consortium.then(|| readers(it, conditions.bandwidth_mbit as f64))),
+    );
     let picture = picture::draw(&predictions, &headline(args, cores));
     std::fs::write(&args.svg, picture).map_err(|e| CliError::file("write", &args.svg, &e))?;
     let value = json!({
@@ -53,16 +61,26 @@ pub async fn run(args: &PlanArgs) -> Result<Report> {
         "conditions": conditions,
         "costs": costs,
         "predictions": predictions,
+        "readers": readers,
         "svg": args.svg,
     });
     let human = format!(
         "{}\n{}\n{}\ncosts: {source}\npicture: {}",
         price_list(&costs),
         headline(args, cores),
-        rows(&predictions),
+        rows(&predictions, &readers),
         args.svg.display(),
     );
     Ok(Report::new(value, human))
+}
+
+/// How many further members of a consortium get its blocks, if each node's line carries so many Mbit/s.
+fn readers(of: &Prediction, line_mbit: f64) -> usize {
+    let copy = of.block_bytes as f64 * 8.0 / 1e3 / of.block_ms;
+    let direct = ((line_mbit - of.sent_mbit_most) / copy) as usize;
+    let is_forwarded = of.block_bytes >= SMALL_BLOCK && direct >= FORWARDERS;
+    let served = if is_forwarded { FORWARDERS * (line_mbit / copy) as usize } else { direct };
+    served.min(MAX_GROUP_MEMBERS - of.nodes)
 }
 
 fn own_cores() -> usize {
@@ -157,7 +175,7 @@ fn headline(args: &PlanArgs, cores: usize) -> String {
     )
 }
 
-fn rows(predictions: &[Prediction]) -> quorate_cli::output::TextTable {
+fn rows(predictions: &[Prediction], readers: &[Option<usize>]) -> quorate_cli::output::TextTable {
     let mut table = table([
         "nodes",
         "f",
@@ -174,8 +192,9 @@ fn rows(predictions: &[Prediction]) -> quorate_cli::output::TextTable {
         "busy %",
         "crash: gap ms",
         "catch-up ms",
+        "readers",
     ]);
-    for p in predictions {
+    for (p, readers) in predictions.iter().zip(readers) {
         let load = match (p.under_way, p.rate) {
             (Some(count), _) => format!("{count} under way"),
             (None, rate) => format!("{}/s", rate.unwrap_or(0)),
@@ -199,6 +218,7 @@ fn rows(predictions: &[Prediction]) -> quorate_cli::output::TextTable {
             format!("{:.0}", p.busy_percent),
             crash(|recovery| recovery.gap_ms),
             crash(|recovery| recovery.catch_up_ms),
+            readers.map_or("-".to_owned(), |count| count.to_string()),
         ]);
     }
     table

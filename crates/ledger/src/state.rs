@@ -11,12 +11,14 @@
 //!
 //! A state that outgrows its share of the memory keeps rows and tree in a [`file`]. So readers get rows of their own.
 
+mod ahead;
 pub mod blob;
 pub mod checkpoint;
 pub mod entry;
 mod entry_tables;
 pub mod file;
 pub(crate) mod hashes;
+pub mod index;
 mod keeping;
 mod key;
 pub mod legacy;
@@ -31,6 +33,7 @@ mod small_map;
 mod tables;
 mod tree;
 mod undo;
+mod workers;
 pub mod write_log;
 
 use std::borrow::Cow;
@@ -39,12 +42,15 @@ use std::sync::Arc;
 use compact_str::CompactString;
 use quorate_crypto::hash::{Digest, Hasher};
 
+pub use self::ahead::ReadAhead;
 use self::entry::Entry;
 use self::file::Section;
 pub use self::hashes::Leaf;
+pub use self::index::Posting;
 use self::keeping::Keeping;
 pub use self::keeping::{KeptState, NotWritten};
 pub use self::key::Key;
+
 use self::records::Records;
 pub use self::reversal::Reversal;
 pub use self::segmented::{DecoderPosition, StateDecoder};
@@ -52,6 +58,7 @@ use self::small_map::SmallMap;
 use self::tables::{Base, Row, Tables};
 pub use self::tree::{StateTree, WrongState};
 use self::undo::Undo;
+pub use self::workers::Workers;
 use self::write_log::{Author, WriteLog};
 use crate::chain::generation::{Generation, Generations};
 use crate::chain::map_write::{Version, WriteError, check_write};
@@ -79,6 +86,10 @@ pub struct State {
     entries: Tables<Entry>,
     /// The other entries. They stand apart, so that a reader of values need not step over them.
     tombstones: Tables<Entry>,
+    /// Which keys have each term of an index.
+    postings: Tables<()>,
+    /// Whether the state was decoded, and [`State::make_postings`] has not run since.
+    lacks_postings: bool,
     /// See [`State::size`].
     size: u64,
     /// Counts the changes of rows.
@@ -120,6 +131,11 @@ pub trait Maps: std::fmt::Debug {
     /// The entries of a map from key `from` on, in key order.
     fn range<'a>(&'a self, map: &str, from: &[u8]) -> Box<dyn Iterator<Item = (Key, Value)> + 'a>;
 
+    /// Whether a map has an entry. Each trx asks that of several system maps.
+    fn has_rows(&self, map: &str) -> bool {
+        self.range(map, &[]).next().is_some()
+    }
+
     /// The version of a key's value. Only a state with entries has versions, and a value gets its own when its block ends.
     fn version(&self, _map: &str, _key: &[u8]) -> Option<Version> {
         None
@@ -127,6 +143,10 @@ pub trait Maps: std::fmt::Debug {
 }
 
 impl Maps for State {
+    fn has_rows(&self, map: &str) -> bool {
+        self.len(map) > 0
+    }
+
     fn version(&self, map: &str, key: &[u8]) -> Option<Version> {
         self.entry(map, key).filter(|entry| entry.stored().is_some()).map(|entry| entry.version)
     }
@@ -136,7 +156,7 @@ impl Maps for State {
     }
 
     fn range<'a>(&'a self, map: &str, from: &[u8]) -> Box<dyn Iterator<Item = (Key, Value)> + 'a> {
-        // Each trx asks whether several system maps are empty, and the iterator over memory and file is large.
+        // Most system maps are empty, and the iterator over memory and file is large.
         if self.len(map) == 0 {
             return Box::new(std::iter::empty());
         }
@@ -152,6 +172,8 @@ impl State {
             values: Tables::new(Section::Values),
             entries: Tables::new(Section::Entries),
             tombstones: Tables::new(Section::Tombstones),
+            postings: Tables::new(Section::Postings),
+            lacks_postings: false,
             size: 0,
             version: 0,
             keeping: Box::default(),
@@ -211,7 +233,10 @@ impl State {
     /// An estimate of the bytes that its rows take in memory, with their leaves in the tree.
     #[must_use]
     pub fn memory(&self) -> u64 {
-        self.values.memory() + self.entries.memory() + self.tombstones.memory()
+        self.values.memory()
+            + self.entries.memory()
+            + self.tombstones.memory()
+            + self.postings.memory()
     }
 
     /// Whether there is nothing at all.
@@ -228,6 +253,8 @@ impl State {
             values: self.values.of_system(),
             entries: self.entries.of_system(),
             tombstones: Tables::new(Section::Tombstones),
+            postings: Tables::new(Section::Postings),
+            lacks_postings: true,
             keeping: self.keeping.clone(),
             ..*self
         }
@@ -247,6 +274,7 @@ impl State {
         for write in writes.records() {
             self.enter(write);
         }
+        writes.postings().iter().for_each(|posting| drop(self.post(posting)));
     }
 
     /// Applies writes without records, and gives `replaced` what each key had before, in the order of the set.
@@ -495,9 +523,18 @@ pub struct StateView<'a> {
     undo: Option<Undo>,
     /// The group's keys, if the base has sealed entries and the writes are plain.
     keys: Option<&'a dyn Generations>,
+    ahead: Option<&'a ReadAhead>,
 }
 
 impl Maps for StateView<'_> {
+    fn has_rows(&self, map: &str) -> bool {
+        if self.writes.maps.get(map).is_none() {
+            self.base.has_rows(map)
+        } else {
+            self.iter(map).next().is_some()
+        }
+    }
+
     fn version(&self, map: &str, key: &[u8]) -> Option<Version> {
         self.base.version(map, key).filter(|_| self.writes.get(map, key).is_none())
     }
@@ -518,7 +555,7 @@ impl<'a> StateView<'a> {
     /// A view of `base` without writes.
     #[must_use]
     pub const fn new(base: &'a dyn Maps) -> Self {
-        Self { base, writes: WriteSet::new(), log: None, undo: None, keys: None }
+        Self { base, writes: WriteSet::new(), log: None, undo: None, keys: None, ahead: None }
     }
 
     /// A view of `base` that also logs every write.
@@ -533,6 +570,12 @@ impl<'a> StateView<'a> {
         Self { keys: Some(keys), ..Self::logged(base) }
     }
 
+    /// The same view, which finds some keys of its base in `ahead`.
+    #[must_use]
+    pub fn with_ahead(self, ahead: &'a ReadAhead) -> Self {
+        Self { ahead: Some(ahead), ..self }
+    }
+
     /// The value of a key as conditions compare it: opened, if the view is [`Self::opening`].
     #[must_use]
     pub fn compared(&self, map: &str, key: &[u8]) -> Option<Cow<'_, [u8]>> {
@@ -545,10 +588,17 @@ impl<'a> StateView<'a> {
     /// [`Self::compared`] without the writes of this view.
     #[must_use]
     pub fn compared_in_base(&self, map: &str, key: &[u8]) -> Option<Cow<'_, [u8]>> {
-        let stored = self.base.get(map, key)?;
-        let keys = self.keys.filter(|_| sealed::is_encrypted(map));
-        let opened = keys.and_then(|keys| entry::open_held(keys, map, key, &stored));
-        Some(Cow::Owned(opened.unwrap_or_else(|| stored.to_vec())))
+        let stored = match self.ahead.and_then(|ahead| ahead.get(map, key)) {
+            Some(ahead::Found { opened: Some(opened), .. }) => return Some(Cow::Borrowed(opened)),
+            Some(found) => found.entry.as_ref()?.stored()?.clone(),
+            None => self.base.get(map, key)?,
+        };
+        Some(Cow::Owned(self.opened(map, key, &stored).unwrap_or_else(|| stored.to_vec())))
+    }
+
+    /// The plaintext of a value of the base, if that is sealed.
+    fn opened(&self, map: &str, key: &[u8], stored: &[u8]) -> Option<Vec<u8>> {
+        entry::open_held(self.keys.filter(|_| sealed::is_encrypted(map))?, map, key, stored)
     }
 
     /// A writer's value as this view takes it: without the writer's seal, if the view is [`Self::opening`].

@@ -123,7 +123,9 @@ impl Committee {
         let (mut producers, mut turns) = (Vec::new(), Vec::new());
         for (at, node) in net.nodes.iter().enumerate() {
             let mut env = env(100 + at as u64, net.now);
-            let options = Options::new(SEALING_KEY, env.rng.clone(), trx_ids);
+            let tail_bytes = quorate_storage::store::MAX_TAIL_BYTES;
+            let options =
+                Options { tail_bytes, ..Options::new(SEALING_KEY, env.rng.clone(), trx_ids) };
             let disk = PageCounter::new(&dir.path().join(at.to_string()));
             let (mut store, _) = GroupStore::open(disk, options.clone()).expect("new");
             store.append(&records_of(&node.journal)).expect("stored");

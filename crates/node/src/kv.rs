@@ -42,6 +42,8 @@ mod pipeline;
 mod proof;
 pub mod prover;
 pub mod rules;
+pub mod select;
+mod storing;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,6 +70,7 @@ pub use self::error::{Current, Error};
 pub use self::idempotency::IdempotencyKey;
 pub use self::pipeline::{Decided, Pipeline, begin_task};
 pub use self::proof::{Known, Proof, Proved};
+pub use self::storing::store_recent_states;
 use crate::groups::Hosted;
 use crate::groups::blocks::Group;
 use crate::groups::cft::{CftGroup, unanswered};

@@ -230,3 +230,12 @@ pub const MAX_COLLECTED_BYTES: usize = 512 * 1024;
 
 /// Writes of one pipeline that share a batch. So many are sent without waiting for further ones.
 pub const MAX_GATHERED_WRITES: usize = 1024;
+
+/// Most entries that one page of a list with conditions examines. A scan of these takes some 50 ms.
+pub const MAX_EXAMINED_ENTRIES: usize = 10_000;
+
+/// Such a page examines no further entry after so many bytes.
+pub const MAX_EXAMINED_BYTES: usize = 4 << 20;
+
+/// Most states that a group keeps for the further pages of lists. They share all rows that no block has replaced.
+pub const MAX_PINNED_STATES: usize = 16;

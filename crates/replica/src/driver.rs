@@ -126,6 +126,11 @@ impl<M: Machine<J>, J: Journal<Error: Display>> Driver<M, J> {
         &self.journal
     }
 
+    /// The journal, for work that appends no record.
+    pub const fn journal_mut(&mut self) -> &mut J {
+        &mut self.journal
+    }
+
     /// Persists a step and releases its outputs, or keeps it.
     pub(crate) fn finish(
         &mut self,

@@ -28,6 +28,7 @@ mod execute;
 pub mod gate;
 mod generations;
 pub mod govern;
+pub(crate) mod indexes;
 mod layout;
 pub mod order;
 pub mod parallel;

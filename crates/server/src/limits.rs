@@ -189,3 +189,6 @@ pub const MAX_WRITTEN_LINES: usize = 1024;
 pub const MAX_LISTED_APPLICATIONS: usize = 1000;
 /// Most proposals of which the node remembers that it has shown them: 2 MiB of ids. Further ones get no short id.
 pub const MAX_SHOWN_PROPOSALS: usize = 65_536;
+
+/// Most conditions of a list. Each scans every value that the list examines.
+pub const MAX_CONDITIONS: usize = 16;

@@ -28,6 +28,12 @@ fn every_claim_is_proved_and_no_former_party_forges() {
         &[
             "audited_values",
             "audited_map",
+            "audited_query",
+            "audited_empty_query",
+            "list_without_an_entry",
+            "list_with_a_further_entry",
+            "list_with_a_swapped_entry",
+            "list_of_a_removed_index",
             "audited_trx",
             "audited_write",
             "audited_old_block",
@@ -122,5 +128,23 @@ fn the_owner_takes_a_view_over_and_auditors_see_it() {
             seen += outcome.faults.0.get("audited_takeover").copied().unwrap_or_default();
         }
         assert!(seen > 0, "no takeover among {producers} producers, led: {is_led}");
+    }
+}
+
+#[test]
+fn an_idle_group_finishes_an_index_that_proves_nothing_before() {
+    let _memory = signatures::stand_in();
+    let plan = AuditPlan::FOUNDED.of(Plan::quiet(4));
+    let led = Plan { protocol: quorate_ledger::chain::view::Protocol::Bft, ..plan.clone() };
+    for outcome in [
+        guarded(|| PoaWorld::<BlockTraitor<KeyedGeneration>>::new(1, led).run_indexing()),
+        guarded(|| PoaWorld::<PoaTraitor<KeyedGeneration>>::new(1, plan).run_indexing()),
+    ] {
+        assert_eq!(outcome.violation, None);
+        for kind in
+            ["list_of_an_index_that_is_not_ready", "list_with_a_repeated_entry", "audited_query"]
+        {
+            assert!(outcome.faults.0.contains_key(kind), "no {kind} in {:?}", outcome.faults);
+        }
     }
 }

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 use std::time::Instant;
@@ -35,6 +35,7 @@ use self::pages::{Backend, PAGE, Pages, Sealer, seals_of};
 use self::recent::RecentRows;
 use self::schedule::Schedule;
 use crate::disk::{Disk, DiskError};
+use crate::limits::MAX_BLOCK_THREADS;
 use crate::{background, blob};
 
 /// The directory of these files, in that of the group.
@@ -84,6 +85,7 @@ pub struct StateFolder {
     thread: Mutex<Option<JoinHandle<()>>>,
     on_loss: Mutex<Option<OnLoss>>,
     failure: Mutex<Option<String>>,
+    threads: AtomicUsize,
 }
 
 impl fmt::Debug for StateFolder {
@@ -113,7 +115,13 @@ impl StateFolder {
             thread: Mutex::default(),
             on_loss: Mutex::default(),
             failure: Mutex::default(),
+            threads: 1.into(),
         })
+    }
+
+    /// Lets up to so many threads share the work on a large block.
+    pub fn set_threads(&self, threads: usize) {
+        self.threads.store(threads.min(MAX_BLOCK_THREADS), Relaxed);
     }
 
     /// Opens the newest whole state for which `fits` holds, and removes the other files.
@@ -247,6 +255,26 @@ impl StateFiles for StateFolder {
         // At the usual priority, because the group may have to wait for it.
         let thread = std::thread::Builder::new().name("state".to_owned()).spawn(work);
         *self.thread.lock() = Some(thread.expect("the system has a thread for the state's file"));
+    }
+
+    fn threads(&self) -> usize {
+        self.threads.load(Relaxed)
+    }
+
+    fn join(&self, own: &mut dyn FnMut(), other: &mut (dyn FnMut() + Send)) {
+        let has_run = std::thread::scope(|scope| {
+            let thread = std::thread::Builder::new()
+                .name("block".to_owned())
+                .spawn_scoped(scope, &mut *other);
+            own();
+            // The message of a panic says whether a file is lost.
+            thread
+                .map(|it| it.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+                .is_ok()
+        });
+        if !has_run {
+            other();
+        }
     }
 
     fn wait(&self) {

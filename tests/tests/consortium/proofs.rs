@@ -98,15 +98,15 @@ async fn a_file_names_its_writers_signers_and_owners() {
 }
 
 /// What a node does to a request's first line, and to the JSON of its answer.
-struct Lie<'a> {
-    name: &'a str,
-    request: &'a (dyn Fn(&str) -> String + Sync),
-    answer: &'a (dyn Fn(&mut Value) + Sync),
+pub(super) struct Lie<'a> {
+    pub name: &'a str,
+    pub request: &'a (dyn Fn(&str) -> String + Sync),
+    pub answer: &'a (dyn Fn(&mut Value) + Sync),
 }
 
 impl Lie<'_> {
     /// Runs a command whose requests pass through this lie to a real node.
-    fn run(&self, node: &Api, line: &str) -> Output {
+    pub fn run(&self, node: &Api, line: &str) -> Output {
         let (listener, port) = listener();
         std::thread::scope(|scope| {
             scope.spawn(move || {

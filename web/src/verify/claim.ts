@@ -8,6 +8,7 @@ import type { Keyring } from "./keyring";
 import * as upgraded from "./legacy/upgraded";
 import { StatePart, type KeyFact } from "./part";
 import { checkHistory, checkPast, checkWrite, type History, type Past, type ProvedWrite } from "./past";
+import { checkQuery, type Matches, type Query } from "./query";
 import { readName } from "./records";
 import { refuse } from "./refused";
 import { MAX_MAP_NAME } from "./tree";
@@ -16,14 +17,16 @@ export type Claim =
   | { kind: "values" | "written"; entries: KeyFact[] }
   | { kind: "map"; map: string; entries: KeyFact[] }
   | ({ kind: "write" } & ProvedWrite)
+  | Matches
   | Past
   | History
   | Item
   | { kind: "block" };
 
 /** Reads a claim, and checks it against a verified header. The keys open what the proof does not disclose. */
-export function checkClaim(reader: Reader, header: Header, keys: Keyring): Claim {
+export function checkClaim(reader: Reader, header: Header, keys: Keyring, query?: Query): Claim {
   const tag = reader.u8();
+  if (query && tag !== 0) refuse("the claim is not that of a query");
   if (tag === 7) return { kind: "block" };
   if (tag > 9) reader.wrong("unknown kind of claim");
   const isOld = upgraded.CLAIMS.includes(tag);
@@ -41,5 +44,6 @@ export function checkClaim(reader: Reader, header: Header, keys: Keyring): Claim
   }
   const [names, part] = [reader.list("keys", UNBOUNDED, () => readName(reader)), readPart()];
   if (names.length === 0) reader.wrong("it names no key");
+  if (query) return checkQuery(query, names, part);
   return { kind: "values", entries: names.map(({ map, key }) => part.get(map, key)) };
 }

@@ -33,11 +33,15 @@ function counted<Point>(prepare: (key: Uint8Array) => Point): (key: Uint8Array) 
 const edwardsPoint = counted((key) => ed25519.Point.fromBytes(key, true).precompute(WINDOW));
 const secpPoint = counted((key) => secp256k1.Point.fromBytes(key).precompute(WINDOW));
 
+/** A platform's own Ed25519. It may refuse more than ZIP 215 does, so only its consent counts. */
+export const platform: { ed25519?: typeof verifyEd25519 } = {};
+
 /** Ed25519 by the rules of ZIP 215, without keys of small order. May throw for malformed bytes. */
 export function verifyEd25519(signature: Uint8Array, message: Uint8Array, key: Uint8Array): boolean {
   const { Point } = ed25519;
   const point = edwardsPoint(key);
   if (signature.length !== 64 || (point ?? Point.fromBytes(key, true)).isSmallOrder()) return false;
+  if (platform.ed25519?.(signature, message, key)) return true;
   if (!point) return ed25519.verify(signature, message, key, { zip215: true });
   const [r, s] = [signature.subarray(0, 32), bytesToNumberLE(signature.subarray(32))];
   const k = Point.Fn.create(bytesToNumberLE(sha512(concatBytes(r, key, message))));

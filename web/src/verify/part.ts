@@ -56,7 +56,8 @@ export function requireCount(map: string, { value }: KeyFact, shown: number): vo
 }
 
 export class StatePart {
-  readonly #facts: KeyFact[] = [];
+  /** All entries that it shows, also tombstones. */
+  readonly shown: KeyFact[] = [];
   readonly #top: Subtree;
 
   /** Reads a part, checks that it has this root, and opens its values. */
@@ -91,7 +92,7 @@ export class StatePart {
     };
     this.#top = read();
     if (!same(this.#top.hash, root)) refuse("the state after the block has something else for this key");
-    for (const [subtree, entry] of shown) this.#facts.push((subtree.fact = factOf(entry, keys)));
+    for (const [subtree, entry] of shown) this.shown.push((subtree.fact = factOf(entry, keys)));
   }
 
   get(map: string, key: Uint8Array): KeyFact {
@@ -104,7 +105,7 @@ export class StatePart {
 
   /** All values of a map, in the order of their keys. */
   whole(map: string): KeyFact[] {
-    const facts = this.#facts.filter((fact) => fact.map === map && fact.value !== null);
+    const facts = this.shown.filter((fact) => fact.map === map && fact.value !== null);
     requireCount(map, this.get(COUNTS, utf8ToBytes(map)), facts.length);
     return facts.sort((one, other) => compare(one.key, other.key));
   }

@@ -12,6 +12,7 @@ import { Keyring } from "./keyring";
 import { viewSigned } from "./keys";
 import { checkCosigned } from "./note";
 import { checkParties, type Parties } from "./parties";
+import { readQuery } from "./query";
 import { requireAge } from "./recent";
 import { refuse, TooOld } from "./refused";
 import type { Standing, Trust } from "./trust";
@@ -70,13 +71,22 @@ export function checkDemands(
   if (standing.freshAt === undefined) requireAge(`block ${block.id}`, block.timestamp, maxAge);
 }
 
-export function checkProof(file: Json, trust: Trust): Proven {
+/** A page may show only some entries of a query. The caller must then find as many as the claim counts. */
+export function checkProof(file: Json, trust: Trust, isPage = false): Proven {
   if (file["kind"] !== PROOF_KIND) refuse(`the file is not of the kind ${PROOF_KIND}`);
   const reader = readerOf(file, "proof");
   const ground = checkBasis(reader, trust);
   const [{ block, standing }, basisBytes] = [ground, reader.since(0)];
-  const claim = checkClaim(reader, block, trust.keys ?? new Keyring(trust.seed?.cipher ?? trust.cipher));
+  const query = (file["query"] ?? null) === null ? undefined : readQuery(file["query"]);
+  const claim = checkClaim(
+    reader,
+    block,
+    trust.keys ?? new Keyring(trust.seed?.cipher ?? trust.cipher),
+    query,
+  );
   reader.finish(VERSION.history);
+  if (claim.kind === "query" && !isPage && claim.entries.length !== claim.count)
+    refuse(`the proof shows ${claim.entries.length} of the ${claim.count} entries that meet the query`);
   if ((file["group_id"] ?? block.group) !== block.group)
     refuse(`the file names another group than its block, which is of ${block.group}`);
   if (trust.nonce) standing.freshAt = checkHeads(readerOf(file, "heads"), ground, trust.nonce);

@@ -155,6 +155,15 @@ export function findingOf(claim: Claim, { id }: Header): Finding {
         claim.entries,
         `The map ${JSON.stringify(claim.map)} has ${allKeys(claim.entries.length)} after block ${id}. ${LATER}`,
       );
+    case "query": {
+      const [{ map, field, value }, quoted] = [claim.query, (text: string) => JSON.stringify(text)];
+      const what =
+        field === null
+          ? `the prefix ${quoted(`${value}/`)}`
+          : `${quoted(value)} in the field ${quoted(field)}`;
+      const says = `With ${what}, the map ${quoted(map)} has ${allKeys(claim.count)} after block ${id}.`;
+      return aboutValues(claim.entries, `${says} ${LATER}`);
+    }
     case "past": {
       const { map, whole, entries, at, until } = claim;
       const says = whole

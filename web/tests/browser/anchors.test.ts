@@ -128,6 +128,17 @@ test("on a static server the page checks files, and names a takeover and a check
   });
   const view = await look(browser, server.resolvedUrls?.local[0]?.slice(0, -1) ?? "");
   expect(await view.page.getByRole("heading", { level: 1 }).innerText()).toBe("Verify");
+  const queries = readFileSync(new URL("../../../vectors/queries.json", import.meta.url), "utf8");
+  for (const [name, says] of [
+    ["a field", /With "open" in the field "state", the map "orders" has these 3 keys and no other/],
+    ["an entry is left out", /does not hold[^]*shows 2 of the 3 entries/],
+  ] as const) {
+    const found = (JSON.parse(queries) as { cases: (Case & { name: string })[] }).cases.find(
+      (one) => one.name === name,
+    );
+    writeFileSync(join(folder, name), JSON.stringify(found?.file));
+    expect(await checkFile(view, join(folder, name), found?.anchor ?? "")).toMatch(says);
+  }
   expect(await checkFile(view, path, taken?.anchor ?? "")).toMatch(/does not hold[^]*allow takeovers/);
   await view.page.getByText("Takeovers and witnesses").click();
   await view.page.getByLabel(/^Allow takeovers/).check();

@@ -5,8 +5,9 @@ import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 
 import { anchorText } from "../../src/verify/anchor";
-import { fromHex, toBase64, toHex, utf8ToBytes } from "../../src/verify/bytes";
+import { fromBase64, fromHex, toBase64, toHex, utf8ToBytes } from "../../src/verify/bytes";
 import type { Claim } from "../../src/verify/claim";
+import { termOf } from "../../src/verify/fields";
 import { checkFile, prove, proveInService, type Report } from "../../src/verify/file";
 import { checkCosigned, readPolicy } from "../../src/verify/note";
 import type { KeyFact } from "../../src/verify/part";
@@ -94,6 +95,7 @@ function claimed(claim: Claim): Json {
       next: pair(claim.next),
     };
   }
+  if (claim.kind === "query") return { query: claim.query, entries: claim.entries.map(entryOf) };
   if (claim.kind !== "item")
     return { entries: claim.entries.map(entryOf), ...("map" in claim && { map: claim.map }) };
   const { trx, result, plaintext } = claim;
@@ -126,9 +128,21 @@ function factsOf(one: Case): Json {
 
 const CASES = casesOf("proofs-5") as Case[];
 
-test.each(CASES)("$name", (one) => {
+test.each([...CASES, ...(casesOf("queries") as Case[])])("$name", (one) => {
   if (one.facts) expect(factsOf(one)).toEqual(one.facts);
   else expect(() => factsOf(one)).toThrow(Refused);
+});
+
+test("a field has the term that nodes find", () => {
+  for (const [field, key, value, term] of casesOf("fields") as [
+    string | null,
+    string,
+    string,
+    string | null,
+  ][]) {
+    const found = termOf(field, fromBase64(key, "the key"), fromBase64(value, "the value"));
+    expect(found ? toBase64(found) : null, value).toBe(term);
+  }
 });
 
 test("the page names each single party that could have forged a file", () => {

@@ -12,6 +12,8 @@ pub enum BenchCommand {
     /// Measure writes, reads and proofs of four partners with default settings and a rule, beside
     /// an earlier program and etcd.
     Consortium(ConsortiumBenchArgs),
+    /// Measure proofs of lists, what indexes cost writes, and the blocks that build an index.
+    Indexes(IndexesBenchArgs),
     /// Measure throughput and latency of signed posts, with all producers on this machine.
     Load(LoadArgs),
     /// Measure posts and writes against an earlier program, in large committees, over slow lines
@@ -53,6 +55,10 @@ pub struct ConsortiumBenchArgs {
     /// Also measure what a partner sends for a write with so many readers, and with a tenth of them.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=45))]
     pub readers: Option<u16>,
+    /// A shell command whose client also takes the single puts. It gets a node's URL, the anchor, the number of keys
+    /// and the seconds, and prints its verified writes a second. Can be repeated.
+    #[arg(long = "client", value_name = "COMMAND")]
+    pub clients: Vec<String>,
     /// How often each system takes each load.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=100))]
     pub rounds: u16,
@@ -60,6 +66,20 @@ pub struct ConsortiumBenchArgs {
     #[arg(long, default_value_t = 12, value_parser = time::seconds(1..=3600))]
     pub seconds: u64,
     /// Write the result into the section `consortium` of this Markdown file.
+    #[arg(long, value_name = "FILE")]
+    pub write: Option<PathBuf>,
+}
+
+/// Flags of `bench indexes`.
+#[derive(Args, Clone, Debug)]
+pub struct IndexesBenchArgs {
+    /// Number of keys in the indexed map.
+    #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(100..=10_000_000))]
+    pub keys: u64,
+    /// Length of each turn of writes, in seconds.
+    #[arg(long, default_value_t = 8, value_parser = time::seconds(1..=3600))]
+    pub seconds: u64,
+    /// Write the result into the section `indexes` of this Markdown file.
     #[arg(long, value_name = "FILE")]
     pub write: Option<PathBuf>,
 }

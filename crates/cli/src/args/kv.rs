@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum};
 use quorate_client::calls::kv::Consistency;
+use quorate_ledger::state::index::Condition;
 
 use super::ReadFlags;
 use crate::input::time;
@@ -12,10 +13,7 @@ use crate::input::time;
 /// Parses the level of a read.
 fn consistency() -> impl TypedValueParser<Value = Consistency> {
     const LEVELS: [(Consistency, &str); 3] = [
-        (
-            Consistency::Linearizable,
-            "Sees every write that was committed before it. In a poa or bft group it takes a block",
-        ),
+        (Consistency::Linearizable, "Sees every write that was committed before it"),
         (Consistency::Committed, "Sees only what is committed, perhaps not the latest"),
         (Consistency::Local, "Sees what this node has, which may yet be lost"),
     ];
@@ -181,6 +179,9 @@ pub enum KvCommand {
     /// Show, try and change the rules that every write to a map must satisfy.
     #[command(subcommand)]
     Rules(super::RulesCommand),
+    /// Show and change the indexes, by which a list with `--where` or `--prefix` is proved complete.
+    #[command(subcommand)]
+    Index(super::IndexCommand),
     /// Print the changes of a map as they are committed.
     Watch(super::WatchArgs),
     /// Print every value that a key has had.
@@ -189,8 +190,12 @@ pub enum KvCommand {
     List {
         /// Map.
         map: String,
+        /// Only entries whose JSON value has this in a field, such as `state=open` or `customer.id=17`. All conditions
+        /// must hold. With --anchor or --prove one of them needs an index.
+        #[arg(long = "where", value_name = "FIELD=VALUE")]
+        conditions: Vec<Condition>,
         /// Only keys that begin with this text.
-        #[arg(long, value_name = "TEXT", conflicts_with = "anchor")]
+        #[arg(long, value_name = "TEXT")]
         prefix: Option<String>,
         /// First key.
         #[arg(long, value_name = "KEY", conflicts_with = "anchor")]
@@ -201,9 +206,9 @@ pub enum KvCommand {
         /// Maximum number of keys.
         #[arg(long, default_value_t = 100, conflicts_with = "anchor", value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=1000))]
         limit: usize,
-        /// List the whole map, and write a proof that these are all its keys and values, for `quorate verify`. Needs
-        /// block format 5.
-        #[arg(long, value_name = "FILE", conflicts_with_all = ["prefix", "from", "to", "limit"], group = "proof_file")]
+        /// List the whole map, or all entries that meet one condition, and write a proof that none is missing, for
+        /// `quorate verify`. Needs block format 5.
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["from", "to", "limit"], group = "proof_file")]
         prove: Option<PathBuf>,
         /// When, and whom to trust.
         #[command(flatten)]

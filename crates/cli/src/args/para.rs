@@ -103,6 +103,9 @@ pub enum ParaCommand {
         chain: String,
         /// Name of the map.
         map: String,
+        /// Only entries whose JSON value has this in a field. The node scans for them.
+        #[arg(long = "where", value_name = "FIELD=VALUE")]
+        conditions: Vec<quorate_ledger::state::index::Condition>,
         /// First key.
         #[arg(long, value_name = "KEY")]
         from: Option<String>,

@@ -219,6 +219,12 @@ pub struct WrittenArgs {
     /// `base64:...`, also in --key.
     #[arg(long, requires = "key")]
     pub value: Option<String>,
+    /// The file must prove all entries of the map that meet this condition.
+    #[arg(long = "where", value_name = "FIELD=VALUE", requires = "map", conflicts_with = "key")]
+    pub condition: Option<quorate_ledger::state::index::Condition>,
+    /// The file must prove all keys of the map with this first part, which ends with `/`.
+    #[arg(long, value_name = "TEXT", requires = "map", conflicts_with_all = ["key", "condition"])]
+    pub prefix: Option<String>,
 }
 
 /// What a verifier has from another source than the file.

@@ -119,13 +119,22 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             let reader = Reader { api, group: target.group, flags, consistency, file: prove };
             return reader.get(&map, &key, (format, show_version)).await;
         }
-        KvCommand::List { map, prefix, from, to, limit, prove, flags, consistency, target }
-            if Reader::takes(flags, &prove) || prove.is_some() =>
-        {
+        KvCommand::List {
+            map,
+            conditions,
+            prefix,
+            from,
+            to,
+            limit,
+            prove,
+            flags,
+            consistency,
+            target,
+        } if Reader::takes(flags, &prove) || prove.is_some() || !conditions.is_empty() => {
             let range =
                 KeyRange { prefix: prefix.as_deref(), from: from.as_deref(), to: to.as_deref() };
             Reader { api, group: target.group, flags, consistency, file: prove }
-                .list(&map, range, limit)
+                .list(&map, (range, conditions), limit)
                 .await?
         }
         KvCommand::History(args) if args.anchor.is_some() || args.prove.is_some() => {
@@ -172,6 +181,7 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
         KvCommand::Import(args) => super::bulk::import::run(api, args).await?,
         KvCommand::Maps { system, target: args } => maps(&kv(&args.group), system).await?,
         KvCommand::Rules(command) => super::rules::run(api, command).await?,
+        KvCommand::Index(command) => super::indexes::run(api, command).await?,
         KvCommand::Writers(command) => super::writers::run(api, command).await?,
         KvCommand::Get {
             map, key, prove: None, show_version, consistency, target: args, ..

@@ -21,6 +21,7 @@ mod idempotency;
 mod ids;
 mod import;
 pub mod incident;
+mod indexes;
 pub(crate) mod join;
 mod keys;
 mod kv;

@@ -75,10 +75,14 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
             })?;
             Ok(Report::verbatim(to_json(&found), found.value))
         }
-        ParaCommand::Keys { group, chain, map, from, to, limit, at } => {
+        ParaCommand::Keys { group, chain, map, conditions, from, to, limit, at } => {
             let [from, to] = [from, to].map(Option::unwrap_or_default);
-            let (page, height) =
-                api.chain_keys(&group, &chain, [&map, &from, &to], limit, at).await?;
+            let (page, height) = api
+                .chain_keys_where((&group, &chain), ([&map, &from, &to], &conditions), limit, at)
+                .await?;
+            if !conditions.is_empty() {
+                crate::output::print_note(super::past::SCANNED);
+            }
             let mut report = super::kv::list(&map, &page);
             report
                 .human

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use quorate_client::answers::Received;
-use quorate_client::answers::kv::Listed;
+use quorate_client::answers::kv::{FoundBy, Listed};
 use quorate_client::at::Fit;
 use quorate_client::at::format_time;
 use quorate_client::calls::kv::{Consistency, KeyRange};
@@ -13,8 +13,9 @@ use quorate_client::{Api, ApiError, At, KvApi};
 use quorate_ledger::chain::anchor::AnchorKind;
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::encoding::ids::TrxId;
-use quorate_ledger::proofs::anchored::{Facts, KeyFact, WriteFact};
+use quorate_ledger::proofs::anchored::{Facts, KeyFact, Query, WriteFact};
 use quorate_ledger::proofs::{Content, WrittenBy};
+use quorate_ledger::state::index::{Condition, Filter};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -28,6 +29,10 @@ use crate::output::{Detail, Report, or_blank, print_line, print_note, table};
 
 /// Writes that `kv history` asks for in one proof.
 const PAGE: u64 = 1000;
+
+/// The note on a list that a node has made without an index.
+pub const SCANNED: &str = "note: the node has scanned the map, and that no entry is missing is its word. A poa or bft \
+    group proves a list of the present by an index: `quorate kv index add MAP FIELD`";
 
 /// A command's node, group and flags.
 pub struct Reader<'a> {
@@ -170,8 +175,96 @@ impl Reader<'_> {
         Ok(None)
     }
 
-    /// `quorate kv list`. A proof has the whole map.
-    pub async fn list(&self, map: &str, range: KeyRange<'_>, limit: usize) -> Result<Report> {
+    /// Up to `limit` entries that meet conditions, on the node's word.
+    async fn selected(
+        &self,
+        map: &str,
+        (range, all): (KeyRange<'_>, &[Condition]),
+        limit: usize,
+    ) -> Result<Report> {
+        #[derive(Serialize)]
+        struct Unproved {
+            at: u64,
+            verified: bool,
+            found_by: FoundBy,
+        }
+        let (kv, mut listed, mut when) =
+            (self.kv(), Listed::default(), (self.flags.at, self.consistency));
+        let (at, found_by) = loop {
+            let (from, room) = (listed.token.take(), limit - listed.entries.len());
+            let range = KeyRange { from: from.as_deref().or(range.from), ..range };
+            let (page, found_by) =
+                indexed(|| kv.list_where(map, (range, all), room, when)).await.map_err(explain)?;
+            listed.entries.extend(page.found.entries);
+            listed.versions.extend(page.found.versions);
+            (listed.token, when) = (page.found.token, (Some(At::Block(page.block)), None));
+            if listed.token.is_none() || listed.entries.len() >= limit {
+                break (page.block, found_by);
+            }
+        };
+        print_note(match found_by {
+            FoundBy::Index => {
+                "note: that no entry is missing is the node's word; --anchor verifies it"
+            }
+            FoundBy::Scan => SCANNED,
+        });
+        let mut report = kv::list(map, &listed);
+        report.human.extend(listed.token.is_some().then(|| format!(" --at {at}")));
+        Ok(report.with(&Unproved { at, verified: false, found_by }))
+    }
+
+    /// All entries that a filter takes, verified or with their file.
+    async fn matching(&self, map: &str, filter: &Filter) -> Result<Found<'_>> {
+        let is_taken = |it: &KeyFact| filter.takes(&it.key, it.content.plain().unwrap_or_default());
+        let Some(file) = &self.file else {
+            if self.flags.at.is_some() {
+                let (facts, source) = self.proved(map, None).await?;
+                return Ok((facts.into_iter().filter(is_taken).collect(), source));
+            }
+            kv::catch_up(&self.kv(), map, self.consistency).await?;
+            let found = self.open()?.0.entries_where(map, filter).await.map_err(unverified)?;
+            let facts = found
+                .values
+                .into_iter()
+                .map(|(key, it)| KeyFact::unversioned(map, &key, Content::Plain(it)));
+            let (at, standing) = (found.position.block, found.standing);
+            return Ok((
+                facts.collect(),
+                Source { at, file: None, verified: Some(Verified::of(at, standing)) },
+            ));
+        };
+        let condition =
+            sole_condition(filter).filter(|_| self.flags.at.is_none()).ok_or_else(|| {
+                CliError::usage(
+                    "a file shows all entries that meet one condition after the last block",
+                )
+                .hint("give one --where, or a --prefix that ends with its first `/`, and no --at")
+            })?;
+        kv::catch_up(&self.kv(), map, self.consistency).await?;
+        let Served { block, facts, standing, json } =
+            self.served(Claimed::Listing(map, filter, None)).await?;
+        let Facts::Query(found) = facts else { return Err(other_proof()) };
+        if found.query != Query::new(map, condition) || found.entries.len() as u64 != found.count {
+            return Err(other_proof());
+        }
+        let verified = standing.map(|standing| Verified::of(block, standing));
+        save(file, &json, "")?;
+        Ok((found.entries, Source { at: block, file: Some(file), verified }))
+    }
+
+    /// `quorate kv list`.
+    pub async fn list(
+        &self,
+        map: &str,
+        (range, conditions): (KeyRange<'_>, Vec<Condition>),
+        limit: usize,
+    ) -> Result<Report> {
+        if !conditions.is_empty() && self.file.is_none() && self.flags.anchor.is_none() {
+            return self.selected(map, (range, &conditions), limit).await;
+        }
+        // An empty prefix must not disclose the whole map.
+        let is_whole = conditions.is_empty() && range.prefix.is_none();
+        let filter = Filter { conditions, prefix: range.prefix.unwrap_or_default().into() };
         let (listed, source) =
             match (self.flags.at, self.file.is_some() || self.flags.anchor.is_some()) {
                 (Some(at), false) => {
@@ -193,7 +286,10 @@ impl Reader<'_> {
                     (past.found, Source { at: past.block, ..Source::default() })
                 }
                 _ => {
-                    let (facts, source) = self.proved(map, None).await?;
+                    let (facts, source) = match is_whole {
+                        true => self.proved(map, None).await?,
+                        false => self.matching(map, &filter).await?,
+                    };
                     let rows = facts
                         .into_iter()
                         .map(|it| (it.key, it.content.plain().map(<[u8]>::to_vec)));
@@ -281,7 +377,8 @@ impl Reader<'_> {
             indexed(|| self.api.prove(&group, &request)).await.map_err(of_proof)?;
         let Some(anchor) = self.flags.anchor else {
             let proof = answer.file.proof.decode("proof")?;
-            let (block, facts) = (proof.basis.block().id.0, proof.claimed()?);
+            let (block, facts) =
+                (proof.basis.block().id.0, proof.claimed_for(answer.file.query.as_ref())?);
             return Ok(Served { block, facts, standing: None, json });
         };
         let Checked { block, standing, facts } =
@@ -386,6 +483,13 @@ impl Reader<'_> {
         let head = first.position.block;
         Ok(revisions(&writes, next, Head { head, verified: Verified::of(head, standing) }))
     }
+}
+
+/// The one condition that takes exactly what a filter takes.
+pub(super) fn sole_condition(filter: &Filter) -> Option<Condition> {
+    let (mut implied, Filter { conditions, prefix }) = (filter.implied(), filter);
+    let first = implied.next().filter(|_| implied.next().is_none())?;
+    (prefix.len() == if conditions.is_empty() { first.value.len() + 1 } else { 0 }).then_some(first)
 }
 
 fn save(file: &Path, json: &Value, demand: &str) -> Result<()> {

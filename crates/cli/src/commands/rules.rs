@@ -57,7 +57,7 @@ pub async fn run(api: &Api, command: RulesCommand) -> Result<Report> {
 }
 
 /// The group that the flag names, or else the node's main service.
-async fn group_of(api: &Api, target: &GroupFlag) -> Result<String> {
+pub(super) async fn group_of(api: &Api, target: &GroupFlag) -> Result<String> {
     match &target.group {
         Some(group) => Ok(group.clone()),
         None => service_group(api, None).await.map_err(|error| match error.kind {

@@ -103,6 +103,7 @@ fn other_claim(facts: &Facts) -> CliError {
         | Facts::Write { .. }
         | Facts::Written(_)
         | Facts::Past(_)
+        | Facts::Query(_)
         | Facts::History(_) => ("values of keys", "value"),
     };
     CliError::usage(format!("the file proves {what}"))

@@ -292,12 +292,34 @@ pub struct Entries {
     /// Only of a parallel chain.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub height: Option<u64>,
-    /// Only in the answer to `at`: the block after which the map had these entries.
+    /// Only in the answer to `at` or `where`: the block after which the map had these entries.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<u64>,
+    /// Only in the answer to `where`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub found_by: Option<FoundBy>,
+    /// False in the answer to `where`: that no entry is missing is the node's word.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proved: Option<bool>,
+}
+
+/// How a node has found the entries that meet conditions.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum FoundBy {
+    /// By an index, with which it could also prove them.
+    Index,
+    /// By reading entry after entry. A page can then be empty although more follow.
+    Scan,
 }
 
 impl Entries {
+    /// Refuses the answer of a node that has ignored `where`.
+    pub fn require_filtered(&self, path: &str) -> Result<FoundBy, ApiError> {
+        let reason = "the node has ignored `where`; it needs a release after 0.4.0".to_owned();
+        self.found_by.ok_or_else(|| ApiError::Unexpected { path: path.to_owned(), reason })
+    }
+
     /// Decodes the answer to `path`, which is in base64.
     pub fn decode(self, path: &str) -> Result<Listed, ApiError> {
         let bytes = |text: &str| {

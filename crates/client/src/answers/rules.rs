@@ -1,4 +1,4 @@
-//! Answers about the rules for the values of maps.
+//! Answers about the rules for the values of maps, and about their indexes.
 
 use quorate_ledger::chain::result::BreachCause;
 use quorate_ledger::governance::{Coverage, RuleRefusal};
@@ -123,4 +123,41 @@ pub struct RuleCheck {
     pub refused: Vec<RefusedEntry>,
     /// The field `from` of the request for the next page; null after the last.
     pub next: Option<String>,
+}
+
+/// An index of a map.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ShownIndex {
+    /// Its map.
+    pub map: String,
+    /// Its field; null for the part of each key before its first `/`.
+    #[schema(required)]
+    pub field: Option<String>,
+    /// Whether it counts all keys. Only then does it prove a list.
+    pub ready: bool,
+    /// The first key that it has yet to count.
+    #[schema(required)]
+    pub next_key: Option<String>,
+}
+
+/// The indexes of a group.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Indexes {
+    /// By map and field.
+    pub indexes: Vec<ShownIndex>,
+}
+
+/// An index that a change adds or removes.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct IndexChange {
+    /// Its map.
+    pub map: String,
+    /// Its field; null for the part of each key before its first `/`.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required)]
+    pub field: Option<String>,
+    /// Whether the change removes it.
+    #[serde(default)]
+    pub remove: bool,
 }

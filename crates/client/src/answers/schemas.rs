@@ -253,8 +253,20 @@ pub struct ProofFile {
     pub heads: Option<Base64>,
     /// The rows and transactions that name writers, signers and owners.
     pub parties: Option<Base64>,
+    /// The condition for which it shows the entries of a map.
+    pub query: Option<Query>,
     /// A signed note with the cosignatures of witnesses.
     pub checkpoint: Option<String>,
     /// The path of the claim's block in that checkpoint.
     pub inclusion: Option<Base64>,
+}
+
+/// The entries of a map that have one value in a field.
+#[derive(ToSchema)]
+pub struct Query {
+    pub map: String,
+    /// Null for the part of each key before its first `/`.
+    #[schema(required)]
+    pub field: Option<String>,
+    pub value: String,
 }

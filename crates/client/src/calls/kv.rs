@@ -76,7 +76,7 @@ const EXPECTED_IN_URL: usize = 2048;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Consistency {
-    /// Sees every write that was committed before it. In a poa or bft group it takes a block.
+    /// Sees every write that was committed before it.
     Linearizable,
     /// Sees only what is committed, perhaps not the latest.
     Committed,
@@ -384,6 +384,11 @@ pub(super) fn list_path(
         bound("from", from),
         bound("to", to),
     )
+}
+
+/// The parameters `where`, each after `&`.
+pub(super) fn conditions(all: &[quorate_ledger::state::index::Condition]) -> String {
+    all.iter().flat_map(|it| ["&where=".to_owned(), escape(&it.to_string()).to_string()]).collect()
 }
 
 /// The path of a key, ready for further parameters.

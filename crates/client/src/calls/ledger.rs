@@ -12,9 +12,10 @@ use quorate_ledger::chain::anchor::Anchor;
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::encoding::ids::GroupId;
 use quorate_ledger::encoding::proto::{Trx, TrxType};
+use quorate_ledger::state::index::Filter;
 use serde_json::json;
 
-use super::kv::escape;
+use super::kv::{conditions, escape};
 use crate::answers::Received;
 use crate::answers::ledger::{
     BlockWrites, CertifiedBlock, EncodedReceipt, GroupAnchor, GroupKeys, ServedProof, Views,
@@ -41,6 +42,17 @@ pub enum Claimed<'a> {
     Past(&'a str, Option<&'a [u8]>, At),
     /// So many writes to a map's key at most: the latest ones, or those from a version back.
     History(&'a str, &'a [u8], Option<Version>, usize),
+    /// The entries of a map that meet one of a filter's conditions, which has an index: all of them, or a page.
+    Listing(&'a str, &'a Filter, Option<Paging<'a>>),
+}
+
+/// A page of a [`Claimed::Listing`].
+#[derive(Clone, Copy, Debug)]
+pub struct Paging<'a> {
+    /// Most entries.
+    pub limit: usize,
+    /// The block of the first page, and the last key of the page before.
+    pub rest: Option<(u64, &'a [u8])>,
 }
 
 impl<'a> Claimed<'a> {
@@ -48,9 +60,11 @@ impl<'a> Claimed<'a> {
     #[must_use]
     pub const fn read_map(self) -> Option<&'a str> {
         match self {
-            Self::Map(map) | Self::Value(map, _) | Self::Past(map, ..) | Self::History(map, ..) => {
-                Some(map)
-            }
+            Self::Map(map)
+            | Self::Value(map, _)
+            | Self::Past(map, ..)
+            | Self::History(map, ..)
+            | Self::Listing(map, ..) => Some(map),
             Self::Head | Self::Block(_) | Self::Trx(_) | Self::Write(..) => None,
         }
     }
@@ -143,6 +157,24 @@ impl fmt::Display for ProofRequest<'_> {
             Claimed::History(map, key, from, limit) => {
                 write!(f, "{}&history=true&limit={limit}", place(map, key))?;
                 from.iter().try_for_each(|version| write!(f, "&version={version}"))
+            }
+            Claimed::Listing(map, Filter { conditions: all, prefix }, paging) => {
+                write!(f, "&map={}{}", escape(map), conditions(all))?;
+                if !prefix.is_empty() {
+                    write!(
+                        f,
+                        "&prefix={}",
+                        percent_encoding::percent_encode(
+                            prefix,
+                            percent_encoding::NON_ALPHANUMERIC
+                        )
+                    )?;
+                }
+                paging.iter().try_for_each(|paging| write!(f, "&page={}", paging.limit))?;
+                let mut rest = paging.and_then(|paging| paging.rest).into_iter();
+                rest.try_for_each(|(block, last)| {
+                    write!(f, "&block_id={block}&after_hex={}", digits(last))
+                })
             }
         }?;
         self.anchor.iter().try_for_each(|anchor| write!(f, "&anchor={anchor}"))?;

@@ -159,14 +159,28 @@ impl Api {
         &self,
         group: &str,
         title: &str,
-        [map, from, to]: [&str; 3],
+        range: [&str; 3],
+        limit: u32,
+        at: Option<At>,
+    ) -> Result<(Listed, Option<u64>), ApiError> {
+        self.chain_keys_where((group, title), (range, &[]), limit, at).await
+    }
+
+    /// [`Self::chain_keys`] with only the entries that meet all conditions. A page can be empty although more follow.
+    pub async fn chain_keys_where(
+        &self,
+        (group, title): (&str, &str),
+        ([map, from, to], all): ([&str; 3], &[quorate_ledger::state::index::Condition]),
         limit: u32,
         at: Option<At>,
     ) -> Result<(Listed, Option<u64>), ApiError> {
         let [map, from, to] = [map, from, to].map(escaped);
         let query = format!("map={map}&from={from}&to={to}&limit={limit}{}", at_of(at));
-        let path = format!("{}/{title}/keys?{query}", chains(group));
+        let path = format!("{}/{title}/keys?{query}{}", chains(group), super::kv::conditions(all));
         let page: Entries = self.get(&path).await?;
+        if !all.is_empty() {
+            page.require_filtered(&path)?;
+        }
         let height = page.at;
         require_past(&path, at, height)?;
         Ok((page.decode(&path)?, height))

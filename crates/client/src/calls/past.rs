@@ -1,10 +1,13 @@
 //! Reads of the past, for groups of every kind. They verify nothing.
 
+use quorate_ledger::state::index::Condition;
 use reqwest::Method;
 
-use super::kv::{Consistency, KeyRange, KvApi, escape, is_no_key, level, list_path, place};
+use super::kv::{
+    Consistency, KeyRange, KvApi, conditions, escape, is_no_key, level, list_path, place,
+};
 use crate::answers::Received;
-use crate::answers::kv::{Entries, History, Listed};
+use crate::answers::kv::{Entries, FoundBy, History, Listed};
 use crate::http::RawResponse;
 use crate::{ApiError, At};
 
@@ -66,6 +69,30 @@ impl KvApi {
         let path = format!("{}&at={at}", list_path(map, range, limit, consistency));
         let page: Entries = self.get(&path).await?;
         Past::of(&path, at, page.at, page.decode(&path)?)
+    }
+
+    /// Reads one page of the entries that meet all conditions. It can be empty although more follow. Ask for the next
+    /// one with the block of this one.
+    pub async fn list_where(
+        &self,
+        map: &str,
+        (range, all): (KeyRange<'_>, &[Condition]),
+        limit: usize,
+        (at, consistency): (Option<At>, Option<Consistency>),
+    ) -> Result<(Past<Listed>, FoundBy), ApiError> {
+        let mut path = list_path(map, range, limit, consistency) + &conditions(all);
+        path.extend(at.map(|at| format!("&at={at}")));
+        let page: Entries = self.get(&path).await?;
+        let (found_by, block) = (page.require_filtered(&path)?, page.at);
+        Ok((
+            Past::of(
+                &path,
+                at.unwrap_or(At::Block(block.unwrap_or_default())),
+                block,
+                page.decode(&path)?,
+            )?,
+            found_by,
+        ))
     }
 
     /// A page of the writes to a key. `from` is empty, or the `next` of the page before.

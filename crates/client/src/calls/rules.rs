@@ -6,7 +6,9 @@ use serde_json::json;
 use super::consortium::ProposalOptions;
 use crate::answers::Received;
 use crate::answers::consortium::OwnersAct;
-use crate::answers::rules::{RuleChange, RuleCheck, RuleTest, ValueRule, ValueRules, WritersEdit};
+use crate::answers::rules::{
+    IndexChange, Indexes, RuleChange, RuleCheck, RuleTest, ValueRule, ValueRules, WritersEdit,
+};
 use crate::{Api, ApiError};
 
 /// A write that is only judged.
@@ -49,15 +51,34 @@ impl Api {
         self.post(&format!("/api/v1/group/{group}/rules"), &options.added_to(body)).await
     }
 
-    /// Proposes several rules and lists of writers, which take effect together.
+    /// Proposes several rules, lists of writers and indexes, which take effect together.
     pub async fn change_rules(
         &self,
         group: &str,
-        (rules, writers): (&[RuleChange], &[WritersEdit]),
+        (rules, writers, indexes): (&[RuleChange], &[WritersEdit], &[IndexChange]),
         options: &ProposalOptions,
     ) -> Result<Received<OwnersAct>, ApiError> {
-        let body = options.added_to(json!({ "rules": rules, "writers": writers }));
+        let body =
+            options.added_to(json!({ "rules": rules, "writers": writers, "indexes": indexes }));
         self.post(&format!("/api/v1/group/{group}/rules/changes"), &body).await
+    }
+
+    /// The indexes of the group's maps.
+    pub async fn indexes(&self, group: &str) -> Result<Received<Indexes>, ApiError> {
+        self.get(&format!("/api/v1/group/{group}/indexes")).await
+    }
+
+    /// Proposes to add or remove an index.
+    pub async fn change_index(
+        &self,
+        group: &str,
+        IndexChange { map, field, remove }: &IndexChange,
+        options: &ProposalOptions,
+    ) -> Result<Received<OwnersAct>, ApiError> {
+        let action = if *remove { "remove" } else { "add" };
+        let body =
+            json!({ "action": action, "map": map, "field": field, "prefix": field.is_none() });
+        self.post(&format!("/api/v1/group/{group}/indexes"), &options.added_to(body)).await
     }
 
     /// Asks what the rules would say to a write. Nothing is written.

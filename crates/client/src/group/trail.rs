@@ -249,7 +249,10 @@ impl Trail {
                 true => Trust { witnesses: None, ..self.trust.clone() },
                 false => Trust { nonce, ..self.trust.clone() },
             };
-            let proved = served.file.check(&trust)?;
+            let proved = match claim {
+                Claimed::Listing(.., Some(_)) => served.file.check_page(&trust)?,
+                _ => served.file.check(&trust)?,
+            };
             if proved.standing.level == Level::Signed && proved.header.id.0 < floor {
                 return Err(Error::Stale(floor));
             }

@@ -208,7 +208,7 @@ fn proof_file(input: &[u8]) {
     write(&certificate, trusted);
     let is_seed = trusted.starts_with("rum:");
     let args = seeded(file, is_seed.then_some(trusted.as_str()));
-    let written = WrittenArgs { map: None, key: None, value: None };
+    let written = WrittenArgs::default();
     run_verify(command(args, (!is_seed).then_some(certificate), written));
 }
 

@@ -13,6 +13,7 @@ use quorate_ledger::governance::{
     Proposal, ProposalFile, Record, Role, Status,
 };
 use quorate_ledger::state::State;
+use quorate_ledger::state::index::Indexed;
 use quorate_replica::executor::{self, Payload, RuleContext};
 use quorate_testbed::signatures;
 
@@ -114,6 +115,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         Act::Invite { key: member_key(5).public(), invitation },
         Act::Quota { account: None, bytes: Some(1) },
         Act::Quota { account: Some([1; 20]), bytes: None },
+        Act::Index { indexed: Indexed::of_row(b"\x06ordersa.b").expect("an index"), adds: true },
     ];
     let rules = vec![
         rule("*", "", Some("new >= 0")),

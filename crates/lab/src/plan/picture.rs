@@ -181,6 +181,7 @@ mod tests {
             seconds: 2.0,
             trx_per_second: 30_000.0 / nodes as f64,
             trx_per_block: 100.0,
+            block_bytes: 0,
             block_ms: 500.0,
             latency_p50_ms: 300.0,
             latency_p99_ms: 900.0,

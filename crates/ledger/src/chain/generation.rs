@@ -53,7 +53,7 @@ impl Canonical for Generation {
 }
 
 /// The keys with which a block is executed or read. A [`SymmetricKey`] alone is a group that has only generation 0.
-pub trait Generations: fmt::Debug {
+pub trait Generations: fmt::Debug + Sync {
     /// The key of a generation, if it is held.
     fn key(&self, generation: Generation) -> Option<&SymmetricKey>;
 

@@ -10,6 +10,14 @@ use crate::encoding::ids::BlockId;
 use crate::encoding::limits::{MAX_KEY, MAX_MAP_NAME, MAX_MAP_WRITES, MAX_VALUE};
 use crate::encoding::proto::{MapWrite, MapWriteBatch, MapWriteOp};
 
+/// The payload of a MAP_WRITE trx that changes nothing, and that every member may send.
+#[must_use]
+pub fn marker() -> Vec<u8> {
+    let op = MapWriteOp::Delete as i32;
+    let entries = vec![MapWrite { map: MARKERS.to_owned(), op, ..MapWrite::default() }];
+    MapWriteBatch { entries }.encode_to_vec()
+}
+
 /// Where in the ledger a key was written. Its text is `BLOCK.PLACE`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Version {

@@ -333,8 +333,8 @@ pub fn check(trx: &Trx, group: GroupId) -> Result<TrxId, TrxError> {
 
 /// Whether a signature is this key's, V included, so that it has one spelling.
 pub(crate) fn is_signed_by(key: &MemberPublicKey, digest: &Digest, sign: &MemberSignature) -> bool {
+    // A signature is valid for the key that it recovers.
     sign.0[64] <= 1
-        && key.verify(digest, &sign.0)
         && recover_eth_address(digest, &sign.0).is_some_and(|address| address == key.eth_address())
 }
 

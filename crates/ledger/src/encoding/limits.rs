@@ -283,3 +283,24 @@ pub const MAX_SEGMENTS: usize = 32 * 1024;
 
 /// Most bytes of the note with which a state is kept in its file. That of a `cft` group has its view history.
 pub const MAX_STATE_NOTE: usize = 1024 + 8 * MAX_VIEWS;
+
+/// Most keys that a node reads before it executes a block, and the longest entry among them, in bytes. It reads others
+/// when it needs them, so nodes need not agree on these two.
+pub const MAX_AHEAD_KEYS: usize = 16_384;
+/// See [`MAX_AHEAD_KEYS`].
+pub const MAX_AHEAD_VALUE: usize = 1024;
+
+/// Longest name of an index's field, in bytes.
+pub const MAX_FIELD: usize = 128;
+
+/// Most indexes of one map. A write changes at most two counts for each, and a block's write records have a limit.
+pub const MAX_MAP_INDEXES: usize = 4;
+
+/// Most indexes of a group. Each block reads all their rows.
+pub const MAX_INDEXES: usize = 256;
+
+/// The work of one block for indexes that are being built, in units of one small entry. That takes some 30 ms.
+pub const MAX_BUILD_UNITS: usize = 4096;
+
+/// Most counts of a removed index that one block deletes.
+pub const MAX_SWEPT_AT_ONCE: usize = 1024;

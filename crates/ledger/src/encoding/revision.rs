@@ -64,6 +64,9 @@ super::format::properties! {
 
         /// Whether members store a large state only after many bytes of blocks, however many blocks have them.
         stores_by_bytes,
+
+        /// Whether the owners can give a map indexes, whose counts the executor keeps.
+        has_indexes,
     }
 }
 

@@ -8,11 +8,12 @@ use super::{Coverage, Invitation, Member, Owners, rule};
 use crate::chain::keyring::WRAP;
 use crate::encoding::codec::{Canonical, CodecError, Reader, Writer, decode_message};
 use crate::encoding::ids::Address;
-use crate::encoding::limits::{MAX_COMMITTEE, MAX_GROUP_MEMBERS, MAX_PROPOSAL};
+use crate::encoding::limits::{MAX_COMMITTEE, MAX_GROUP_MEMBERS, MAX_KEY, MAX_PROPOSAL};
 use crate::encoding::proto::{
     AppConfigItem, ChainConfigItem, ChangeConsensusReq, CommitteeItem, ParallelItem, TrxType,
     UpdGroupUserItem, WritersItem,
 };
+use crate::state::index::Indexed;
 
 /// One generation of the group key, for those who were members when it was made.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -183,6 +184,13 @@ pub enum Act {
     },
     /// 15: whether each invitation must be bound to a key.
     BoundInvitations(bool),
+    /// 16: adds or removes an index.
+    Index {
+        /// Its map and field.
+        indexed: Indexed,
+        /// `false` removes it.
+        adds: bool,
+    },
 }
 
 impl Act {
@@ -245,6 +253,10 @@ impl Canonical for Act {
                 name.write(writer);
             }
             Self::BoundInvitations(required) => writer.raw(&[15, u8::from(*required)]),
+            Self::Index { indexed, adds } => {
+                writer.raw(&[16, u8::from(*adds)]);
+                writer.bytes(&indexed.row());
+            }
             Self::Quota { account, bytes } => {
                 writer.u8(8);
                 writer.option(account.as_ref(), |writer, account| writer.raw(account));
@@ -308,6 +320,11 @@ impl Canonical for Act {
                 required @ (0 | 1) => Self::BoundInvitations(required == 1),
                 _ => return Err(CodecError::Invalid("setting of invitations")),
             },
+            16 => {
+                let (adds, indexed) =
+                    (reader.bool()?, Indexed::of_row(reader.bytes("index", MAX_KEY)?));
+                Self::Index { indexed: indexed.ok_or(CodecError::Invalid("index"))?, adds }
+            }
             _ => return Err(CodecError::Invalid("act")),
         })
     }

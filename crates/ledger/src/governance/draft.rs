@@ -73,6 +73,7 @@ fn overwritten(act: &Act) -> Option<(&'static str, Vec<u8>)> {
         | Act::Threshold(_)
         | Act::Uninvite { .. }
         | Act::BoundInvitations(_)
+        | Act::Index { .. }
         | Act::Invite { .. }
         | Act::Remove(_)
         | Act::NewKey { .. }

@@ -45,7 +45,7 @@ impl Leaving {
 pub(super) fn removal(state: &dyn Maps, sponsor: Option<Address>) -> Option<BlockId> {
     let sponsor = sponsor?;
     // Each trx of an application asks, and the map is nearly always empty.
-    state.range(LEAVING, &[]).next()?;
+    state.has_rows(LEAVING).then_some(())?;
     let row = state.get(LEAVING, plain_name(state, &sponsor)?.skeleton().as_bytes())?;
     Some(Leaving::of(&row)?.block)
 }

@@ -24,7 +24,7 @@ pub fn key(state: &dyn Maps, address: &Address) -> Option<String> {
 pub(super) fn spelled(state: &dyn Maps, plain: Name, sponsor: Option<Address>) -> Name {
     let spelling = || {
         // Rules ask for the name of each trx's sender, and many groups have only plain names.
-        state.range(SPELLINGS, &[]).next()?;
+        state.has_rows(SPELLINGS).then_some(())?;
         let row = state.get(SPELLINGS, skeleton(state, &plain, sponsor)?.as_bytes())?;
         std::str::from_utf8(&row).ok()?.parse().ok()
     };

@@ -20,6 +20,7 @@ use crate::chain::trx::Sender;
 use crate::encoding::ids::Address;
 use crate::encoding::proto::ChangeConsensusReq;
 use crate::state::Maps;
+use crate::state::index::Indexed;
 
 /// Where the names of members come from.
 #[derive(Clone, Copy, Debug)]
@@ -128,9 +129,28 @@ pub fn words(proposal: &Proposal, names: &Names<'_>) -> Vec<String> {
             )
         }
         Act::Rule { coverage, expression } => super::rule::words(coverage, expression.as_deref()),
+        Act::Index { indexed, adds: true } => format!(
+            "Add an index on {}. What it indexes is then as visible as the names of keys.",
+            index_words(indexed)
+        ),
+        Act::Index { indexed, adds: false } => {
+            format!(
+                "Remove the index on {}. No query by it can be proved afterwards.",
+                index_words(indexed)
+            )
+        }
         Act::Nodes { trust, retire } => nodes(trust, retire),
     };
     proposal.acts.iter().map(describe).collect()
+}
+
+/// The field and the map of an index.
+#[must_use]
+pub fn index_words(Indexed { map, field }: &Indexed) -> String {
+    let field = field
+        .name()
+        .map_or("the prefix of the keys".to_owned(), |name| format!("field {}", quoted(name)));
+    format!("{field} of map {}", quoted(map))
 }
 
 fn of_owners(owners: &Owners, names: &Names<'_>) -> String {

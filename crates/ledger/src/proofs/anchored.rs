@@ -10,6 +10,7 @@ mod file;
 mod item;
 mod parties;
 mod past;
+mod query;
 #[cfg(test)]
 mod tests;
 
@@ -20,6 +21,7 @@ pub use self::facts::{Facts, HistoryFacts, KeyFact, PastFacts, ProvedClaim, Writ
 pub use self::file::ProofFile;
 pub use self::parties::{PartiesGatherer, PartiesProof};
 pub use self::past::{Gatherer, Goal, HistoryClaim, PastClaim, Source, Successor, Ungathered};
+pub use self::query::{Query, QueryFacts};
 use crate::chain::certificate::BareCertificate;
 use crate::chain::group::Charter;
 use crate::chain::header::BlockHeader;

@@ -87,6 +87,14 @@ pub enum ProofError {
     /// The claim does not hold, for this reason.
     #[error("the proof does not hold: {0}")]
     Claim(&'static str),
+    /// The file of a query does not have all its entries.
+    #[error("the proof does not hold: it shows {shown} of the {count} entries that meet the query")]
+    Unlisted {
+        /// How many it shows.
+        shown: u64,
+        /// How many there are.
+        count: u64,
+    },
     /// The field `parties` is false, for this reason.
     #[error("the file's writers, signers and owners do not hold: {0}")]
     Parties(&'static str),

@@ -129,6 +129,11 @@ impl Entry {
         Self { version, payer, salt, kind: Kind::Sealed, held }
     }
 
+    /// The plaintext of a sealed value, whose key has this hash.
+    pub(super) fn open(&self, keys: &dyn Generations, key_hash: &Digest) -> Option<Vec<u8>> {
+        open_at(keys, || *key_hash, &self.held)
+    }
+
     /// How it has its value.
     #[must_use]
     pub const fn kind(&self) -> Kind {
@@ -237,8 +242,16 @@ pub(crate) fn open_held(
     key: &[u8],
     held: &[u8],
 ) -> Option<Vec<u8>> {
+    open_at(keys, || key_hash(map, key), held)
+}
+
+fn open_at(
+    keys: &dyn Generations,
+    key_hash: impl FnOnce() -> Digest,
+    held: &[u8],
+) -> Option<Vec<u8>> {
     let (salt, generation, text) = split_held(held)?;
-    let own = value_key(&*keys.deriving(generation)?, &key_hash(map, key), salt);
+    let own = value_key(&*keys.deriving(generation)?, &key_hash(), salt);
     cipher::open_committed(&own, text).ok()
 }
 

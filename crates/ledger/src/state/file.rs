@@ -20,6 +20,7 @@ pub(super) enum Section {
     LeafPages = 5,
     /// Leaves that wait to be sorted into a new tree.
     Runs = 6,
+    Postings = 7,
 }
 
 /// Keys with their values, in the order of the keys.
@@ -69,7 +70,7 @@ pub trait BlobFile: Send + Sync {
     fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), BlobError>;
 }
 
-/// The files and the memory of one group's states.
+/// The files, the memory and the threads of one group's states.
 pub trait StateFiles: Debug + Send + Sync {
     /// An empty file; `None` if the disk refuses it.
     fn create(&self) -> Option<Arc<dyn StateFile>>;
@@ -92,4 +93,10 @@ pub trait StateFiles: Debug + Send + Sync {
 
     /// Waits for that work, and passes on its panic.
     fn wait(&self);
+
+    /// How many threads may share the work on a large block.
+    fn threads(&self) -> usize;
+
+    /// Runs `own` on this thread and `other` beside it. Returns when both have ended, and passes on a panic.
+    fn join(&self, own: &mut dyn FnMut(), other: &mut (dyn FnMut() + Send));
 }

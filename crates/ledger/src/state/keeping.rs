@@ -50,7 +50,7 @@ struct OwnFile {
 /// How a state stands to its file. Of all copies of a state, only one may go on to commit.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Keeping {
-    files: Option<Arc<dyn StateFiles>>,
+    pub(super) files: Option<Arc<dyn StateFiles>>,
     own: Option<OwnFile>,
     pub(super) last: Option<Commit>,
     /// Takes the commit that is being written.
@@ -106,6 +106,11 @@ impl KeptState {
         state.entries.read_summary(reader, content)?;
         state.tombstones.read_summary(reader, content)?;
         let tree = reader.option(|reader| StateTree::read_summary(reader, content))?;
+        // A state without indexes ends here.
+        if reader.remaining() > 0 {
+            state.lacks_postings = reader.bool()?;
+            state.postings.read_summary(reader, content)?;
+        }
         Ok(Self { state, tree, block, note })
     }
 }
@@ -132,11 +137,12 @@ impl Keeper<'_> {
 
     /// Reads from the newest commit, and drops what that has if the memory is short.
     fn follow(&mut self) {
-        let State { keeping, values, entries, tombstones, .. } = &mut *self.state;
+        let State { keeping, values, entries, tombstones, postings, .. } = &mut *self.state;
         if let Some(done) = keeping.running.as_ref().and_then(|it| it.get()).cloned() {
             values.settle(done.rows);
             entries.settle(done.rows);
             tombstones.settle(done.rows);
+            postings.settle(done.rows);
             (keeping.last, keeping.running, keeping.can_evict) = (Some(done), None, true);
         }
         let Some(Commit { content, rows, tree: version }) = &keeping.last else { return };
@@ -152,6 +158,7 @@ impl Keeper<'_> {
         self.state.values.evict(rows, self.allowance / 8);
         self.state.entries.evict(rows, self.allowance / 8);
         self.state.tombstones.evict(rows, 0);
+        self.state.postings.evict(rows, 0);
         if let Some(tree) = &mut self.tree {
             tree.evict();
         }
@@ -315,6 +322,7 @@ impl State {
         self.values.write_changes(stored, put);
         self.entries.write_changes(stored, put);
         self.tombstones.write_changes(stored, put);
+        self.postings.write_changes(stored, put);
         if let Some(tree) = tree {
             tree.write_changes(put);
         }
@@ -327,6 +335,10 @@ impl State {
         self.entries.write_summary(&mut writer);
         self.tombstones.write_summary(&mut writer);
         writer.option(tree, |writer, tree| tree.write_summary(writer));
+        if !self.has_postings() || !self.postings.is_empty() {
+            writer.u8((!self.has_postings()).into());
+            self.postings.write_summary(&mut writer);
+        }
         put(&[Section::Summary as u8], Some(&writer.finish()));
     }
 }

@@ -203,6 +203,11 @@ impl<'a> CheckedPart<'a> {
         }
     }
 
+    /// All entries that it shows.
+    pub fn entries(&self) -> impl Iterator<Item = &ProvedEntry<'a>> {
+        self.entries.values()
+    }
+
     /// What [`MAPS`] has for a map; zeros if it has nothing.
     pub fn count(&self, map: &str) -> Result<MapCount, PartError> {
         let uncounted = || PartError::Uncounted(map.to_owned());

@@ -6,9 +6,11 @@ use quorate_crypto::hash::Digest;
 use uuid::Uuid;
 
 use super::entry::{Discloser, Kind, ShownEntry};
-use super::{Rows, SYSTEM, State, WriteSet, require_ascending};
+use super::{Posting, Rows, SYSTEM, State, WriteSet, require_ascending};
 use crate::chain::map_write::Version;
-use crate::encoding::codec::{Canonical, CodecError, Reader, Writer, fields_in_order};
+use crate::encoding::codec::{
+    Canonical, CodecError, Reader, VERSION_WITH_HISTORY, Writer, fields_in_order,
+};
 use crate::encoding::ids::TrxId;
 use crate::encoding::limits::MAX_WRITES;
 use crate::encoding::merkle::MerkleTree;
@@ -36,10 +38,13 @@ impl WriteRecord {
 
     /// The bytes of its leaf under the write root.
     #[must_use]
-    pub fn leaf(&self) -> Vec<u8> {
-        let mut writer = Writer::with_capacity(Self::MAX_BYTES);
-        self.write(&mut writer);
-        writer.finish()
+    pub fn leaf(&self) -> [u8; Self::MAX_BYTES - 1] {
+        let mut leaf = [0; Self::MAX_BYTES - 1];
+        leaf[..32].copy_from_slice(&self.key.0);
+        leaf[32..44].copy_from_slice(&self.replaced.to_array());
+        leaf[44..60].copy_from_slice(self.item.0.as_bytes());
+        leaf[60..].copy_from_slice(&self.entry.0);
+        leaf
     }
 
     /// Whether it is the record of this entry.
@@ -82,6 +87,7 @@ pub(super) struct Records {
     pub(super) list: Vec<RecordedWrite>,
     /// See [`WriteSet::converted`].
     pub(super) converted: Option<State>,
+    postings: Vec<Posting>,
 }
 
 impl WriteSet {
@@ -96,7 +102,10 @@ impl WriteSet {
             let before = rows.insert(key.as_slice().into(), entry.stored().cloned());
             set.writes += usize::from(before.is_none());
         }
-        Self { records: Some(Arc::new(Records { list, converted: None })), ..set }
+        Self {
+            records: Some(Arc::new(Records { list, converted: None, postings: Vec::new() })),
+            ..set
+        }
     }
 
     /// Whether it is the set of a block of format 5, which may have no record at all.
@@ -152,6 +161,19 @@ impl WriteSet {
         self
     }
 
+    /// Sets how the block changes the tables of the indexes, in a set with records. That is no part of the encoding.
+    #[must_use]
+    pub fn with_postings(mut self, postings: Vec<Posting>) -> Self {
+        if let Some(records) = &mut self.records {
+            Arc::make_mut(records).postings = postings;
+        }
+        self
+    }
+
+    pub(super) fn postings(&self) -> &[Posting] {
+        self.records.as_ref().map_or(&[], |records| &records.postings)
+    }
+
     pub(super) fn write_records(&self, writer: &mut Writer) {
         writer.list(self.records(), |writer, write| {
             write.record.write(writer);
@@ -173,5 +195,54 @@ impl WriteSet {
             require_ascending("order of write records", Some(&pair[0].order()), &pair[1].order())?;
         }
         Ok(Self::of_records(list))
+    }
+}
+
+/// The write records in the encoding of a [`WriteSet`], with entries that are not decoded. A proof shows few entries
+/// of a block, and decoding and hashing all would cost many times as much.
+#[derive(Debug, Default)]
+pub struct SkimmedWrites<'a>(Vec<(WriteRecord, &'a [u8])>);
+
+impl<'a> SkimmedWrites<'a> {
+    /// Reads the beginning of an encoding. One of an earlier format has no records.
+    pub fn read(bytes: &'a [u8]) -> Result<Self, CodecError> {
+        let mut reader = Reader::versioned(bytes, VERSION_WITH_HISTORY)?;
+        if reader.version() != VERSION_WITH_HISTORY {
+            return Ok(Self(Vec::new()));
+        }
+        let all = reader.list("write records", MAX_WRITE_RECORDS, |reader| {
+            let (record, rest) =
+                (WriteRecord::read(reader)?, &bytes[bytes.len() - reader.remaining()..]);
+            // Map, key, entry and disclosed key.
+            (0..4).try_for_each(|_| reader.bytes("entry", ShownEntry::MAX_BYTES).map(drop))?;
+            Ok((record, rest))
+        });
+        all.map(Self)
+    }
+
+    /// The records in their order.
+    pub fn records(&self) -> impl DoubleEndedIterator<Item = &WriteRecord> + ExactSizeIterator {
+        self.0.iter().map(|(record, _)| record)
+    }
+
+    /// See [`WriteSet::record_tree`].
+    #[must_use]
+    pub fn tree(&self) -> MerkleTree {
+        MerkleTree::from_leaves(self.records().map(WriteRecord::leaf))
+    }
+
+    /// The write with which the item at `place` has written a key, and its index.
+    pub(crate) fn find(&self, place: u32, map: &str, key: &[u8]) -> Option<(usize, RecordedWrite)> {
+        let write = |(record, bytes): &(WriteRecord, &[u8])| {
+            Some(RecordedWrite {
+                record: *record,
+                shown: ShownEntry::read(&mut Reader::new(bytes)).ok()?,
+            })
+        };
+        let index =
+            self.0.partition_point(|it| write(it).is_some_and(|it| it.order() < (place, map, key)));
+        let found = write(self.0.get(index)?)?;
+        (found.order() == (place, map, key) && found.record.is_of(&found.shown))
+            .then_some((index, found))
     }
 }

@@ -4,18 +4,19 @@
 //! costs several times the write. So a caller that seldom needs the earlier state keeps a [`Reversal`] in its place.
 
 use super::entry::Entry;
-use super::{Key, MapName, State, Value, WriteSet};
+use super::{Key, MapName, Posting, State, Value, WriteSet};
 
 /// What a state had before a change.
 #[derive(Debug)]
 pub struct Reversal(Earlier);
 
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "there is one for each block")]
 enum Earlier {
     Whole(State),
     Values(Vec<(MapName, Key, Option<Value>)>),
     /// In the order of the writes. A key may have several.
-    Entries(Vec<(MapName, Key, Option<Entry>)>),
+    Entries(Vec<(MapName, Key, Option<Entry>)>, Vec<Posting>),
 }
 
 /// The reversal of a change that replaces this state.
@@ -37,7 +38,9 @@ impl State {
             let records = writes.records().iter();
             let earlier = records
                 .map(|it| (it.shown.map[..].into(), it.shown.key[..].into(), self.enter(it)));
-            return Reversal(Earlier::Entries(earlier.collect()));
+            let earlier = earlier.collect();
+            let postings = writes.postings().iter().map(|posting| self.post(posting));
+            return Reversal(Earlier::Entries(earlier, postings.collect()));
         }
         let (mut keys, mut earlier) = (writes.iter(), Vec::with_capacity(writes.len()));
         self.replace(writes, |value| {
@@ -62,7 +65,8 @@ impl State {
                 }
                 self.apply(&writes);
             }
-            Earlier::Entries(entries) => {
+            Earlier::Entries(entries, postings) => {
+                postings.iter().rev().for_each(|posting| drop(self.post(posting)));
                 for (map, key, entry) in entries.iter().rev() {
                     self.set_entry(map, key, entry.clone());
                 }

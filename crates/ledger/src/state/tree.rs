@@ -20,7 +20,7 @@ use self::pages::{Builder, PAGE_LEAVES, toward};
 use self::stages::UNHASHED;
 use super::file::Committed;
 use super::hashes::{EMPTY, Leaf, key_hash, node_hash, turns_right};
-use super::{State, WriteSet};
+use super::{State, Workers, WriteSet};
 use crate::chain::header::BlockHeader;
 use crate::encoding::ids::BlockId;
 use crate::mutants::{Mutant, mutated};
@@ -91,8 +91,17 @@ impl StateTree {
     /// The tree of the state after these writes.
     #[must_use]
     pub fn after(&self, writes: &WriteSet) -> Self {
+        self.after_by(Workers::default(), writes)
+    }
+
+    /// [`Self::after`] on these threads.
+    #[must_use]
+    pub fn after_by(&self, workers: Workers<'_>, writes: &WriteSet) -> Self {
         if writes.has_records() {
-            return writes.converted().map_or_else(|| self.clone(), Self::of).after_records(writes);
+            return writes
+                .converted()
+                .map_or_else(|| self.clone(), Self::of)
+                .after_records(workers, writes);
         }
         let mut changes = Vec::with_capacity(writes.len());
         for (map, key, value) in writes.iter() {
@@ -100,26 +109,27 @@ impl StateTree {
                 changes.push((key_hash(map, key), value.map(|value| sha256(value))));
             }
         }
-        self.changed(changes)
+        self.changed(workers, changes)
     }
 
-    fn after_records(&self, writes: &WriteSet) -> Self {
+    fn after_records(&self, workers: Workers<'_>, writes: &WriteSet) -> Self {
         // The latest record of a key comes first, and so stays.
         let records = writes.records().iter().rev();
         self.changed(
+            workers,
             records.map(|it| (it.record.key, it.stays().then_some(it.record.entry))).collect(),
         )
     }
 
     /// Of several changes of one key the first counts.
-    fn changed(&self, mut changes: Vec<Change>) -> Self {
+    fn changed(&self, workers: Workers<'_>, mut changes: Vec<Change>) -> Self {
         // Nearly all comparisons end at the first word, which is faster than comparing bytes.
         let word = |key: &Digest| key.0.first_chunk().copied().map(u64::from_be_bytes);
         changes.sort_by(|(a, _), (b, _)| word(a).cmp(&word(b)).then_with(|| a.cmp(b)));
         changes.dedup_by_key(|(key, _)| *key);
         let mut tree = Self { version: self.version + 1, ..self.clone() };
-        tree.top = self.top.changed(&mut tree, &changes, 0, false);
-        tree.top.hash_new_nodes();
+        let (top, memory) = self.top.updated((&tree, workers), &changes, 0);
+        (tree.top, tree.memory) = (top, tree.memory + memory);
         tree
     }
 
@@ -195,24 +205,38 @@ impl Subtree {
         }
     }
 
-    /// This subtree in the new `tree`, after sorted changes of different keys. The new nodes lack their hashes.
+    /// [`Self::changed`] with all hashes, and the memory of the pages that it has loaded.
+    fn updated(
+        &self,
+        by: (&StateTree, Workers<'_>),
+        changes: &[Change],
+        depth: usize,
+    ) -> (Self, u64) {
+        let mut memory = 0;
+        let mut new = self.changed(by, &mut memory, changes, depth, false);
+        new.hash_new_nodes(depth);
+        (new, memory)
+    }
+
+    /// This subtree in the new `tree`, after sorted changes of different keys. New nodes may lack their hashes.
     /// `loaded` says whether a caller has preloaded the paths.
     fn changed(
         &self,
-        tree: &mut StateTree,
+        by @ (tree, workers): (&StateTree, Workers<'_>),
+        memory: &mut u64,
         changes: &[Change],
         depth: usize,
         mut loaded: bool,
     ) -> Self {
         let Some((first, _)) = changes.first() else { return self.clone() };
         let version = tree.version;
-        let [left, right] = match &self.content {
+        let halves = match &self.content {
             Content::Leaves(leaves) => return Self::of(&merge(leaves, changes), depth, version),
             Content::Halves(_, halves) => &**halves,
             Content::Stored(_) => {
-                let (page, memory) = tree.load(self, first, depth);
-                tree.memory += memory;
-                return page.changed(tree, changes, depth, true);
+                let (page, bytes) = tree.load(self, first, depth);
+                *memory += bytes;
+                return page.changed(by, memory, changes, depth, true);
             }
         };
         if !loaded && changes.len() <= PRELOADED {
@@ -220,8 +244,16 @@ impl Subtree {
             loaded = true;
         }
         let middle = changes.partition_point(|(key, _)| !turns_right(key, depth));
-        let left = left.changed(tree, &changes[..middle], depth + 1, loaded);
-        let right = right.changed(tree, &changes[middle..], depth + 1, loaded);
+        let parts: [&[Change]; 2] = changes.split_at(middle).into();
+        let [left, right] = if workers.would_share(changes.len()) {
+            let both = workers.both(|side, workers| {
+                halves[side].updated((tree, workers), parts[side], depth + 1)
+            });
+            *memory += both[0].1 + both[1].1;
+            both.map(|(half, _)| half)
+        } else {
+            [0, 1].map(|side| halves[side].changed(by, memory, parts[side], depth + 1, loaded))
+        };
         let is_one_page = left.leaves().saturating_add(right.leaves()) <= PAGE_LEAVES;
         let mut halves = [left, right];
         if is_one_page != (self.leaves() <= PAGE_LEAVES) {

@@ -60,6 +60,16 @@ impl Governance {
                 let setting = if *required { "required" } else { "optional" };
                 format!("group owners set {group} --bound-invitations {setting}")
             }
+            [Act::Index { indexed, adds }] => {
+                let field = indexed.field.name().map_or("--prefix".to_owned(), word);
+                let (verb, is_due) = (
+                    if *adds { "add" } else { "remove" },
+                    indexed.find(&self.state).is_some() != *adds,
+                );
+                is_due.then(|| {
+                    format!("kv index {verb} {} {field} --group {group}", word(&indexed.map))
+                })?
+            }
             [Act::Change(request)] => self.repeat_change(request)?,
             [Act::Quota { account, bytes }] => {
                 let size = bytes.map_or_else(|| "none".to_owned(), |bytes| format!("{bytes}B"));

@@ -12,6 +12,7 @@ mod names;
 mod notices;
 mod opening;
 mod permissions;
+mod pins;
 mod port;
 mod proposing;
 mod pulse;
@@ -68,6 +69,7 @@ pub use opening::GroupError;
 pub(crate) use opening::Opening;
 pub(crate) use permissions::Obstacles;
 pub use permissions::Permissions;
+pub use pins::Pins;
 use port::LIMITS;
 pub use port::Port;
 pub use seed_anchor::UnreachedAnchor;
@@ -114,6 +116,8 @@ pub struct Group {
     pub posts: Arc<Tail>,
     /// Which blocks have written each key.
     pub key_index: SharedIndex,
+    /// The states of lists that have further pages.
+    pub pins: Pins,
     author: Arc<Author>,
     signer: Arc<BatchSigner>,
     intake: bulk::Intake,
@@ -205,7 +209,7 @@ impl Group {
 
     /// Gives the group a command, and takes its result out of the reply with `pick`. The reply
     /// comes when everything that it promises is durable.
-    async fn command<T>(
+    pub(crate) async fn command<T>(
         &self,
         command: Command,
         pick: fn(Reply) -> Option<T>,

@@ -9,11 +9,10 @@ mod values;
 use std::sync::Arc;
 use std::time::Duration;
 
-use prost::Message as _;
 use quorate_ledger::chain::block::{Block, Item};
-use quorate_ledger::chain::map_write::MARKERS;
+use quorate_ledger::chain::map_write::marker;
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
-use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
+use quorate_ledger::encoding::proto::{MapWrite, TrxType};
 use quorate_ledger::service::ccf::maps::is_reserved;
 use quorate_ledger::state::SYSTEM;
 use quorate_replica::blocks::api::CommandError;
@@ -148,13 +147,6 @@ pub fn may_order_barrier(group: &Group, caller: &dyn Caller) -> Result<(), Error
         return Err(Error::ReadWouldWrite);
     }
     Ok(caller.may_send(group, TrxType::MapWrite, &[]).map_err(AskError::from)?)
-}
-
-/// The payload of a MAP_WRITE trx that changes nothing.
-fn marker() -> Vec<u8> {
-    let op = MapWriteOp::Delete as i32;
-    let entries = vec![MapWrite { map: MARKERS.to_owned(), op, ..MapWrite::default() }];
-    MapWriteBatch { entries }.encode_to_vec()
 }
 
 /// Makes a group that is new, just upgraded or just taken over order the block on which proofs can rest.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_ledger::chain::heads::Heads;
 use quorate_replica::blocks::api::CommandError;
-pub use quorate_replica::blocks::query::prover::{ProveError, Proven, Question, Subject};
+pub use quorate_replica::blocks::query::prover::{Listing, ProveError, Proven, Question, Subject};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -65,7 +65,9 @@ pub async fn prove(group: &Arc<Group>, question: Question) -> Result<Proven, Unp
         draft = past::gather(group, draft).await?;
     }
     let finished = tokio::task::spawn_blocking(move || (draft.finish(), permit)).await;
-    Ok(finished.map_err(|_| AskError::Stopped)?.0?)
+    let mut proven = finished.map_err(|_| AskError::Stopped)?.0?;
+    proven.pinned.take().into_iter().for_each(|pinned| group.pins.keep(pinned));
+    Ok(proven)
 }
 
 /// [`prove`], or with a nonce [`prove_fresh`].

@@ -118,6 +118,7 @@ impl Node {
                     genesis_revision: record.revision,
                     from_checkpoint: record.from_checkpoint,
                     max_ledger: inner.config.max_ledger,
+                    cores: inner.config.cores(),
                     batch_signatures: inner.config.batch_signatures,
                     parallel: Arc::clone(&inner.parallel),
                     archive: inner.archive.clone(),

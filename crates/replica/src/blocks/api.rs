@@ -196,6 +196,8 @@ pub enum Command {
     /// Order posts and writes that the group's [`Author`](crate::blocks::author::Author) has made, single or in batches:
     /// all of them, or none. One whose id this node has accepted, or its ledger has, counts as done.
     SubmitAll(Vec<crate::executor::CheckedTrx>),
+    /// Store the state after the head, so that [`Self::Prune`] can remove more. Other members do not store that state.
+    StoreState,
 }
 
 /// Answer to a [`Command`]. The caller receives it only after everything that it promises is

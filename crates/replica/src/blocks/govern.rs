@@ -110,8 +110,17 @@ pub enum Intent {
     Uninvite(Name),
     /// Whether each invitation must be bound to a key.
     BoundInvitations(bool),
-    /// Several of [`Self::Rule`] and [`Self::Item`], which take effect together or not at all.
+    /// Several of [`Self::Rule`], [`Self::Index`] and [`Self::Item`], which take effect together or not at all.
     Together(Vec<Intent>),
+    /// Add or remove an index.
+    Index {
+        /// Its map.
+        map: String,
+        /// `None`: the prefix of the keys.
+        field: Option<String>,
+        /// `false` removes it.
+        adds: bool,
+    },
 }
 
 /// What the member does with an act that it cannot carry out directly.

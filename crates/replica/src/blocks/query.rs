@@ -156,6 +156,11 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
         Ok(&self.chain()?.state)
     }
 
+    /// The blocks after which this node has stored its state, oldest first.
+    pub fn stored_states(&self) -> Result<Vec<BlockId>, QueryError> {
+        Ok(self.journal.checkpoints().map_err(storage)?.into_iter().map(|(id, _)| id).collect())
+    }
+
     /// The own trxs about which pool and journal differ, each with what the journal has.
     fn unstored_trxs(&self) -> &'a BTreeMap<TrxId, Option<CheckedTrx>> {
         static NONE: BTreeMap<TrxId, Option<CheckedTrx>> = BTreeMap::new();

@@ -19,14 +19,16 @@ use quorate_ledger::encoding::codec::{Canonical, VERSION_WITH_HISTORY};
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx};
 use quorate_ledger::governance::billing::{Meter, Recorder};
+use quorate_ledger::governance::maps::{RULES, rule_key};
 use quorate_ledger::state::entry::{CHARTER, GROUP, OWNERS};
+use quorate_ledger::state::index::{self, Counted};
 use quorate_ledger::state::sealed::{is_encrypted, is_for_readers};
 use quorate_ledger::state::write_log::WriteLog;
-use quorate_ledger::state::{State, StateView, WriteSet};
+use quorate_ledger::state::{Maps as _, ReadAhead, State, StateView, WriteSet};
 
 use super::committee::Position;
 use super::layout;
-use super::rules::{Payload, Refusal, RuleContext};
+use super::rules::{Admitted, Payload, Refusal, RuleContext};
 
 fn decode<T: Canonical>(value: &[u8]) -> Option<T> {
     T::from_bytes(&[&[VERSION_WITH_HISTORY][..], value].concat()).ok()
@@ -140,19 +142,52 @@ impl<'a> Entering<'a> {
         StateView::opening(self.base(), self.ground.keys)
     }
 
+    /// Reads the keys that these trxs name. It opens the values of the maps that have a rule or an index.
+    pub(super) fn read_ahead(&self, trxs: &[&Admitted]) -> ReadAhead {
+        let (base, mut last) = (self.base(), ("", false));
+        let has_row = |system: &str, map: &str| {
+            let start = rule_key(map, &[]);
+            base.range(system, &start).next().is_some_and(|(row, _)| row.starts_with(&start))
+        };
+        let writes = trxs.iter().flat_map(|trx| trx.parts()).flat_map(|part| match &part.payload {
+            Payload::Maps(batch) => &batch.entries[..],
+            _ => &[],
+        });
+        let wanted = writes.map(|MapWrite { map, key, .. }| {
+            if last.0 != map {
+                last = (
+                    map,
+                    has_row(RULES, map) || has_row(RULES, "*") || has_row(index::INDEXES, map),
+                );
+            }
+            (map.as_str(), key.as_slice(), last.1)
+        });
+        ReadAhead::of(base, self.ground.keys, wanted)
+    }
+
+    /// What the block changes for the indexes. `view` has all its other writes.
+    pub(super) fn count(&self, view: &StateView<'_>) -> Counted {
+        index::close(self.base(), view)
+    }
+
     /// What follows the usage of the accounts while the trxs run.
     pub(super) fn meter(&self) -> Meter<'_> {
         Meter::new(self.base(), self.ground.private())
     }
 
     /// ENT-1 and ENT-3. `ends` has the mark of the log after each trx.
-    pub(super) fn finish(self, mut log: WriteLog, ends: &[usize]) -> (WriteSet, WriteLog, Salting) {
+    pub(super) fn finish(
+        self,
+        ahead: &ReadAhead,
+        mut log: WriteLog,
+        ends: &[usize],
+    ) -> (WriteSet, WriteLog, Salting) {
         if self.converted.is_some() {
             let charter =
                 charter(self.ground.state).unwrap_or_else(|| charter_of_upgraded(&self.ground));
             log.push(GROUP, CHARTER, Some(charter.to_bare_bytes().into()));
         }
-        let (writes, mut log) = self.recorder.record(self.base(), log, ends);
+        let (writes, mut log) = self.recorder.record_with((self.base(), ahead), log, ends);
         if self.converted.is_some() {
             log.forget_found();
         }

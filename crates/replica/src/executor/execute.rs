@@ -59,7 +59,13 @@ pub fn execute<'a>(
     admitted: impl Iterator<Item = &'a Admitted>,
 ) -> Executed {
     let entering = Entering::begin(ground, position, trxs);
-    let state = entering.as_ref().map_or_else(|| StateView::logged(ground.state), Entering::view);
+    let admitted = Vec::from_iter(admitted);
+    let ahead =
+        entering.as_ref().map(|entering| entering.read_ahead(&admitted)).unwrap_or_default();
+    let state = entering
+        .as_ref()
+        .map_or_else(|| StateView::logged(ground.state), Entering::view)
+        .with_ahead(&ahead);
     let mut block = parallel::OpenBlock::new(position.block, position.view.format);
     block.rules = BlockRules::of(ground, position, &state);
     let meter = entering.as_ref().map(Entering::meter);
@@ -80,7 +86,9 @@ pub fn execute<'a>(
         .and_then(|()| govern::close(ground, &mut state, position))
         .expect("the rules keep writes within the limits of the state");
     super::revising::close(&mut state, (position.view, position.block), change);
-    let (writes, log) = state.into_logged();
+    let counted = entering.as_ref().map(|entering| entering.count(&state)).unwrap_or_default();
+    let (writes, mut log) = state.into_logged();
+    let postings = counted.log(&mut log);
     // The block's secret follows from its trxs, and no trx has read it.
     let entering = if postponed.is_empty() {
         entering
@@ -92,7 +100,8 @@ pub fn execute<'a>(
     let Some(entering) = entering else {
         return Executed { writes, log, results, next_view, salting: None, postponed };
     };
-    let (writes, log, salting) = entering.finish(log, &ends);
+    let (writes, log, salting) = entering.finish(&ahead, log, &ends);
+    let writes = writes.with_postings(postings);
     Executed { writes, log, results, next_view, salting: Some(salting), postponed }
 }
 

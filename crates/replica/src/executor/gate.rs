@@ -114,7 +114,7 @@ pub fn admit_owner(
 /// The role with which a sender acts. That of an application whose sponsor only reads is a reader's.
 fn role(state: &dyn Maps, sender: &Sender) -> Result<Option<Role>, Reason> {
     // An address costs a hash of the key, and most groups have no members.
-    if state.range(maps::MEMBERS, &[]).next().is_none() {
+    if !state.has_rows(maps::MEMBERS) {
         return Ok(None);
     }
     match governance::standing(state, &governance::address_of(sender)) {

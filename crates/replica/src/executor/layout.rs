@@ -268,7 +268,7 @@ pub fn allowed(state: &State, sender: &Sender, kind: TrxType) -> bool {
 
 fn listed(state: &dyn Maps, map: &str, sender: &Sender, kind: TrxType) -> bool {
     // Finding an entry costs a hash of the sender's key, and most groups have empty lists.
-    state.range(map, &[]).next().is_some()
+    state.has_rows(map)
         && state
             .get(map, &list_key(sender))
             .is_some_and(|value| list_entry(&value).rule.r#type.contains(&(kind as i32)))
@@ -281,8 +281,8 @@ fn listed(state: &dyn Maps, map: &str, sender: &Sender, kind: TrxType) -> bool {
 pub fn permitted(state: &dyn Maps, sender: &Sender, kind: TrxType) -> bool {
     let sponsor = || {
         // Without entries in the lists, the mode decides alike for both.
-        [ALLOW, DENY].into_iter().find_map(|list| state.range(list, &[]).next())?;
-        state.range(maps::MEMBERS, &[]).next()?;
+        ((state.has_rows(ALLOW) || state.has_rows(DENY)) && state.has_rows(maps::MEMBERS))
+            .then_some(())?;
         let sponsor = governance::standing(state, &governance::address_of(sender))?.sponsor?;
         Some(Sender::Address(format!(
             "0x{}",

@@ -172,6 +172,7 @@ impl BlockUsage {
         let writes =
             writes + if view.format.has_governance() { super::govern::CLOSING_WRITES } else { 0 };
         let writes = writes + super::govern::upkeep::writes(parent);
+        let writes = writes.max(super::indexes::reserved_writes(parent));
         Self { format: view.format, content: 0, count: 0, items: 0, writes }
     }
 

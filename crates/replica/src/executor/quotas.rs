@@ -10,7 +10,7 @@ use quorate_ledger::governance::billing::Meter;
 use quorate_ledger::governance::maps::QUOTAS;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::parallel::Item;
-use quorate_ledger::state::StateView;
+use quorate_ledger::state::{Maps as _, StateView};
 
 use super::parallel::OpenBlock;
 use super::rules::Payload;
@@ -47,7 +47,7 @@ impl Purchase {
         payload: &Payload,
     ) -> Option<Self> {
         is_paid(payload).then(|| {
-            let has_quotas = state.iter(QUOTAS).next().is_some();
+            let has_quotas = state.has_rows(QUOTAS);
             if has_quotas {
                 state.begin();
             }

@@ -83,7 +83,7 @@ impl BlockRules {
         state: &StateView<'_>,
     ) -> Option<Self> {
         let (private, time_ns) = (ground.private(), position.timestamp);
-        let has_rules = state.iter(RULES).next().is_some();
+        let has_rules = state.has_rows(RULES);
         has_rules.then(|| Self {
             judge: Rc::default(),
             signer: Rc::default(),
@@ -97,6 +97,7 @@ impl BlockRules {
     /// Call it before each trx.
     pub(super) fn begin_trx(&self) {
         self.signer.take();
+        self.judge.borrow_mut().begin_trx();
     }
 
     /// The units that the trxs so far have paid from their own budgets.

@@ -145,7 +145,7 @@ pub fn permit<'a>(
     sender: &Sender,
     targets: impl Iterator<Item = Target<'a>>,
 ) -> Result<(), Excluded> {
-    if state.range(RULES, &[]).next().is_none() {
+    if !state.has_rows(RULES) {
         return Ok(());
     }
     let mut checked = BTreeSet::new();

@@ -8,17 +8,17 @@ use axum::extract::{ConnectInfo, RawPathParams, Request, State};
 use axum::http::HeaderMap;
 use axum::http::request::Parts;
 use axum::response::IntoResponse as _;
-use quorate_client::answers::kv::{Entries, Entry, Maps};
+use quorate_client::answers::kv::{Entries, Entry, FoundBy, Maps};
 use quorate_node::config::text;
 use quorate_node::groups::cft::unexpected;
 use quorate_node::groups::parallel::Follower;
 use quorate_node::kv::past::Past;
-use quorate_node::kv::{Consistency, Content, Found, Op, Position, Wait, only_gets};
+use quorate_node::kv::{Consistency, Content, Found, Op, Position, Wait, only_gets, select};
 use quorate_replica::kv::read_state;
 use serde::Deserialize;
 
 use super::key::{redirection, written};
-use super::names::{bound, bytes_of, continuing, end_of, map_of, next};
+use super::names::{bound, bytes_of, continuing, end_of, filter_of, map_of, next};
 use super::ops::{Encoding, Operation, json_of, operations, results};
 use super::{Served, past};
 use crate::http::download;
@@ -81,13 +81,18 @@ async fn list(
     let query = parts.uri.query().unwrap_or_default();
     if params.get("prove").is_some_and(|prove| prove != "false") {
         return Err(Refusal::parameter("a list has no proof: prove=true needs one key")
-            .hint("GET /api/v1/group/{group_id}/proof?map=MAP proves a whole map"));
+            .hint("GET /api/v1/group/{group_id}/proof?map=MAP proves a whole map, and with `where` a part of it"));
     }
     if let Some(name) = ["anchor", "views"].into_iter().find(|name| params.get(name).is_some()) {
         return Err(Refusal::parameter(format!("{name} needs prove=true and one key")));
     }
     let (op, form) = range_of(map, params, query)?;
-    let terms = terms_of(store, parts)?;
+    let (terms, filter) = (terms_of(store, parts)?, filter_of(query)?);
+    if !filter.conditions.is_empty() {
+        let (found, seen) =
+            Box::pin(store.select((op, filter), past::at_of(query)?, &terms)).await?;
+        return Ok(answer(page_of_selected(found, form)?, seen));
+    }
     let Some(at) = past::at_of(query)? else {
         let found = store.call(terms.read(vec![op])).await?;
         return Ok(answer(page(&found.results, form)?, found.at));
@@ -103,6 +108,10 @@ fn page_of_past(Past { at, found, next }: Past, form: Form) -> Result<Entries, R
     Ok(Entries { next: next.as_deref().map(continuing), at: Some(at), ..page(&[found], form)? })
 }
 
+fn page_of_selected((found, found_by): (Past, FoundBy), form: Form) -> Result<Entries, Refusal> {
+    Ok(Entries { found_by: Some(found_by), proved: Some(false), ..page_of_past(found, form)? })
+}
+
 /// Lists a map of a parallel chain after an earlier block, as [`list_state`] does.
 ///
 /// # Errors
@@ -115,7 +124,11 @@ pub async fn list_past(
 ) -> Result<Entries, ApiError> {
     let (op, form) = range_of(map, params, query).map_err(Refusal::into_api)?;
     let found = past::in_chain(chain, &op, at).await?;
-    let page = page_of_past(found, form).map_err(Refusal::into_api)?;
+    let page = filter_of(query).and_then(|filter| match filter.conditions.is_empty() {
+        true => page_of_past(found, form),
+        false => page_of_selected((select::filtered(found, &filter), FoundBy::Scan), form),
+    });
+    let page = page.map_err(Refusal::into_api)?;
     Ok(Entries { height: page.at, ..page })
 }
 
@@ -123,17 +136,21 @@ pub async fn list_past(
 ///
 /// # Errors
 /// If a parameter is invalid, or an entry does not fit the encoding.
-pub fn list_state(
-    state: &quorate_ledger::state::State,
+pub async fn list_state(
+    (state, height): (quorate_ledger::state::State, u64),
     map: &str,
     params: &Params,
     query: &str,
 ) -> Result<Entries, ApiError> {
-    let listed = range_of(map, params, query).and_then(|(op, form)| {
-        let results: Vec<Found> = read_state(state, &[op])?.into_iter().map(Found::from).collect();
+    let listed = async {
+        let ((op, form), filter) = (range_of(map, params, query)?, filter_of(query)?);
+        if !filter.conditions.is_empty() {
+            return page_of_selected(select::in_plain(state, height, op, filter).await?, form);
+        }
+        let results: Vec<Found> = read_state(&state, &[op])?.into_iter().map(Found::from).collect();
         page(&results, form)
-    });
-    listed.map_err(Refusal::into_api)
+    };
+    Ok(Entries { height: Some(height), ..listed.await.map_err(Refusal::into_api)? })
 }
 
 /// How a page shows its entries.
@@ -203,7 +220,8 @@ fn page(results: &[Found], form: Form) -> Result<Entries, Refusal> {
     let next = entries.last().filter(|_| *more).and_then(|(key, ..)| next(key));
     let entries =
         entries.iter().map(|(key, content, version)| form.entry(key, content, version.clone()));
-    Ok(Entries { entries: entries.collect::<Result<_, _>>()?, next, height: None, at: None })
+    let entries = entries.collect::<Result<_, _>>()?;
+    Ok(Entries { entries, next, height: None, at: None, found_by: None, proved: None })
 }
 
 /// The body of `POST /app/batch`.

@@ -8,9 +8,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::percent_decode_str;
 use quorate_ledger::state::MAX_KEY;
+use quorate_ledger::state::index::Filter;
 
 use crate::http::refusal::Refusal;
 use crate::http::terms::pairs;
+use crate::limits::MAX_CONDITIONS;
 
 /// The end of every decoded `next`: control characters with which no key ends by accident.
 const MARK: &[u8] = &[1, 2, 3, 1, 3, 2, 1, 1, 3, 3, 2, 2, 3, 1, 2, 1];
@@ -58,6 +60,22 @@ pub fn end_of(prefix: &[u8]) -> Option<Vec<u8>> {
     while next.pop_if(|byte| *byte == u8::MAX).is_some() {}
     *next.last_mut()? += 1;
     Some(next)
+}
+
+/// The parameters `where` and `prefix`. An empty `where` is refused: an unset variable in a script must not list all.
+pub fn filter_of(query: &str) -> Result<Filter, Refusal> {
+    let read = |(_, text): (&str, &str)| {
+        let bytes = Vec::from_iter(percent_decode_str(&text.replace('+', " ")));
+        let text =
+            String::from_utf8(bytes).map_err(|_| Refusal::parameter("where is not UTF-8"))?;
+        text.parse().map_err(|error| Refusal::parameter(format!("where: {error}")))
+    };
+    let conditions: Vec<_> =
+        pairs(query).filter(|(name, _)| *name == "where").map(read).collect::<Result<_, _>>()?;
+    if conditions.len() > MAX_CONDITIONS {
+        return Err(Refusal::parameter(format!("a list has at most {MAX_CONDITIONS} conditions")));
+    }
+    Ok(Filter { conditions, prefix: bytes_of(query, "prefix").unwrap_or_default() })
 }
 
 /// The name of a map in a query.

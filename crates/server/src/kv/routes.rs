@@ -17,7 +17,7 @@ use crate::http::policy::Policy;
 use crate::http::policy::Term::{
     self, Condition, Idempotency, Past, Proof, Session, Version, Wait,
 };
-use crate::http::route::Kind::{Boolean, Integer, Key, ListOf, Text, Word};
+use crate::http::route::Kind::{Boolean, Integer, Key, ListOf, Text, Texts, Word};
 use crate::http::route::{Endpoint, Field, Manner, Tag, endpoint, may, must};
 use crate::http::terms::WaitMode;
 
@@ -37,11 +37,13 @@ pub const WAIT: Field = may("wait", Word(schema::<WaitMode>));
 pub const TIMEOUT: Field = may("timeout_ms", Integer);
 const CONSISTENCY: Field = may("consistency", Word(schema::<Consistency>));
 pub const ENCODING: Field = may("encoding", Word(schema::<Encoding>));
+pub const WHERE: Field = may("where", Texts);
 pub const AT: Field = may("at", Text);
 const WRITE: &[Field] = &[WAIT, TIMEOUT, may("expected", Text), may("absent", Boolean)];
 const READ: &[Field] =
     &[CONSISTENCY, AT, may("prove", Boolean), may("anchor", Text), may("views", Integer)];
 const RANGE: &[Field] = &[
+    WHERE,
     may("prefix", Text),
     may("value_bytes", Integer),
     may("from", Text),
@@ -57,6 +59,7 @@ const NAMED: &[Field] = &[
     may("prove", Boolean),
     may("anchor", Text),
     may("views", Integer),
+    WHERE,
     may("prefix", Text),
     may("value_bytes", Integer),
     may("from", Text),
@@ -113,7 +116,7 @@ fn of_applications() -> Vec<Endpoint> {
             .ends_with_key()),
         endpoint!(GET "/app/kv/{map}", KvRead, app::range,
             "Reads keys in order, in base64 unless `encoding` is `utf8`. `value_bytes` cuts the values and adds \
-             their `size`", RANGE;
+             their `size`. Each `where` is FIELD=VALUE", RANGE;
             handler_obeys(READING.obeyed).refusals(&[409])),
         endpoint!(GET "/app/kv", KvRead, app::named,
             "Reads a key, or keys in order, whatever the names: a path cannot hold an empty key, `.` or `..`", NAMED;

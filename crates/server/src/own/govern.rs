@@ -1,5 +1,6 @@
 //! What all paths of the owners share: the terms of a proposal, who may make this node's key vote, and names.
 
+mod indexes;
 mod members;
 mod proposals;
 mod replacing;
@@ -40,6 +41,7 @@ pub fn endpoints() -> Vec<Endpoint> {
         .chain(proposals::endpoints())
         .chain(replacing::endpoints())
         .chain(rules::endpoints())
+        .chain(indexes::endpoints())
         .chain(takeover::endpoints())
         .map(Endpoint::strict)
         .collect()

@@ -50,7 +50,7 @@ use crate::http::terms::condition;
 use crate::kv::app::{list_past, list_state};
 use crate::kv::ops::amount_of;
 use crate::kv::past;
-use crate::kv::routes::{AT, ENCODING};
+use crate::kv::routes::{AT, ENCODING, WHERE};
 use crate::shared::{events, missing};
 use crate::{ApiError, Context};
 
@@ -95,7 +95,7 @@ pub fn endpoints() -> Vec<Endpoint> {
             obeys(&[Term::Past]).refusals(&[409])),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/keys", Read, keys,
             "The keys of a map on this node, in order, with their values",
-            [must("map", Text), may("from", Text), may("to", Text), may("limit", Integer), ENCODING, AT];
+            [must("map", Text), may("from", Text), may("to", Text), may("limit", Integer), WHERE, ENCODING, AT];
             obeys(&[Term::Past]).refusals(&[409])),
         endpoint!(GET "/api/v1/group/{gid}/parallel/{title}/stream", Read, stream,
             "What the final blocks of a parallel chain write, as server-sent events, from any place on",
@@ -628,8 +628,7 @@ pub async fn keys(
     let (state, height) = follower
         .read(|ledger| Ok((ledger.state().cloned().unwrap_or_default(), ledger.height())))
         .await?;
-    let page = list_state(&state, map, &params, &query)?;
-    Ok(Json(Entries { height: Some(height), ..page }))
+    Ok(Json(list_state((state, height), map, &params, &query).await?))
 }
 
 /// `GET /api/v1/group/:gid/parallel/:title/stream`

@@ -7,9 +7,10 @@ use quorate_client::calls::ledger::Cosignatures;
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::proofs::Encoded;
 use quorate_ledger::proofs::anchored::{Goal, ProofFile};
+use quorate_ledger::state::index::Filter;
 use quorate_node::groups::blocks::Group;
 use quorate_node::kv::Store;
-use quorate_node::kv::prover::{self, ProveError, Question, Subject, Unproved};
+use quorate_node::kv::prover::{self, Listing, ProveError, Question, Subject, Unproved};
 
 use crate::http::access::Authorization;
 use crate::http::group::PathGroup;
@@ -18,8 +19,8 @@ use crate::http::policy::Term;
 use crate::http::refusal::Refusal;
 use crate::http::route::Kind::{Boolean, Integer, Key, Text};
 use crate::http::route::{Endpoint, Field, endpoint, may};
-use crate::kv::names::bytes_of;
-use crate::kv::routes::AT;
+use crate::kv::names::{bytes_of, filter_of};
+use crate::kv::routes::{AT, WHERE};
 use crate::kv::{history, past};
 use crate::shared::missing;
 use crate::{ApiError, Context};
@@ -33,6 +34,10 @@ const PARAMETERS: &[Field] = &[
     AT,
     may("history", Boolean),
     may("limit", Integer),
+    WHERE,
+    may("prefix", Text),
+    may("page", Integer),
+    may("after_hex", Key),
     may("trx_id", Text),
     may("block_id", Integer),
     may("links", Integer),
@@ -43,7 +48,8 @@ const PARAMETERS: &[Field] = &[
 ];
 
 const ONE_CLAIM: &str = "a proof is about one of: map, or map and key, also with at; map, key and version; map, key and \
-     history=true, also with version and limit; trx_id; block_id";
+     history=true, also with version and limit; map and where or prefix, also with page, and then with block_id and \
+     after_hex; trx_id; block_id";
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -51,7 +57,8 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/anchor", Status, anchor,
             "The public text against which anybody checks proofs"; strict()),
         endpoint!(GET "/api/v1/group/{gid}/proof", Read, proof,
-            "Proves a value, a map, a write, their past, a trx or a block, and discloses nothing else", PARAMETERS;
+            "Proves a value, a map, its entries that meet a condition, a write, their past, a trx or a block, and \
+             discloses nothing else", PARAMETERS;
             strict().obeys(&[Term::Session, Term::Consistency, Term::Past]).refusals(&[409])
             .note("the file that `quorate verify` checks")),
     ]
@@ -75,6 +82,8 @@ async fn proof(
 ) -> Result<Json<ServedProof>, ApiError> {
     let query = Query::read(query.as_deref().unwrap_or_default())?;
     let subject = query.subject()?;
+    let continued = query.text("block_id")?.filter(|_| matches!(subject, Subject::Listing(_)));
+    let continued = continued.as_deref().map(block_id_of).transpose()?;
     let links = query
         .text("links")?
         .map(|text| text.parse().map_err(|_| ApiError::invalid("links must be a number from 1")));
@@ -82,6 +91,7 @@ async fn proof(
         anchor: query.text("anchor")?.as_deref().map(anchor_of).transpose()?,
         links: links.transpose()?,
         with_parties: params.flag("parties", false)?,
+        pinned: continued.map(|block| group.pins.get(block).ok_or_else(expired)).transpose()?,
         ..Question::about(subject.clone())
     };
     let (anchor, with_parties) = (question.anchor, question.with_parties);
@@ -101,6 +111,7 @@ async fn proof(
     match answer {
         Ok((proven, heads)) => {
             let mut file = ProofFile::new(group.id(), &proven.proof);
+            file.query.clone_from(&proven.query);
             file.heads = heads.as_ref().map(Encoded::new);
             if let Some(demanded) = demanded.filter(|_| !proven.more) {
                 let block = proven.proof.basis.block().id;
@@ -131,8 +142,8 @@ struct Query<'a>(&'a str);
 impl<'a> Query<'a> {
     fn read(query: &'a str) -> Result<Self, ApiError> {
         let names = || query.split('&').filter_map(|pair| pair.split('=').next());
-        match PARAMETERS.iter().find(|field| names().filter(|name| *name == field.name).count() > 1)
-        {
+        let mut single = PARAMETERS.iter().filter(|field| field.name != WHERE.name);
+        match single.find(|field| names().filter(|name| *name == field.name).count() > 1) {
             Some(field) => Err(ApiError::invalid(format!("{} is given twice", field.name))),
             None => Ok(Self(query)),
         }
@@ -164,7 +175,30 @@ impl<'a> Query<'a> {
         }
     }
 
+    fn listing(&self, filter: Filter) -> Result<Subject, ApiError> {
+        let has = |name: &&str| bytes_of(self.0, name).is_some();
+        let is_other = ["key", "key_hex", "version", "history", "limit", "trx_id"].iter().any(has);
+        let map = self.text("map")?.filter(|_| !is_other && has(&"block_id") == has(&"after_hex"));
+        let limit =
+            self.text("page")?.map(|text| text.parse::<std::num::NonZeroUsize>()).transpose();
+        let limit =
+            limit.map_err(|_| ApiError::invalid("page must be a number from 1"))?.map(usize::from);
+        let last = self.text("after_hex")?.map(hex::decode).transpose();
+        let last =
+            last.map_err(|_| ApiError::invalid("after_hex must be pairs of hexadecimal digits"))?;
+        let from = last.map(|last| [&last[..], &[0]].concat()).unwrap_or_default();
+        Ok(Subject::Listing(Listing { map: map.ok_or_else(no_claim)?, filter, from, limit }))
+    }
+
     fn subject(&self) -> Result<Subject, ApiError> {
+        let filter = filter_of(self.0).map_err(Refusal::into_api)?;
+        // An empty prefix must not disclose the whole map.
+        if !filter.conditions.is_empty() || bytes_of(self.0, "prefix").is_some() {
+            return self.listing(filter);
+        }
+        if self.text("page")?.or(self.text("after_hex")?).is_some() {
+            return Err(no_claim());
+        }
         let in_state = (self.text("map")?, self.key()?, self.text("version")?);
         let is_history = match self.text("history")?.as_deref() {
             None | Some("false") => false,
@@ -194,6 +228,15 @@ impl<'a> Query<'a> {
 
 fn no_claim() -> ApiError {
     ApiError::invalid("the parameters name no single claim").hint(ONE_CLAIM)
+}
+
+fn expired() -> ApiError {
+    ApiError::new(
+        axum::http::StatusCode::CONFLICT,
+        "page_expired",
+        "this node no longer has the state of the first page",
+    )
+    .hint("begin the list again, and ask the same node for each page within 30 seconds")
 }
 
 fn version_of(text: &str) -> Result<Version, ApiError> {

@@ -203,6 +203,10 @@ pub async fn prune(
         ApiError::invalid(error.to_string())
             .hint("nothing was removed: the archive must have the blocks first; mend it, or change archive.to")
     })?;
+    // An archive takes blocks some time after they are final, so it would refuse the blocks up to the head.
+    if up_to > group.live().status.head {
+        quorate_node::kv::store_recent_states(&group).await?;
+    }
     match ctx.node.parallel().prune(group.id(), up_to).await {
         Ok(first) => Ok(Json(PrunedGroup { group_id: group.id().to_string(), first: first.0 })),
         Err(PruneError::Group(error)) => Err(error.into()),

@@ -59,6 +59,7 @@ pub fn honest(
         counts.add("claim_forged");
         let mut lying = ProofFile::new(truth.group.id, &forged);
         lying.heads.clone_from(&file.heads);
+        lying.query.clone_from(&file.query);
         if let Ok(believed) = lying.check(&trust) {
             assert!(!truth.confirms(&believed), "the model must refute {lie}");
             return Err(Violation::new("proofs_bind", format!("{lie} passes: {forged:?}")));
@@ -99,6 +100,10 @@ pub fn answered(subject: &Subject, proved: &ProvedClaim) -> Option<&'static str>
         (Subject::Write { map, key, version }, Facts::Write { entry, .. }) => {
             ((&entry.map, &entry.key, entry.version) == (map, key, Some(*version)), "audited_write")
         }
+        (Subject::Listing(asked), Facts::Query(found)) => (
+            asked.map == found.query.map && asked.filter.conditions == [found.query.condition()],
+            if found.count == 0 { "audited_empty_query" } else { "audited_query" },
+        ),
         _ => return None,
     };
     fits.then_some(name)

@@ -492,7 +492,11 @@ impl ConsortiumModel {
                 self.invitations.clear();
                 self.chosen = if self.board.keys.len() == 1 { 0 } else { self.board.threshold };
             }
-            Act::Close | Act::Rule { .. } | Act::Nodes { .. } | Act::Replace { .. } => {}
+            Act::Close
+            | Act::Rule { .. }
+            | Act::Index { .. }
+            | Act::Nodes { .. }
+            | Act::Replace { .. } => {}
         }
     }
 

@@ -95,6 +95,7 @@ impl Origins {
             }
             Command::Resume
             | Command::Prune { .. }
+            | Command::StoreState
             | Command::FreshHeads(_)
             | Command::Join { .. }
             | Command::Leave => {}

@@ -1,6 +1,7 @@
 //! The true ledger of a group of format 5, against which an auditor's facts are compared. Its model of the history
 //! and of the audited maps shares no code with nodes or verifiers.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use prost::Message as _;
@@ -16,7 +17,7 @@ use quorate_ledger::chain::summary::Summary;
 use quorate_ledger::chain::view::View;
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
-use quorate_ledger::proofs::anchored::{Facts, KeyFact, ProvedClaim, WriteFact};
+use quorate_ledger::proofs::anchored::{Facts, KeyFact, ProvedClaim, Query, WriteFact};
 use quorate_ledger::proofs::{Content, ProvedItem};
 
 use super::Violation;
@@ -24,6 +25,12 @@ use super::Violation;
 /// The maps that the model follows. Nodes seal the values of the second. A trx writes one key, and its condition, if
 /// it has one, never holds.
 pub const AUDITED: [&str; 2] = ["public:stock", "prices"];
+
+/// How a value of [`AUDITED`] with this text in its field `state` begins.
+#[must_use]
+pub fn stock(state: &str) -> Vec<u8> {
+    format!(r#"{{"state":"{state}","#).into_bytes()
+}
 
 /// A write to one of [`AUDITED`] that has changed its key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -245,6 +252,17 @@ impl Truth {
                     };
                     entries.iter().all(|fact| fact.map == *map && is_true(fact))
                         && self.writes.iter().all(is_listed)
+                }
+                Facts::Query(found) => {
+                    let Query { map, value: state, .. } = &found.query;
+                    let has_state = |key: &&Vec<u8>| {
+                        self.before(map, key, end).0.is_some_and(|it| it.starts_with(&stock(state)))
+                    };
+                    let keys = BTreeSet::from_iter(
+                        self.writes.iter().map(|write| &write.key).filter(has_state),
+                    );
+                    found.entries.iter().all(is_true)
+                        && found.entries.iter().map(|fact| &fact.key).eq(keys)
                 }
                 Facts::Item(item) => self.has_item(id, item),
                 Facts::Write { entry, replaced, item } => self.writes.iter().any(|write| {

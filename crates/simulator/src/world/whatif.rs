@@ -121,6 +121,8 @@ pub struct Prediction {
     pub trx_per_second: f64,
     /// Trxs in a block, on average.
     pub trx_per_block: f64,
+    /// Bytes of a block, on average.
+    pub block_bytes: usize,
     /// Time from block to block, on average, ms.
     pub block_ms: f64,
     /// Median time from a request until its client sees the trx in a block, in ms.

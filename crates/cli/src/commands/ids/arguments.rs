@@ -6,14 +6,15 @@ use crate::args::{
     AnnounceArgs, ApplicationArgs, ApplicationCommand, AuditArgs, AuditCommand, BlockCommand,
     ChangeArgs, ChangeFlags, CloseArgs, Command, CommitteeCommand, CommitteeSettings,
     ConsensusCommand, CoveredArgs, CreateTokenArgs, EraseArgs, EventsArgs, GroupCommand, GroupFlag,
-    HistoryArgs, ImportCommand, ImportPostsArgs, IncidentArgs, KvCommand, KvImportArgs,
-    LedgerCommand, MemberCommand, MembersCommand, NatsArgs, OwnersArgs, OwnersCommand, ParaAmount,
-    ParaAsset, ParaCommand, ParaCreate, ParaMember, ParaProposed, ParaStream, ParaSubject,
-    PostgresArgs, ProposalCommand, ProveRowArgs, RecordArgs, RecoverArgs, RestoreArgs,
-    RevokeTokenArgs, RuleArgs, RuleTestArgs, RulesCommand, ShowArgs, SinkArgs, SinkCommand,
-    SourceArgs, SourceCommand, StreamArgs, TakeoverArgs, TokenCommand, TokenPlace, TrxCommand,
-    TrxListArgs, TxCommand, UserArgs, UserCommand, Verify, VerifyCommand, VerifyHistoryArgs,
-    VoteArgs, WatchArgs, WitnessCommand, WitnessPair, WriteFlags, WritersCommand,
+    HistoryArgs, ImportCommand, ImportPostsArgs, IncidentArgs, IndexArgs, IndexCommand, KvCommand,
+    KvImportArgs, LedgerCommand, MemberCommand, MembersCommand, NatsArgs, OwnersArgs,
+    OwnersCommand, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember, ParaProposed,
+    ParaStream, ParaSubject, PostgresArgs, ProposalCommand, ProveRowArgs, RecordArgs, RecoverArgs,
+    RestoreArgs, RevokeTokenArgs, RuleArgs, RuleTestArgs, RulesCommand, ShowArgs, SinkArgs,
+    SinkCommand, SourceArgs, SourceCommand, StreamArgs, TakeoverArgs, TokenCommand, TokenPlace,
+    TrxCommand, TrxListArgs, TxCommand, UserArgs, UserCommand, Verify, VerifyCommand,
+    VerifyHistoryArgs, VoteArgs, WatchArgs, WitnessCommand, WitnessPair, WriteFlags,
+    WritersCommand,
 };
 
 /// The groups that a command names at a running node. Only `token create` and `witness` can have several.
@@ -178,6 +179,11 @@ pub const fn flag_of(command: &mut Command) -> Option<&mut GroupFlag> {
             | RulesCommand::Remove { keys: CoveredArgs { target, .. }, .. }
             | RulesCommand::Check { keys: CoveredArgs { target, .. }, .. }
             | RulesCommand::Test(RuleTestArgs { target, .. }),
+        ))
+        | Command::Kv(KvCommand::Index(
+            IndexCommand::Add(IndexArgs { target, .. })
+            | IndexCommand::Remove(IndexArgs { target, .. })
+            | IndexCommand::List { target },
         ))
         | Command::Kv(
             KvCommand::Get { target, .. }

@@ -7,9 +7,10 @@ use std::path::Path;
 use quorate_cel::Edition;
 use quorate_client::Api;
 use quorate_client::answers::consortium::Difference;
-use quorate_client::answers::rules::{RuleChange, ValueRule, WritersEdit};
+use quorate_client::answers::rules::{IndexChange, RuleChange, ValueRule, WritersEdit};
 use quorate_client::calls::kv::KvApi;
 use quorate_ledger::governance::{Coverage, quoted};
+use quorate_ledger::state::index::Indexed;
 use quorate_node::review::{Party, Reviewer};
 use serde::Serialize;
 
@@ -39,6 +40,11 @@ impl Present {
         let mut set = RuleSet { rules: rules.collect(), ..RuleSet::default() };
         let is_cft = info.consensus_type.eq_ignore_ascii_case("cft");
         if !is_cft {
+            for index in api.indexes(group).await?.answer.indexes {
+                set.indexes.extend(
+                    index.field.try_into().ok().map(|field| Indexed { map: index.map, field }),
+                );
+            }
             let lists = api.writers(group).await?.answer;
             for list in lists.rules {
                 let names =
@@ -195,6 +201,8 @@ pub async fn apply(api: &Api, group: &str, args: &ApplyArgs) -> Result<Report> {
     let (now, mut next) = (&present.set, present.set.clone());
     next.rules.retain(|(map, _), _| !file.maps.contains(map));
     next.writers.retain(|(map, _), _| !file.maps.contains(map));
+    next.indexes.retain(|it| !file.maps.contains(&it.map));
+    next.indexes.extend(file.wanted.indexes.clone());
     next.rules.extend(file.wanted.rules.clone());
     next.writers.extend(file.wanted.writers.clone());
 
@@ -243,6 +251,24 @@ pub async fn apply(api: &Api, group: &str, args: &ApplyArgs) -> Result<Report> {
             everyone,
         });
     }
+    if present.is_cft && !file.wanted.indexes.is_empty() {
+        return Err(
+            file.mistake(0, "a cft group has no indexes: `--where` scans its maps without one")
+        );
+    }
+    let mut indexes = Vec::new();
+    for (only, other, remove) in
+        [(&now.indexes, &next.indexes, true), (&next.indexes, &now.indexes, false)]
+    {
+        for indexed in only.difference(other) {
+            found.differences.push(Difference::of_index(indexed, !remove));
+            indexes.push(IndexChange {
+                map: indexed.map.clone(),
+                field: indexed.field.clone().into(),
+                remove,
+            });
+        }
+    }
     found.differences.iter_mut().enumerate().for_each(|(act, it)| it.act = act);
 
     (found.examples, found.failed_examples) = (file.examples.len(), bench.run(&file)?);
@@ -284,7 +310,8 @@ pub async fn apply(api: &Api, group: &str, args: &ApplyArgs) -> Result<Report> {
     if args.flags.out.is_some() || api.owners(group).await?.threshold == 1 {
         print_for_people(&format!("the file changes this:{changes}"));
     }
-    let act =
-        api.change_rules(group, (&rules, &lists), &options(api, group, &args.flags).await?).await?;
+    let act = api
+        .change_rules(group, (&rules, &lists, &indexes), &options(api, group, &args.flags).await?)
+        .await?;
     Ok(made(api, group, &act, &args.flags).await?.with(&found))
 }

@@ -1,10 +1,11 @@
-//! The file with an application's rules, writers and examples, in TOML.
+//! The file with an application's rules, writers, indexes and examples, in TOML.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use quorate_cel::Span;
 use quorate_ledger::governance::{Coverage, quoted, visible};
+use quorate_ledger::state::index::{Field, Indexed};
 use quorate_replica::executor::values;
 use serde::Deserialize;
 use toml::{Spanned, Value};
@@ -33,11 +34,12 @@ pub enum Writers {
     Only(BTreeSet<String>),
 }
 
-/// The rules and the lists of writers of a group, or of a file.
+/// The rules, the lists of writers and the indexes of a group, or of a file.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RuleSet {
     pub rules: BTreeMap<Keys, String>,
     pub writers: BTreeMap<Keys, Writers>,
+    pub indexes: BTreeSet<Indexed>,
 }
 
 /// An expression without what an editor may add to it.
@@ -60,6 +62,10 @@ struct Table {
     rule: Option<Spanned<String>>,
     writers: Option<Spanned<Value>>,
     #[serde(default)]
+    indexes: Vec<Spanned<String>>,
+    #[serde(default)]
+    prefix_index: bool,
+    #[serde(default)]
     prefix: BTreeMap<Spanned<String>, Table>,
 }
 
@@ -67,7 +73,7 @@ struct Table {
 pub struct RulesFile {
     name: String,
     text: String,
-    /// The maps that it names. It decides on all their rules and writers, and on no others.
+    /// The maps that it names. It decides on all their rules, writers and indexes, and on no others.
     pub maps: BTreeSet<String>,
     pub wanted: RuleSet,
     pub examples: Vec<Example>,
@@ -106,7 +112,22 @@ impl RulesFile {
         Ok(Self { examples: example, ..file })
     }
 
-    fn add(&mut self, keys: Keys, Table { rule, writers, .. }: Table, at: usize) -> Result<()> {
+    fn add(&mut self, keys: Keys, table: Table, at: usize) -> Result<()> {
+        let Table { rule, writers, indexes, prefix_index, .. } = table;
+        let named = indexes.iter().map(|name| (name.get_ref().parse::<Field>(), name.span().start));
+        for (field, at) in named.chain(prefix_index.then_some((Ok(Field::PREFIX), at))) {
+            let indexed = Indexed {
+                map: keys.0.clone(),
+                field: field.map_err(|it| self.mistake(at, &it.to_string()))?,
+            };
+            indexed.check(false).map_err(|why| self.mistake(at, &why))?;
+            if !keys.1.is_empty() {
+                return Err(
+                    self.mistake(at, "an index is on a whole map: move it to the map's own table")
+                );
+            }
+            self.wanted.indexes.insert(indexed);
+        }
         if let Some(rule) = rule {
             values::check(&coverage(&keys), false).map_err(|why| self.mistake(at, &why))?;
             let preset = PRESETS.iter().find(|(word, _)| word == rule.get_ref());
@@ -176,7 +197,9 @@ fn key(text: &str) -> String {
 impl RuleSet {
     /// The text of a file.
     pub fn to_toml(&self) -> String {
-        let tables = BTreeSet::from_iter(self.rules.keys().chain(self.writers.keys()));
+        let indexed = Vec::from_iter(self.indexes.iter().map(|it| (it.map.clone(), String::new())));
+        let tables =
+            BTreeSet::from_iter(self.rules.keys().chain(self.writers.keys()).chain(&indexed));
         let table = |keys @ (map, prefix): &Keys| {
             let below =
                 if prefix.is_empty() { String::new() } else { format!(".prefix.{}", key(prefix)) };
@@ -191,6 +214,14 @@ impl RuleSet {
                     format!("writers = {}\n", Value::from(Vec::from_iter(names.iter().cloned())))
                 }
             }));
+            let fields = self
+                .indexes
+                .iter()
+                .filter(|it| it.map == *map && prefix.is_empty())
+                .map(|it| it.field.name());
+            let names = Vec::from_iter(fields.clone().flatten());
+            text.extend((!names.is_empty()).then(|| format!("indexes = {}\n", Value::from(names))));
+            text.extend(fields.filter(Option::is_none).map(|_| "prefix_index = true\n"));
             text
         };
         Vec::from_iter(tables.into_iter().map(table)).join("\n")
@@ -219,6 +250,8 @@ mod tests {
             ("[map.a]\nwriters = 'Bob'", "line 2, column 11: `writers` is a list"),
             ("[map.a]\n[map.a]", "line 2"),
             ("\n[map.'quorate.rules']\nrule = 'true'", "line 2, column 6: no rule covers"),
+            ("[map.a]\nindexes = ['b..c']", "line 2, column 12: a field is a name"),
+            ("[map.a.prefix.b]\nindexes = ['c']", "an index is on a whole map"),
             ("# nothing", "names no map"),
         ] {
             let error = RulesFile::parse("f".to_owned(), text).err().expect(text);
@@ -236,7 +269,9 @@ mod tests {
             keys in ("[a-c .\"é]{1,4}", "[a'\"\\\\\n\x7f/]{0,4}"), rule in "[a'\"\\\\\n\t #\x01]{0,12}", name in "[a'\" ]{1,4}"
         ) {
             let writers = [(keys.clone(), Writers::Only([name].into()))].into();
-            let set = RuleSet { rules: [(keys, plain(&rule))].into(), writers };
+            let fields = [Field::PREFIX, "a.\"b".parse().expect("a field")];
+            let indexes = fields.map(|field| Indexed { map: keys.0.clone(), field }).into();
+            let set = RuleSet { rules: [(keys, plain(&rule))].into(), writers, indexes };
             prop_assert_eq!(RulesFile::parse(String::new(), &set.to_toml()).expect("a file").wanted, set);
         }
     }

@@ -322,6 +322,18 @@ fn the_items_of_batches_are_shown_and_proved_one_by_one() {
 }
 
 #[test]
+fn the_command_takes_exactly_the_true_lists() {
+    let all = read(&folder().join("../queries.json")).expect("the vectors");
+    let vector = Vector { name: "a list".to_owned(), all: json!({ "check": null }) };
+    for case in items(&all["cases"]) {
+        let report =
+            vector.run_with(&case["file"], case, &["--anchor", output::text(case, "anchor")]);
+        let query = report.map_or(Value::Null, |report| report.value["query"].clone());
+        assert_eq!(query, case["facts"]["query"], "{}", case["name"]);
+    }
+}
+
+#[test]
 fn two_anchors_are_one_history_only_if_a_file_shows_it() {
     let all = read(&folder().join("../proofs-5.json")).expect("the vectors");
     let case =

@@ -8,8 +8,9 @@ use quorate_client::At;
 use quorate_client::at::format_time;
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::encoding::ids::TrxId;
-use quorate_ledger::proofs::anchored::{Facts, KeyFact};
+use quorate_ledger::proofs::anchored::{Facts, KeyFact, Query, QueryFacts};
 use quorate_ledger::proofs::{Content, ProvedValue, ProvedWrite, ValueFile, WriteFile, WrittenBy};
+use quorate_ledger::state::index::Filter;
 use serde::Serialize;
 
 use super::footing::Footing;
@@ -54,6 +55,7 @@ impl<'a> ShownKey<'a> {
 enum KeysReport<'a> {
     Value(ShownKey<'a>),
     Values { whole_map: Option<&'a str>, entries: Vec<ShownKey<'a>> },
+    Query { query: &'a Query, entries: Vec<ShownKey<'a>> },
 }
 
 /// The fields that say when the keys had these values.
@@ -74,6 +76,7 @@ pub(super) fn run(
 ) -> Result<Report> {
     let file = read(&args.file)?;
     if Marks::of(&file).has_service_receipt() {
+        require_query(&Facts::Block, expected)?;
         if at.is_some() {
             return Err(CliError::failed(
                 "the file proves one write of a cft group, and not what a key had at some point",
@@ -103,8 +106,9 @@ fn of_block(
     (expected, at): (&WrittenArgs, Option<At>),
 ) -> Result<Report> {
     at.map_or(Ok(()), |at| past::require_at(at, facts, footing.block))?;
+    let asked = require_query(facts, expected)?;
     let (says, place, limit): (Verb, _, _) = match facts {
-        Facts::Values(_) | Facts::Map { .. } | Facts::Past(_) => {
+        Facts::Values(_) | Facts::Map { .. } | Facts::Past(_) | Facts::Query(_) => {
             (has, "after", "the proof says nothing about later blocks")
         }
         Facts::Write { .. } | Facts::Written(_) => (got, "in", NOT_LATEST),
@@ -117,8 +121,11 @@ fn of_block(
         _ => None,
     };
     let block = footing.block;
-    let mut report = keys(facts.keys(), whole, says, expected)?
-        .with(&When::Block { time: format_time(block.timestamp) });
+    let report = match asked {
+        Some(found) => listed(found),
+        None => keys(facts.keys(), whole, says, expected)?,
+    };
+    let mut report = report.with(&When::Block { time: format_time(block.timestamp) });
     report.human += &format!("\n  {place} block {} of group {}", block.id, block.group);
     if let Facts::Write { replaced, item, .. } = facts {
         let replaced = (*replaced != Version::NONE).then(|| replaced.to_string());
@@ -140,6 +147,46 @@ fn of_block(
     }
     report.human += &format!("\n  {limit}");
     Ok(footing.finish(report))
+}
+
+/// Compares a file with `--where` and `--prefix`. Returns its query, unless the flags ask for a key or a whole map.
+fn require_query<'a>(facts: &'a Facts, expected: &WrittenArgs) -> Result<Option<&'a QueryFacts>> {
+    let found = if let Facts::Query(found) = facts { Some(&**found) } else { None };
+    let WrittenArgs { map, condition, prefix, .. } = expected;
+    let Some(map) = map else { return Ok(found) };
+    if condition.is_none() && prefix.is_none() {
+        return Ok(None);
+    }
+    let filter = Filter {
+        conditions: Vec::from_iter(condition.clone()),
+        prefix: prefix.clone().unwrap_or_default().into(),
+    };
+    let wanted = crate::commands::past::sole_condition(&filter)
+        .ok_or_else(|| CliError::usage("a proved prefix ends with its first `/`"))?;
+    match found {
+        Some(found) if found.query == Query::new(map, wanted) => Ok(Some(found)),
+        Some(found) => {
+            Err(CliError::failed(format!("the file proves something else: {}", matches(found))))
+        }
+        None => Err(CliError::failed("the file proves something else: it has no query")),
+    }
+}
+
+fn matches(
+    QueryFacts { query: Query { map, field, value }, count: number, .. }: &QueryFacts,
+) -> String {
+    let what = field.name().map_or(format!("the prefix {:?}", format!("{value}/")), |it| {
+        format!("{value:?} in field {it:?}")
+    });
+    format!("map {map:?} has exactly {} with {what}", count(*number, "key"))
+}
+
+fn listed(found: &QueryFacts) -> Report {
+    let lines = String::from_iter(
+        found.entries.iter().map(|fact| format!("\n  {}", with_writer(fact, has, ", "))),
+    );
+    let entries = found.entries.iter().map(ShownKey::of).collect();
+    Report::of(&KeysReport::Query { query: &found.query, entries }, matches(found) + &lines)
 }
 
 const NOT_LATEST: &str = "the proof does not show that this is the latest write to the key";

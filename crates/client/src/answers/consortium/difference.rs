@@ -8,6 +8,7 @@ use quorate_ledger::governance::maps::{RULES, WRITERS};
 use quorate_ledger::governance::{
     self, Act, Coverage, Names, OwnerItem, Proposal, rule_expression, visible,
 };
+use quorate_ledger::state::index::Indexed;
 use quorate_ledger::state::{Maps, Value};
 use serde::{Deserialize, Serialize};
 use similar::{Algorithm, ChangeTag};
@@ -100,6 +101,17 @@ impl Difference {
     ) -> Self {
         let what = format!("the list of who may write {}", keys.words());
         Self::new(&what, before.map(WriterList::lines), after.map(WriterList::lines))
+    }
+
+    /// That of an index which comes or goes.
+    #[must_use]
+    pub fn of_index(indexed: &Indexed, adds: bool) -> Self {
+        let title = format!(
+            "{} the index on {}.",
+            if adds { "Add" } else { "Remove" },
+            governance::index_words(indexed)
+        );
+        Self { act: 0, title, lines: Vec::new() }
     }
 
     /// Those of a proposal, for a node with this state. Only an open proposal replaces what the state has.

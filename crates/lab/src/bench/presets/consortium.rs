@@ -3,6 +3,7 @@
 //! This program, an earlier one and etcd take each load by turns. At the end all partners are killed under load, and
 //! the verified ledger must have each acknowledged write.
 
+mod past;
 mod readers;
 mod subject;
 
@@ -13,6 +14,7 @@ use quorate_cli::error::Result;
 use quorate_cli::output::{Report, spinner};
 use serde_json::json;
 
+pub(super) use self::subject::COMMITTED;
 use self::subject::{Partners, Spent, etcd_takes, filled_etcd};
 use crate::bench::measured::turns;
 use crate::bench::report::{Figures, command, round};
@@ -98,6 +100,11 @@ pub async fn run(args: &ConsortiumBenchArgs) -> Result<Report> {
             }));
         }
     }
+    let mut clients = Vec::new();
+    for client in &args.clients {
+        bar.set_message(client.clone());
+        clients.push((client, groups[0].client_rate(client, args.seconds).await?));
+    }
     bar.set_message("killing all partners, and verifying the ledger");
     groups.truncate(1);
     let writes = groups[0].kill_and_audit(whole / 4).await?;
@@ -107,17 +114,29 @@ pub async fn run(args: &ConsortiumBenchArgs) -> Result<Report> {
         let counts = [many / 10, many];
         sent.extend(counts.into_iter().zip(readers::bytes_for_a_write(partners, counts).await?));
     }
+    bar.set_message("proving the past");
+    let [quiet, busy] = past::proof_ms(partners).await?;
     bar.finish_and_clear();
     let mut verdict = format!(
         "All partners were then killed under load. The verified ledger has all {writes} acknowledged writes."
     );
+    verdict += &format!(
+        " The proof of a map in the past takes {quiet:.1} ms, and {busy:.1} with ten times the writes to other maps."
+    );
+    for (client, rate) in &clients {
+        let share = rate / runs[0]["per_second"].as_f64().unwrap_or(f64::NAN);
+        verdict += &format!(
+            " `{client}` verifies {rate:.0} writes a second, {share:.2} of the single puts."
+        );
+    }
     for (readers, bytes) in &sent {
         verdict += &format!(
             " With {readers} readers a partner sends {bytes:.0} bytes for a write in bulk."
         );
     }
-    let figures =
-        Figures::of(json!({ "runs": runs, "verified_writes": writes, "bytes_by_readers": sent }));
+    let figures = Figures::of(
+        json!({ "runs": runs, "verified_writes": writes, "bytes_by_readers": sent, "past_ms": [quiet, busy], "clients": clients }),
+    );
     let figures = figures.table(COLUMNS, rows).paragraph(verdict);
     figures.publish(args.write.as_deref(), "consortium", &command())
 }

@@ -21,7 +21,7 @@ use crate::state::entry::{Entry, GROUP, Kind, MAPS, MapCount, ShownEntry};
 use crate::state::hashes::key_hash;
 use crate::state::records::{RecordedWrite, WriteRecord};
 use crate::state::write_log::{self, Before, WriteLog};
-use crate::state::{Key, MapName, SYSTEM, State, Value, WriteSet, sealed};
+use crate::state::{Key, MapName, ReadAhead, SYSTEM, State, Value, WriteSet, sealed};
 
 /// Makes the entries of one block.
 #[derive(Debug)]
@@ -108,14 +108,29 @@ impl<'a> Recorder<'a> {
     /// If a write outside the system's maps has no author with a valid id and sender.
     #[must_use]
     pub fn record(&self, base: &State, log: WriteLog, ends: &[usize]) -> (WriteSet, WriteLog) {
+        self.record_with((base, &ReadAhead::default()), log, ends)
+    }
+
+    /// [`Self::record`] with keys of the base that were read before.
+    #[must_use]
+    pub fn record_with(
+        &self,
+        read @ (base, _): Read<'_>,
+        log: WriteLog,
+        ends: &[usize],
+    ) -> (WriteSet, WriteLog) {
         let last = last_writes(base, &log, ends);
+        let prepare = |it: &LastWrite<'_>| self.prepare(read, it.name, it.write.value.clone());
+        let prepared = base.workers().map(&last, &|part: &[_]| part.iter().map(prepare).collect());
         // A few more for the counts and the usage.
         let room = last.len() + 16;
         let (list, logged) = (Vec::with_capacity(room), Vec::with_capacity(room));
         let tombstones = Tombstones::after(base, revision_after(base, &last));
         let (mut made, mut item) =
             (Made { list, logged, tombstones, ..Made::default() }, (None, WriteRecord::NO_ITEM));
-        for LastWrite { name: (place, map, key), write, payer } in last {
+        for (LastWrite { name: (_, map, key), write, payer }, prepared) in
+            last.into_iter().zip(prepared)
+        {
             let author = write.author.filter(|_| !map.starts_with(SYSTEM));
             if author != item.0 {
                 let id = author.map(|author| TrxId::from_canonical(&log.authors[author].trx));
@@ -124,13 +139,7 @@ impl<'a> Recorder<'a> {
                     id.map_or(WriteRecord::NO_ITEM, |id| id.expect("the rules have checked it")),
                 );
             }
-            self.write(
-                base,
-                &mut made,
-                (place, map.clone(), key.clone()),
-                (item.1, payer),
-                write.clone(),
-            );
+            made.write(base, (map.clone(), key.clone()), (item.1, payer, write.author), prepared);
         }
         for (map, counted) in &made.counts {
             if counted.now != counted.before && base.entry(MAPS, map.as_bytes()).is_none() {
@@ -140,9 +149,9 @@ impl<'a> Recorder<'a> {
         let usage = made.usage.rows(base, USAGE).collect();
         for (map, rows) in [(USAGE, usage), (DELETED, made.tombstones.rows(base))] {
             for (key, value) in rows {
-                let name = (Version::SYSTEM_PLACE, map.into(), key);
-                let write = write_log::Version { author: None, value };
-                self.write(base, &mut made, name, (WriteRecord::NO_ITEM, None), write);
+                let map = MapName::from(map);
+                let prepared = self.prepare(read, (Version::SYSTEM_PLACE, &map, &key), value);
+                made.write(base, (map, key), (WriteRecord::NO_ITEM, None, None), prepared);
             }
         }
         let Made { mut list, logged, found, counts, .. } = made;
@@ -159,60 +168,87 @@ impl<'a> Recorder<'a> {
             ));
         }
         list.sort_by(|a, b| a.order().cmp(&b.order()));
-        let hashes = Entry::hashes(list.iter().map(|write| &write.shown.entry));
+        let hashes = base.workers().map(&list, &|part: &[RecordedWrite]| {
+            Entry::hashes(part.iter().map(|it| &it.shown.entry))
+        });
         list.iter_mut().zip(hashes).for_each(|(write, hash)| write.record.entry = hash);
         (WriteSet::of_records(list), WriteLog { writes: logged, found, billed: Vec::new(), ..log })
     }
 
-    /// Makes the entry and the record of one write. Without a `payer`, the key keeps the one that it has.
-    fn write(
+    /// The part of a write that does not depend on the others of its block.
+    fn prepare(
         &self,
+        (base, ahead): Read<'_>,
+        (place, map, key): (u32, &MapName, &Key),
+        value: Option<Value>,
+    ) -> Prepared {
+        let (hash, stored) = match ahead.get(map, key) {
+            Some(found) => (found.hash, found.entry.clone()),
+            None => (key_hash(map, key), base.entry(map, key)),
+        };
+        Prepared {
+            hash,
+            stored,
+            entry: self.entry((map, &hash), Version { block: self.block, place }, NOBODY, value),
+        }
+    }
+}
+
+/// The state before a block, and what was read of it.
+type Read<'a> = (&'a State, &'a ReadAhead);
+
+/// A write whose entry lacks its payer.
+struct Prepared {
+    hash: Digest,
+    /// What the key had before the block.
+    stored: Option<Entry>,
+    entry: Entry,
+}
+
+impl Made {
+    /// Makes the record of one write. Without a `payer`, the key keeps the one that it has.
+    fn write(
+        &mut self,
         base: &State,
-        made: &mut Made,
-        (place, map, key): Name,
-        (item, payer): (TrxId, Option<Address>),
-        write_log::Version { author, value }: write_log::Version,
+        (map, key): (MapName, Key),
+        (item, payer, author): (TrxId, Option<Address>, Option<usize>),
+        Prepared { hash, stored, mut entry }: Prepared,
     ) {
-        let hash = key_hash(&map, &key);
-        let newest = made.newest.get(&hash).map(|at| &made.list[*at].shown.entry);
-        let stored = if newest.is_none() { base.entry(&map, &key) } else { None };
-        let before = newest.or(stored.as_ref());
+        let before =
+            self.newest.get(&hash).map(|at| &self.list[*at].shown.entry).or(stored.as_ref());
         let had_value = before.is_some_and(|entry| entry.stored().is_some());
-        if value.is_none() && !had_value {
+        if entry.stored().is_none() && !had_value {
             return;
         }
         let (is_system, found) = (map.starts_with(SYSTEM), before.and_then(Entry::stored).into());
-        let payer = payer.or(before.map(|entry| entry.payer)).unwrap_or(NOBODY);
-        let version = Version { block: self.block, place };
-        let entry = self.entry((&map, &hash), version, payer, value);
+        let (payer, version) =
+            (payer.or(before.map(|entry| entry.payer)).unwrap_or(NOBODY), entry.version);
+        entry.payer = payer;
         let write = recorded((&map, &key, hash), before, item, entry);
         let entry = &write.shown.entry;
         let charge = |entry: Option<&Entry>| {
             entry.map(|entry| Charge::of(&map, &key, entry)).unwrap_or_default()
         };
         let refunded = before.filter(|_| !mutated(Mutant::GovernNoRefund));
-        made.usage.replace(charge(refunded), charge(write.stays().then_some(entry)));
-        if !is_system && made.tombstones.counts(&map, &key) {
+        self.usage.replace(charge(refunded), charge(write.stays().then_some(entry)));
+        if !is_system && self.tombstones.counts(&map, &key) {
             let is_tombstone = |entry: &&Entry| entry.stored().is_none();
             let [old, new] = [before, Some(entry)].map(|it| charge(it.filter(is_tombstone)));
-            made.tombstones.changes.replace(old, new);
+            self.tombstones.changes.replace(old, new);
         }
         let first = if is_system { NOBODY } else { payer };
-        let counted = made.counts.entry(map.clone()).or_insert_with(|| count_in(base, &map, first));
+        let counted = self.counts.entry(map.clone()).or_insert_with(|| count_in(base, &map, first));
         counted.now.count += u64::from(entry.stored().is_some());
         counted.now.count -= u64::from(had_value);
         if !write.stays() {
             counted.now.forgotten = version;
         }
-        made.found.push(found);
-        made.logged.push((map, key, write_log::Version { author, value: entry.stored().cloned() }));
-        made.newest.insert(hash, made.list.len());
-        made.list.push(write);
+        self.found.push(found);
+        self.logged.push((map, key, write_log::Version { author, value: entry.stored().cloned() }));
+        self.newest.insert(hash, self.list.len());
+        self.list.push(write);
     }
 }
-
-/// The place, map and key of a write record.
-type Name = (u32, MapName, Key);
 
 /// What a recorder has made of a block's writes so far.
 #[derive(Default)]

@@ -1,5 +1,6 @@
 //! What a proof of format 5 shows, once it has passed its check.
 
+use super::QueryFacts;
 use crate::chain::anchor::Anchor;
 use crate::chain::genesis::GenesisBlock;
 use crate::chain::header::BlockHeader;
@@ -58,6 +59,8 @@ pub enum Facts {
     Past(Box<PastFacts>),
     /// Consecutive writes to a key.
     History(HistoryFacts),
+    /// The entries of a map that meet a condition after the block.
+    Query(Box<QueryFacts>),
 }
 
 /// What keys of a map had after a block.
@@ -145,6 +148,7 @@ impl Facts {
             Self::Values(entries) | Self::Map { entries, .. } | Self::Written(entries) => entries,
             Self::Write { entry, .. } => std::slice::from_ref(entry),
             Self::Past(past) => &past.entries,
+            Self::Query(found) => &found.entries,
             Self::Item(_) | Self::History(_) | Self::Block => &[],
         }
     }

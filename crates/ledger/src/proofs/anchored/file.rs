@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::basis::Ground;
-use super::{Facts, PartiesProof, Proof, ProvedClaim};
+use super::{Facts, PartiesProof, Proof, ProvedClaim, Query};
 use crate::chain::anchor::{Anchor, AnchorKind};
 use crate::chain::heads::{Heads, HeadsError};
 use crate::encoding::ids::GroupId;
@@ -32,6 +32,9 @@ pub struct ProofFile {
     /// The rows that name writers, signers and owners, if the file was asked for with them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parties: Option<Encoded<PartiesProof>>,
+    /// The condition for which the proof shows the entries of a map, if it does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub query: Option<Query>,
     /// A checkpoint that witnesses have cosigned, and the place of the claim's block in it.
     #[serde(flatten)]
     pub cosigned: Cosigned,
@@ -46,14 +49,35 @@ impl ProofFile {
     pub fn new(group: GroupId, proof: &Proof) -> Self {
         let (group_id, proof) = (Some(group.to_string()), Encoded::new(proof));
         let cosigned = Cosigned::default();
-        Self { kind: Kind::Proof, group_id, proof, heads: None, parties: None, cosigned }
+        Self {
+            kind: Kind::Proof,
+            group_id,
+            proof,
+            heads: None,
+            parties: None,
+            query: None,
+            cosigned,
+        }
     }
 
     /// Verifies the proof, and opens what it discloses.
     pub fn check(&self, trust: &Trust) -> Result<ProvedClaim, ProofError> {
+        let proved = self.check_page(trust)?;
+        match &proved.facts {
+            Facts::Query(found) if found.entries.len() as u64 != found.count => {
+                Err(ProofError::Unlisted { shown: found.entries.len() as u64, count: found.count })
+            }
+            _ => Ok(proved),
+        }
+    }
+
+    /// As [`Self::check`], but the file of a query may show a part of its entries. The caller must find as many distinct
+    /// ones as the count says, in files of one block and one query.
+    pub fn check_page(&self, trust: &Trust) -> Result<ProvedClaim, ProofError> {
         let heads = self.heads.as_ref().filter(|_| trust.nonce.is_some());
         let heads = heads.map(|heads| heads.decode("heads")).transpose()?;
-        let mut proved = self.proof.decode("proof")?.check(trust, heads.as_ref())?;
+        let mut proved =
+            self.proof.decode("proof")?.check(trust, heads.as_ref(), self.query.as_ref())?;
         check_label("group_id", self.group_id.as_deref(), proved.block.group.to_string())?;
         if let Some(witnesses) = &trust.witnesses {
             let block = &proved.block;
@@ -73,7 +97,18 @@ impl Proof {
         self.claim.check(self.basis.block(), None)
     }
 
-    fn check(&self, trust: &Trust, heads: Option<&Heads>) -> Result<ProvedClaim, ProofError> {
+    /// [`Self::claimed`] for a file that may have a query.
+    pub fn claimed_for(&self, query: Option<&Query>) -> Result<Facts, ProofError> {
+        let Some(query) = query else { return self.claimed() };
+        Ok(Facts::Query(Box::new(query.check(&self.claim, self.basis.block())?)))
+    }
+
+    fn check(
+        &self,
+        trust: &Trust,
+        heads: Option<&Heads>,
+        query: Option<&Query>,
+    ) -> Result<ProvedClaim, ProofError> {
         let Ground { mut standing, view } = self.basis.check(trust)?;
         let (block, header) = (self.basis.block(), self.basis.header());
         // The age is that of the claim's block: a node could put an old value under a new header.
@@ -84,7 +119,10 @@ impl Proof {
             }
             None => trust.check_age(Some(block.timestamp))?,
         }
-        let facts = self.claim.check(block, trust.group.as_ref().map(|group| &group.cipher_key))?;
+        let facts = match query {
+            Some(_) => self.claimed_for(query)?,
+            None => self.claim.check(block, trust.group.as_ref().map(|group| &group.cipher_key))?,
+        };
         if let Some((max_age, time)) = trust.max_age.zip(facts.earlier_time(block)) {
             max_age.check(Some(time))?;
         }

@@ -2,10 +2,12 @@ mod bases;
 mod batches;
 mod cases;
 mod claims;
+mod fields;
 mod histories;
 mod older;
 mod parties;
 mod past;
+mod queries;
 mod sizes;
 mod world;
 
@@ -74,21 +76,25 @@ fn the_vectors_are_those_that_this_module_makes_and_give_their_facts() {
 /// Compares cases with their file in `vectors`, and checks those of the file.
 fn assert_stored(cases: &Cases, name: &str) {
     assert!(cases.surprises.is_empty(), "{:#?}", cases.surprises);
+    for case in &stored_as(&cases.all, name) {
+        assert_eq!(json!(cases::check(case).ok()), case["facts"], "{}", case["name"]);
+    }
+}
 
+/// The cases of a file in `vectors`, which must be these.
+fn stored_as(cases: &[Value], name: &str) -> Vec<Value> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let stored = std::fs::read(root.join("vectors").join(name)).unwrap_or_default();
     let stored: Value = serde_json::from_slice(&stored).unwrap_or_default();
     let stored = stored["cases"].as_array().cloned().unwrap_or_default();
-    if !stored.iter().map(outline).eq(cases.all.iter().map(outline)) {
-        let lines = Vec::from_iter(cases.all.iter().map(Value::to_string));
+    if !stored.iter().map(outline).eq(cases.iter().map(outline)) {
+        let lines = Vec::from_iter(cases.iter().map(Value::to_string));
         std::fs::create_dir_all(root.join("target")).unwrap();
         let text = format!("{{\"cases\":[\n{}\n]}}\n", lines.join(",\n"));
         std::fs::write(root.join("target").join(name), text).unwrap();
         panic!("copy {name} from target to vectors");
     }
-    for case in &stored {
-        assert_eq!(json!(cases::check(case).ok()), case["facts"], "{}", case["name"]);
-    }
+    stored
 }
 
 #[cfg(feature = "mutants")]

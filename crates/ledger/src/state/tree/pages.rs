@@ -13,6 +13,7 @@ use quorate_crypto::hash::Digest;
 
 use super::{BUCKET, Change, Content, StateTree, Subtree, hash_of};
 use crate::encoding::codec::{Canonical as _, CodecError, Reader, Writer};
+use crate::state::Workers;
 use crate::state::file::{Committed, Put, Section, StateFile};
 use crate::state::hashes::{Leaf, node_hash};
 
@@ -269,7 +270,7 @@ impl Builder {
                 }
             }
             self.held += part.len() as u64;
-            tree = tree.changed(part);
+            tree = tree.changed(Workers::default(), part);
             if index == 255 && runs.is_some() {
                 self.held = u64::from(u32::MAX);
             }

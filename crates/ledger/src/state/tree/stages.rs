@@ -92,10 +92,10 @@ impl Subtree {
         self.hash == UNHASHED && !matches!(self.content, Content::Stored(_))
     }
 
-    /// Gives each new subtree of a whole tree its hash.
-    pub(super) fn hash_new_nodes(&mut self) {
+    /// Gives each new subtree in this one its hash.
+    pub(super) fn hash_new_nodes(&mut self, depth: usize) {
         let mut stages = Stages::default();
-        stages.add_subtree(self, 0);
+        stages.add_subtree(self, depth);
         self.take_hashes(&mut stages.finish());
     }
 

@@ -53,7 +53,7 @@ fn keys_that_differ_only_in_their_last_bits_have_paths_and_leave_nothing_behind(
         key
     };
     let puts = (0..9).map(|bits| (near(bits), Some(own.value))).collect();
-    let tree = StateTree::of(&State::new()).changed(puts);
+    let tree = StateTree::of(&State::new()).changed(Workers::default(), puts);
     let mut siblings = Vec::new();
     let leaf = tree.top.walk(&tree, &own.key, &mut siblings);
     siblings.reverse();
@@ -62,7 +62,7 @@ fn keys_that_differ_only_in_their_last_bits_have_paths_and_leave_nothing_behind(
     assert_eq!(path.root("m", b"k"), Some(tree.root()));
     path.siblings.push(EMPTY);
     assert_eq!(path.root("m", b"k"), None);
-    let tree = tree.changed((1..9).map(|bits| (near(bits), None)).collect());
+    let tree = tree.changed(Workers::default(), (1..9).map(|bits| (near(bits), None)).collect());
     assert_eq!(tree.root(), own.hash());
     assert!(matches!(&tree.top.content, Content::Leaves(leaves) if **leaves == [own]));
 }

@@ -104,6 +104,8 @@ pub(crate) struct Opening {
     pub from_checkpoint: bool,
     /// Size of all files of the group, in bytes, above which the node removes old blocks. 0: never.
     pub max_ledger: u64,
+    /// How many cores the node starts threads for.
+    pub cores: usize,
     /// Whether posts that wait at the same time share one signature.
     pub batch_signatures: bool,
     /// The node's archive. Blocks that it must have and lacks are not removed.
@@ -150,6 +152,7 @@ impl Group {
             RealDisk::open(&opening.dir).map_err(|source| GroupError::Disk { group, source })?;
         let options = || Options {
             states: Some(opening.budget.folder(&opening.dir, &opening.sealing_key)),
+            tail_bytes: quorate_storage::store::MAX_TAIL_BYTES,
             ..Options::new(opening.sealing_key.clone(), rng(), trx_ids)
         };
         let damaged = |source| match source {
@@ -191,6 +194,7 @@ impl Group {
             })?;
         if let Some(states) = driver.journal().states() {
             opening.budget.reopen_on_loss(states, group);
+            states.set_threads(opening.cores);
         }
         if let Some(sink) = opening.recording {
             driver.record(sink);
@@ -259,6 +263,7 @@ impl Group {
             block_users,
             invitation: opening.invitation,
             key_index: Arc::default(),
+            pins: super::Pins::default(),
             sent_proposals: Mutex::default(),
             rounds: super::current::Rounds::default(),
             author,

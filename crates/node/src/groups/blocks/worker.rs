@@ -95,6 +95,9 @@ impl Worker for BlockWorker {
         // No caller has this ticket.
         self.take_turn(vec![Input::Command(Ticket(0), Command::Leave)]);
         self.port.waiters.close();
+        if let Err(error) = self.driver.journal_mut().sync_chunks() {
+            tracing::warn!(group = %self.group, %error, "the last blocks are durable only in the journal");
+        }
         self.keeper.end(&self.driver);
         self.seen.end();
         tracing::info!(group = %self.group, "group stopped");

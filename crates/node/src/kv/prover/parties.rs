@@ -20,7 +20,7 @@ use crate::limits::MAX_PAGE_TIME;
 /// the whole file.
 pub async fn parties(
     group: &Arc<Group>,
-    Proven { proof, present, .. }: Proven,
+    Proven { proof, present, query, .. }: Proven,
     anchor: Option<Anchor>,
 ) -> Result<Option<Encoded<PartiesProof>>, Unproved> {
     let (basis, present) = match present {
@@ -34,10 +34,13 @@ pub async fn parties(
             (Some(proof.basis), present)
         }
     };
-    let is_large = matches!(proof.claim, Claim::Map { .. } | Claim::Past(_) | Claim::History(_));
+    let is_large = query.is_some()
+        || matches!(proof.claim, Claim::Map { .. } | Claim::Past(_) | Claim::History(_));
     let _permit = if is_large { LARGE.acquire().await.ok() } else { None };
     let later = proof.basis.block().id;
-    let mut gatherer = aside(move || PartiesGatherer::new(&proof).map_err(damaged)).await?;
+    let mut gatherer =
+        aside(move || proof.claimed_for(query.as_ref()).map(PartiesGatherer::of).map_err(damaged))
+            .await?;
     let begun = Instant::now();
     loop {
         let wanted = Vec::from_iter(gatherer.wanted());

@@ -8,6 +8,7 @@ use quorate_ledger::governance::{
     self, Act, Coverage, Invitation, Member, Owners, Role, keys, threshold,
 };
 use quorate_ledger::state::State;
+use quorate_ledger::state::index::{Field, Indexed};
 
 use super::{Admission, Intent, owners_act};
 use crate::blocks::api::CommandError;
@@ -143,6 +144,16 @@ impl Planner<'_> {
                     return Err(impossible(Reason::InvalidAct, why));
                 }
                 Act::Quota { account, bytes }.into()
+            }
+            Intent::Index { map, field, adds } => {
+                let invalid = |why: String| impossible(Reason::InvalidAct, why);
+                let indexed = Indexed {
+                    map,
+                    field: Field::try_from(field).map_err(|it| invalid(it.to_string()))?,
+                };
+                // A longer name has no encoding.
+                indexed.check(false).map_err(invalid)?;
+                Act::Index { indexed, adds }.into()
             }
             Intent::Rule { map, prefix, expression } => {
                 let coverage = Coverage { map, prefix };

@@ -126,7 +126,7 @@ impl Chain {
     pub(crate) fn tree_after(&self, writes: &WriteSet) -> Option<StateTree> {
         self.view().format.has_state_root().then(|| match &self.tree {
             _ if mutated(Mutant::StateRootBeforeBlock) => StateTree::of(&self.state),
-            Some(tree) => tree.after(writes),
+            Some(tree) => tree.after_by(self.state.workers(), writes),
             None => StateTree::of(&self.state).after(writes),
         })
     }
@@ -194,6 +194,18 @@ impl Chain {
     /// Keeps state and tree within their memory. The journal must have the head.
     fn keep_state(&mut self) -> Result<(), NotWritten> {
         self.state.keep(self.tree.as_mut(), (self.head.id, self.head.hash), &self.backlog.to_note())
+    }
+
+    /// Makes the tables of the indexes for a state that was decoded, once this member has all keys. The journal must
+    /// have the head.
+    fn make_postings(&mut self) {
+        if self.keys.lacks().is_none() {
+            let (head, note) = ((self.head.id, self.head.hash), self.backlog.to_note());
+            // What a full disk refuses stays in memory.
+            self.state.make_postings(&self.keys, |state| {
+                state.keep(self.tree.as_mut(), head, &note).unwrap_or_default()
+            });
+        }
     }
 
     /// An estimate of the bytes that state and tree take in memory.
@@ -469,6 +481,7 @@ impl Ledger {
         self.fresh.clear();
         self.durable = self.head_id();
         self.chain_before = ChainBefore::Same;
+        self.chain.iter_mut().for_each(Chain::make_postings);
         // What a full disk refuses stays in memory. That disk also stalls the journal, so the state stops growing.
         let _ = self.chain.as_mut().map(Chain::keep_state);
     }

@@ -13,6 +13,7 @@
 
 mod basis;
 mod claim;
+mod listing;
 mod parties;
 mod past;
 
@@ -25,11 +26,14 @@ use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::{BlockId, TrxId, ViewNumber};
 use quorate_ledger::encoding::limits::MAX_PAST_KEYS;
-use quorate_ledger::proofs::anchored::{Goal, Proof};
+use quorate_ledger::governance::index_words;
+use quorate_ledger::proofs::anchored::{Goal, Proof, Query};
 use quorate_ledger::state::State;
+use quorate_ledger::state::index::Indexed;
 
 use self::basis::Route;
 use self::claim::{Keys, Material};
+pub use self::listing::{Listing, Pinned};
 pub use self::parties::Present;
 use super::BlockLedger;
 use super::anchors::Passage;
@@ -65,6 +69,8 @@ pub enum Subject {
         /// What the proof says about it.
         goal: Goal,
     },
+    /// The entries of a map that meet a condition with an index, after the last block or the [pinned](Question::pinned) one.
+    Listing(Listing),
 }
 
 /// A request for a proof.
@@ -80,13 +86,22 @@ pub struct Question {
     pub with_view: bool,
     /// Whether the answer keeps [what names the proof's parties](Proven::present).
     pub with_parties: bool,
+    /// What the answer for the page before has [pinned](Proven::pinned).
+    pub pinned: Option<Pinned>,
 }
 
 impl Question {
     /// Asks without an anchor, and for all links.
     #[must_use]
     pub const fn about(subject: Subject) -> Self {
-        Self { subject, anchor: None, links: None, with_view: false, with_parties: false }
+        Self {
+            subject,
+            anchor: None,
+            links: None,
+            with_view: false,
+            with_parties: false,
+            pinned: None,
+        }
     }
 }
 
@@ -103,6 +118,10 @@ pub struct Proven {
     pub state: Option<State>,
     /// What names the parties, if the question asks for them and the proof's header is the node's head.
     pub present: Option<Present>,
+    /// The field `query` of the file, for a listing.
+    pub query: Option<Query>,
+    /// The state of a listing that has further pages.
+    pub pinned: Option<Pinned>,
 }
 
 /// Why a node cannot prove something.
@@ -163,6 +182,12 @@ pub enum ProveError {
         MAX_PROVED_BYTES >> 20
     )]
     LargePast,
+    /// No condition of a listing has an index. This is the first that could have one.
+    #[error("{}", no_index(.0.as_ref()))]
+    NoIndex(Option<Indexed>),
+    /// The only index for a listing does not count all keys yet, or this node has not made its table.
+    #[error("the index on {} is still being built", index_words(.0))]
+    IndexNotReady(Indexed),
     /// No proof can have the subject.
     #[error("{0}")]
     Invalid(&'static str),
@@ -178,6 +203,13 @@ pub enum ProveError {
     /// The links are too many for one proof.
     #[error("the links of all views since the start of the proof have more than {} MiB", MAX_PROVED_BYTES >> 20)]
     ManyLinks,
+}
+
+fn no_index(indexed: Option<&Indexed>) -> String {
+    match indexed {
+        Some(indexed) => format!("there is no index on {}, so nothing proves a list complete", index_words(indexed)),
+        None => "an index on the prefix has the part of a key before its first `/`, and this prefix has no `/`".to_owned(),
+    }
 }
 
 /// A proof that is being made.
@@ -201,6 +233,7 @@ impl Draft {
         let is_map = |goal: &Goal| matches!(goal, Goal::Values { key: None, .. });
         self.lacks_links()
             || matches!(self.material, Material::Map { .. })
+            || matches!(&self.material, Material::Listing(planned) if planned.is_large())
             || matches!(&self.material, Material::Past { gatherer, .. } if is_map(gatherer.goal()))
     }
 
@@ -217,8 +250,24 @@ impl Draft {
     pub fn finish(self) -> Result<Proven, ProveError> {
         assert!(!self.lacks_links(), "the caller has added all links");
         let Route { basis, more, view, .. } = self.route;
-        let (claim, state) = self.material.into_claim(&self.keys)?;
-        Ok(Proven { proof: Proof { basis, claim }, more, view, state, present: self.present })
+        let (claim, state, query, pinned) = match self.material {
+            Material::Listing(planned) => {
+                let (claim, query, pinned) = planned.finish(&self.keys.discloser())?;
+                (claim, None, Some(query), pinned)
+            }
+            other => {
+                other.into_claim(&self.keys).map(|(claim, state)| (claim, state, None, None))?
+            }
+        };
+        Ok(Proven {
+            proof: Proof { basis, claim },
+            more,
+            view,
+            state,
+            present: self.present,
+            query,
+            pinned,
+        })
     }
 }
 
@@ -255,7 +304,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         if self.unprovable_head()?.is_some() {
             return Err(ProveError::NoHeader);
         }
-        let (header, material) = self.material(&question.subject)?;
+        let (header, material) = self.material(&question)?;
         let route = self.route(&question, header)?;
         let material = if route.more { Material::Block } else { material };
         let keys = Keys::of(&self.replica.local().config, self.key_ring()?.clone());

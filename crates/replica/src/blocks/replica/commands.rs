@@ -5,9 +5,11 @@ use std::fmt::Display;
 
 use prost::Message as _;
 use quorate_consensus::core::{Core, Env, Journal, Time};
+use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::announce::{self, Announcement};
+use quorate_ledger::chain::map_write::marker;
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::chain::trx::{Sender, TrxType};
 use quorate_ledger::encoding::codec::Canonical as _;
@@ -27,7 +29,7 @@ use crate::blocks::parts::mempool::{Early, is_ordered, pool_full, under_key_in_f
 use crate::blocks::parts::owner::Owner;
 use crate::blocks::parts::{Out, send};
 use crate::blocks::wire::{self, Knock};
-use crate::executor::{CheckedTrx, Refusal};
+use crate::executor::{CheckedTrx, Refusal, indexes};
 use crate::limits::DROP_DELAY_MS;
 
 impl From<Refusal> for CommandError {
@@ -64,7 +66,7 @@ impl<C: Core> Replica<C> {
             return Err(error.into());
         }
         if let Some(why) = self.joining.certain_refusal(&self.local)
-            && !matches!(command, Command::Prune { .. })
+            && !matches!(command, Command::Prune { .. } | Command::StoreState)
         {
             return Err(CommandError::Forbidden(why.to_string()));
         }
@@ -86,6 +88,7 @@ impl<C: Core> Replica<C> {
                 let why = "the node still reads its blocks for their hashes; try again later";
                 Err(CommandError::Invalid(why.to_owned()))
             }
+            Command::StoreState => self.local.ledger.store_state(out),
             Command::Prune { up_to } => self.local.ledger.prune(journal, up_to, out),
             Command::Submit { kind: TrxType::Consensus, .. } => Err(CommandError::Invalid(
                 "CONSENSUS trxs are made by a change of the consensus".to_owned(),
@@ -344,6 +347,24 @@ impl<C: Core> Replica<C> {
             let payload = Message::Holds(generation.0).to_bytes();
             let sent = self.send_own(env, journal, TrxType::Govern, &payload, out);
             self.keeper.note_confirmation(generation, sent, out);
+        }
+    }
+
+    /// IDX-6: orders a block for the indexes that are being built.
+    pub(super) fn build_indexes<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        out: &mut Out,
+    ) {
+        let is_due = self.pool.is_empty()
+            && self.local.chain().is_some_and(|chain| indexes::is_building(&chain.state))
+            && self.ordering.is_producer()
+            && !self.ordering.is_behind(self.local.head_id())
+            && self.local.ledger.missing_ids().is_none();
+        if is_due && let Err(error) = self.send_own(env, journal, TrxType::MapWrite, &marker(), out)
+        {
+            out.trace(Trace::said("IDX-6", format!("cannot order a block for an index: {error}")));
         }
     }
 

@@ -23,7 +23,7 @@ use quorate_ledger::state::{Maps, StateView};
 use super::{Denied, MEMBER_WRITES, Scene, members, protection, replacing};
 use crate::executor::gate::Need;
 use crate::executor::rules::{self, Payload};
-use crate::executor::{authority, committee, execute, parallel, users, values, writers};
+use crate::executor::{authority, committee, execute, indexes, parallel, users, values, writers};
 use crate::limits::MAX_PROPOSAL_WRITES;
 
 /// The place of an act that is not possible, and why.
@@ -130,6 +130,10 @@ pub(super) fn carry_out(
             Act::Rule { coverage, expression } => {
                 let private = scene.ground.private();
                 values::set(state, scene.place(), private, coverage, expression.as_deref())
+                    .map_err(|why| invalid(&why))
+            }
+            Act::Index { indexed, adds } => {
+                indexes::set(state, scene.ground.private(), indexed, *adds)
                     .map_err(|why| invalid(&why))
             }
             Act::Nodes { .. } => Err(invalid("only a cft group has trusted nodes")),

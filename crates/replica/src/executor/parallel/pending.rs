@@ -150,7 +150,7 @@ pub(in crate::executor) fn write_now(
         })
     };
     // Most groups have no pending writes, and need not hash their keys.
-    if state.iter(KEYS).next().is_none() {
+    if !quorate_ledger::state::Maps::has_rows(state, KEYS) {
         return maps(state);
     }
     let result = undecided(state, batch).map_or_else(|| maps(state), Ok)?;

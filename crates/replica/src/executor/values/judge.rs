@@ -12,9 +12,10 @@ use quorate_ledger::governance::{self, Owners, rule_expression, visible};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::sealed::is_encrypted;
 use quorate_ledger::state::{SYSTEM, StateView, Value, WriteSet};
+use smallvec::SmallVec;
 
 use super::act::located;
-use super::search::{Search, Stored};
+use super::search::{Covering, Search, Stored};
 use crate::executor::access::Target;
 use crate::limits::{MAX_RULES, MAX_TRX_UNITS};
 
@@ -170,6 +171,10 @@ pub struct Judge {
     spent: u64,
     parsing: u64,
     explains: bool,
+    /// That of the last item. The items of one trx cannot change the rules.
+    search: Option<Search>,
+    /// Whether a caller says when each trx begins.
+    keeps_search: bool,
 }
 
 /// A key that a trx writes, and the rules for it.
@@ -177,7 +182,7 @@ struct Judged<'a> {
     map: &'a str,
     key: &'a [u8],
     new: Option<&'a [u8]>,
-    rules: Vec<Stored>,
+    rules: Covering,
 }
 
 impl Judge {
@@ -185,6 +190,11 @@ impl Judge {
     #[must_use]
     pub fn explaining() -> Self {
         Self { explains: true, ..Self::default() }
+    }
+
+    /// Says that the writes up to the next call are of one trx.
+    pub(super) fn begin_trx(&mut self) {
+        (self.search, self.keeps_search) = (None, true);
     }
 
     /// The units of all that it has judged and parsed.
@@ -236,10 +246,12 @@ impl Judge {
             failed,
             reasons: Box::default(),
         };
-        let (mut keys, mut search) = (Vec::new(), Search::new(case.state));
+        self.search.take_if(|_| !self.keeps_search);
+        let search = self.search.get_or_insert_with(|| Search::new(case.state));
+        let mut keys = SmallVec::<[_; 1]>::new();
         for (map, key, new) in writes.iter() {
             if case.reads(map) && Target::new("", map, key, new.is_some()).is_some() {
-                let rules = search.covering(map, key, budget);
+                let rules = search.covering(case.state, (map, key), budget);
                 let rules = rules.map_err(|_| objection(map, key, Breach::ALL_MAPS, None))?;
                 keys.push(Judged { map, key, new: new.map(|new| &**new), rules });
             }
@@ -247,7 +259,7 @@ impl Judge {
         if keys.iter().all(|key| key.rules.is_empty()) {
             return Ok(());
         }
-        let mut olds = Vec::with_capacity(keys.len());
+        let mut olds = SmallVec::<[_; 1]>::with_capacity(keys.len());
         for &Judged { map, key, .. } in &keys {
             let mut old = (!only_certain).then(|| case.state.compared(map, key)).flatten();
             if mutated(Mutant::RulesOldFromParent) {
@@ -258,7 +270,7 @@ impl Judge {
             olds.push(old);
         }
         let all = keys.iter().zip(&olds);
-        let all: Vec<_> = all
+        let all: SmallVec<[_; 1]> = all
             .map(|(&Judged { map, key, new, .. }, old)| Write {
                 map,
                 key,

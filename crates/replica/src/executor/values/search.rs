@@ -5,6 +5,7 @@ use quorate_ledger::chain::result::Breach;
 use quorate_ledger::governance::Coverage;
 use quorate_ledger::governance::maps::{RULES, rule_key};
 use quorate_ledger::state::{Key, StateView, Value};
+use smallvec::SmallVec;
 
 /// The units for one look into the map of rules.
 const LOOK: u64 = 4;
@@ -23,32 +24,35 @@ const ALL: &[u8] = b"\x01*";
 
 /// Searches the rules of one state. The keys of a trx come in order and mostly take the same steps, so it remembers
 /// those of the last key. A step costs the same units either way.
-pub(super) struct Search<'a> {
-    state: &'a StateView<'a>,
+#[derive(Debug)]
+pub(super) struct Search {
     for_all_maps: Option<Value>,
     /// Where each step has begun, and the first row from there on.
     steps: Vec<(Vec<u8>, Option<Row>)>,
 }
 
-impl<'a> Search<'a> {
-    pub(super) fn new(state: &'a StateView<'a>) -> Self {
-        Self { state, for_all_maps: state.get(RULES, ALL), steps: Vec::new() }
+/// Most keys have at most two rules.
+pub(super) type Covering = SmallVec<[Stored; 2]>;
+
+impl Search {
+    pub(super) fn new(state: &StateView<'_>) -> Self {
+        Self { for_all_maps: state.get(RULES, ALL), steps: Vec::new() }
     }
 
     /// The rules for a key: that for all maps, then those of its map from the shortest prefix to the longest.
     pub(super) fn covering(
         &mut self,
-        map: &str,
-        key: &[u8],
+        state: &StateView<'_>,
+        (map, key): (&str, &[u8]),
         budget: &mut Budget,
-    ) -> Result<Vec<Stored>, Fault> {
+    ) -> Result<Covering, Fault> {
         budget.charge(LOOK)?;
         let all = self.for_all_maps.clone().map(|value| Stored {
             row: ALL.into(),
             value,
             scope: Breach::ALL_MAPS,
         });
-        let mut found = Vec::from_iter(all);
+        let mut found = Covering::from_iter(all);
         if map == Coverage::ALL_MAPS {
             return Ok(found);
         }
@@ -59,7 +63,7 @@ impl<'a> Search<'a> {
         for step in 0.. {
             let Some(start) = whole.get(..least) else { break };
             budget.charge(LOOK)?;
-            let next = self.first_from(step, start);
+            let next = self.first_from(state, step, start);
             let Some((row, value)) = next.filter(|(row, _)| row.starts_with(start)) else { break };
             let shared = row.iter().zip(&whole).take_while(|(one, other)| one == other).count();
             if shared == row.len() {
@@ -71,11 +75,11 @@ impl<'a> Search<'a> {
         Ok(found)
     }
 
-    fn first_from(&mut self, step: usize, start: &[u8]) -> Option<Row> {
+    fn first_from(&mut self, state: &StateView<'_>, step: usize, start: &[u8]) -> Option<Row> {
         if let Some((_, row)) = self.steps.get(step).filter(|(known, _)| known == start) {
             return row.clone();
         }
-        let row = self.state.iter_from(RULES, start).next();
+        let row = state.iter_from(RULES, start).next();
         self.steps.truncate(step);
         self.steps.push((start.to_vec(), row.clone()));
         row

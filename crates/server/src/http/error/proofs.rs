@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use quorate_client::answers::error::Cause;
+use quorate_ledger::state::index::Indexed;
 use quorate_node::kv::Error;
 use quorate_node::kv::past::Unread;
 use quorate_node::kv::prover::{ProveError, Unproved};
@@ -49,6 +50,20 @@ impl From<Unproved> for ApiError {
             }
             ProveError::OldBlock(_) | ProveError::Converted => conflict("before_upgrade")
                 .hint("a read without a proof takes the node's word for it; values that were written after the upgrade can be proved"),
+            ProveError::NoIndex(Some(Indexed { map, field })) => {
+                let word = |name: &str| match name.bytes().all(|it| it.is_ascii_alphanumeric() || b"_.:".contains(&it)) {
+                    true => name.to_owned(),
+                    false => format!("'{}'", name.replace('\'', r"'\''")),
+                };
+                let field = field.name().map_or("--prefix".to_owned(), word);
+                let message = format!("{message}; the owners can add one with `quorate kv index add {} {field}`", word(&map));
+                Self::new(StatusCode::CONFLICT, "no_index", message).hint("a list without a proof takes the node's word")
+            }
+            ProveError::NoIndex(None) => conflict("no_index")
+                .hint("end the prefix with `/`, and index it with `quorate kv index add MAP --prefix`"),
+            ProveError::IndexNotReady(_) => {
+                conflict("index_not_ready").hint("ask again when `quorate kv index list` shows it as ready")
+            }
             ProveError::Invalid(_) => Self::invalid(message),
             ProveError::LargeMap { .. } | ProveError::LargePast => conflict("proof_too_large").hint("prove single keys"),
             ProveError::ManyLinks => {

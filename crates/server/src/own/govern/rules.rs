@@ -5,7 +5,9 @@ use axum::{Extension, Json};
 use prost::Message as _;
 use quorate_client::answers::consortium::OwnersAct;
 use quorate_client::answers::error::Cause;
-use quorate_client::answers::rules::{RuleChange, RuleCheck, RuleTest, ValueRules, WritersEdit};
+use quorate_client::answers::rules::{
+    IndexChange, RuleChange, RuleCheck, RuleTest, ValueRules, WritersEdit,
+};
 use quorate_ledger::chain::map_write::check_write;
 use quorate_ledger::encoding::limits::MAX_ACTS;
 use quorate_ledger::encoding::proto::{MapWrite, MapWriteOp, TrxType, WritersItem};
@@ -40,9 +42,9 @@ pub fn endpoints() -> Vec<Endpoint> {
             [must("action", OneOf(ACTIONS)), must("map", Text), may("prefix", Text), may("expression", Text),
              MEMO, EXPIRES_IN, DRAFT]; act("change rules")),
         endpoint!(POST "/api/v1/group/{gid}/rules/changes", Chain, change_several,
-            "Proposes to set or remove several rules and lists of writers, which take effect together",
+            "Proposes to set or remove several rules, lists of writers and indexes, which take effect together",
             [may("rules", ListOf(schema::<RuleChange>)), may("writers", ListOf(schema::<WritersEdit>)),
-             MEMO, EXPIRES_IN, DRAFT]; act("change rules")),
+             may("indexes", ListOf(schema::<IndexChange>)), MEMO, EXPIRES_IN, DRAFT]; act("change rules")),
         endpoint!(POST "/api/v1/group/{gid}/rules/test", Read, test,
             "What the rules would say to a write of `value`, to `add` of a decimal amount, or without both to a \
              delete. `expression` is a draft in place of the rule for `prefix`. The default `sender` is this \
@@ -142,9 +144,10 @@ async fn change_several(
     let (terms, hosted) = (terms(&pass, &input)?, ctx.hosted(&gid)?);
     let (mut rules, lists) =
         (listed::<RuleChange>(&input, "rules")?, listed::<WritersEdit>(&input, "writers")?);
-    if !(1..=MAX_ACTS).contains(&(rules.len() + lists.len())) {
+    let mut indexes = listed::<IndexChange>(&input, "indexes")?;
+    if !(1..=MAX_ACTS).contains(&(rules.len() + lists.len() + indexes.len())) {
         return Err(ApiError::invalid(format!(
-            "a proposal changes 1 to {MAX_ACTS} rules and lists of writers"
+            "a proposal changes 1 to {MAX_ACTS} rules, lists of writers and indexes"
         )));
     }
     let keys = rules.iter().map(|it| (true, &it.map, &it.prefix));
@@ -169,6 +172,10 @@ async fn change_several(
             (writers.is_none() && !everyone, directory.writers(writers.unwrap_or_default())?);
         let payload = WritersItem { map, prefix, writers, everyone, remove }.encode_to_vec();
         intents.push(Intent::Item { kind: TrxType::Writers, payload });
+    }
+    indexes.sort_by_key(|index| !index.remove);
+    for index in indexes {
+        intents.push(super::indexes::intent(&hosted, index)?);
     }
     propose_with_outlook(&ctx.node, &hosted, Intent::Together(intents), terms).await
 }

@@ -82,6 +82,10 @@ fn acts(gid: &str, own: &str, other: &str, offline: &str) -> Vec<(&'static str, 
             json!({ "rules": [{ "map": "public:stock", "expression": "new > 0" }] }),
         ),
         (
+            "/api/v1/group/{gid}/indexes",
+            json!({ "action": "add", "map": "public:stock", "field": "state" }),
+        ),
+        (
             "/api/v1/group/{gid}/members",
             json!({ "action": "admit", "member": other, "name": "Bob Ltd", "role": "reader" }),
         ),

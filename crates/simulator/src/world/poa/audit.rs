@@ -1,6 +1,8 @@
 //! An auditor takes anchors at random times and asks random nodes for proofs, while clients write what it asks about.
 //! Against each anchor, all who have ever had a key forge what they can.
 
+mod queries;
+
 use std::any::type_name;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -21,10 +23,11 @@ use quorate_replica::blocks::query::prover::{ProveError, Proven, Question, Subje
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, RngExt};
 
+use self::queries::STATES;
 use super::conflicts::{GROUP, OWNER};
 use super::{MemberId, Poa, PoaEvent, PoaWorld};
 use crate::properties::auditor;
-use crate::properties::truth::{AUDITED, Truth};
+use crate::properties::truth::{AUDITED, Truth, stock};
 use crate::store;
 use crate::traitor::ObservedCore;
 use crate::traitor::forger::Backups;
@@ -112,8 +115,10 @@ impl<C: ObservedCore> PoaWorld<C> {
             return;
         }
         self.write_stock(place);
+        self.change_an_index();
         self.take_anchor(place);
         self.ask_anything(place);
+        self.ask_query(place);
     }
 
     /// Asks a random node for fresh heads just when the first node has a block's certificate. The other producers
@@ -133,6 +138,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.complete_upgrade();
         let owner = MemberId { node: OWNER, group: GROUP };
         for _ in 0..2 {
+            self.change_an_index();
             self.write_stock(owner);
             self.await_ends();
             self.take_anchor(owner);
@@ -152,6 +158,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
         for place in correct.into_iter().map(|node| MemberId { node, group: GROUP }) {
             (0..LAST_PROOFS).for_each(|_| self.ask_anything(place));
+            self.ask_query(place);
             self.ask_for_heads(place);
         }
         self.pass(2_000);
@@ -166,7 +173,8 @@ impl<C: ObservedCore> PoaWorld<C> {
         for op in [op, MapWriteOp::CompareAndSet] {
             let (map, key) = self.any_key();
             let value =
-                if op == MapWriteOp::Delete { Vec::new() } else { self.tickets.to_string().into() };
+                [stock(self.pick(&STATES)), format!(r#""n":{}}}"#, self.tickets).into()].concat();
+            let value = if op == MapWriteOp::Delete { Vec::new() } else { value };
             let expected = (op == MapWriteOp::CompareAndSet).then(|| b"never".to_vec());
             let entries = vec![MapWrite { map, key, op: op as i32, value, expected }];
             let payload = MapWriteBatch { entries }.encode_to_vec();
@@ -314,6 +322,11 @@ impl<C: ObservedCore> PoaWorld<C> {
                 !truth.proves_history(head) || self.is_taken_over(place, head) || is_takeover(head)
             }
             (ProveError::Behind { anchor, .. }, _) => *anchor > head,
+            (ProveError::NoIndex(Some(indexed)) | ProveError::IndexNotReady(indexed), _) => {
+                let index =
+                    self.idle(place).and_then(|driver| indexed.find(driver.replica().state()?));
+                index.is_none_or(|index| !index.is_ready())
+            }
             (ProveError::NoHashes, _) => status.lacks_hashes > 0 || is_damaged,
             (ProveError::Blanked(id), _) => truth.is_blanked(*id),
             (ProveError::NoBlock(id), _) => lacks(*id),
@@ -345,6 +358,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         let truth = &self.play.groups[GROUP].audit.as_ref()?.truth;
         let mut file = ProofFile::new(truth.group.id, &proven.proof);
         file.heads = heads.map(Encoded::new);
+        file.query.clone_from(&proven.query);
         let verdict = auditor::honest((&file, &proven.proof), trust, truth, &mut self.counts);
         verdict.map_err(|violation| self.check(Err(violation))).ok().flatten()
     }

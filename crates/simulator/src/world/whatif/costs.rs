@@ -71,14 +71,14 @@ pub struct Costs {
     /// Applying a trx of a block that others made and that has been checked, on the group's thread:
     /// rules, execution, index.
     pub trx_replay: u64,
-    /// As [`Costs::trx_admit`], for a consortium's write of a key under a rule. This entry and the next two are 0 in
-    /// tables of release 0.4.0 and earlier, and for values of more than [`MAX_VALUE_BYTES`].
+    /// What a consortium's write under a rule adds to the [`Costs::trx_admit`] of its batch. This entry and the next two
+    /// are 0 in tables of release 0.4.0 and earlier, and for values of more than [`MAX_VALUE_BYTES`].
     #[serde(default)]
     pub put_admit: u64,
-    /// As [`Costs::trx_pool`], for such a write.
+    /// The same for [`Costs::trx_verify`] and [`Costs::trx_pool`] together.
     #[serde(default)]
     pub put_pool: u64,
-    /// As [`Costs::trx_order`], for such a write.
+    /// The same for [`Costs::trx_order`].
     #[serde(default)]
     pub put_order: u64,
     /// Reading a KiB of a gossiped block that is known already.

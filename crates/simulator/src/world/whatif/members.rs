@@ -9,6 +9,7 @@ use quorate_consensus::core::Env;
 use quorate_consensus::footprint::Footprint;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::governance::audience::{Audience, Credential};
 use quorate_replica::api::{Address, PeerRef};
@@ -52,8 +53,8 @@ pub(super) struct Timed {
     /// `None` until the group is set up.
     pub clients: Option<Clients>,
     pub ledger: LedgerChecker,
-    /// For each block since the load began: when it became final on the first node that has it, and its number of trxs.
-    pub blocks: Vec<(u64, usize)>,
+    /// For each block since the load began: when it became final on the first node that has it, its items and its bytes.
+    pub blocks: Vec<(u64, usize, usize)>,
 }
 
 pub(super) enum Event {
@@ -127,7 +128,12 @@ impl SimulatedProtocol for Timed {
         let (now_trxs, now_wear) = counters(driver);
         let disk =
             IoCounters { syncs: now_wear.syncs - wear.syncs, bytes: now_wear.bytes - wear.bytes };
-        let effort = Effort { work, trxs: now_trxs - trxs, fetches, said, disk };
+        let items = output.outputs.iter().map(|output| match output {
+            Output::Notice(Notice::Committed { block, .. }) => block.item_count() as u64,
+            _ => 0,
+        });
+        let effort =
+            Effort { work, trxs: now_trxs - trxs, items: items.sum(), fetches, said, disk };
         (Turn { output, inputs: prices.iter().sum(), effort }, disk.syncs > 0)
     }
 
@@ -323,7 +329,7 @@ impl TimedWorld {
             }
             Notice::Committed { block, certificate } => {
                 if !self.play.ledger.knows(block.header.id) {
-                    self.play.blocks.push((self.now, block.item_count()));
+                    self.play.blocks.push((self.now, block.item_count(), block.to_bytes().len()));
                 }
                 let result = self.play.ledger.committed(&block, &certificate);
                 self.check(result);

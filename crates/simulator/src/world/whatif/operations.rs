@@ -331,16 +331,21 @@ impl SingleReplica {
         let count = (BLOCK / (load.payload_bytes() + ENVELOPE)).clamp(1, BLOCK_TRXS);
         let credential = Credential { member: sender.public(), has_key: true };
         let (mut sum, before) = (TrxCosts::default(), self.ordered);
-        let submit = |this: &mut Self, load: &mut Load| {
-            let trx = load.make(this.env.now);
-            this.command(Command::SubmitSigned(Box::new(trx)))
+        let submit = |this: &mut Self, load: &mut Load, count: usize| -> Vec<_> {
+            if load.is_of_writes() {
+                let batches = load.batches(&this.driver, this.env.now, count);
+                return vec![this.command(Command::SubmitAll(batches))];
+            }
+            (0..count)
+                .map(|_| this.command(Command::SubmitSigned(Box::new(load.post(this.env.now)))))
+                .collect()
         };
         // A producer that rests orders a trx at once. The interval after its block keeps the measured steps apart.
         self.env.now = self.env.now.after(1_000);
-        let first = submit(self, load);
-        self.turn(vec![first]);
+        let first = submit(self, load, 1);
+        self.turn(first);
         for _ in 0..ROUNDS {
-            let inputs = (0..count).map(|_| submit(self, load)).collect();
+            let inputs = submit(self, load, count);
             let ordered = self.ordered;
             sum.admit += self.timed_turn(inputs, clock);
             assert_eq!(self.ordered, ordered, "the trxs wait for the next epoch");
@@ -349,8 +354,16 @@ impl SingleReplica {
             sum.order += self.timed_turn(vec![Input::Wake], clock);
             sum.written += self.driver.journal().disk().wear().bytes - written;
 
-            let encode = |_| load.make(self.env.now).encode_to_vec().into();
-            let others: Vec<Arc<[u8]>> = (0..count).map(encode).collect();
+            let others: Vec<Arc<[u8]>> = match load.is_of_writes() {
+                true => load
+                    .batches(&self.driver, self.env.now, count)
+                    .into_iter()
+                    .map(|it| Arc::clone(&it.bytes))
+                    .collect(),
+                false => {
+                    (0..count).map(|_| load.post(self.env.now).encode_to_vec().into()).collect()
+                }
+            };
             let packet = wire::encode_trxs(&self.context.group, &others);
             let from = clock();
             let inbound = wire::verify(packet.bytes(), &self.context).expect("the bundle is good");
@@ -414,10 +427,9 @@ fn puts(costs: &mut Costs, trx_bytes: usize, clock: Clock<'_>) {
         // The second block puts the group's new key in force.
         (0..2).for_each(|_| solo.epoch());
     }
-    let partners = vec![group.owner.clone()];
-    let mut load = Load::puts(group.descriptor.id, &solo.driver, partners, trx_bytes, 1);
+    let mut load = Load::puts(&group.descriptor, trx_bytes, 1);
     let put = solo.order(&mut load, &group.owner, clock);
-    (costs.put_admit, costs.put_pool) = (put.admit, put.pool);
+    (costs.put_admit, costs.put_pool) = (put.admit, put.verify + put.pool);
     costs.put_order = put.order.saturating_sub(Costs::bytes(costs.write_kib, put.written));
 }
 

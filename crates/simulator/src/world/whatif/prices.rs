@@ -24,6 +24,8 @@ pub(super) struct Effort {
     pub work: Work,
     /// The trxs of the blocks that it has executed.
     pub trxs: u64,
+    /// The items of the blocks that have become final.
+    pub items: u64,
     /// Whether others have made these blocks.
     pub fetches: bool,
     /// The bytes of the packets that it has made.
@@ -37,7 +39,7 @@ pub(super) struct Prices {
     committee: CommitteeCosts,
     /// A KiB of a committee frame on the receiver's group thread.
     frame_kib: u64,
-    /// The entries for the load's kind of trx.
+    /// What each write adds to the costs of its batch, which are those of a post.
     admit: u64,
     pool: u64,
     order: u64,
@@ -58,7 +60,7 @@ impl Prices {
         let (admit, pool, order) = if scenario.consortium {
             (costs.put_admit, costs.put_pool, costs.put_order)
         } else {
-            (costs.trx_admit, costs.trx_pool, costs.trx_order)
+            (0, 0, 0)
         };
         Self { costs, committee, frame_kib, admit, pool, order }
     }
@@ -83,9 +85,10 @@ impl Prices {
             + Costs::bytes(costs.open_kib, work.opened_bytes)
     }
 
-    /// A client's trx on the API's thread, which checks its signature, and on the group's thread.
-    pub const fn request(&self) -> (u64, u64) {
-        (self.costs.api_post + self.member_check(), self.admit.saturating_sub(self.member_check()))
+    /// So many requests that share a trx: on the API's thread, which checks or makes its signature, and on the group's.
+    pub const fn request(&self, items: u64) -> (u64, u64) {
+        let admit = self.costs.trx_admit.saturating_sub(self.member_check());
+        (items * self.costs.api_post + self.member_check(), admit + items * self.admit)
     }
 
     /// One end of the transfer of a packet.
@@ -112,7 +115,11 @@ impl Prices {
             }
             Inbound::Trxs { trxs, .. } => {
                 let count = trxs.len() as u64;
-                (count * unsigned(costs.trx_verify), count * self.pool)
+                let items: usize = trxs.iter().map(|trx| trx.get().item_ids().count()).sum();
+                (
+                    count * unsigned(costs.trx_verify) + items as u64 * self.pool,
+                    count * costs.trx_pool,
+                )
             }
             Inbound::Blocks(blocks) => match blocks.iter().map(|it| it.trxs().len() as u64).sum() {
                 0 => (hash, Costs::bytes(costs.block_kib, bytes)),
@@ -130,7 +137,8 @@ impl Prices {
             if effort.fetches { costs.trx_order.saturating_sub(costs.trx_replay) } else { 0 };
         costs.turn
             + self.cryptography(effort.work)
-            + effort.trxs * self.order.saturating_sub(saved)
+            + effort.trxs * costs.trx_order.saturating_sub(saved)
+            + effort.items * self.order
             + Costs::bytes(costs.hash_kib, effort.said)
             + Costs::bytes(costs.write_kib, effort.disk.bytes)
             + effort.disk.syncs * costs.disk_sync_cpu

@@ -85,8 +85,7 @@ impl TimedWorld {
             state.is_some_and(|state| governance::is_closed(state)),
             "the proposals have passed"
         );
-        let partners = self.nodes.iter().map(|node| node.member.clone()).collect();
-        Ok(Load::puts(self.play.stage.descriptor.id, self.driver(0), partners, trx_bytes, seed))
+        Ok(Load::puts(&self.play.stage.descriptor, trx_bytes, seed))
     }
 
     /// Whether all nodes have the last block, and no trx waits.
@@ -141,7 +140,8 @@ impl TimedWorld {
         let end = self.counters();
         let us = (end.now - began.now).max(1) as f64;
         let blocks = end.blocks - began.blocks;
-        let trxs: usize = self.play.blocks[began.blocks..].iter().map(|(_, trxs)| trxs).sum();
+        let trxs: usize = self.play.blocks[began.blocks..].iter().map(|(_, trxs, _)| trxs).sum();
+        let bytes: usize = self.play.blocks[began.blocks..].iter().map(|(.., bytes)| bytes).sum();
         let mbit = |bytes: u64| bytes as f64 * 8.0 / us;
         let sent = || end.sent.iter().zip(&began.sent).map(|(to, from)| to - from);
         // In percent of one core.
@@ -170,6 +170,7 @@ impl TimedWorld {
             seconds: round(us / 1e6),
             trx_per_second: round(trxs as f64 / us * 1e6),
             trx_per_block: round(trxs as f64 / blocks as f64),
+            block_bytes: bytes / blocks,
             block_ms: round(us / 1e3 / blocks as f64),
             latency_p50_ms: latency(0.50),
             latency_p99_ms: latency(0.99),
@@ -215,7 +216,7 @@ impl TimedWorld {
         let caught_up = self.next_poll();
         // The node may be back before the others have made a block.
         self.await_blocks(blocks + 1, &mut |_| {})?;
-        let made = self.play.blocks[blocks..].iter().map(|(time, _)| *time);
+        let made = self.play.blocks[blocks..].iter().map(|(time, ..)| *time);
         let moments: Vec<u64> = [crashed].into_iter().chain(made).chain([self.now]).collect();
         let gap = moments.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0);
         Ok([back - crashed, gap, caught_up - back])

@@ -32,6 +32,7 @@ fn other_arguments(name: &str, command: &clap::Command) -> String {
     let choice = match name.trim_start_matches("quorate ") {
         "kv writers set" => "--everyone",
         "witness add" | "witness remove" => "--in 1",
+        "kv index add" | "kv index remove" => "--prefix",
         "kv cas" => "--expected 1",
         "group owners set" => "--producers",
         "group application add" | "group application replace" => "--key-file 1",

@@ -156,6 +156,25 @@ impl Partners {
         Ok(())
     }
 
+    /// The writes a second that the command of `--client` reports.
+    pub async fn client_rate(&self, command: &str, seconds: u64) -> Result<f64> {
+        let api = &self.network.group().owner().api;
+        let anchor = api.anchor(self.network.id()).await?.anchor;
+        let line = format!("{command} {} {anchor} {} {seconds}", api.url(), self.keys);
+        let output = tokio::process::Command::new("sh")
+            .args(["-c", &line])
+            .output()
+            .await
+            .map_err(failed)?;
+        let rate = String::from_utf8_lossy(&output.stdout).trim().parse();
+        rate.map_err(|_| {
+            failed(format!(
+                "`{command}` prints no rate: {}",
+                String::from_utf8_lossy(&output.stderr)
+            ))
+        })
+    }
+
     /// Kills all partners after so much load. Returns the number of all acknowledged writes, if the ledger has them.
     pub async fn kill_and_audit(&mut self, length: Duration) -> Result<usize> {
         let load = Load::closed(self.network.target(), 256, Window::Drained(length));

@@ -33,13 +33,18 @@ pub struct PartiesGatherer {
 impl PartiesGatherer {
     /// Begins for the claim of a proof. It wants the newest writes.
     pub fn new(proof: &Proof) -> Result<Self, ProofError> {
-        let mut facts = proof.claimed()?;
+        proof.claimed().map(Self::of)
+    }
+
+    /// Begins for what a proof says.
+    #[must_use]
+    pub fn of(mut facts: Facts) -> Self {
         let versions = BTreeSet::from_iter(written(&mut facts).map(|(version, _)| version));
         let mut wanted: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for Version { block, place } in versions.into_iter().rev().take(MAX_CLAIMED_KEYS) {
             wanted.entry(block).or_default().push(place);
         }
-        Ok(Self { facts, wanted, blocks: Vec::new(), senders: BTreeMap::new(), bytes: 0 })
+        Self { facts, wanted, blocks: Vec::new(), senders: BTreeMap::new(), bytes: 0 }
     }
 
     /// The blocks that it wants, newest first.

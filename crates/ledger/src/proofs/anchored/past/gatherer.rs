@@ -14,8 +14,8 @@ use crate::encoding::merkle::MerkleTree;
 use crate::proofs::anchored::Claim;
 use crate::state::entry::{Discloser, Entry, Kind, MAPS};
 use crate::state::hashes::key_hash;
-use crate::state::records::WriteRecord;
-use crate::state::{State, StateTree, WriteSet};
+use crate::state::records::{SkimmedWrites, WriteRecord};
+use crate::state::{State, StateTree};
 
 /// What a claim shall say about a map.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -168,6 +168,16 @@ impl Gatherer {
         self.tasks.keys().rev().copied()
     }
 
+    /// Whether it needs more of a wanted block than the header.
+    #[must_use]
+    pub fn wants_writes(&self, block: BlockId) -> bool {
+        // A block that it has yet to take can lead to any earlier one.
+        self.tasks
+            .range(block..)
+            .flat_map(|(_, tasks)| tasks)
+            .any(|task| !matches!(task, Task::Header))
+    }
+
     /// Ends a history before its next write. It does nothing to one without a write, or to values.
     pub fn cut(&mut self) {
         if !self.writes.is_empty() {
@@ -179,15 +189,15 @@ impl Gatherer {
     pub fn take(
         &mut self,
         earlier: Earlier,
-        writes: Option<&WriteSet>,
+        writes: Option<&SkimmedWrites<'_>>,
         discloser: &Discloser,
     ) -> Result<(), Ungathered> {
         let id = earlier.header.id;
-        let (empty, mut is_shown) = (WriteSet::new(), false);
+        let (empty, mut is_shown) = (SkimmedWrites::default(), false);
         let set = writes.unwrap_or(&empty);
-        let tree = LazyCell::new(|| set.record_tree());
+        let tree = LazyCell::new(|| set.tree());
         // Of equal keys a map keeps the last.
-        let records = || set.records().iter().enumerate().rev().map(|(at, it)| (it.record.key, at));
+        let records = || set.records().enumerate().rev().map(|(at, it)| (it.key, (at, it)));
         let firsts = LazyCell::new(|| records().collect::<BTreeMap<_, _>>());
         while let Some(task) = self.tasks.get_mut(&id).and_then(Vec::pop) {
             is_shown |= match task {
@@ -195,8 +205,9 @@ impl Gatherer {
                 _ if writes.is_none() => return Err(Ungathered::NoWrites(id)),
                 Task::Successor(slot) => {
                     let (map, key, _) = &self.keys[slot];
-                    let index = firsts.get(&key_hash(map, key)).ok_or(Ungathered::NoWrites(id))?;
-                    self.succeed(slot, (id, *index, set.records()[*index].record), &tree)?
+                    let (index, record) =
+                        firsts.get(&key_hash(map, key)).ok_or(Ungathered::NoWrites(id))?;
+                    self.succeed(slot, (id, *index, **record), &tree)?
                 }
                 Task::Replaced(slot, version) => {
                     let (map, key, source) = &mut self.keys[slot];
@@ -297,7 +308,7 @@ impl Source {
 }
 
 fn claim(
-    (set, tree): (&WriteSet, &MerkleTree),
+    (set, tree): (&SkimmedWrites<'_>, &MerkleTree),
     (map, key): (&str, &[u8]),
     version: Version,
     discloser: &Discloser,
@@ -312,16 +323,15 @@ fn size(WriteClaim { path, shown, .. }: &WriteClaim) -> usize {
 }
 
 impl WriteClaim {
-    /// The write of the item at `place` to a key, among the writes of a block with their [tree](WriteSet::record_tree).
+    /// The write of the item at `place` to a key, among the writes of a block with their [tree](SkimmedWrites::tree).
     #[must_use]
     pub fn of(
-        (set, tree): (&WriteSet, &MerkleTree),
+        (set, tree): (&SkimmedWrites<'_>, &MerkleTree),
         (map, key): (&str, &[u8]),
         place: u32,
         discloser: &Discloser,
     ) -> Option<Self> {
-        let index = set.find_record(place, map, key)?;
-        let written = &set.records()[index];
+        let (index, written) = set.find(place, map, key)?;
         Some(Self {
             index: u32::try_from(index).ok()?,
             record: written.record,

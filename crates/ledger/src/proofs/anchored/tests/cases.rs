@@ -205,6 +205,9 @@ fn facts(block: &BlockHeader, standing: &Standing, anchor: Option<Anchor>, facts
                 "content": plaintext.as_ref().map(|plaintext| STANDARD.encode(plaintext)),
             })
         }
+        Facts::Query(found) => {
+            json!({ "claim": "query", "query": found.query, "entries": entries })
+        }
         Facts::Block => json!({ "claim": "block" }),
         Facts::Past(past) => json!({
             "claim": "past",

@@ -19,6 +19,7 @@ use crate::encoding::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx, TrxType};
 use crate::governance::billing::Recorder;
 use crate::proofs::link::KnownView;
 use crate::state::entry::Discloser;
+use crate::state::records::SkimmedWrites;
 use crate::state::write_log::Author;
 use crate::state::{State, StateTree, StateView, WriteSet};
 
@@ -38,13 +39,24 @@ pub struct World {
     pub time: i64,
     /// The rows of system maps that the next block writes.
     pub rows: Vec<(&'static str, Vec<u8>, Vec<u8>)>,
+    /// Those that it deletes.
+    pub removed_rows: Vec<(&'static str, Vec<u8>)>,
 }
 
 impl World {
     pub fn founded_in(format: Format) -> Self {
         let (group, state) = (GroupFixture::owned_by(member(1), Some(format)), State::new());
         let (tree, reader) = (StateTree::of(&state), EncryptKey::generate(&mut rng(3)));
-        Self { group, state, tree, blocks: BTreeMap::new(), reader, time: NOW, rows: Vec::new() }
+        Self {
+            group,
+            state,
+            tree,
+            blocks: BTreeMap::new(),
+            reader,
+            time: NOW,
+            rows: Vec::new(),
+            removed_rows: Vec::new(),
+        }
     }
 
     /// The owner makes a `bft` view of so many members.
@@ -107,7 +119,8 @@ impl World {
         let converted =
             (is_salted && !self.state.has_entries()).then(|| recorder.convert(&self.state));
         let base = converted.as_ref().unwrap_or(&self.state);
-        let (mut view, mut ends, mut results) = (StateView::logged(base), Vec::new(), Vec::new());
+        let (mut view, mut ends, mut results) =
+            (StateView::opening(base, &cipher), Vec::new(), Vec::new());
         for (place, item) in trxs.iter().flat_map(Trx::items).enumerate() {
             let (mark, has_failed) = (view.mark(), failed.contains(&place));
             if item.kind() == Some(TrxType::MapWrite) && !has_failed {
@@ -130,9 +143,18 @@ impl World {
         for (map, key, value) in self.rows.drain(..) {
             view.put(map, &key, value.as_slice()).unwrap();
         }
-        let (plain, log) = view.into_logged();
+        for (map, key) in self.removed_rows.drain(..) {
+            view.delete(map, &key).unwrap();
+        }
+        let counted = crate::state::index::close(base, &view);
+        let (plain, mut log) = view.into_logged();
+        let postings = counted.log(&mut log);
         let writes = match is_salted {
-            true => recorder.record(base, log, &ends).0.with_converted(converted),
+            true => recorder
+                .record(base, log, &ends)
+                .0
+                .with_converted(converted)
+                .with_postings(postings),
             false => plain,
         };
         self.tree = self.tree.after(&writes);
@@ -267,9 +289,9 @@ impl World {
     }
 
     pub fn written(&self, (block, place): (u64, u32), map: &str, key: &str) -> WriteClaim {
-        let writes = &self.blocks[&block].1;
-        let name = (map, key.as_bytes());
-        WriteClaim::of((writes, &writes.record_tree()), name, place, &self.discloser()).unwrap()
+        let bytes = self.blocks[&block].1.to_bytes();
+        let (writes, name) = (&SkimmedWrites::read(&bytes).unwrap(), (map, key.as_bytes()));
+        WriteClaim::of((writes, &writes.tree()), name, place, &self.discloser()).unwrap()
     }
 
     /// A claim about the past, for the head.
@@ -290,8 +312,9 @@ impl World {
         gatherer.plan(|_, _| successor)?;
         loop {
             let Some(BlockId(id)) = gatherer.wanted().next() else { break };
-            let writes = self.blocks.get(&id).map(|(_, writes)| writes);
-            gatherer.take(self.earlier(id, head.0), writes, &self.discloser())?;
+            let bytes = self.blocks.get(&id).map(|(_, writes)| writes.to_bytes());
+            let writes = bytes.as_deref().map(|bytes| SkimmedWrites::read(bytes).unwrap());
+            gatherer.take(self.earlier(id, head.0), writes.as_ref(), &self.discloser())?;
             read.push(id);
         }
         Ok((gatherer.finish(&self.discloser()), read))

@@ -13,11 +13,28 @@ use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
 
 use super::Ledger;
+use super::lineage::edge_note;
 use crate::blocks::api::{CommandError, Reply};
 use crate::blocks::parts::Out;
 use crate::blocks::query::view_links;
 
 impl Ledger {
+    /// Records the state after the head. The count towards the next state that all members store goes on.
+    pub(crate) fn store_state(&mut self, out: &mut Out) -> Result<Reply, CommandError> {
+        let chain = self
+            .chain
+            .as_mut()
+            .filter(|chain| chain.header.is_some())
+            .ok_or(CommandError::NotReady)?;
+        // The blocks before a snapshot may be pruned, so the state's file must not stay behind it.
+        chain.state.add_backlog(u64::MAX);
+        out.record(Record::Snapshot { id: chain.head.id, state: chain.state.clone() });
+        if let Some(edge) = &chain.edge {
+            out.record(edge_note(edge));
+        }
+        Ok(Reply::Left)
+    }
+
     /// Removes all blocks that this node can do without, if `up_to` permits it.
     pub(crate) fn prune<J: Journal<Error: Display>>(
         &mut self,

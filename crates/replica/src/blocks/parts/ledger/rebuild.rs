@@ -211,7 +211,8 @@ impl Ledger {
         Ok(due)
     }
 
-    fn continue_with<J: Journal>(&mut self, chain: Chain, journal: &J) {
+    fn continue_with<J: Journal>(&mut self, mut chain: Chain, journal: &J) {
+        chain.make_postings();
         self.durable = chain.head.id;
         if self.before.begins > BlockId(0) {
             self.missing_ids = journal.missing_ids();

@@ -12,17 +12,17 @@ use quorate_ledger::chain::header::BlockHeader;
 use quorate_ledger::chain::keyring::KeyRing;
 use quorate_ledger::chain::map_write::{Version, check_write, read_map_writes};
 use quorate_ledger::chain::receipt::{ItemClaim, ItemPaths};
-use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::encoding::proto::TrxType;
 use quorate_ledger::proofs::anchored::{Claim, Gatherer, WriteClaim};
 use quorate_ledger::state::entry::Discloser;
-use quorate_ledger::state::write_log::BlockWrites;
+use quorate_ledger::state::records::SkimmedWrites;
 use quorate_ledger::state::{SYSTEM, State, StateTree, sealed};
 
 use super::super::{BlockLedger, Location, block_bytes, certificate, storage};
+use super::listing::Planned;
 use super::past::Stored;
-use super::{ProveError, Subject};
+use super::{Pinned, ProveError, Question, Subject};
 use crate::api::QueryError;
 use crate::blocks::api::GroupConfig;
 use crate::blocks::receipts::ReceiptBlock;
@@ -36,6 +36,7 @@ pub(super) enum Material {
     Map { map: String, state: State, tree: StateTree },
     Write { map: String, key: Vec<u8>, version: Version, writes: Arc<[u8]> },
     Past { gatherer: Box<Gatherer>, replaced_after: Option<BlockId>, undecoded: Vec<Stored> },
+    Listing(Box<Planned>),
 }
 
 /// The keys with which this node's member reads.
@@ -91,7 +92,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     /// The header of the block that a claim is about, and what the claim is made from.
     pub(super) fn material(
         &self,
-        subject: &Subject,
+        Question { subject, pinned, .. }: &Question,
     ) -> Result<(BlockHeader, Material), ProveError> {
         let chain = self.chain()?;
         let head = chain.head.id;
@@ -121,6 +122,12 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
                 let (state, tree) = present()?;
                 (head, Material::Map { map, state, tree })
             }
+            Subject::Listing(listing) => {
+                check_place(&listing.map, &[])?;
+                let pinned =
+                    pinned.clone().or_else(|| self.pinned()).ok_or(ProveError::NoHeader)?;
+                (pinned.block, Material::Listing(Box::new(Planned::new(listing, pinned)?)))
+            }
             Subject::Past { map, goal } => (head, self.material_of_past(map, goal)?),
             Subject::Write { map, key, version } => {
                 check_place(&map, &key)?;
@@ -135,6 +142,13 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
             }
         };
         Ok((self.bare_header(id).map_err(lacking(id))?, material))
+    }
+
+    /// The state after the head with its tree, if it has one.
+    #[must_use]
+    pub fn pinned(&self) -> Option<Pinned> {
+        let chain = self.chain().ok()?;
+        Some(Pinned { block: chain.head.id, state: chain.state.clone(), tree: chain.tree.clone()? })
     }
 
     fn material_of_trx(&self, id: TrxId) -> Result<(BlockHeader, Material), ProveError> {
@@ -181,6 +195,7 @@ impl Material {
     pub(super) fn into_claim(self, secrets: &Keys) -> Result<(Claim, Option<State>), ProveError> {
         Ok(match self {
             Self::Block => (Claim::Block, None),
+            Self::Listing(planned) => (planned.finish(&secrets.discloser())?.0, None),
             Self::Trx { id, at, block } => {
                 let paths = block.paths().map_err(storage)?;
                 let claim = claim_of((id, at), (paths, &block.certificate), secrets);
@@ -201,9 +216,13 @@ impl Material {
                 (Claim::Map { map, part }, Some(state))
             }
             Self::Write { map, key, version, writes } => {
-                let writes = BlockWrites::from_bytes(&writes).map_err(storage)?.writes;
-                let (set, discloser) = ((&writes, &writes.record_tree()), secrets.discloser());
-                let claim = WriteClaim::of(set, (&map, &key), version.place, &discloser);
+                let writes = SkimmedWrites::read(&writes).map_err(storage)?;
+                let claim = WriteClaim::of(
+                    (&writes, &writes.tree()),
+                    (&map, &key),
+                    version.place,
+                    &secrets.discloser(),
+                );
                 (Claim::Write(Box::new(claim.ok_or(ProveError::NoWrite(version))?)), None)
             }
             Self::Past { gatherer, .. } => (gatherer.finish(&secrets.discloser()), None),

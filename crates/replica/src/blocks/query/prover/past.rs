@@ -9,11 +9,10 @@ use quorate_consensus::core::{Core, Journal};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::block::Block;
 use quorate_ledger::chain::history::Subtrees;
-use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::proofs::anchored::{Earlier, Gatherer, Goal, Ungathered};
 use quorate_ledger::state::SYSTEM;
-use quorate_ledger::state::write_log::BlockWrites;
+use quorate_ledger::state::records::SkimmedWrites;
 
 use super::super::{BlockLedger, block_bytes, storage};
 use super::claim::{Material, check_place, lacking};
@@ -101,8 +100,7 @@ impl Draft {
         let Material::Past { gatherer, undecoded, .. } = &mut self.material else { return Ok(()) };
         let discloser = self.keys.discloser();
         let taken = undecoded.drain(..).try_for_each(|(earlier, writes)| {
-            let writes = writes.map(|bytes| BlockWrites::from_bytes(&bytes)).transpose();
-            let writes = writes.map_err(storage)?.map(|all| all.writes);
+            let writes = writes.as_deref().map(SkimmedWrites::read).transpose().map_err(storage)?;
             gatherer.take(earlier, writes.as_ref(), &discloser)?;
             check_size(gatherer)
         });
@@ -171,7 +169,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
             let Material::Past { gatherer, undecoded, .. } = &mut draft.material else { break };
             let next = gatherer.wanted().nth(undecoded.len());
             let Some(id) = next.filter(|_| size < STREAMED_BYTES) else { break };
-            match self.stored_for(&tree, (id, gatherer.head()), &mut size) {
+            match self.stored_for(&tree, (id, gatherer), &mut size) {
                 Ok(stored) => undecoded.push(stored),
                 Err(error) => return draft.end_at_gap(error).map(|()| draft),
             }
@@ -186,11 +184,12 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     fn stored_for(
         &self,
         tree: &impl Subtrees,
-        (id, head): (BlockId, BlockId),
+        (id, gatherer): (BlockId, &Gatherer),
         size: &mut usize,
     ) -> Result<Stored, ProveError> {
+        let head = gatherer.head();
         let block = block_bytes(self.journal, head, id).map_err(lacking(id))?;
-        let writes = self.writes_of(id)?;
+        let writes = if gatherer.wants_writes(id) { self.writes_of(id)? } else { None };
         *size += block.len() + writes.as_ref().map_or(0, |writes| writes.len());
         let path = if id == head { Some(Vec::new()) } else { tree.path(id.0, head.0) };
         let header = Block::peek(&block).map_err(storage)?;

@@ -1,0 +1,167 @@
+//! `quorate bench indexes`: proved lists and writes in a consortium of four with default settings.
+
+use std::time::Duration;
+
+use quorate_cli::args::IndexesBenchArgs;
+use quorate_cli::cluster::Consortium;
+use quorate_cli::error::Result;
+use quorate_cli::output::{Report, spinner};
+use quorate_client::answers::rules::IndexChange;
+use quorate_client::calls::consortium::ProposalOptions;
+use quorate_client::group::{Group, Options};
+use quorate_consensus::modsmart::pacemaker::MIN_TIMEOUT_MS;
+use quorate_ledger::state::index::Filter;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::consortium::COMMITTED;
+use crate::bench::failed;
+use crate::bench::generator::Window;
+use crate::bench::measured::{Measured, median, ms, turns};
+use crate::bench::report::{Figures, command};
+use crate::bench::subject::network::{Network, PATIENCE, POLL, Site};
+use crate::bench::subject::rest;
+use crate::bench::workload::maps::{Writes, key};
+
+/// The large map, and one with a tenth of its keys.
+const MAPS: [&str; 2] = ["orders", "few"];
+/// The orders of one customer.
+const MATCHES: u64 = 5;
+const LISTS: usize = 300;
+/// The name of each load, its map, and whether a write gives its order to another customer.
+const LOADS: [(&str, &str, bool); 3] = [
+    ("without an index", MAPS[1], false),
+    ("with two indexes, of which a write moves one", MAPS[0], false),
+    ("with two indexes, of which a write moves both", MAPS[0], true),
+];
+
+/// Writes an order of 100 bytes.
+fn put(map: &str, number: u64, customer: u64) -> String {
+    let (status, note) =
+        (["open", "sent", "late", "paid"][rand::random_range(0..4)], rand::random::<u128>());
+    let value =
+        format!(r#"{{"customer":"{customer:07}","status":"{status}","note":"{note:052x}"}}"#);
+    json!({ "op": "put", "map": map, "key": key(number), "value": value }).to_string()
+}
+
+struct Bench {
+    network: Network,
+    firms: Consortium,
+}
+
+impl Bench {
+    async fn fill(&self, map: &str, keys: u64) -> Result<()> {
+        self.network.fill(keys, &|number| put(map, number, number / MATCHES)).await?;
+        rest(&self.network.pids(), 0.1).await.map(drop)
+    }
+
+    /// Adds or removes an index. Returns the milliseconds from block to block until all indexes are ready.
+    async fn change(&self, (map, field): (&str, &str), remove: bool) -> Result<Vec<f64>> {
+        let (api, id) = (&self.firms.partners[0], &self.firms.id);
+        let change = IndexChange { map: map.to_owned(), field: Some(field.to_owned()), remove };
+        let act = api.change_index(id, &change, &ProposalOptions::default()).await?;
+        self.firms.approve(&Consortium::id_of(act.answer.proposed)?, None).await?;
+        let (mut gaps, mut last) = (Vec::new(), (api.status(id).await?.head, Instant::now()));
+        while last.1.elapsed() < PATIENCE {
+            let head = api.status(id).await?.head;
+            if head > last.0 {
+                gaps.push(ms(last.1.elapsed()) / (head - last.0) as f64);
+                last = (head, Instant::now());
+            }
+            if api.indexes(id).await?.indexes.iter().all(|index| index.ready) {
+                return self.network.idle().await.map(|_| gaps);
+            }
+            sleep(POLL).await;
+        }
+        Err(failed("the group makes no blocks for its index"))
+    }
+
+    /// The median milliseconds in which a client gets and verifies a customer's orders, and the median size of the file.
+    async fn lists(&self, map: &str, keys: u64) -> Result<[f64; 2]> {
+        rest(&self.network.pids(), 0.1).await?;
+        let api = &self.firms.partners[0];
+        let anchor = api.anchor(&self.firms.id).await?.anchor.to_string();
+        let mut reader = Group::open(api.clone(), &anchor, Options::default()).map_err(failed)?;
+        let (mut times, mut sizes) = (Vec::new(), Vec::new());
+        for _ in 0..LISTS {
+            let condition = format!("customer={:07}", rand::random_range(0..keys / MATCHES))
+                .parse()
+                .map_err(failed)?;
+            let (filter, began) =
+                (Filter { conditions: vec![condition], ..Filter::default() }, Instant::now());
+            let found = reader.entries_where(map, &filter).await.map_err(failed)?;
+            times.push(ms(began.elapsed()));
+            sizes.push(found.proof.to_string().len() as f64);
+            if found.values.len() as u64 != MATCHES {
+                return Err(failed(format!("a list has {} entries", found.values.len())));
+            }
+        }
+        Ok([times, sizes].map(|all| median(all).unwrap_or_default()))
+    }
+}
+
+pub async fn run(args: &IndexesBenchArgs) -> Result<Report> {
+    let (bar, [large, small], few) = (spinner("writing all keys"), MAPS, args.keys / 10);
+    let mut network = Site { groups: 0, ..Site::new("bft", 4) }.start().await?;
+    let firms = network.found().await?;
+    let mut bench = Bench { network, firms };
+    bench.fill(small, few).await?;
+    bench.change((small, "customer"), false).await?;
+    let [few_ms, few_bytes] = bench.lists(small, few).await?;
+    bench.change((small, "customer"), true).await?;
+    bench.fill(large, args.keys).await?;
+
+    bar.set_message("building two indexes");
+    let mut gaps = bench.change((large, "customer"), false).await?;
+    let (blocks, seconds) = (gaps.len(), gaps.iter().sum::<f64>() / 1e3);
+    gaps.extend(bench.change((large, "status"), false).await?);
+    let (longest, usual) =
+        (gaps.iter().copied().fold(0.0, f64::max), median(gaps).unwrap_or_default());
+    let [list_ms, list_bytes] = bench.lists(large, args.keys).await?;
+
+    bar.set_message("writing in bulk");
+    let mut sums: [Measured; 3] = Default::default();
+    for place in turns(2, LOADS.len()) {
+        let (_, map, moves) = LOADS[place];
+        let put = |number| {
+            put(map, number, if moves { rand::random_range(0..few) } else { number } / MATCHES)
+        };
+        let writes = Writes {
+            independent: true,
+            query: COMMITTED,
+            ..Writes::new(&bench.firms.id, 100, &put)
+        };
+        let window = Window::Drained(Duration::from_secs(args.seconds));
+        sums[place].add(bench.network.load(writes.random(few), 32, window).await?);
+    }
+    bench.network.cluster.stop().await?;
+    bar.finish_and_clear();
+
+    let (rates, timeout, keys) =
+        (sums.map(|sum| sum.per_second()), MIN_TIMEOUT_MS as f64, args.keys);
+    let mut rows = vec![
+        format!("a verified list of {MATCHES} among {few} keys, ms | {few_ms:.2} | 1"),
+        format!("the same among {keys} keys | {list_ms:.2} | {:.2}", list_ms / few_ms),
+        format!("its file, bytes | {list_bytes:.0} | {:.2}", list_bytes / few_bytes),
+        format!(
+            "from block to block while an index is built: median, ms, and of a leader's shortest timeout | {usual:.0} | {:.2}",
+            usual / timeout
+        ),
+        format!("the longest | {longest:.0} | {:.2}", longest / timeout),
+    ];
+    let of_load = |((name, ..), rate): (&(&str, &str, bool), f64)| {
+        format!("writes a second in bulk, {name} | {rate:.0} | {:.2}", rate / rates[0])
+    };
+    rows.extend(LOADS.iter().zip(rates).map(of_load));
+    let figures = Figures::of(json!({
+        "list_ms": [few_ms, list_ms], "list_bytes": [few_bytes, list_bytes], "per_second": rates,
+        "median_block_ms": usual, "longest_block_ms": longest,
+    }));
+    let built =
+        format!("The first index over {keys} keys took {blocks} blocks and {seconds:.0} s.");
+    figures.table(["figure", "value", "ratio"], rows).paragraph(built).publish(
+        args.write.as_deref(),
+        "indexes",
+        &command(),
+    )
+}

@@ -1,0 +1,75 @@
+//! Reads the keys that a block is going to write before its trxs run, on several threads.
+//!
+//! Rules, indexes and write records each need what such a key had. Here it is looked up and opened once for all.
+
+use quorate_crypto::hash::Digest;
+
+use super::entry::{Entry, Kind};
+use super::hashes::key_hash;
+use super::{Key, MapName, State};
+use crate::chain::generation::Generations;
+use crate::encoding::limits::{MAX_AHEAD_KEYS, MAX_AHEAD_VALUE};
+
+/// The table has so many slots for each key, so that few keys meet in one.
+const SLOTS_PER_KEY: usize = 32;
+
+/// What a state has for one key.
+#[derive(Debug)]
+pub(crate) struct Found {
+    map: MapName,
+    key: Key,
+    pub(crate) hash: Digest,
+    pub(crate) entry: Option<Entry>,
+    /// The plaintext of a sealed value, if the caller has asked for it.
+    pub(crate) opened: Option<Vec<u8>>,
+}
+
+/// A cache of a state's entries. It may lack any key, and a reader then asks the state.
+#[derive(Debug, Default)]
+pub struct ReadAhead {
+    found: Vec<Option<Found>>,
+    /// For each slot the index in `found`. Of the keys that meet in a slot only the first is read.
+    slots: Vec<u16>,
+}
+
+/// FNV-1a. A sender that makes keys meet only loses the cache for them.
+fn slot(map: &str, key: &[u8], slots: usize) -> usize {
+    let mix = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
+    let hash = map.as_bytes().iter().chain(key).fold(0xcbf2_9ce4_8422_2325, mix);
+    (hash ^ hash >> 32) as usize % slots
+}
+
+impl ReadAhead {
+    /// Reads keys, each with its map and with whether it opens the value.
+    #[must_use]
+    pub fn of<'a>(
+        state: &State,
+        keys: &dyn Generations,
+        wanted: impl Iterator<Item = (&'a str, &'a [u8], bool)>,
+    ) -> Self {
+        let mut wanted = Vec::from_iter(wanted.take(MAX_AHEAD_KEYS));
+        let (mut slots, mut next) = (vec![u16::MAX; wanted.len() * SLOTS_PER_KEY], 0..);
+        wanted.retain(|(map, key, _)| {
+            let at = slot(map, key, slots.len());
+            let is_free = slots[at] == u16::MAX;
+            if is_free {
+                slots[at] = next.next().expect("the keys have a limit");
+            }
+            is_free
+        });
+        let read = |&(map, key, opens): &(&str, &[u8], bool)| {
+            let (hash, entry) = (key_hash(map, key), state.entry(map, key));
+            let sealed = entry.as_ref().filter(|entry| opens && entry.kind() == Kind::Sealed);
+            entry.as_ref().is_none_or(|entry| entry.length() <= MAX_AHEAD_VALUE).then_some(())?;
+            let opened = sealed.and_then(|entry| entry.open(keys, &hash));
+            Some(Found { map: map.into(), key: key.into(), hash, entry, opened })
+        };
+        let found = state.workers().map(&wanted, &|part: &[_]| part.iter().map(read).collect());
+        Self { found, slots }
+    }
+
+    pub(crate) fn get(&self, map: &str, key: &[u8]) -> Option<&Found> {
+        let index = self.slots.get(slot(map, key, self.slots.len().max(1)))?;
+        self.found.get(usize::from(*index))?.as_ref().filter(|it| it.map == map && *it.key == *key)
+    }
+}

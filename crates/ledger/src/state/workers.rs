@@ -1,0 +1,54 @@
+//! Shares the work on a large block among threads. The results do not depend on how many there are.
+
+use super::State;
+use super::file::StateFiles;
+
+/// A thread takes at least so many writes. They take milliseconds, so its start and its cold caches do not count.
+const LEAST_SHARE: usize = 192;
+
+/// The threads that may work on a block. The default is the caller's alone.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Workers<'a> {
+    files: Option<&'a dyn StateFiles>,
+    threads: usize,
+}
+
+impl State {
+    /// The threads of this state's group.
+    #[must_use]
+    pub fn workers(&self) -> Workers<'_> {
+        let files = self.keeping.files.as_deref();
+        Workers { files, threads: files.map_or(1, StateFiles::threads) }
+    }
+}
+
+impl Workers<'_> {
+    /// Whether the work for so many writes is worth a second thread.
+    pub(crate) const fn would_share(self, writes: usize) -> bool {
+        self.threads > 1 && writes >= 2 * LEAST_SHARE
+    }
+
+    /// Calls `work` with 0 and with 1, at the same time. Each call gets half of the threads.
+    pub(crate) fn both<R: Send>(self, work: impl Fn(usize, Self) -> R + Sync) -> [R; 2] {
+        let half = Self { threads: self.threads / 2, ..self };
+        let Some(files) = self.files else { return [work(0, half), work(1, half)] };
+        let (mut first, mut second) = (None, None);
+        files.join(&mut || first = Some(work(0, half)), &mut || second = Some(work(1, half)));
+        [first, second].map(|result| result.expect("`join` runs both"))
+    }
+
+    /// The results of `work` for consecutive parts of `items`, in their order.
+    pub(crate) fn map<T: Sync, R: Send>(
+        self,
+        items: &[T],
+        work: &(impl Fn(&[T]) -> Vec<R> + Sync),
+    ) -> Vec<R> {
+        if !self.would_share(items.len()) {
+            return work(items);
+        }
+        let halves: [&[T]; 2] = items.split_at(items.len() / 2).into();
+        let [mut first, second] = self.both(|side, workers| workers.map(halves[side], work));
+        first.extend(second);
+        first
+    }
+}

@@ -1,0 +1,52 @@
+//! Keeps the states of listings that have further pages, so that all pages are of one block.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_replica::blocks::query::prover::Pinned;
+use tokio::time::{Instant, sleep_until};
+
+use crate::limits::MAX_PINNED_STATES;
+
+/// How long a state waits for the request of the next page. Meanwhile it keeps in memory what later blocks replace.
+const PATIENCE: Duration = Duration::from_secs(30);
+/// A state goes after so long at the latest, however many pages its callers ask for.
+const LONGEST: Duration = Duration::from_secs(300);
+
+/// The pinned states of a group, each with the time at which it goes, and the latest such time.
+#[derive(Default)]
+pub struct Pins(Arc<Mutex<Vec<(Pinned, Instant, Instant)>>>);
+
+impl Pins {
+    /// The state after a block, if a page has pinned it.
+    #[must_use]
+    pub fn get(&self, block: BlockId) -> Option<Pinned> {
+        self.0.lock().iter().find(|(it, ..)| it.block == block).map(|(pinned, ..)| pinned.clone())
+    }
+
+    /// Keeps a state for the next page. If there are too many, that of the longest pause goes.
+    pub fn keep(&self, pinned: Pinned) {
+        let (mut all, block, now) = (self.0.lock(), pinned.block, Instant::now());
+        if let Some((_, until, latest)) = all.iter_mut().find(|(it, ..)| it.block == block) {
+            *until = (now + PATIENCE).min(*latest);
+            return;
+        }
+        all.sort_by_key(|(_, until, _)| std::cmp::Reverse(*until));
+        all.truncate(MAX_PINNED_STATES - 1);
+        all.push((pinned, now + PATIENCE, now + LONGEST));
+        let all = Arc::downgrade(&self.0);
+        tokio::spawn(async move {
+            let next = || {
+                let all = all.upgrade()?;
+                let mut all = all.lock();
+                all.retain(|(_, until, _)| *until > Instant::now());
+                all.iter().find(|(it, ..)| it.block == block).map(|(_, until, _)| *until)
+            };
+            while let Some(until) = next() {
+                sleep_until(until).await;
+            }
+        });
+    }
+}

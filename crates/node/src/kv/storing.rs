@@ -1,0 +1,53 @@
+//! Stores the states with which an operator can prune up to the head.
+//!
+//! From revision 1 on a node stores a large state only after many bytes of blocks, so its last two can be old.
+
+use std::time::Duration;
+
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::governance;
+use quorate_replica::blocks::api::Command;
+use quorate_replica::executor::parallel;
+use quorate_replica::limits::SNAPSHOT_BLOCKS;
+use tokio::time::{Instant, sleep};
+
+use super::{blocks, deadline};
+use crate::groups::AskError;
+use crate::groups::blocks::Group;
+
+/// How long the caller waits for one state. A node writes about a gigabyte in that time.
+const PATIENCE: Duration = Duration::from_secs(60);
+const POLL: Duration = Duration::from_millis(100);
+
+async fn store(group: &Group) -> Result<(), AskError> {
+    let (head, until) = (group.live().status.head, Instant::now() + PATIENCE);
+    group.command(Command::StoreState, |_| Some(())).await?;
+    while Instant::now() < until
+        && group.read(|ledger| ledger.stored_states()).await?.last() < Some(&head)
+    {
+        sleep(POLL).await;
+    }
+    Ok(())
+}
+
+/// Stores two states, unless the older one is recent. It does nothing in a group with parallel chains, which may need
+/// the blocks before these states.
+pub async fn store_recent_states(group: &Group) -> Result<(), AskError> {
+    let is_due = group.read(|ledger| {
+        let (state, stored) = (ledger.state()?, ledger.stored_states()?);
+        let older = stored.iter().nth_back(1).copied().unwrap_or(BlockId(0));
+        let is_old = ledger.head()?.0 > older.0 + 2 * SNAPSHOT_BLOCKS;
+        Ok(is_old
+            && governance::revision(state).stores_by_bytes()
+            && parallel::chains(state).next().is_none())
+    });
+    if !is_due.await? {
+        return Ok(());
+    }
+    store(group).await?;
+    // Without a further block the state before stays the older one.
+    if blocks::barrier(group, deadline(None)).await.is_ok() {
+        store(group).await?;
+    }
+    Ok(())
+}

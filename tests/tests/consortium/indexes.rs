@@ -1,0 +1,171 @@
+//! Lists by a field or a prefix, through the life of a consortium.
+
+use quorate_client::group::{self, Options};
+use quorate_ledger::state::index::Filter;
+use quorate_tests::prelude::*;
+
+use super::firms::{Consortium, field};
+use super::proofs::Lie;
+
+/// More than one block counts.
+const ORDERS: usize = 6000;
+
+/// Every thousandth order is open, and five others are of each customer.
+fn import(firms: &Consortium, count: usize) {
+    let line = |n: usize| {
+        let state = if n.is_multiple_of(1000) { "open" } else { "paid" };
+        format!(
+            "{}\n",
+            json!({ "key": format!("{}/{n}", n / 2000), "state": state, "customer": { "id": n / 5 } })
+        )
+    };
+    std::fs::write(firms.net.file("orders.jsonl"), String::from_iter((0..count).map(line)))
+        .expect("a file");
+    firms.at("p1", "kv import orders orders.jsonl --key key");
+}
+
+fn keys(list: &Value) -> String {
+    Vec::from_iter(
+        list["entries"].as_array().expect("entries").iter().map(|entry| field(entry, "key")),
+    )
+    .join(" ")
+}
+
+async fn ready(firms: &Consortium, node: &str, count: usize) {
+    let api = firms.net.api(node);
+    let all = async || api.indexes(&firms.id).await.map(|it| it.answer.indexes);
+    wait_ok("the indexes", all, |all| all.len() == count && all.iter().all(|index| index.ready))
+        .await;
+}
+
+#[tokio::test]
+async fn lists_are_proved_complete_while_indexes_come_and_go_and_nodes_join_by_a_state() {
+    let mut firms = Consortium::found(2, 3).await;
+    let anchor = field(&firms.at("p1", "group anchor trade"), "anchor").to_owned();
+    import(&firms, ORDERS);
+    let (open, all_open) =
+        ("kv list orders --where state=open", "0/0 0/1000 1/2000 1/3000 2/4000 2/5000");
+    let scanned = firms.at("p1", open);
+    assert_eq!(
+        (&*keys(&scanned), &scanned["found_by"], &scanned["verified"]),
+        (all_open, &json!("scan"), &json!(false))
+    );
+    let verified = format!("{open} --anchor {anchor}");
+    assert!(firms.read("p1", &verified).contains("`quorate kv index add orders state`"));
+
+    let rules = "[map.orders]\nrule = 'new == null || new.state != \"lost\"'\nindexes = ['state']\nprefix_index = true\n";
+    std::fs::write(firms.net.file("rules.toml"), rules).expect("a file");
+    firms.agree("kv rules apply rules.toml");
+    firms.agree("kv index add orders customer.id");
+    firms.at("p1", r#"kv put orders 0/0 {"state":"paid"}"#);
+    firms.refused("p1", r#"kv put orders 0/1000 {"state":"lost"}"#);
+    firms.at("p1", "kv delete orders 2/5000");
+    firms.level(&[]).await;
+    ready(&firms, "p2", 3).await;
+    let still_open = "0/1000 1/2000 1/3000 2/4000";
+    assert_eq!(keys(&firms.at("p2", &verified)), still_open);
+    assert_eq!(firms.at("p2", open)["found_by"], "index");
+    assert_eq!(
+        keys(&firms.at("p2", &format!("{verified} --where customer.id=400 --prefix 1/"))),
+        "1/2000"
+    );
+    assert_eq!(
+        keys(&firms.at("p2", &format!("kv list orders --where state=lost --anchor {anchor}"))),
+        ""
+    );
+    assert_eq!(
+        keys(&firms.at("p2", &format!("kv list orders --prefix 1/2001 --anchor {anchor}"))),
+        "1/2001"
+    );
+
+    firms.at("p2", &format!("{open} --prove open.json"));
+    let verify = format!("verify open.json --anchor {anchor} --map orders --where state");
+    assert_eq!(keys(&firms.at("p2", &format!("{verify}=open"))), still_open);
+    assert!(firms.refused("p2", &format!("{verify}=paid")).contains("proves something else"));
+
+    // Two entries fit into a page, and the node begins the second one where it likes.
+    let line = format!("--output json {verified} --group {}", firms.id);
+    for (name, after, passes) in
+        [("nothing", "", true), ("a gap", "312f33303030", false), ("a repetition", "00", false)]
+    {
+        let request = |line: &str| {
+            let pair = |pair: &str| match pair.split_once('=') {
+                Some(("page", _)) => "page=2".to_owned(),
+                Some(("after_hex", _)) if !passes => format!("after_hex={after}"),
+                _ => pair.to_owned(),
+            };
+            format!(
+                "{} HTTP/1.1",
+                Vec::from_iter(line.trim_end_matches(" HTTP/1.1").split('&').map(pair)).join("&")
+            )
+        };
+        let output =
+            Lie { name, request: &request, answer: &|_| {} }.run(&firms.net.api("p2"), &line);
+        assert_eq!(output.status.success(), passes, "{name}: {output:?}");
+        assert!(if passes {
+            keys(&json_of(&output)) == still_open
+        } else {
+            output.printed().contains("leaves out or repeats")
+        });
+    }
+
+    // This fills a file of blocks. The state is then so large that a node stores only one by itself.
+    let mut writer =
+        group::Group::open(firms.net.api("p1"), &anchor, Options::default()).expect("an anchor");
+    for key in 0..20 {
+        writer.put("large", [key], "x".repeat(280_000)).await.expect("a write");
+    }
+    let (founder, post) = (firms.net.api("p1"), json!({ "n": 1 }));
+    while status_of(&founder, &firms.id).await["head"].as_u64() < Some(530) {
+        founder.post_content(&firms.id, &post).await.expect("posted");
+    }
+    for node in ["p1", "p2"] {
+        assert!(firms.at(node, "group prune trade")["first"].as_u64() > Some(1), "{node}");
+    }
+    // A state has no postings, so a node that takes one makes them.
+    firms.admit("p3", "reader").await;
+    firms.net.kill("p2");
+    firms.net.restart("p2").await;
+    firms.at("p1", r#"kv put orders 9/9 {"state":"open"}"#);
+    firms.level(&["p3"]).await;
+    let filter = Filter {
+        conditions: vec!["state=open".parse().expect("a condition")],
+        ..Filter::default()
+    };
+    for node in ["p2", "p3"] {
+        let mut reader = group::Group::open(firms.net.api(node), &anchor, Options::default())
+            .expect("an anchor");
+        assert_eq!(
+            reader.entries_where("orders", &filter).await.expect(node).values.len(),
+            5,
+            "{node}"
+        );
+    }
+
+    firms.agree("kv index remove orders state");
+    assert!(firms.refused("p1", &verified).contains("there is no index"));
+    assert_eq!(keys(&firms.at("p1", &format!("{verify}=open"))), still_open, "a file stays true");
+    firms.net.stop().await;
+}
+
+#[tokio::test]
+async fn a_cft_group_scans_and_an_older_revision_has_no_indexes() {
+    let firms = Consortium::create(1, "--consensus cft").await;
+    import(&firms, 1500);
+    let scanned = firms.at("p1", "kv list orders --where state=open");
+    assert_eq!((&*keys(&scanned), &scanned["found_by"]), ("0/0 0/1000", &json!("scan")));
+    firms.refused("p1", "kv index add orders state");
+    firms.at("p1", "group create --name older --consensus bft --revision 0");
+    let refusal = firms.read("p1", "kv index add orders state --group older");
+    assert!(refusal.contains("group upgrade"), "{refusal}");
+}
+
+#[tokio::test]
+async fn the_commands_of_the_manual_work() {
+    let firms = Consortium::found(3, 3).await;
+    let printed = super::rules::run_page(&firms, "docs/apps/queries.md");
+    assert!(
+        printed.contains(r#"map "orders" has exactly 2 keys with "open" in field "state""#),
+        "{printed}"
+    );
+}
