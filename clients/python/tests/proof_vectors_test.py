@@ -12,6 +12,7 @@ from quorate._options import demanding
 from quorate.verify import basis
 from quorate.verify._legacy import g2
 from quorate.verify._legacy.blake3 import blake3
+from quorate.verify.fields import term_of
 from quorate.verify.hashes import Frontier, merkle_root
 from quorate.verify.proof import KIND
 from vectors_test import vectors
@@ -58,6 +59,8 @@ def facts_of(case):
     facts |= {"rests_on": [RESTS_ON[warning] for warning in found.warnings if warning in RESTS_ON]}
     if receipt:
         facts |= {"trx_id": receipt.trx_id, "sender": receipt.sender, "result": receipt.status}
+    if proved.query:
+        facts["query"] = proved.query._asdict()
     if proved.post:
         facts["content"] = encoded(proved.post.data)
     if case["name"].startswith("past"):
@@ -109,7 +112,7 @@ class ProofVectors(unittest.TestCase):
         self.assertRaises(quorate.InvalidInput, check, 0, nonce="")
 
     def test_proofs(self):
-        for case in vectors("proofs-5")["cases"]:
+        for case in vectors("proofs-5")["cases"] + vectors("queries")["cases"]:
             with self.subTest(case["name"]):
                 if case["facts"] is None:
                     self.assertRaises((quorate.VerificationFailed, quorate.InvalidInput), facts_of, case)
@@ -118,6 +121,10 @@ class ProofVectors(unittest.TestCase):
                 common = sorted(found.keys() & wanted.keys())
                 self.assertEqual([(name, found[name]) for name in common], [(name, wanted[name]) for name in common])
                 self.assertTrue(common)
+
+    def test_fields(self):
+        for field, key, value, term in vectors("fields")["cases"]:
+            self.assertEqual(encoded(term_of(field, base64.b64decode(key), base64.b64decode(value))), term, value)
 
     def test_parties(self):
         for case in vectors("parties")["cases"]:

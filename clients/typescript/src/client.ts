@@ -13,6 +13,7 @@ import { Group } from "./group.js";
 import { Http } from "./http.js";
 import type { Ledger } from "./ledger.js";
 import { ServiceLedger } from "./service.js";
+import { usePlatform } from "./platform.js";
 import { CLIENT, NEW_CLIENT } from "./signatures.js";
 import type { ClientOptions, ConsortiumOptions, CreateOptions, GroupOptions } from "./types.js";
 
@@ -44,6 +45,7 @@ export class Client {
 
   constructor(url = "http://127.0.0.1:8002", options: ClientOptions = {}) {
     checkArguments(NEW_CLIENT, [url, options]);
+    usePlatform();
     this.#http = new Http(url, options);
   }
 

@@ -81,9 +81,10 @@ export class StaleAnswer extends VerificationFailed {
 
 /** No proof exists for this kind of answer. */
 export class Unverifiable extends QuorateError {
-  constructor(message: string, remedy?: string) {
+  /** `mayAllow`: whether `allowUnverified` would give an answer. */
+  constructor(message: string, remedy?: string, mayAllow = true) {
     const accept = "set allowUnverified to take the node's word; such results have verified: false";
-    super(message, remedy ? `${remedy}, or ${accept}` : accept);
+    super(message, [remedy, mayAllow && accept].filter(Boolean).join(", or "));
   }
 }
 

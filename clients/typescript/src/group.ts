@@ -150,8 +150,9 @@ export class Group {
   }
 
   /**
-   * The keys of a map in order. In block format 5 one proof shows them all at one block, and that none is missing.
-   * Elsewhere the client reads each as by `get`, and the node could omit keys.
+   * The keys of a map in order. In block format 5 they are of one block, and none is missing. That takes an index for
+   * `where`, and for a prefix an index or a proof of the whole map. Elsewhere the client reads each as by `get`, and
+   * the node could omit keys.
    */
   async *entries(map: string, prefix: Bytes = "", options: EntriesOptions = {}): AsyncGenerator<Value, void> {
     yield* entriesOf(this.#ledger, map, bytesOf(prefix), options);

@@ -22,7 +22,7 @@ export const MAX_ANSWER = 128 * 2 ** 20;
  */
 const UNREAD_MS = 3000;
 
-export type Query = Record<string, Bytes>;
+export type Query = Record<string, Bytes | string[]>;
 export type Headers = Record<string, string>;
 
 export interface Request {
@@ -171,7 +171,9 @@ export class Http {
   }
 
   async #open(call: Waiter, { path, query, headers, body, heard }: Request, signal: AbortSignal): Promise<Response> {
-    const pairs = Object.entries(query).map(([name, value]) => `${name}=${escaped(value)}`);
+    const pairs = Object.entries(query).flatMap(([name, value]) =>
+      (Array.isArray(value) ? value : [value]).map((one) => `${name}=${escaped(one)}`),
+    );
     const url = this.url + path + (pairs.length > 0 ? `?${pairs.join("&")}` : "");
     const init: RequestInit = {
       ...(body !== undefined && { method: "POST", body }),

@@ -132,7 +132,7 @@ export class Prover {
       nonce: isStep ? undefined : nonce,
     };
     const trust = { ...this.trust, ...demands, anchor: from };
-    const proven = await this.keys.opening(call, () => checkProof(answer.json, trust));
+    const proven = await this.keys.opening(call, () => checkProof(answer.json, trust, "page" in query));
     ensure(
       proven.standing.level !== "signed",
       "the proof does not show that its history passes through the client's anchor",

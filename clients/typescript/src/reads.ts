@@ -14,17 +14,21 @@ import { changesOf } from "./follow.js";
 import type { Query } from "./http.js";
 import { bytesOf } from "./input.js";
 import { namedBlock, type Ledger } from "./ledger.js";
+import { Filter, matching } from "./matching.js";
 import { atBlock, momentIn, provedAt, requireAsked, valueAt, type Moment } from "./past.js";
 import { firstBlock, keyValueOf, pageOf, writesFrom } from "./records.js";
-import type { Change, EntriesOptions, HistoryOptions, MapSummary, PastOption, Subject, Value } from "./types.js";
+import type { Change, EntriesOptions, HistoryOptions, MapSummary, PastOption, Subject, Value, Where } from "./types.js";
 
 export const startsWith = (key: Uint8Array, prefix: Uint8Array): boolean =>
   same(key.subarray(0, prefix.length), prefix);
 
-/** All values of a map by one proof; `undefined` if the group or the map has no such proof. */
-async function wholeMap(ledger: Ledger, call: Call, map: string, moment?: Moment): Promise<Value[] | undefined> {
+/** All values that a filter takes at one block, and perhaps others; `undefined` if nothing can prove that. */
+async function completeList(ledger: Ledger, call: Call, wanted: Filter, moment?: Moment): Promise<Value[] | undefined> {
+  const { map } = wanted;
   if (moment) return provedAt(ledger, call, { map, moment });
   if (!(ledger instanceof BlockLedger) || isSystemMap(map)) return undefined;
+  const indexed = await matching(ledger, call, wanted);
+  if (indexed) return indexed;
   const proved = await ledger.latest(call, { map });
   if (!proved) {
     if (ledger.hasHistory) ledger.noValues();
@@ -37,7 +41,11 @@ async function wholeMap(ledger: Ledger, call: Call, map: string, moment?: Moment
 
 function tooLarge(error: unknown): never {
   if (!(error instanceof NodeError && error.code === "proof_too_large")) throw error;
-  throw new Unverifiable("the map is too large for one proof", "pass complete: false to read it key by key");
+  throw new Unverifiable(
+    "the map is too large for one proof",
+    "add an index with `quorate kv index add`, or pass complete: false to read it key by key",
+    false,
+  );
 }
 
 export async function* mapsOf(ledger: Ledger): AsyncGenerator<MapSummary, void> {
@@ -65,10 +73,11 @@ export async function* entriesOf(
   const [from, to] = [options.start, options.end].map((key) => (key === undefined ? key : bytesOf(key)));
   const isAsked = (key: Uint8Array): boolean =>
     startsWith(key, prefix) && (!from || compare(from, key) <= 0) && (!to || compare(key, to) < 0);
+  const wanted = new Filter(map, options.where, prefix);
   let moment = momentIn(options);
-  const whole = complete === false ? undefined : await wholeMap(ledger, call, map, moment).catch(tooLarge);
+  const whole = complete === false ? undefined : await completeList(ledger, call, wanted, moment).catch(tooLarge);
   if (whole) {
-    yield* whole.filter(({ key }) => isAsked(key));
+    yield* whole.filter((entry) => isAsked(entry.key) && wanted.takes(entry));
     return;
   }
   if (complete) throw new Unverifiable("nothing proves that this list has all keys of the map", UPGRADE_TO_HISTORY);
@@ -78,6 +87,7 @@ export async function* entriesOf(
     map,
     prefix,
     value_bytes: "1",
+    where: wanted.where,
     ...(from && { from }),
     ...(to && { to }),
     ...(moment && { at: moment.text }),
@@ -93,12 +103,12 @@ export async function* entriesOf(
       last = key;
       const own = new Uint8Array(key);
       const found = await (moment ? valueAt(ledger, call, map, own, moment) : ledger.value(call, map, own));
-      if (!found.value && !found.unreadable) continue;
+      if ((!found.value && !found.unreadable) || !wanted.takes(found)) continue;
       yield found;
       call.renew();
     }
-    // A page of the past can be empty before others. The deadline ends a node that sends only such.
-    if (!page.has("next") || (keys.length === 0 && !moment)) return;
+    // A page of the past or of a scan can be empty before others. The deadline ends a node that sends only such.
+    if (!page.has("next") || (keys.length === 0 && !moment && !options.where)) return;
     query["from"] = page.text("next");
   }
 }
@@ -142,6 +152,14 @@ const HISTORY_PAGE = "1000";
 function questionOf(subject: Subject): [Query, (claim: Claim, block: Header) => boolean] {
   if ("trxId" in subject)
     return [{ trx_id: subject.trxId }, (claim) => claim.kind === "item" && claim.trx.trxId === subject.trxId];
+  if ("where" in subject || "prefix" in subject) {
+    const { map, where, prefix, ...others } = subject as { map: string; where?: Where; prefix?: string };
+    const wanted = new Filter(map, where, bytesOf(prefix ?? ""));
+    if (wanted.implied.length === 1 && wanted.query["prefix"] === prefix && Object.keys(others).length === 0)
+      return [wanted.query, (claim) => wanted.has(claim)];
+    const hint = "pass map, and either one field in `where` or a prefix that ends with its first `/`";
+    throw new InvalidInput("a file shows the entries that meet one condition after the last block", hint);
+  }
   const [{ map }, key] = [subject, subject.key === undefined ? undefined : bytesOf(subject.key)];
   const isKey = (one: { map: string; key: Uint8Array }): boolean =>
     key !== undefined && one.map === map && same(one.key, key);

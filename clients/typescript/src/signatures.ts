@@ -72,11 +72,24 @@ export const GROUP: Signatures<Group> = {
   entries: {
     map: definite,
     prefix: optional,
-    options: optionsOf<types.EntriesOptions>({ at: optional, start: optional, end: optional, complete: optional }),
+    options: optionsOf<types.EntriesOptions>({
+      at: optional,
+      start: optional,
+      end: optional,
+      complete: optional,
+      where: definite,
+    }),
   },
   history: { ...place, options: optionsOf<types.HistoryOptions>({ newestFirst: optional, signal: optional }) },
   exportProof: {
-    subject: objectOf({ ...place, at: optional, history: optional, trxId: definite }),
+    subject: objectOf({
+      ...place,
+      at: optional,
+      history: optional,
+      where: definite,
+      prefix: definite,
+      trxId: definite,
+    }),
     options: optionsOf({ anchor: optional }),
   },
   put: { ...place, value: definite, options: writingOne },

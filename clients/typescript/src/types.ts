@@ -77,7 +77,19 @@ export interface PastOption {
   at?: number | Date | undefined;
 }
 
+/** Fields of JSON values and what they must have, such as `{ state: "open", "customer.id": 17 }`. */
+export type Where = Record<string, string | number | bigint | boolean>;
+
+/** The entries of `map` that have `value` in a field. `null` stands for the part of a key before its first `/`. */
+export interface ProvedQuery {
+  map: string;
+  field: string | null;
+  value: string;
+}
+
 export interface EntriesOptions extends PastOption {
+  /** For a complete list one of the fields needs an index. */
+  where?: Where;
   /** The first key, and the one before which the list ends. */
   start?: Bytes | undefined;
   end?: Bytes | undefined;
@@ -88,9 +100,16 @@ export interface EntriesOptions extends PastOption {
   complete?: boolean | undefined;
 }
 
-/** A value or a whole map, now or in the past; the latest 1,000 writes to a key; or a transaction. */
+/**
+ * A value or a whole map, now or in the past; the latest 1,000 writes to a key; all entries that meet one indexed
+ * condition; or a transaction.
+ */
 export type Subject =
-  ({ map: string; key?: Bytes } & PastOption) | { map: string; key: Bytes; history: true } | { trxId: string };
+  | ({ map: string; key?: Bytes } & PastOption)
+  | { map: string; key: Bytes; history: true }
+  | { map: string; where: Where }
+  | { map: string; prefix: string }
+  | { trxId: string };
 
 /** What a verified result rests on. */
 export interface Basis {
@@ -156,6 +175,8 @@ export interface Proved {
   values: Value[];
   /** The map of which `values` has all keys. */
   wholeMap: string | null;
+  /** The condition that `values` meet, and no other entry of the map. */
+  query: ProvedQuery | null;
   receipt: Receipt | null;
   post: Post | null;
   /** Those of a history are consecutive, and the newest is first. */

@@ -5,22 +5,47 @@ from typing import Any
 from . import _history, _past
 from ._blocks import BlockLedger
 from ._ledger import Ledger
+from ._matching import Filter
 from .errors import StaleAnswer, Unverifiable
 from .verify.anchor import Anchor
 from .verify.codec import require
+from .verify.proof import Proof
 
+Subject = str | Filter | tuple[str, bytes | None]
+"""The id of a transaction, one condition, or a map with a key or None."""
 _LONGEST_PAGE = "1000"
 """The most writes that a node puts into one proof."""
 
 
+def _of_keys(
+    ledger: BlockLedger,
+    subject: tuple[str, bytes | None],
+    anchor: Anchor | None,
+    moment: _past.Moment | None,
+    is_history: bool,
+) -> Proof:
+    map, key = subject
+    query = {"map": map} | ({} if key is None else {"key_hex": key.hex()}) | ({"at": moment.text} if moment else {})
+    query |= {"history": "true", "limit": _LONGEST_PAGE} if is_history else {}
+    proof = ledger.export(query, anchor)
+    if moment:
+        _past.answer_to(proof, map, key, moment)
+    elif is_history:
+        _history.answer_to(proof, map, key or b"")
+    else:
+        same = proof.claim.whole_map == map if key is None else [one[:2] for one in proof.claim.values] == [subject]
+        require(same, "the proof is of another key")
+    return proof
+
+
 def exported(
     ledger: Ledger,
-    subject: str | tuple[str, bytes | None],
+    subject: Subject,
     anchor: Anchor | None,
     moment: _past.Moment | None,
     is_history: bool,
 ) -> dict[str, Any]:
-    """`subject` is the id of a transaction, or a map with a key or None. It needs an enclosing `Http.call`."""
+    """It needs an enclosing `Http.call`."""
     if not isinstance(ledger, BlockLedger) or not ledger.has_proofs():
         raise Unverifiable(
             "only block format 5 has proofs that open nothing else",
@@ -30,17 +55,12 @@ def exported(
         proof = ledger.export({"trx_id": subject}, anchor)
         require(proof.claim.item and proof.claim.item.trx.id == subject, "the receipt is of another transaction")
         return proof.file
-    map, key = subject
-    query = {"map": map} | ({} if key is None else {"key_hex": key.hex()}) | ({"at": moment.text} if moment else {})
-    query |= {"history": "true", "limit": _LONGEST_PAGE} if is_history else {}
-    floor, proof = ledger.floor(), ledger.export(query, anchor)
-    if moment:
-        _past.answer_to(proof, map, key, moment)
-    elif is_history:
-        _history.answer_to(proof, map, key or b"")
+    floor = ledger.floor()
+    if isinstance(subject, Filter):
+        proof = ledger.export(subject.query(), anchor)
+        require(proof.claim.query in subject.implied(), "the proof is of another query")
     else:
-        same = proof.claim.whole_map == map if key is None else [one[:2] for one in proof.claim.values] == [subject]
-        require(same, "the proof is of another key")
+        proof = _of_keys(ledger, subject, anchor, moment, is_history)
     if proof.block.id < floor:
         raise StaleAnswer(f"the proof is of block {proof.block.id}, but block {floor} was verified before")
     return proof.file

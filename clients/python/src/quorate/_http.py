@@ -29,7 +29,7 @@ from .errors import (
 from .verify.codec import require
 
 T = TypeVar("T")
-Query = Mapping[str, str | bytes | int]
+Query = Mapping[str, str | bytes | int | list[str]]
 
 MAX_ANSWER = 128 * 2**20
 """Bytes of an answer or event. The largest are view chains, which grow with each change of the producers."""
@@ -217,7 +217,7 @@ class Http:
         """Sends a request, and returns its successful answer unread. The caller closes it."""
         client = self._connections().client
         try:
-            target = f"{path}?{urlencode(query)}" if query else path
+            target = f"{path}?{urlencode(query, doseq=True)}" if query else path
             request = client.build_request(method, target, headers=headers, content=body)
         except (httpx.InvalidURL, UnicodeError) as error:
             raise InvalidInput(f"no URL can carry this request: {error}", "check the map's name and the key") from None

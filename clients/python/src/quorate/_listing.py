@@ -36,9 +36,9 @@ def maps_of(ledger: Ledger) -> Iterator[MapSummary]:
         query["from"] = member(page, "next", str)
 
 
-def listed(ledger: Ledger, map: str, keys: Keys, moment: Moment | None) -> Iterator[Value]:
+def listed(ledger: Ledger, map: str, keys: Keys, moment: Moment | None, where: list[str]) -> Iterator[Value]:
     """Each step needs an enclosing `Http.call`."""
-    query: dict[str, str | bytes] = {"map": map, "prefix": keys.prefix, "value_bytes": "1"}
+    query: dict[str, str | bytes | list[str]] = {"map": map, "prefix": keys.prefix, "value_bytes": "1", "where": where}
     query |= {"from": keys.start} if keys.start else {}
     query |= {} if keys.end is None else {"to": keys.end}
     query |= {"at": moment.text} if moment else {}
@@ -58,7 +58,7 @@ def listed(ledger: Ledger, map: str, keys: Keys, moment: Moment | None) -> Itera
                 moment = Moment.given(found.block)
             if found.value is not None or found.unreadable:
                 yield found
-        # Only a page of the past can be empty before the end.
-        if page.get("next") is None or not (entries or moment):
+        # Only a page of the past or of a scan can be empty before the end.
+        if page.get("next") is None or not (entries or moment or where):
             return
         query["from"] = member(page, "next", str)

@@ -36,7 +36,8 @@ def _translated(error: NodeError, anchor: Anchor | None) -> QuorateError:
         case "no_history":
             return MissingHistory(error.message, error.hint)
         case "proof_too_large":
-            return Unverifiable(error.message, "entries(..., complete=False) proves a large map key by key")
+            remedy = "ask for fewer keys by an index (`quorate kv index add`), or key by key with complete=False"
+            return Unverifiable(error.message, remedy)
         case "old_format" if anchor and anchor.kind == Kind.HISTORY:
             return VerificationFailed("the node has no block of format 5, but the anchor's head is one")
         case "old_format" if error.cause == "old_block_format":
@@ -99,7 +100,7 @@ class Prover:
         has_more = isinstance(file, dict) and file.get("more") is True
         if has_more:
             trust, nonce = replace(trust, witnesses=()), None
-        proof = self._keys.opening(lambda: read_proof(file, trust, nonce))
+        proof = self._keys.opening(lambda: read_proof(file, trust, nonce, "page" in query))
         if proof.basis.level == "signed":
             kind = StaleAnswer if proof.block.id < anchor.head else VerificationFailed
             raise kind(f"the proof of block {proof.block.id} is not tied to block {anchor.head}, the anchor's head")

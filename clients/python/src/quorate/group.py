@@ -12,12 +12,13 @@ from ._arguments import given_bytes, given_map, given_write
 from ._blocks import BlockLedger
 from ._checked import checked_calls
 from ._collector import Collector
-from ._export import exported
+from ._export import Subject, exported
 from ._follow import steps
 from ._history import changes_of
 from ._ledger import Ledger, Step
 from ._listing import Keys, listed, maps_of
 from ._many import ManyPosts
+from ._matching import Filter, Where, complete_list
 from ._past import Moment, proved_at, value_at, with_proofs
 from ._position import Position, given_anchor
 from ._posts import PendingPost, PostKeys
@@ -148,6 +149,7 @@ class Group:
         map: str,
         prefix: str | bytes = b"",
         *,
+        where: Where | None = None,
         start: str | bytes = b"",
         end: str | bytes | None = None,
         complete: bool | None = None,
@@ -155,26 +157,30 @@ class Group:
     ) -> Iterator[Value]:
         """The keys of a map in order, from `start` on and before `end`; `at` is as for `get`.
 
-        In block format 5 one proof shows the whole map at one block, so none is missing; a map above the node's limit
-        raises Unverifiable. In other groups, and with `complete=False`, the node lists the keys and could omit some,
-        and `get` reads each. `complete=True` raises Unverifiable instead.
+        `where` takes only JSON values with these strings, whole numbers or booleans in their fields, such as
+        `{"state": "open", "customer.id": 17}`. One of the fields needs an index, or the call raises Unverifiable.
+
+        In block format 5 the list is of one block, and none is missing. Without an index that takes a proof of the
+        whole map, and a map above the node's limit raises Unverifiable. In other groups, and with `complete=False`, the
+        node lists the keys and could omit some, and `get` reads each. `complete=True` raises Unverifiable instead.
         """
         ledger, map = self._ledger, given_map(map)
         keys = Keys(given_bytes(prefix), given_bytes(start), None if end is None else given_bytes(end))
-        moment = None if at is None else Moment.given(at)
+        moment, wanted = None if at is None else Moment.given(at), Filter.given(map, where, keys.prefix)
         with ledger.http.call():
-            whole = None
-            if complete is not False and not map.startswith("quorate.") and ledger.has_proofs():
-                assert isinstance(ledger, BlockLedger)
-                whole = proved_at(ledger, map, None, moment) if moment else ledger.whole_map(map)
-            elif moment:
-                with_proofs(ledger)
+            is_complete = complete is not False and not map.startswith("quorate.") and ledger.has_proofs()
+            prover = with_proofs(ledger) if moment else None
+            whole = proved_at(prover, map, None, moment) if is_complete and moment and prover else None
+        if is_complete and not moment:
+            assert isinstance(ledger, BlockLedger)
+            whole = complete_list(ledger, wanted)
         if whole is None and complete:
             raise Unverifiable(
                 "only block format 5 proves that a map is complete, and no system map",
                 "let the owner run `quorate group upgrade GROUP`, or watch the map from the beginning",
             )
-        found = listed(ledger, map, keys, moment) if whole is None else (one for one in whole if keys.has(one.key))
+        source = listed(ledger, map, keys, moment, wanted.where()) if whole is None else whole
+        found = (one for one in source if keys.has(one.key) and wanted.takes(one))
         while True:
             # One deadline covers the way to the next value, so that keys without one cannot go on for ever.
             with self._ledger.http.call():
@@ -201,21 +207,31 @@ class Group:
         anchor: str | None = None,
         at: int | datetime | None = None,
         history: bool = False,
+        where: Where | None = None,
+        prefix: str | None = None,
     ) -> dict[str, Any]:
         """A verified file of block format 5 that proves a key, a whole map or a transaction, and opens nothing else.
 
         It holds for the auditor's `anchor`. Without one it holds for any anchor so far, but grows with each view.
         `at` is as for `get`. With `history` it proves the latest writes to the key, as many as fit into one page.
+        It proves all entries that meet one indexed condition: `where`, or a `prefix` that ends with its first `/`.
         """
         is_single = (map is None) != (trx_id is None) and (key is None or map is not None)
         if not is_single or (at is not None and (history or map is None)) or (history and key is None):
             hint = "pass map and key, map alone, or trx_id; at needs a map, and history a key"
             raise InvalidInput("the arguments name no single claim", hint)
         name = None if key is None else given_bytes(key)
-        subject = self._given_id(trx_id or "") if map is None else (given_map(map), name)
+        subject: Subject = self._given_id(trx_id or "") if map is None else (given_map(map), name)
         given = None if anchor is None else given_anchor(anchor)
         if given and given.group != self.id:
             raise InvalidInput("the anchor is of another group", f"get that of group {self.id}")
+        if where is not None or prefix is not None:
+            wanted = Filter.given(map or "", where, given_bytes(prefix or ""))
+            is_sole = len(wanted.implied()) == 1 and wanted.query().get("prefix") == prefix
+            if not is_sole or map is None or key is not None or at is not None:
+                hint = "pass map, and either one field in `where` or a prefix that ends with its first `/`"
+                raise InvalidInput("a file shows the entries that meet one condition after the last block", hint)
+            subject = wanted
         with self._ledger.http.call():
             return exported(self._ledger, subject, given, None if at is None else Moment.given(at), history)
 

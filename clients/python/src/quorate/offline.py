@@ -60,6 +60,7 @@ def _of_block(found: Proof, trust: Trust) -> Proved:
         changes,
         past.until if past else None,
         history,
+        claim.query,
     )
 
 

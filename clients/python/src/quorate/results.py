@@ -17,6 +17,7 @@ from .verify.basis import Basis
 from .verify.block import Breach, Status
 from .verify.members import NamedKey as NamedKey
 from .verify.members import Role, StoredStatus, WrittenBy
+from .verify.query import ProvedQuery as ProvedQuery
 from .verify.rules import Refusal
 
 
@@ -200,6 +201,8 @@ class Proved:
     until_ns: int | None = None
     """The time of the next block, if a file about the past shows it."""
     history: ProvedHistory | None = None
+    query: ProvedQuery | None = None
+    """The condition that `values` meet, and no other entry of the map."""
 
 
 @dataclass(frozen=True)

@@ -9,6 +9,7 @@ from .formats import has_entries
 from .items import Item, read_item
 from .keyring import Keyring
 from .past import History, Past, ProvedWrite, read_history, read_past, read_write
+from .query import ProvedQuery, matches
 from .state import StatePart, Stored
 
 _VALUES, _MAP, _ITEM, _WRITE, _BLOCK, _PAST, _HISTORY = _KINDS = 0, 1, 2, 3, 7, 8, 9
@@ -28,10 +29,14 @@ class Claim:
     """All that a block of format 1 to 4 has written."""
     past: Past | None = None
     history: History | None = None
+    query: ProvedQuery | None = None
+    count: int = 0
+    """How many entries meet `query`. In a page `values` has fewer."""
 
 
-def read_claim(reader: Reader, block: Header, keys: Keyring) -> Claim:
+def read_claim(reader: Reader, block: Header, keys: Keyring, query: ProvedQuery | None = None) -> Claim:
     kind = reader.tag("a claim", *_KINDS, *upgraded.CLAIMS)
+    require(not query or kind == _VALUES, "the claim is not that of a query")
     otherwise = "the claim is about another block, or one of another format"
     if kind == _BLOCK:
         return Claim()
@@ -45,6 +50,9 @@ def read_claim(reader: Reader, block: Header, keys: Keyring) -> Claim:
         names = reader.many(lambda: (reader.text(), reader.string()))
         reader.require(names, "it names no key")
         part = StatePart(reader, block.state_root, keys)
+        if query:
+            values, count = matches(query, names, part)
+            return Claim(values, query=query, count=count)
         return Claim([part.get(map, key) for map, key in names])
     if kind == _MAP:
         map = reader.text()

@@ -85,9 +85,11 @@ class Reader:
             raise VerificationFailed(f"{self.what} is damaged: {otherwise}")
 
     def raw(self, length: int) -> bytes:
-        self.require(length <= self.left, "the bytes end early")
+        found = self.data[self.at : self.at + length]
+        if len(found) != length:
+            self.require(False, "the bytes end early")
         self.at += length
-        return self.data[self.at - length : self.at]
+        return found
 
     def since(self, start: int) -> bytes:
         return self.data[start : self.at]

@@ -27,7 +27,8 @@ def hash_in(domain: str, *fields: bytes | int) -> bytes:
 
 def mac(key: bytes, label: str, *parts: bytes) -> bytes:
     """The `MAC` of block format 5."""
-    return hmac.digest(key, label.encode() + b"\0" + b"".join(parts), "sha256")
+    # `hmac.digest` gives up the interpreter's lock, which another thread then keeps for milliseconds.
+    return hmac.new(key, label.encode() + b"\0" + b"".join(parts), "sha256").digest()
 
 
 class Tree:

@@ -35,6 +35,8 @@ class Shown(NamedTuple):
     """The batch's items in that run."""
     length: int
     """Bytes of the whole claim."""
+    first_place: int
+    """That of the batch's first item in the block."""
 
 
 @dataclass(frozen=True)
@@ -169,7 +171,7 @@ def read_item(reader: Reader, header: Header, keys: Keyring, *, may_disclose: bo
     reader.require(may_disclose or not parts, "it discloses a key")
     if isinstance(signed, Batch):
         indices = range(max(places.start - first_place, 0), min(places.stop - first_place, count))
-        shown = Shown(before, run, indices, reader.at - start)
+        shown = Shown(before, run, indices, reader.at - start, first_place)
         item = replace(_disclosed_in(signed, index, stored, status, parts, keys), shown=shown)
     else:
         item = _disclosed(*signed, status, parts, keys)

@@ -14,6 +14,7 @@ from .hashes import Frontier, hash_in
 from .keys import view_signed
 from .members import WrittenBy
 from .parties import Named, read_parties
+from .query import read_query
 from .state import Stored
 from .trust import Trust
 from .view import View
@@ -68,21 +69,26 @@ def _fresh_at(heads: bytes, nonce: bytes, footing: Footing) -> int:
     return min(int.from_bytes(time, signed=True) for _, _, time, _ in signed)
 
 
-def read_proof(file: object, trust: Trust, nonce: bytes | None = None) -> Proof:
-    """Checks all but the age. With a nonce, the file must have signed heads for it."""
+def read_proof(file: object, trust: Trust, nonce: bytes | None = None, is_page: bool = False) -> Proof:
+    """Checks all but the age. With a nonce, the file must have signed heads for it.
+
+    A page may show only some entries of a query. The caller must then find as many as the claim counts.
+    """
     require(member(file, "kind", str) == KIND, "the answer is no proof of block format 5")
     assert isinstance(file, dict)
     reader = reader_with_history(binary(file, "proof"), "the proof")
     footing = read_footing(reader, trust)
     block, latest, view = footing.block, footing.latest, footing.view
     require(file.get("group_id") in (None, block.group), "the file names another group than its proof")
-    claim = read_claim(reader, block, trust.keys)
+    claim = read_claim(reader, block, trust.keys, None if file.get("query") is None else read_query(file["query"]))
     reader.finish()
+    is_whole = is_page or not claim.query or len(claim.values) == claim.count
+    require(is_whole, f"the proof shows {len(claim.values)} of the {claim.count} entries that meet the query")
     basis = trust.cosigned(footing.basis, file, block.id, block.hash)
     if nonce:
         basis = replace(basis, fresh_at_ns=_fresh_at(binary(file, "heads"), nonce, footing))
     may_move = basis.level != "signed" and (not trust.anchor or trust.anchor.head < latest.id)
-    names = ("kind", "group_id", "proof", "parties", *(("checkpoint", "inclusion") if trust.witnesses else ()))
+    names = ("kind", "group_id", "proof", "parties", "query", *(("checkpoint", "inclusion") if trust.witnesses else ()))
     kept = {name: file[name] for name in names if name in file}
     named = None if file.get("parties") is None else read_parties(binary(file, "parties"), footing, claim, trust)
     later = view.anchor(latest) if view and may_move else None

@@ -149,6 +149,9 @@ class StatePart:
         require(any(self._ends.get(way, own) != own for way in ways), "the proof does not show what the key has")
         return Stored(map, key, None)
 
+    def shown(self) -> list[Stored]:
+        return list(self._stored.values())
+
     def whole(self, map: str) -> list[Stored]:
         """All values of a map, sorted by key."""
         require(not map.startswith("quorate."), "a system map is proved key by key")

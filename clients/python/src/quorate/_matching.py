@@ -1,0 +1,98 @@
+"""The entries of a map that meet conditions, verified complete by an index."""
+
+import json
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import NamedTuple
+
+from ._blocks import BlockLedger
+from ._proved import values_of
+from .errors import InvalidInput, NodeError, Unverifiable
+from .results import Value
+from .verify.codec import require
+from .verify.fields import SURROGATE, is_field
+from .verify.query import ProvedQuery
+
+Where = Mapping[str, str | int | bool]
+_PAGE = 10_000
+
+
+def _term(value: str | int) -> str:
+    """Of a member of an enumeration `str` would give the name."""
+    return "".join(value) if isinstance(value, str) else json.dumps(value)
+
+
+class Filter(NamedTuple):
+    map: str
+    conditions: list[ProvedQuery]
+    prefix: bytes
+
+    @classmethod
+    def given(cls, map: str, where: Where | None, prefix: bytes) -> "Filter":
+        hint = 'pass for example {"state": "open", "customer.id": 17}, with strings, whole numbers and booleans'
+        if where is not None and not (isinstance(where, Mapping) and where):
+            raise InvalidInput("`where` has no conditions", hint)
+        conditions = []
+        for field, value in (where or {}).items():
+            if not isinstance(field, str) or not is_field(field):
+                raise InvalidInput(f"{field!r} names no field", hint)
+            if not isinstance(value, str | int) or SURROGATE.search(text := _term(value)):
+                raise InvalidInput(f"no index has a value such as {value!r}", hint)
+            conditions.append(ProvedQuery(map, field, text))
+        return cls(map, conditions, prefix)
+
+    def takes(self, one: Value) -> bool:
+        return one.key.startswith(self.prefix) and all(it.takes(one.key, one.value) for it in self.conditions)
+
+    def implied(self) -> list[ProvedQuery]:
+        """The conditions that all its entries meet."""
+        first, slash, _ = self.prefix.partition(b"/")
+        with suppress(UnicodeDecodeError):
+            return self.conditions + ([ProvedQuery(self.map, None, first.decode())] if slash else [])
+        return self.conditions
+
+    def where(self) -> list[str]:
+        return [f"{one.field}={one.value}" for one in self.conditions]
+
+    def query(self) -> dict[str, str | int | list[str]]:
+        """The parameters that ask a node for the proof of one of them."""
+        first = self.implied()[len(self.conditions) :]
+        return {"map": self.map, "where": self.where(), **({"prefix": f"{first[0].value}/"} if first else {})}
+
+
+def _by_index(ledger: BlockLedger, wanted: Filter) -> list[Value]:
+    query = wanted.query() | {"page": _PAGE}
+    with ledger.http.call():
+        first, at = ledger.latest(query)
+    found, claim = values_of(first, at), first.claim
+    # A node of release 0.4.0 ignores the conditions.
+    if claim.whole_map == wanted.map:
+        return found
+    require(claim.query in wanted.implied(), "the proof is of another query")
+    while len(found) < claim.count:
+        require(found, "the node shows none of the entries that it counts")
+        with ledger.http.call():
+            page, _ = ledger.proof(query | {"block_id": first.block.id, "after_hex": found[-1].key.hex()})
+        is_same = (page.block.hash, page.claim.query) == (first.block.hash, claim.query)
+        require(is_same, "a page is of another block or query")
+        more = values_of(page, at)
+        require(more and more[0].key > found[-1].key, "the node leaves out or repeats entries that it counts")
+        found += more
+    require(len(found) == claim.count, "the node shows more entries than it counts")
+    return found
+
+
+def complete_list(ledger: BlockLedger, wanted: Filter) -> list[Value]:
+    """All entries that a filter takes, and perhaps others. A prefix without an index takes the whole map."""
+    try:
+        if wanted.implied():
+            return _by_index(ledger, wanted)
+    except NodeError as error:
+        if error.code not in ("no_index", "index_not_ready"):
+            raise
+        if wanted.conditions:
+            raise Unverifiable(
+                error.message, "until the index is ready, complete=False takes the node's list"
+            ) from None
+    with ledger.http.call():
+        return ledger.whole_map(wanted.map)

@@ -1,0 +1,83 @@
+"""Lists by a field, from an honest node and from one that lies. `vectors/queries.json` has further lies."""
+
+import json
+import re
+
+import quorate
+from quorate import Write
+from servers import Case, M, command, for_each, verify_offline
+
+OPEN = {"state": "open"}
+
+
+def orders(map):
+    states = ("open", "paid", "open", "open", "open", "open")
+    values = ({"state": state, "customer": {"id": n % 2}, "late": n == 3} for n, state in enumerate(states))
+    return [Write(map, f"{'eu' if n < 3 else 'us'}/{n}", json.dumps(value)) for n, value in enumerate(values)]
+
+
+def keys(found):
+    return " ".join(one.key.decode() for one in found)
+
+
+class Queries(Case):
+    def indexed(self):
+        group = self.client().create_consortium("trade", "Alice GmbH")
+        group.write(orders("orders"))
+        for field in ("state", "--prefix"):
+            command("kv", "index", "add", "orders", field, "--group", group.id)
+        return group
+
+    def rewriting(self, group, *changes):
+        def rewrite(request):
+            for old, new in changes:
+                request.path = re.sub(old, new, request.path)
+
+        return self.through(rewrite, group)
+
+    def test_an_index_proves_a_list_complete(self):
+        group = self.indexed()
+        reader = self.client().group(group.seen)
+        self.assertEqual(keys(reader.entries("orders", where=OPEN)), "eu/0 eu/2 us/3 us/4 us/5")
+        self.assertEqual(keys(reader.entries("orders", "us/", where=OPEN | {"customer.id": 1, "late": False})), "us/5")
+        self.assertEqual(keys(reader.entries("orders", where={"state": "a & b=c"})), "")
+        self.assertEqual([one.proof["query"]["field"] for one in reader.entries("orders", "eu/1")], [None])
+        with self.assertRaisesRegex(quorate.Unverifiable, "quorate kv index add orders late"):
+            list(reader.entries("orders", where={"late": True}))
+        self.assertEqual(keys(reader.entries("orders", where={"late": True}, complete=False)), "us/3")
+        for where in ({}, {"state": None}, {"price": 1.5}, {"a..b": 1}, "state=open"):
+            self.assertRaises(quorate.InvalidInput, list, reader.entries("orders", where=where))
+
+        file = group.export_proof(map="orders", where={"state": "paid"})
+        proved = quorate.check_proof(file, group.seed)
+        self.assertEqual((proved.query, keys(proved.values)), (("orders", "state", "paid"), "eu/1"))
+        self.assertEqual(len(verify_offline("value", file, group.seed)["entries"]), 1)
+        self.assertEqual(len(quorate.check_proof(group.export_proof(map="orders", prefix="us/"), group.seed).values), 3)
+        self.assertRaises(quorate.InvalidInput, group.export_proof, map="orders", prefix="us/3")
+
+    def test_pages_are_of_one_block_and_lack_nothing(self):
+        group, small = self.indexed(), (r"page=\d+", "page=2")
+
+        def meanwhile(request):
+            request.path = re.sub(*small, request.path)
+            if "after_hex" in request.path:
+                group.delete("orders", "us/5")
+
+        for lie, why in (
+            ((r"after_hex=\w+", f"after_hex={b'us/3'.hex()}"), "leaves out or repeats"),
+            ((r"after_hex=\w+", "after_hex=00"), "leaves out or repeats"),
+            ((r"state%3Dopen(?=.*after_hex)", "state%3Dpaid"), "another block or query"),
+            (("state%3Dopen", "state%3Dpaid"), "another query"),
+        ):
+            with self.subTest(lie), self.refuses(why):
+                list(self.rewriting(group, small, lie).entries("orders", where=OPEN))
+        with self.refuses("shows 2 of the 5 entries"):
+            self.rewriting(group, ("where=", "page=2&where=")).export_proof(map="orders", where=OPEN)
+        self.assertEqual(keys(self.through(meanwhile, group).entries("orders", where=OPEN)), "eu/0 eu/2 us/3 us/4 us/5")
+        self.assertEqual(keys(group.entries("orders", where=OPEN)), "eu/0 eu/2 us/3 us/4")
+
+    @for_each("cft")
+    def test_a_group_without_indexes_scans(self, group):
+        group.write(orders(M))
+        self.assertEqual(keys(group.entries(M, where=OPEN | {"customer.id": 0})), "eu/0 eu/2 us/4")
+        self.assertRaises(quorate.Unverifiable, list, group.entries(M, where=OPEN, complete=True))
