@@ -6,7 +6,7 @@
 
 mod counting;
 mod json;
-mod postings;
+mod lookup;
 
 use std::borrow::Cow;
 use std::fmt;
@@ -16,7 +16,7 @@ use quorate_crypto::hash::sha256;
 use serde::{Deserialize, Serialize};
 
 pub use self::counting::{Counted, close};
-pub use self::postings::Posting;
+use super::postings::CountKey;
 use super::{Key, MAX_MAP_NAME, Maps, SYSTEM, Value, sealed};
 use crate::encoding::limits::MAX_FIELD;
 
@@ -187,9 +187,6 @@ impl Index {
         key
     }
 }
-
-/// The number of an index and the hash of a term.
-pub type CountKey = [u8; 40];
 
 /// The number in a value of [`COUNTS`]; 0 without one.
 #[must_use]

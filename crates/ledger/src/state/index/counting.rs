@@ -9,8 +9,9 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use super::{COUNTS, CountKey, INDEXES, Index, Indexed, Posting, count_of, indexes};
+use super::{COUNTS, CountKey, INDEXES, Index, Indexed, count_of, indexes};
 use crate::encoding::limits::{MAX_BUILD_UNITS, MAX_SWEPT_AT_ONCE};
+use crate::state::postings::Posting;
 use crate::state::write_log::WriteLog;
 use crate::state::{Key, State, StateView, Value};
 

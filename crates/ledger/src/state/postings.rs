@@ -1,4 +1,4 @@
-//! Which keys have each term of an [index](super).
+//! Which keys have each term of an [index](super::index).
 //!
 //! These tables lie beside a state's rows, in memory and in its file. They are no part of its root, its size or its
 //! encoding, so a node makes them again for a state that it has decoded.
@@ -7,16 +7,14 @@ use std::borrow::Cow;
 
 use compact_str::ToCompactString as _;
 
-use super::{CountKey, Index, indexes};
-use crate::chain::generation::Generations;
-use crate::state::entry::open_held;
-use crate::state::tables::Row;
-use crate::state::{Key, MapName, State, Value, base_of, sealed};
+use super::tables::Row;
+use super::{Key, MapName, State, Value, base_of};
+
+/// The number of an index and the hash of a term.
+pub type CountKey = [u8; 40];
 
 /// Bytes of a term's hash with which the key of a posting begins.
 const TERM: usize = 16;
-/// How many keys [`State::make_postings`] reads between two chances to free memory.
-const STEP: usize = 16_384;
 
 impl Row for () {
     fn size(&self, key: &[u8]) -> u64 {
@@ -41,7 +39,7 @@ pub struct Posting {
 }
 
 fn table(count_key: &CountKey) -> MapName {
-    super::count_of(Some(count_key)).to_compact_string()
+    u64::from_be_bytes(*count_key.first_chunk().expect("it is longer")).to_compact_string()
 }
 
 impl Posting {
@@ -52,27 +50,20 @@ impl Posting {
 }
 
 impl State {
-    /// Whether [`Self::keys_with`] knows all keys.
-    #[must_use]
-    pub fn has_postings(&self) -> bool {
-        !self.lacks_postings || indexes(self).next().is_none()
-    }
-
-    /// The keys from `from` on that have a term in an index, in their order.
-    pub fn keys_with<'a>(
+    /// The keys from `from` on that have a term, in their order.
+    pub(super) fn posted<'a>(
         &'a self,
-        index: &Index,
-        term: &[u8],
+        term: &CountKey,
         from: &[u8],
     ) -> impl Iterator<Item = Key> + use<'a> {
-        let Posting { table, key: first, .. } = Posting::new(&index.count_key(term), from, true);
+        let Posting { table, key: first, .. } = Posting::new(term, from, true);
         let rows = self.postings.range(self.base(), &table, &first);
         rows.take_while(move |(key, ())| key[..TERM] == first[..TERM])
             .map(|(key, ())| key[TERM..].into())
     }
 
     /// Applies a posting. Returns the one that takes it back.
-    pub(in crate::state) fn post(&mut self, posting: &Posting) -> Posting {
+    pub(super) fn post(&mut self, posting: &Posting) -> Posting {
         let name = (posting.table.as_str(), &*posting.key);
         let removal = self.count_change(name.1, None::<&()>);
         let before = match posting.is_present {
@@ -92,32 +83,5 @@ impl State {
             let keys = self.postings.range(self.base(), table, &[]);
             keys.map(move |(key, ())| Posting { table: table.into(), key, is_present: false })
         })
-    }
-
-    /// Makes the postings of a decoded state. `keys` must have all generations. It calls `keep` now and then, which can
-    /// move them to the state's file.
-    pub fn make_postings(&mut self, keys: &dyn Generations, mut keep: impl FnMut(&mut Self)) {
-        if !self.lacks_postings {
-            return;
-        }
-        for (indexed, index) in Vec::from_iter(indexes(self)) {
-            let (map, mut next) = (&indexed.map, Some(Key::from(&[][..])));
-            while let Some(first) = next {
-                let mut rows = self.iter_from(map, &first).take_while(|(key, _)| index.counts(key));
-                let posting = |(key, stored): (Key, Value)| {
-                    let opened = sealed::is_encrypted(map)
-                        .then(|| open_held(keys, map, &key, &stored))
-                        .flatten();
-                    let term = indexed.field.term(&key, opened.as_deref().unwrap_or(&stored))?;
-                    Some(Posting::new(&index.count_key(&term), &key, true))
-                };
-                let postings = Vec::from_iter(rows.by_ref().take(STEP).filter_map(posting));
-                next = rows.next().map(|(key, _)| key);
-                drop(rows);
-                postings.iter().for_each(|posting| drop(self.post(posting)));
-                keep(self);
-            }
-        }
-        self.lacks_postings = false;
     }
 }
