@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use smol_str::SmolStr;
+
 use crate::Type;
 use crate::limits::{MAX_DEPTH, MAX_DIGITS, MAX_HEIGHT, MAX_SOURCE};
 
@@ -95,7 +97,7 @@ pub enum Fault {
     NotBool(Type),
     /// A map lacks a field.
     #[error("there is no field {}", quoted(.0))]
-    NoField(Arc<str>),
+    NoField(SmolStr),
     /// A list or a map has nothing at an index.
     #[error("there is no such element")]
     NoElement,

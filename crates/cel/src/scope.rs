@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::cell::Cell;
 
+use smallvec::SmallVec;
+
 use crate::{Budget, Edition, Fault, Value, budget, json};
 
 /// The units for a call of `get`, beside those for its value. The store searches a map and decrypts.
@@ -132,7 +134,7 @@ type Known = Option<Result<Value, Fault>>;
 pub struct Scope<'a> {
     trx: Transaction<'a>,
     /// `old`, `new` and `key` of each write.
-    parts: Vec<[Known; 3]>,
+    parts: SmallVec<[[Known; 3]; 1]>,
     sender: Known,
     writes: Known,
     has_read_ledger: Cell<bool>,
@@ -142,7 +144,7 @@ impl<'a> Scope<'a> {
     /// The scope of a transaction.
     #[must_use]
     pub fn new(trx: Transaction<'a>) -> Self {
-        let parts = vec![[None, None, None]; trx.writes.len()];
+        let parts = trx.writes.iter().map(|_| [None, None, None]).collect();
         Self { trx, parts, sender: None, writes: None, has_read_ledger: Cell::new(false) }
     }
 

@@ -5,6 +5,8 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
 
+use smol_str::SmolStr;
+
 use crate::limits::MAX_DEPTH;
 use crate::{Decimal, Fault, budget};
 
@@ -27,8 +29,8 @@ pub enum Value {
     Double(f64),
     /// A stored number that is no int, or what is computed from one. Its type is `double`.
     Decimal(Arc<Decimal>),
-    /// A text.
-    String(Arc<str>),
+    /// A text. A short one needs no memory of its own, and copies share a long one.
+    String(SmolStr),
     /// A key or a stored value that is not UTF-8. Only `==`, `!=` and `size` take it.
     Bytes(Arc<[u8]>),
     /// A list.

@@ -4,6 +4,7 @@
 //! used for everything sealed under a symmetric key. Nonces are random, so a key must not seal more
 //! than about 2^32 texts. A key that may be shown to strangers seals one text only, by [`seal_committed`].
 
+mod committed;
 mod stream;
 
 use std::fmt;
@@ -15,8 +16,9 @@ use rand_core::CryptoRng;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
+pub use self::committed::{CommittedKey, commit, open_committed, seal_committed};
 pub use self::stream::GcmStream;
-use crate::hash::{Digest, HexError, from_hex, hex_text, sha256_concat};
+use crate::hash::{HexError, from_hex, hex_text};
 
 /// Length of the nonce in front of a sealed text.
 pub const NONCE: usize = 12;
@@ -103,7 +105,7 @@ pub fn seal(key: &SymmetricKey, rng: &mut impl CryptoRng, aad: &[u8], plaintext:
     let mut out = Vec::with_capacity(OVERHEAD + plaintext.len());
     out.extend_from_slice(&nonce);
     out.extend_from_slice(plaintext);
-    let tag = GcmKey::new(key).seal_in_place(nonce, aad, &mut out[NONCE..]);
+    let tag = Ready::new(key).seal_in_place(nonce, aad, &mut out[NONCE..]);
     out.extend_from_slice(&tag);
     out
 }
@@ -112,59 +114,19 @@ pub fn seal(key: &SymmetricKey, rng: &mut impl CryptoRng, aad: &[u8], plaintext:
 pub fn open(key: &SymmetricKey, aad: &[u8], sealed: &[u8]) -> Result<Vec<u8>, OpenError> {
     let (nonce, text) = sealed.split_first_chunk::<NONCE>().ok_or(OpenError)?;
     let (text, tag) = text.split_last_chunk::<TAG>().ok_or(OpenError)?;
-    GcmKey::new(key).open(*nonce, aad, text, tag)
-}
-
-/// A hash that names a key without showing it.
-#[must_use]
-pub fn commit(key: &SymmetricKey) -> Digest {
-    sha256_concat(&[b"quorate.key.v5", &key.0])
-}
-
-/// Seals the only plaintext of a key: `commitment (32) ciphertext tag (16)`. The nonce is fixed, so a second
-/// plaintext under the same key would reveal both.
-///
-/// AES-GCM alone lets a writer make a text that opens under two keys. The commitment leaves one.
-#[must_use]
-pub fn seal_committed(key: &SymmetricKey, plaintext: &[u8]) -> Vec<u8> {
-    let mut out = vec![0; COMMITTED_OVERHEAD + plaintext.len()];
-    seal_committed_into(key, plaintext, &mut out);
-    out
-}
-
-/// As [`seal_committed`], into the caller's buffer.
-///
-/// # Panics
-/// Unless `out` is [`COMMITTED_OVERHEAD`] longer than the plaintext.
-pub fn seal_committed_into(key: &SymmetricKey, plaintext: &[u8], out: &mut [u8]) {
-    let (commitment, rest) = out.split_at_mut(32);
-    let (text, tag) = rest.split_at_mut(plaintext.len());
-    commitment.copy_from_slice(&commit(key).0);
-    text.copy_from_slice(plaintext);
-    tag.copy_from_slice(&GcmKey::new(key).seal_in_place([0; NONCE], &[], text));
-}
-
-/// Opens what [`seal_committed`] made.
-pub fn open_committed(key: &SymmetricKey, sealed: &[u8]) -> Result<Vec<u8>, OpenError> {
-    let text = sealed.strip_prefix(commit(key).0.as_slice()).ok_or(OpenError)?;
-    let (text, tag) = text.split_last_chunk::<TAG>().ok_or(OpenError)?;
-    GcmKey::new(key).open([0; NONCE], &[], text, tag)
+    Ready::new(key).open(*nonce, aad, text, tag)
 }
 
 /// A key made ready once, for texts that carry their nonce elsewhere and stand in a larger buffer
 /// (entries of a `cft` ledger). Cheap to clone. `Debug` does not show it.
 #[derive(Clone)]
-pub struct GcmKey(Arc<LessSafeKey>);
+pub struct GcmKey(Arc<Ready>);
 
 impl GcmKey {
     /// Makes a key ready.
-    ///
-    /// # Panics
-    /// Never: the key has the length of the cipher's keys.
     #[must_use]
     pub fn new(key: &SymmetricKey) -> Self {
-        let key = UnboundKey::new(&AES_256_GCM, &key.0).expect("32 bytes are a key of AES-256");
-        Self(Arc::new(LessSafeKey::new(key)))
+        Self(Arc::new(Ready::new(key)))
     }
 
     /// Encrypts `text` where it stands and returns its tag. A nonce must never be used twice with
@@ -174,6 +136,31 @@ impl GcmKey {
     /// If `text` is longer than AES-GCM can seal (64 GiB).
     #[must_use]
     pub fn seal_in_place(&self, nonce: [u8; NONCE], aad: &[u8], text: &mut [u8]) -> [u8; TAG] {
+        self.0.seal_in_place(nonce, aad, text)
+    }
+
+    /// Opens what [`GcmKey::seal_in_place`] made.
+    pub fn open(
+        &self,
+        nonce: [u8; NONCE],
+        aad: &[u8],
+        text: &[u8],
+        tag: &[u8; TAG],
+    ) -> Result<Vec<u8>, OpenError> {
+        self.0.open(nonce, aad, text, tag)
+    }
+}
+
+/// A [`GcmKey`] that is not shared.
+struct Ready(LessSafeKey);
+
+impl Ready {
+    fn new(key: &SymmetricKey) -> Self {
+        let key = UnboundKey::new(&AES_256_GCM, &key.0).expect("32 bytes are a key of AES-256");
+        Self(LessSafeKey::new(key))
+    }
+
+    fn seal_in_place(&self, nonce: [u8; NONCE], aad: &[u8], text: &mut [u8]) -> [u8; TAG] {
         let nonce = aead::Nonce::assume_unique_for_key(nonce);
         let tag = self
             .0
@@ -182,8 +169,7 @@ impl GcmKey {
         tag.as_ref().try_into().expect("a tag of AES-GCM has 16 bytes")
     }
 
-    /// Opens what [`GcmKey::seal_in_place`] made.
-    pub fn open(
+    fn open(
         &self,
         nonce: [u8; NONCE],
         aad: &[u8],

@@ -5,7 +5,10 @@
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
 
-use crate::hash::count;
+use crate::hash::{Messages, count, outruns_double, sha256};
+
+/// The bytes of a block of SHA-256.
+const BLOCK: usize = 64;
 
 /// Counts the blocks of the inner and the outer hash of a message of so many bytes.
 fn count_tag(length: usize) {
@@ -15,7 +18,11 @@ fn count_tag(length: usize) {
 
 /// A key. `Debug` does not show it.
 #[derive(Clone)]
-pub struct MacKey(Hmac<sha2::Sha256>);
+pub struct MacKey {
+    keyed: Hmac<sha2::Sha256>,
+    /// The key as RFC 2104 pads it.
+    block: [u8; BLOCK],
+}
 
 impl std::fmt::Debug for MacKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -32,25 +39,45 @@ impl MacKey {
     pub fn new(key: &[u8]) -> Self {
         // The key makes the first block of both hashes.
         count_tag(0);
-        Self(Hmac::new_from_slice(key).expect("HMAC takes keys of any length"))
+        let (hashed, mut block) = ((key.len() > BLOCK).then(|| sha256(key)), [0; BLOCK]);
+        let key = hashed.as_ref().map_or(key, |hashed| &hashed.0);
+        block[..key.len()].copy_from_slice(key);
+        Self { keyed: Hmac::new_from_slice(key).expect("HMAC takes keys of any length"), block }
     }
 
     /// The tag of a message.
     #[must_use]
     pub fn tag(&self, message: &[u8]) -> [u8; 32] {
         count_tag(message.len());
-        self.0.clone().chain_update(message).finalize().into_bytes().into()
+        self.keyed.clone().chain_update(message).finalize().into_bytes().into()
     }
 
     /// The tag of a label, a zero byte and the parts. The parts have no lengths, so a label must fix them.
     #[must_use]
     pub fn derive(&self, label: &str, parts: &[&[u8]]) -> [u8; 32] {
         count_tag(label.len() + 1 + parts.iter().map(|part| part.len()).sum::<usize>());
-        let mut context = self.0.clone();
+        let mut context = self.keyed.clone();
         context.update(label.as_bytes());
         context.update(&[0]);
         parts.iter().for_each(|part| context.update(part));
         context.finalize().into_bytes().into()
+    }
+
+    /// [`Self::derive`] for each of many messages.
+    pub fn derive_each(
+        &self,
+        label: &str,
+        messages: impl ExactSizeIterator<Item: AsRef<[u8]>>,
+    ) -> Vec<[u8; 32]> {
+        // The library for many hashes cannot begin behind the key's block.
+        if !outruns_double(messages.len()) {
+            return messages.map(|message| self.derive(label, &[message.as_ref()])).collect();
+        }
+        let [inner, outer] = [0x36, 0x5c].map(|pad| self.block.map(|byte| byte ^ pad));
+        let mut all = Messages::with_capacity(messages.len(), 2 * BLOCK);
+        messages.for_each(|message| all.push(&[&inner, label.as_bytes(), &[0], message.as_ref()]));
+        all.take_digests().iter().for_each(|hash| all.push(&[&outer, &hash.0]));
+        all.drain().map(|tag| tag.0).collect()
     }
 
     /// The first half of [`Self::derive`].
@@ -64,13 +91,23 @@ impl MacKey {
     #[must_use]
     pub fn verify(&self, message: &[u8], tag: &[u8]) -> bool {
         count_tag(message.len());
-        self.0.clone().chain_update(message).verify_slice(tag).is_ok()
+        self.keyed.clone().chain_update(message).verify_slice(tag).is_ok()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::MacKey;
+
+    #[test]
+    fn many_messages_get_the_tags_that_they_get_alone() {
+        for (length, count) in [(0, 0), (32, 1), (32, 300), (64, 17), (65, 17)] {
+            let key = MacKey::new(&vec![7; length]);
+            let messages = Vec::from_iter((0..count).map(|number| vec![number as u8; number % 70]));
+            let alone = Vec::from_iter(messages.iter().map(|it| key.derive("label", &[it])));
+            assert_eq!(key.derive_each("label", messages.iter()), alone);
+        }
+    }
 
     /// RFC 4231, test case 2.
     #[test]

@@ -7,6 +7,8 @@
 //! agree at every member. Every signature names a domain; a signature of one domain is worthless in
 //! another.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
@@ -21,6 +23,7 @@ use zeroize::Zeroizing;
 
 use crate::hash::{Digest, Hasher, HexError, from_hex, hex_text};
 use crate::hook::hook;
+use crate::limits::MAX_CACHED_POINTS;
 
 /// Encodings of the points of small order, without the sign bit: order 4, 1, 8, 8, and the
 /// non-canonical p - 1, p, p + 1 (order 2, 4, 1).
@@ -138,10 +141,23 @@ impl ViewPublicKey {
 
     /// The key as an identity of the key generation library; `None` if it is not valid.
     pub(crate) fn as_commonware(&self) -> Option<ed25519::PublicKey> {
+        thread_local! {
+            /// Finding a point takes a tenth of a verification, and each block needs those of the same producers.
+            static FOUND: RefCell<BTreeMap<ViewPublicKey, ed25519::PublicKey>> = RefCell::default();
+        }
         if self.has_small_order() {
             return None;
         }
-        ed25519::PublicKey::decode(Copying(&self.0)).ok()
+        FOUND.with_borrow_mut(|found| {
+            if let Some(known) = found.get(self) {
+                return Some(known.clone());
+            }
+            let key = ed25519::PublicKey::decode(Copying(&self.0)).ok()?;
+            if found.len() >= MAX_CACHED_POINTS {
+                found.clear();
+            }
+            Some(found.entry(*self).or_insert(key).clone())
+        })
     }
 
     /// Under a key of small order ZIP215 accepts one constant signature of every message, made by

@@ -81,7 +81,7 @@ pub struct StateFolder {
     numbers: Mutex<Numbers>,
     sealer: Arc<Sealer>,
     /// `Some` if another thread writes the commits.
-    schedule: Option<Mutex<Schedule>>,
+    schedule: Option<Arc<Mutex<Schedule>>>,
     thread: Mutex<Option<JoinHandle<()>>>,
     on_loss: Mutex<Option<OnLoss>>,
     failure: Mutex<Option<String>>,
@@ -111,7 +111,8 @@ impl StateFolder {
             share: cache.share(),
             numbers: Mutex::default(),
             sealer: Arc::new(Sealer::new(key, rng)),
-            schedule: commits_aside.then(|| Mutex::new(Schedule::after_commit(Instant::now()))),
+            schedule: commits_aside
+                .then(|| Arc::new(Mutex::new(Schedule::after_commit(Instant::now())))),
             thread: Mutex::default(),
             on_loss: Mutex::default(),
             failure: Mutex::default(),
@@ -252,6 +253,11 @@ impl StateFiles for StateFolder {
         self.wait();
         let Some(schedule) = &self.schedule else { return work() };
         *schedule.lock() = Schedule::after_commit(Instant::now());
+        let schedule = Arc::clone(schedule);
+        let work = move || {
+            work();
+            schedule.lock().finish(Instant::now());
+        };
         // At the usual priority, because the group may have to wait for it.
         let thread = std::thread::Builder::new().name("state".to_owned()).spawn(work);
         *self.thread.lock() = Some(thread.expect("the system has a thread for the state's file"));

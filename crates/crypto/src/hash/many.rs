@@ -15,11 +15,21 @@ const LONGEST_WAITING: usize = 512;
 /// So many messages wait at most. Their bytes stay in the processor's cache.
 const MOST_WAITING: usize = 256;
 
+#[inline]
 fn has_lanes() -> bool {
     #[cfg(target_arch = "x86_64")]
     return is_x86_feature_detected!("avx512vl") && is_x86_feature_detected!("avx512bw");
     #[cfg(not(target_arch = "x86_64"))]
     false
+}
+
+/// Whether hashing so many messages together is faster even if that doubles their blocks.
+pub(crate) fn outruns_double(messages: usize) -> bool {
+    #[cfg(target_arch = "x86_64")]
+    if is_x86_feature_detected!("sha") {
+        return false;
+    }
+    messages >= 5 && has_lanes()
 }
 
 /// Messages whose SHA-256 digests are needed only when all of them are known.
@@ -33,33 +43,57 @@ pub struct Messages {
 }
 
 impl Messages {
+    /// With room for so many messages of about this length.
+    #[must_use]
+    pub fn with_capacity(count: usize, length: usize) -> Self {
+        let waiting = if has_lanes() { count.min(MOST_WAITING) } else { 0 };
+        Self {
+            digests: Vec::with_capacity(count),
+            waiting: Vec::with_capacity(waiting),
+            bytes: Vec::with_capacity(waiting * length),
+        }
+    }
+
     /// Adds the message that consists of these parts.
-    pub fn push(&mut self, parts: &[&[u8]]) {
+    // Most parts have constant lengths, so the caller's copy of this needs no calls to copy them.
+    #[inline]
+    pub fn push<const PARTS: usize>(&mut self, parts: &[&[u8]; PARTS]) {
         let length: usize = parts.iter().map(|part| part.len()).sum();
         if length > LONGEST_WAITING || !has_lanes() {
             return self.digests.push(sha256_concat(parts));
         }
-        count(length);
         self.waiting.push((self.digests.len(), self.bytes.len()..self.bytes.len() + length));
-        parts.iter().for_each(|part| self.bytes.extend_from_slice(part));
+        for part in parts {
+            self.bytes.extend_from_slice(part);
+        }
         self.digests.push(Digest::default());
         if self.waiting.len() == MOST_WAITING {
             self.hash_waiting();
         }
     }
 
-    /// The digests of the messages since the last call, in their order.
+    /// The digests of the messages since the last call, in their order. It keeps its memory for further ones.
+    pub fn drain(&mut self) -> impl Iterator<Item = Digest> {
+        self.hash_waiting();
+        self.digests.drain(..)
+    }
+
+    /// [`Self::drain`] as a list.
     pub fn take_digests(&mut self) -> Vec<Digest> {
         self.hash_waiting();
         std::mem::take(&mut self.digests)
     }
 
     fn hash_waiting(&mut self) {
+        if self.waiting.is_empty() {
+            return;
+        }
         // The library hashes neighbours of equal length together.
         self.waiting.sort_unstable_by_key(|(_, range)| range.len());
         let texts = self.waiting.iter().map(|(_, range)| &self.bytes[range.clone()]);
         let digests = Sha256::hash_many(&Vec::from_iter(texts), &Sequential);
-        for ((index, _), digest) in self.waiting.drain(..).zip(digests) {
+        for ((index, range), digest) in self.waiting.drain(..).zip(digests) {
+            count(range.len());
             self.digests[index] = Digest(digest.0);
         }
         self.bytes.clear();

@@ -299,8 +299,8 @@ pub const MAX_MAP_INDEXES: usize = 4;
 /// Most indexes of a group. Each block reads all their rows.
 pub const MAX_INDEXES: usize = 256;
 
-/// The work of one block for indexes that are being built, in units of one small entry. That takes some 30 ms.
-pub const MAX_BUILD_UNITS: usize = 4096;
+/// The work of one block for indexes that are being built, in units of one small entry. That takes some 5 ms.
+pub const MAX_BUILD_UNITS: usize = 512;
 
 /// Most counts of a removed index that one block deletes.
 pub const MAX_SWEPT_AT_ONCE: usize = 1024;

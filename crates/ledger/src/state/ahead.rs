@@ -5,7 +5,7 @@
 use quorate_crypto::hash::Digest;
 
 use super::entry::{Entry, Kind};
-use super::hashes::key_hash;
+use super::hashes::key_hashes;
 use super::{Key, MapName, State};
 use crate::chain::generation::Generations;
 use crate::encoding::limits::{MAX_AHEAD_KEYS, MAX_AHEAD_VALUE};
@@ -39,6 +39,29 @@ fn slot(map: &str, key: &[u8], slots: usize) -> usize {
     (hash ^ hash >> 32) as usize % slots
 }
 
+fn read(
+    state: &State,
+    keys: &dyn Generations,
+    wanted: &[(&str, &[u8], bool)],
+) -> Vec<Option<Found>> {
+    let hashes = key_hashes(wanted.iter().map(|(map, key, _)| (*map, *key)));
+    let find = |(&(map, key, _), hash): (&(&str, &[u8], bool), Digest)| {
+        let entry = state.entry(map, key);
+        let is_small = entry.as_ref().is_none_or(|entry| entry.length() <= MAX_AHEAD_VALUE);
+        is_small.then(|| Found { map: map.into(), key: key.into(), hash, entry, opened: None })
+    };
+    let mut found = Vec::from_iter(wanted.iter().zip(hashes).map(find));
+    let to_open = found.iter_mut().zip(wanted).filter_map(|(found, (.., opens))| {
+        let Found { hash, entry, opened, .. } = found.as_mut().filter(|_| *opens)?;
+        Some(((&*hash, entry.as_ref().filter(|entry| entry.kind() == Kind::Sealed)?), opened))
+    });
+    let (sealed, places): (Vec<_>, Vec<_>) = to_open.unzip();
+    for (place, opened) in places.into_iter().zip(Entry::open_each(keys, &sealed)) {
+        *place = opened;
+    }
+    found
+}
+
 impl ReadAhead {
     /// Reads keys, each with its map and with whether it opens the value.
     #[must_use]
@@ -57,14 +80,7 @@ impl ReadAhead {
             }
             is_free
         });
-        let read = |&(map, key, opens): &(&str, &[u8], bool)| {
-            let (hash, entry) = (key_hash(map, key), state.entry(map, key));
-            let sealed = entry.as_ref().filter(|entry| opens && entry.kind() == Kind::Sealed);
-            entry.as_ref().is_none_or(|entry| entry.length() <= MAX_AHEAD_VALUE).then_some(())?;
-            let opened = sealed.and_then(|entry| entry.open(keys, &hash));
-            Some(Found { map: map.into(), key: key.into(), hash, entry, opened })
-        };
-        let found = state.workers().map(&wanted, &|part: &[_]| part.iter().map(read).collect());
+        let found = state.workers().map(&wanted, &|part: &[_]| read(state, keys, part));
         Self { found, slots }
     }
 

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use quorate_crypto::cipher::{self, COMMITTED_OVERHEAD, SymmetricKey};
+use quorate_crypto::cipher::{self, COMMITTED_OVERHEAD, CommittedKey, SymmetricKey};
 use quorate_crypto::hash::{Digest, Messages, sha256_concat};
 use quorate_crypto::mac::MacKey;
 use quorate_crypto::recipient::EncryptKey;
@@ -103,6 +103,20 @@ fn value_key(group: &MacKey, key_hash: &Digest, salt: &Salt) -> SymmetricKey {
     SymmetricKey(group.derive("value", &[&key_hash.0, salt]))
 }
 
+/// The [`value_key`] for each of many keys' hashes with their salts.
+pub(crate) fn value_keys(
+    group: &MacKey,
+    names: &[(&Digest, &Salt)],
+) -> impl Iterator<Item = CommittedKey> + use<> {
+    let joined = names.iter().map(|&(key_hash, salt)| {
+        let mut joined = [0; 48];
+        joined[..32].copy_from_slice(&key_hash.0);
+        joined[32..].copy_from_slice(salt);
+        joined
+    });
+    CommittedKey::each(group.derive_each("value", joined))
+}
+
 impl Entry {
     /// An entry with the bytes that follow its kind.
     #[must_use]
@@ -112,10 +126,9 @@ impl Entry {
         Self { version, payer, salt, kind, held }
     }
 
-    /// The entry that seals a value. A salt must serve one value only.
+    /// The entry that seals a value under [the key](value_keys) of its salt. A salt must serve one value only.
     pub(crate) fn sealing(
-        (generation, group): &(Generation, MacKey),
-        key_hash: &Digest,
+        (generation, own): (Generation, &CommittedKey),
         (salt, version, payer): (Salt, Version, Address),
         value: &[u8],
     ) -> Self {
@@ -125,13 +138,29 @@ impl Entry {
         for part in [HELD, &salt[..], &generation.to_array()[..]] {
             rest.split_off_mut(..part.len()).expect("the length has it").copy_from_slice(part);
         }
-        cipher::seal_committed_into(&value_key(group, key_hash, &salt), value, rest);
+        own.seal_into(value, rest);
         Self { version, payer, salt, kind: Kind::Sealed, held }
     }
 
-    /// The plaintext of a sealed value, whose key has this hash.
-    pub(super) fn open(&self, keys: &dyn Generations, key_hash: &Digest) -> Option<Vec<u8>> {
-        open_at(keys, || *key_hash, &self.held)
+    /// The plaintexts of many sealed entries, each with the hash of its key.
+    pub(super) fn open_each(
+        keys: &dyn Generations,
+        entries: &[(&Digest, &Self)],
+    ) -> Vec<Option<Vec<u8>>> {
+        let parts = entries.iter().enumerate().filter_map(|(index, (key_hash, entry))| {
+            let (salt, generation, text) = split_held(&entry.held)?;
+            Some((generation, index, (*key_hash, salt), text))
+        });
+        let (mut parts, mut opened) = (Vec::from_iter(parts), vec![None; entries.len()]);
+        parts.sort_by_key(|(generation, ..)| *generation);
+        for same in parts.chunk_by(|one, next| one.0 == next.0) {
+            let Some(group) = keys.deriving(same[0].0) else { continue };
+            let own = value_keys(&group, &Vec::from_iter(same.iter().map(|(_, _, name, _)| *name)));
+            for ((_, index, _, text), own) in same.iter().zip(own) {
+                opened[*index] = own.open(text).ok();
+            }
+        }
+        opened
     }
 
     /// How it has its value.
@@ -217,8 +246,8 @@ impl Entry {
     }
 
     /// The [hash](Self::hash) of each of many entries.
-    pub(crate) fn hashes<'a>(entries: impl Iterator<Item = &'a Self>) -> Vec<Digest> {
-        let mut messages = Messages::default();
+    pub(crate) fn hashes<'a>(entries: impl ExactSizeIterator<Item = &'a Self>) -> Vec<Digest> {
+        let mut messages = Messages::with_capacity(entries.len(), 256);
         entries.for_each(|entry| messages.push(&[&entry.head(), entry.rest()]));
         messages.take_digests()
     }
@@ -242,16 +271,8 @@ pub(crate) fn open_held(
     key: &[u8],
     held: &[u8],
 ) -> Option<Vec<u8>> {
-    open_at(keys, || key_hash(map, key), held)
-}
-
-fn open_at(
-    keys: &dyn Generations,
-    key_hash: impl FnOnce() -> Digest,
-    held: &[u8],
-) -> Option<Vec<u8>> {
     let (salt, generation, text) = split_held(held)?;
-    let own = value_key(&*keys.deriving(generation)?, &key_hash(), salt);
+    let own = value_key(&*keys.deriving(generation)?, &key_hash(map, key), salt);
     cipher::open_committed(&own, text).ok()
 }
 

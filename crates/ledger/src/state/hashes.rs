@@ -4,7 +4,7 @@
 //! same roots. The bits of a key's hash lead from the root to its leaf. A subtree without leaves
 //! has the hash [`EMPTY`], and a subtree with one leaf has the hash of that leaf.
 
-use quorate_crypto::hash::{Digest, sha256, sha256_concat};
+use quorate_crypto::hash::{Digest, Messages, sha256, sha256_concat};
 
 use crate::mutants::{Mutant, mutated};
 
@@ -13,9 +13,21 @@ pub(super) const EMPTY: Digest = Digest(*b"SPARSE_MERKLE_PLACEHOLDER_HASH__");
 
 /// The position of a key in the tree.
 pub(crate) fn key_hash(map: &str, key: &[u8]) -> Digest {
+    sha256_concat(&[&length_of(map), map.as_bytes(), key])
+}
+
+/// The [`key_hash`] of each of many keys.
+pub(crate) fn key_hashes<'a>(
+    names: impl ExactSizeIterator<Item = (&'a str, &'a [u8])>,
+) -> Vec<Digest> {
+    let mut messages = Messages::with_capacity(names.len(), 64);
+    names.for_each(|(map, key)| messages.push(&[&length_of(map), map.as_bytes(), key]));
+    messages.take_digests()
+}
+
+fn length_of(map: &str) -> [u8; 4] {
     let length = u32::try_from(map.len()).unwrap_or(u32::MAX);
-    let length = if mutated(Mutant::StateNamesJoined) { 0 } else { length };
-    sha256_concat(&[&length.to_be_bytes(), map.as_bytes(), key])
+    if mutated(Mutant::StateNamesJoined) { 0 } else { length }.to_be_bytes()
 }
 
 /// The hash of a subtree with at least two leaves.

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use compact_str::ToCompactString as _;
 
-use super::tables::Row;
+use super::tables::{Prefixed, Row};
 use super::{Key, MapName, State, Value, base_of};
 
 /// The number of an index and the hash of a term.
@@ -17,6 +17,8 @@ pub type CountKey = [u8; 40];
 const TERM: usize = 16;
 
 impl Row for () {
+    type Key = Prefixed;
+
     fn size(&self, key: &[u8]) -> u64 {
         key.len() as u64
     }
@@ -34,7 +36,7 @@ impl Row for () {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Posting {
     table: MapName,
-    key: Key,
+    key: Prefixed,
     is_present: bool,
 }
 
@@ -44,8 +46,9 @@ fn table(count_key: &CountKey) -> MapName {
 
 impl Posting {
     pub(super) fn new(count_key: &CountKey, key: &[u8], is_present: bool) -> Self {
-        let key = [&count_key[8..8 + TERM], key].concat();
-        Self { table: table(count_key), key: key[..].into(), is_present }
+        let mut whole = Prefixed::from_slice(&count_key[8..8 + TERM]);
+        whole.extend_from_slice(key);
+        Self { table: table(count_key), key: whole, is_present }
     }
 }
 
@@ -81,7 +84,11 @@ impl State {
         let stale = self.postings.names().filter(move |table| !table.parse().is_ok_and(&is_live));
         stale.flat_map(|table| {
             let keys = self.postings.range(self.base(), table, &[]);
-            keys.map(move |(key, ())| Posting { table: table.into(), key, is_present: false })
+            keys.map(move |(key, ())| Posting {
+                table: table.into(),
+                key: key[..].into(),
+                is_present: false,
+            })
         })
     }
 }

@@ -1,8 +1,9 @@
 //! Rows by map and key: those in memory, over those in a file.
 
-use std::borrow::Cow;
+use std::borrow::{Borrow, Cow};
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::fmt::Debug;
+use std::ops::{Bound, Deref};
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -24,8 +25,14 @@ const PRELOADED_ROWS: usize = 1024;
 /// The file under the rows in memory, if there is one.
 pub(super) type Base<'a> = Option<&'a Arc<dyn Committed>>;
 
+/// A key behind a prefix. A search would miss the cache at each step if most of these had memory of their own.
+pub(super) type Prefixed = SmallVec<[u8; 56]>;
+
 /// What a map has for a key.
 pub(super) trait Row: Clone {
+    /// How its table holds a key.
+    type Key: Borrow<[u8]> + Deref<Target = [u8]> + for<'a> From<&'a [u8]> + Ord + Clone + Debug;
+
     /// What it adds to [`State::size`](super::State::size).
     fn size(&self, key: &[u8]) -> u64;
     fn to_stored(&self) -> Cow<'_, [u8]>;
@@ -38,6 +45,8 @@ pub(super) trait Row: Clone {
 }
 
 impl Row for Value {
+    type Key = Key;
+
     fn size(&self, key: &[u8]) -> u64 {
         size_of(key, self)
     }
@@ -52,6 +61,8 @@ impl Row for Value {
 }
 
 impl Row for Entry {
+    type Key = Key;
+
     fn size(&self, key: &[u8]) -> u64 {
         (key.len() + ENTRY_OVERHEAD) as u64 + self.stored().map_or(0, |value| size_of(key, value))
     }
@@ -70,14 +81,14 @@ fn decode<T: Row>(base: &dyn Committed, bytes: Value) -> T {
 }
 
 #[derive(Clone, Debug)]
-struct Table<T> {
+struct Table<T: Row> {
     /// Each row has the version of the state that has written it. Copies share what they have in common.
-    held: OrdMap<Key, (T, u64)>,
+    held: OrdMap<T::Key, (T, u64)>,
     len: usize,
     memory: u64,
 }
 
-impl<T> Table<T> {
+impl<T: Row> Table<T> {
     /// The file is not asked about such a map.
     fn is_all_held(&self) -> bool {
         self.held.len() == self.len
@@ -86,15 +97,15 @@ impl<T> Table<T> {
 
 /// The maps of one [`Section`]. None of them is empty.
 #[derive(Clone, Debug)]
-pub(super) struct Tables<T> {
+pub(super) struct Tables<T: Row> {
     section: Section,
     maps: BTreeMap<MapName, Table<T>>,
     /// The file's keys of removed rows, with the version that has removed each. A row in memory overrules this.
-    removed: OrdMap<Key, u64>,
+    removed: OrdMap<Prefixed, u64>,
     memory: u64,
 }
 
-fn file_key(section: Section, map: &str, key: &[u8]) -> SmallVec<[u8; 96]> {
+fn file_key(section: Section, map: &str, key: &[u8]) -> Prefixed {
     let length = u16::try_from(map.len()).expect("the names of maps have a limit");
     let mut all = SmallVec::from_slice(&[section as u8]);
     for part in [&length.to_be_bytes(), map.as_bytes(), &[0], key] {
@@ -161,10 +172,10 @@ impl<T: Row> Tables<T> {
             let prefix = end.len();
             end[prefix - 1] = 1;
             let rows = base.range(&file_key(self.section, map, from), &end);
-            rows.filter(|(key, _)| !self.removed.contains_key(key))
+            rows.filter(|(key, _)| !self.removed.contains_key(&key[..]))
                 .map(move |(key, bytes)| (Key::from(&key[prefix..]), decode(&**base, bytes)))
         });
-        let held = held.map(|(key, (row, _))| (key.clone(), row.clone()));
+        let held = held.map(|(key, (row, _))| (Key::from(&**key), row.clone()));
         Merged::new(held, stored.into_iter().flatten())
     }
 
@@ -212,7 +223,7 @@ impl<T: Row> Tables<T> {
             self.maps.remove(map);
         }
         if let Some(version) = version {
-            self.removed.insert(file_key(self.section, map, key)[..].into(), version);
+            self.removed.insert(file_key(self.section, map, key), version);
         }
         Some(before)
     }
@@ -278,7 +289,8 @@ impl<T: Row> Tables<T> {
             self.maps.insert(map.clone(), Table { held: OrdMap::new(), len, memory: 0 });
             if map.starts_with(SYSTEM) && len <= PRELOADED_ROWS {
                 let rows = self.range(Some(base), &map, &[]);
-                let held: OrdMap<Key, (T, u64)> = rows.map(|(key, row)| (key, (row, 0))).collect();
+                let held: OrdMap<T::Key, (T, u64)> =
+                    rows.map(|(key, row)| (T::Key::from(&key), (row, 0))).collect();
                 let memory = held.iter().map(|(key, (row, _))| row.memory(key)).sum();
                 self.memory += memory;
                 self.maps.insert(map, Table { held, len, memory });

@@ -32,6 +32,9 @@ const BUCKET: usize = 4;
 /// Number of paths that an update loads together. Their nodes fit the processor's first cache.
 const PRELOADED: usize = 32;
 
+/// An update hashes the new nodes of at most so many paths together. They are then still in the processor's second cache.
+const STAGED: usize = 256;
+
 /// The hash of a key, and that of its new value or `None` for a delete.
 type Change = (Digest, Option<Digest>);
 
@@ -127,7 +130,8 @@ impl StateTree {
         let word = |key: &Digest| key.0.first_chunk().copied().map(u64::from_be_bytes);
         changes.sort_by(|(a, _), (b, _)| word(a).cmp(&word(b)).then_with(|| a.cmp(b)));
         changes.dedup_by_key(|(key, _)| *key);
-        let mut tree = Self { version: self.version + 1, ..self.clone() };
+        let mut tree = self.clone();
+        tree.version += 1;
         let (top, memory) = self.top.updated((&tree, workers), &changes, 0);
         (tree.top, tree.memory) = (top, tree.memory + memory);
         tree
@@ -156,6 +160,26 @@ impl StateTree {
     }
 }
 
+/// Frees several nodes at a time, so that the processor waits for their cache misses at once.
+impl Drop for StateTree {
+    fn drop(&mut self) {
+        let mut open = SmallVec::<[Content; 2 * PRELOADED]>::new();
+        open.push(std::mem::replace(&mut self.top.content, Content::Stored(0)));
+        while !open.is_empty() {
+            let first = open.len().saturating_sub(PRELOADED);
+            open[first..].iter().for_each(Content::preload);
+            for content in SmallVec::<[Content; PRELOADED]>::from_iter(open.drain(first..)) {
+                if let Content::Halves(_, halves) = content
+                    && let Some([left, right]) = Arc::into_inner(halves)
+                {
+                    open.push(left.content);
+                    open.push(right.content);
+                }
+            }
+        }
+    }
+}
+
 impl fmt::Debug for StateTree {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "StateTree({})", self.root())
@@ -180,6 +204,17 @@ enum Content {
     Halves(u8, Arc<[Subtree; 2]>),
     /// A page in the file, with the number of its leaves.
     Stored(u8),
+}
+
+impl Content {
+    /// Reads the count that a copy or a drop changes.
+    fn preload(&self) {
+        black_box(match self {
+            Self::Leaves(leaves) => Arc::strong_count(leaves),
+            Self::Halves(_, halves) => Arc::strong_count(halves),
+            Self::Stored(_) => 0,
+        });
+    }
 }
 
 impl Subtree {
@@ -214,7 +249,7 @@ impl Subtree {
     ) -> (Self, u64) {
         let mut memory = 0;
         let mut new = self.changed(by, &mut memory, changes, depth, false);
-        new.hash_new_nodes(depth);
+        new.hash_new_nodes(depth, changes.len());
         (new, memory)
     }
 
@@ -245,8 +280,8 @@ impl Subtree {
         }
         let middle = changes.partition_point(|(key, _)| !turns_right(key, depth));
         let parts: [&[Change]; 2] = changes.split_at(middle).into();
-        let [left, right] = if workers.would_share(changes.len()) {
-            let both = workers.both(|side, workers| {
+        let [left, right] = if changes.len() > STAGED {
+            let both = workers.both(changes.len(), |side, workers| {
                 halves[side].updated((tree, workers), parts[side], depth + 1)
             });
             *memory += both[0].1 + both[1].1;
@@ -283,13 +318,7 @@ impl Subtree {
                 if let Content::Halves(_, halves) = &subtree.content {
                     *subtree = &halves[usize::from(turns_right(key, depth))];
                     descends = true;
-                    for half in halves.iter() {
-                        black_box(match &half.content {
-                            Content::Leaves(leaves) => Arc::strong_count(leaves),
-                            Content::Halves(_, halves) => Arc::strong_count(halves),
-                            Content::Stored(_) => 0,
-                        });
-                    }
+                    halves.iter().for_each(|half| half.content.preload());
                 }
             }
             if !descends {

@@ -1,5 +1,7 @@
 //! Takes back the latest writes of a logged [`StateView`].
 
+use smallvec::SmallVec;
+
 use super::{StateView, Value};
 
 /// What a view needs to return to an earlier moment.
@@ -8,14 +10,14 @@ pub(super) struct Undo {
     /// How many authors the log had.
     authors: usize,
     /// For each write since then, what the view's set had for its key.
-    pub(super) replaced: Vec<Option<Option<Value>>>,
+    pub(super) replaced: SmallVec<[Option<Option<Value>>; 1]>,
 }
 
 impl StateView<'_> {
     /// Sets the moment to which [`Self::undo`] returns.
     pub fn begin(&mut self) {
         let authors = self.log.as_ref().map(|log| log.authors.len());
-        self.undo = authors.map(|authors| Undo { authors, replaced: Vec::new() });
+        self.undo = authors.map(|authors| Undo { authors, replaced: SmallVec::new() });
     }
 
     /// Takes back all writes since [`Self::begin`], with their authors and bills.

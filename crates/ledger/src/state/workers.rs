@@ -24,14 +24,20 @@ impl State {
 
 impl Workers<'_> {
     /// Whether the work for so many writes is worth a second thread.
-    pub(crate) const fn would_share(self, writes: usize) -> bool {
+    const fn would_share(self, writes: usize) -> bool {
         self.threads > 1 && writes >= 2 * LEAST_SHARE
     }
 
-    /// Calls `work` with 0 and with 1, at the same time. Each call gets half of the threads.
-    pub(crate) fn both<R: Send>(self, work: impl Fn(usize, Self) -> R + Sync) -> [R; 2] {
+    /// Calls `work` with 0 and with 1. For enough writes that happens at the same time, with half of the threads each.
+    pub(crate) fn both<R: Send>(
+        self,
+        writes: usize,
+        work: impl Fn(usize, Self) -> R + Sync,
+    ) -> [R; 2] {
         let half = Self { threads: self.threads / 2, ..self };
-        let Some(files) = self.files else { return [work(0, half), work(1, half)] };
+        let Some(files) = self.files.filter(|_| self.would_share(writes)) else {
+            return [work(0, self), work(1, self)];
+        };
         let (mut first, mut second) = (None, None);
         files.join(&mut || first = Some(work(0, half)), &mut || second = Some(work(1, half)));
         [first, second].map(|result| result.expect("`join` runs both"))
@@ -47,7 +53,8 @@ impl Workers<'_> {
             return work(items);
         }
         let halves: [&[T]; 2] = items.split_at(items.len() / 2).into();
-        let [mut first, second] = self.both(|side, workers| workers.map(halves[side], work));
+        let [mut first, second] =
+            self.both(items.len(), |side, workers| workers.map(halves[side], work));
         first.extend(second);
         first
     }

@@ -3,6 +3,7 @@
 pub mod chains;
 
 use std::cell::RefCell;
+use std::sync::{Arc, Weak};
 
 use quorate_cel::{Budget, Edition, Obstacle, Rule, Write};
 use quorate_client::answers::rules::{
@@ -24,14 +25,14 @@ use quorate_ledger::proofs::ProvedItem;
 use quorate_ledger::service::stamp;
 use quorate_ledger::state::{Maps, State, StateView, WriteSet, number};
 use quorate_replica::cft::rules::{self as cft, Stated};
-use quorate_replica::executor::values::{self, Asker, Case, Judge, Objection, located};
+use quorate_replica::executor::values::{self, Asker, Case, Judge, Objection, Signer, located};
 use quorate_replica::kv::BrokenRule;
 use quorate_replica::limits::{MAX_BLOCK_UNITS, MAX_TRX_UNITS};
 use quorate_replica::parallel::rules::Ruled;
 
 use self::chains::Chain;
 use crate::clock::{now_ms, now_ns};
-use crate::groups::blocks::Group;
+use crate::groups::blocks::{Group, Permissions};
 use crate::groups::{AskError, Hosted};
 use crate::review::Reviewer;
 
@@ -384,30 +385,57 @@ pub(super) async fn explain(
 /// The refusal of writes that the rules accept in no state, unless an open proposal may change the rules first.
 pub(super) fn foresee(group: &Group, entries: &[MapWrite]) -> Option<Refused> {
     let known = group.permissions().filter(|known| known.state().len(RULES) > 0)?;
-    let sender = group.keys().member.public();
-    let objection = certain_objection(known.state(), is_private(group), sender, entries)?;
+    let (rules, private) = (known.state(), is_private(group));
+    let objection = FORESIGHT.with_borrow_mut(|Foresight { judge, last }| {
+        last.take_if(|(state, _)| !std::ptr::eq(state.as_ptr(), Arc::as_ptr(&known)));
+        let (_, signer) = last.get_or_insert_with(|| {
+            judge.begin_trx();
+            let sender = Sender::Key(group.keys().member.public());
+            (Arc::downgrade(&known), Signer::of(&StateView::new(rules), &sender))
+        });
+        judge_early(judge, (rules, private), Asker::Known(signer), entries)
+    })?;
     let refused = || Refused::new(None, objection.breach(entries), entries, Some(&objection));
     (!may_change(known.state())).then(refused)
 }
 
+/// What a thread keeps from one early judgement to the next.
+struct Foresight {
+    judge: Judge,
+    /// The state whose rules the judge has searched last, and this node's member in it.
+    last: Option<(Weak<Permissions>, Signer)>,
+}
+
+thread_local! {
+    static FORESIGHT: RefCell<Foresight> = RefCell::new(Foresight { judge: Judge::explaining(), last: None });
+}
+
+/// The objection that the rules of a chain have to these writes in every state.
 fn certain_objection(
     rules: &dyn Maps,
-    private: bool,
     sender: MemberPublicKey,
     entries: &[MapWrite],
 ) -> Option<Objection> {
-    thread_local! {
-        static JUDGE: RefCell<Judge> = RefCell::new(Judge::explaining());
-    }
+    FORESIGHT.with_borrow_mut(|Foresight { judge, last }| {
+        *last = None;
+        judge.begin_trx();
+        judge_early(judge, (rules, false), Asker::Signer(&Sender::Key(sender)), entries)
+    })
+}
+
+fn judge_early(
+    judge: &mut Judge,
+    (rules, private): (&dyn Maps, bool),
+    sender: Asker<'_>,
+    entries: &[MapWrite],
+) -> Option<Objection> {
     // A sum depends on what is ordered first.
     if entries.iter().any(|entry| entry.amount().is_some()) {
         return None;
     }
-    let (state, sender) = (&StateView::new(rules), &Sender::Key(sender));
-    let case =
-        Case { edition: values::edition(rules), state, private, time_ns: 0, sender: sender.into() };
-    let writes = net_effect(state, entries)?;
-    JUDGE.with_borrow_mut(|judge| judge.certain_objection(&case, &writes))
+    let state = &StateView::new(rules);
+    let case = Case { edition: values::edition(rules), state, private, time_ns: 0, sender };
+    judge.certain_objection(&case, &net_effect(state, entries)?)
 }
 
 /// Whether an open proposal sets or deletes a rule.

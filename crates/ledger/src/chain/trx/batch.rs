@@ -114,9 +114,8 @@ impl<'a> Batch<'a> {
         &self,
         keys: &dyn Generations,
     ) -> impl ExactSizeIterator<Item = Option<Vec<u8>>> + use<'a> {
-        let keys = self.head.keys(keys);
-        let items = (0..self.head.count).zip(self.stored_items());
-        items.map(move |(index, stored)| keys.as_ref()?.open(index, stored))
+        let mut keys = self.head.keys(keys).map(|keys| keys.items(self.head.count));
+        self.stored_items().map(move |stored| keys.as_mut()?.next()?.open(stored).ok())
     }
 
     /// The tree over its stored items. It hashes each of them.

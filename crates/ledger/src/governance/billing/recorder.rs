@@ -9,7 +9,7 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::mac::MacKey;
 
 use super::{Changes, Charge, NOBODY, Payers, Tombstones};
-use crate::chain::block::BlockSecret;
+use crate::chain::block::{BlockSecret, Salt};
 use crate::chain::generation::{Generation, Generations, sealing_key};
 use crate::chain::map_write::Version;
 use crate::encoding::ids::{Address, BlockId, TrxId};
@@ -17,7 +17,7 @@ use crate::encoding::revision::Revision;
 use crate::governance::maps::{DELETED, REVISION, USAGE};
 use crate::governance::readers;
 use crate::mutants::{Mutant, mutated};
-use crate::state::entry::{Entry, GROUP, Kind, MAPS, MapCount, ShownEntry};
+use crate::state::entry::{Entry, GROUP, Kind, MAPS, MapCount, ShownEntry, value_keys};
 use crate::state::hashes::key_hash;
 use crate::state::records::{RecordedWrite, WriteRecord};
 use crate::state::write_log::{self, Before, WriteLog};
@@ -53,22 +53,43 @@ impl<'a> Recorder<'a> {
         Self { block, secret: secret.for_contents(keys).key(), keys, group, private }
     }
 
-    /// A key gets one entry for each version, so no salt, and no key that follows from it, serves two values.
+    /// Entries without a payer. A key gets one for each version, so no salt, and no key that follows from it, serves two
+    /// values.
+    fn entries(&self, drafts: &[Draft<'_>]) -> impl Iterator<Item = Entry> {
+        let names = drafts.iter().map(|Draft { hash, version, .. }| {
+            let mut name = [0; 44];
+            name[..32].copy_from_slice(&hash.0);
+            name[32..].copy_from_slice(&version.to_array());
+            name
+        });
+        let salts = self.secret.derive_each("entry", names).into_iter();
+        let salted = Vec::from_iter(drafts.iter().zip(salts).map(|(draft, tag)| {
+            let salt: Salt = *tag.first_chunk().expect("a salt is half a tag");
+            (draft, salt, Kind::of(draft.map, draft.value, self.private))
+        }));
+        let sealed = salted.iter().filter(|(.., kind)| *kind == Kind::Sealed);
+        let sealed = Vec::from_iter(sealed.map(|(draft, salt, _)| (&draft.hash, salt)));
+        let (generation, mut keys) = (self.group.0, value_keys(&self.group.1, &sealed));
+        salted.into_iter().map(move |(&Draft { version, value, .. }, salt, kind)| match value {
+            Some(value) if kind == Kind::Sealed => {
+                let own = keys.next().expect("each sealed value has a key");
+                Entry::sealing((generation, &own), (salt, version, NOBODY), value)
+            }
+            other => Entry::new(salt, version, NOBODY, kind, other.cloned().unwrap_or_default()),
+        })
+    }
+
     fn entry(
         &self,
-        (map, hash): (&str, &Digest),
+        (map, &hash): (&str, &Digest),
         version: Version,
         payer: Address,
-        value: Option<Value>,
+        value: &Value,
     ) -> Entry {
-        let salt = self.secret.salt("entry", &[&hash.0, &version.to_array()]);
-        let kind = Kind::of(map, value.as_ref(), self.private);
-        match value {
-            Some(value) if kind == Kind::Sealed => {
-                Entry::sealing(&self.group, hash, (salt, version, payer), &value)
-            }
-            other => Entry::new(salt, version, payer, kind, other.unwrap_or_default()),
-        }
+        let drafts = [Draft { map, hash, version, value: Some(value) }];
+        let mut entry = self.entries(&drafts).next().expect("each draft gets one");
+        entry.payer = payer;
+        entry
     }
 
     /// A state of an earlier format with each value as an entry, and with the counts of its maps. It leaves out
@@ -78,8 +99,7 @@ impl<'a> Recorder<'a> {
         let mut converted = State::new();
         converted.set_files(state.files());
         let mut add = |map: &str, key: &[u8], value: Value| {
-            let entry =
-                self.entry((map, &key_hash(map, key)), Version::CONVERTED, NOBODY, Some(value));
+            let entry = self.entry((map, &key_hash(map, key)), Version::CONVERTED, NOBODY, &value);
             converted.set_entry(map, key, Some(entry));
             // What a full disk refuses stays in memory, where the node's guard sees it.
             let _ = converted.spill();
@@ -120,8 +140,9 @@ impl<'a> Recorder<'a> {
         ends: &[usize],
     ) -> (WriteSet, WriteLog) {
         let last = last_writes(base, &log, ends);
-        let prepare = |it: &LastWrite<'_>| self.prepare(read, it.name, it.write.value.clone());
-        let prepared = base.workers().map(&last, &|part: &[_]| part.iter().map(prepare).collect());
+        let prepared = base.workers().map(&last, &|part: &[LastWrite<'_>]| {
+            self.prepare(read, part.iter().map(|it| (it.name, it.write.value.as_ref())))
+        });
         // A few more for the counts and the usage.
         let room = last.len() + 16;
         let (list, logged) = (Vec::with_capacity(room), Vec::with_capacity(room));
@@ -146,12 +167,19 @@ impl<'a> Recorder<'a> {
                 made.usage.replace(Charge::default(), Charge::of_count(map, counted.payer));
             }
         }
-        let usage = made.usage.rows(base, USAGE).collect();
+        let usage = Vec::from_iter(made.usage.rows(base, USAGE));
         for (map, rows) in [(USAGE, usage), (DELETED, made.tombstones.rows(base))] {
-            for (key, value) in rows {
-                let map = MapName::from(map);
-                let prepared = self.prepare(read, (Version::SYSTEM_PLACE, &map, &key), value);
-                made.write(base, (map, key), (WriteRecord::NO_ITEM, None, None), prepared);
+            let map = MapName::from(map);
+            let named = rows
+                .iter()
+                .map(|(key, value)| ((Version::SYSTEM_PLACE, &map, key), value.as_ref()));
+            for ((key, _), prepared) in rows.iter().zip(self.prepare(read, named)) {
+                made.write(
+                    base,
+                    (map.clone(), key.clone()),
+                    (WriteRecord::NO_ITEM, None, None),
+                    prepared,
+                );
             }
         }
         let Made { mut list, logged, found, counts, .. } = made;
@@ -159,7 +187,7 @@ impl<'a> Recorder<'a> {
         for (map, counted) in counts.iter().filter(|(_, counted)| counted.now != counted.before) {
             let (key, value) = (map.as_bytes(), counted.now.encode().into());
             let hash = key_hash(MAPS, key);
-            let entry = self.entry((MAPS, &hash), version, counted.payer, Some(value));
+            let entry = self.entry((MAPS, &hash), version, counted.payer, &value);
             list.push(recorded(
                 (MAPS, key, hash),
                 base.entry(MAPS, key).as_ref(),
@@ -175,23 +203,35 @@ impl<'a> Recorder<'a> {
         (WriteSet::of_records(list), WriteLog { writes: logged, found, billed: Vec::new(), ..log })
     }
 
-    /// The part of a write that does not depend on the others of its block.
-    fn prepare(
+    /// The part of each write that does not depend on the others of its block.
+    fn prepare<'w>(
         &self,
         (base, ahead): Read<'_>,
-        (place, map, key): (u32, &MapName, &Key),
-        value: Option<Value>,
-    ) -> Prepared {
-        let (hash, stored) = match ahead.get(map, key) {
-            Some(found) => (found.hash, found.entry.clone()),
-            None => (key_hash(map, key), base.entry(map, key)),
+        writes: impl Iterator<Item = (Name<'w>, Option<&'w Value>)>,
+    ) -> Vec<Prepared> {
+        let look_up = |((place, map, key), value): (Name<'w>, _)| {
+            let (hash, stored) = match ahead.get(map, key) {
+                Some(found) => (found.hash, found.entry.clone()),
+                None => (key_hash(map, key), base.entry(map, key)),
+            };
+            (Draft { map, hash, version: Version { block: self.block, place }, value }, stored)
         };
-        Prepared {
-            hash,
-            stored,
-            entry: self.entry((map, &hash), Version { block: self.block, place }, NOBODY, value),
-        }
+        let (drafts, stored): (Vec<_>, Vec<_>) = writes.map(look_up).unzip();
+        let all = drafts.iter().zip(stored).zip(self.entries(&drafts));
+        all.map(|((draft, stored), entry)| Prepared { hash: draft.hash, stored, entry }).collect()
     }
+}
+
+/// The place, the map and the key of a write.
+type Name<'a> = (u32, &'a MapName, &'a Key);
+
+/// What an entry is made of.
+struct Draft<'a> {
+    map: &'a str,
+    /// That of its map and key.
+    hash: Digest,
+    version: Version,
+    value: Option<&'a Value>,
 }
 
 /// The state before a block, and what was read of it.
@@ -214,8 +254,10 @@ impl Made {
         (item, payer, author): (TrxId, Option<Address>, Option<usize>),
         Prepared { hash, stored, mut entry }: Prepared,
     ) {
+        let words = [&hash.0[..16], &hash.0[16..]]
+            .map(|half| u128::from_ne_bytes(half.try_into().expect("half")));
         let before =
-            self.newest.get(&hash).map(|at| &self.list[*at].shown.entry).or(stored.as_ref());
+            self.newest.get(&words).map(|at| &self.list[*at].shown.entry).or(stored.as_ref());
         let had_value = before.is_some_and(|entry| entry.stored().is_some());
         if entry.stored().is_none() && !had_value {
             return;
@@ -245,7 +287,7 @@ impl Made {
         }
         self.found.push(found);
         self.logged.push((map, key, write_log::Version { author, value: entry.stored().cloned() }));
-        self.newest.insert(hash, self.list.len());
+        self.newest.insert(words, self.list.len());
         self.list.push(write);
     }
 }
@@ -256,8 +298,8 @@ struct Made {
     list: Vec<RecordedWrite>,
     logged: Vec<(MapName, Key, write_log::Version)>,
     found: Vec<Before>,
-    /// The index in `list` of the latest record of each key.
-    newest: BTreeMap<Digest, usize>,
+    /// The index in `list` of the latest record for each key's hash. Words are compared faster than bytes.
+    newest: BTreeMap<[u128; 2], usize>,
     counts: BTreeMap<MapName, Counted>,
     usage: Changes,
     tombstones: Tombstones,
@@ -273,7 +315,7 @@ fn revision_after(base: &State, last: &[LastWrite<'_>]) -> Revision {
 
 /// A write that gets a record.
 struct LastWrite<'a> {
-    name: (u32, &'a MapName, &'a Key),
+    name: Name<'a>,
     write: &'a write_log::Version,
     /// The payer that it gives its key.
     payer: Option<Address>,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use quorate_crypto::hash::{Digest, Messages};
 
-use super::{Content, Subtree, split};
+use super::{Content, STAGED, Subtree, split};
 use crate::state::hashes::{EMPTY, Leaf, node_parts};
 
 /// Stands for the hash of a new subtree until [`Subtree::hash_new_nodes`] has run.
@@ -15,7 +15,6 @@ pub(super) const UNHASHED: Digest = Digest([0; 32]);
 /// The index of a hash in [`Stages::hashes`].
 type Slot = usize;
 
-#[derive(Default)]
 struct Stages {
     /// The known hashes, and room for the others.
     hashes: Vec<Digest>,
@@ -28,6 +27,17 @@ struct Stages {
 }
 
 impl Stages {
+    /// With room for so many paths in a tree of a million keys.
+    fn for_paths(paths: usize) -> Self {
+        Self {
+            hashes: Vec::with_capacity(32 * paths),
+            leaves: Messages::with_capacity(4 * paths, 80),
+            leaf_slots: Vec::with_capacity(4 * paths),
+            levels: Vec::new(),
+            subtrees: Vec::with_capacity(16 * paths),
+        }
+    }
+
     fn slot(&mut self, hash: Digest) -> Slot {
         self.hashes.push(hash);
         self.hashes.len() - 1
@@ -64,7 +74,9 @@ impl Stages {
 
     fn add_node(&mut self, [left, right]: [Slot; 2], depth: usize) -> Slot {
         let slot = self.slot(UNHASHED);
-        self.levels.resize_with(self.levels.len().max(depth + 1), Vec::new);
+        if self.levels.len() <= depth {
+            self.levels.resize_with(depth + 1, Vec::new);
+        }
         self.levels[depth].push([slot, left, right]);
         slot
     }
@@ -72,14 +84,14 @@ impl Stages {
     /// The hashes of the new subtrees, in the order of [`Self::subtrees`].
     fn finish(self) -> impl Iterator<Item = Digest> {
         let Self { mut hashes, leaves: mut messages, leaf_slots, levels, subtrees } = self;
-        for (slot, hash) in leaf_slots.into_iter().zip(messages.take_digests()) {
+        for (slot, hash) in leaf_slots.into_iter().zip(messages.drain()) {
             hashes[slot] = hash;
         }
         for level in levels.iter().rev() {
             for [_, left, right] in level {
                 messages.push(&node_parts(&hashes[*left], &hashes[*right]));
             }
-            for ([slot, ..], hash) in level.iter().zip(messages.take_digests()) {
+            for ([slot, ..], hash) in level.iter().zip(messages.drain()) {
                 hashes[*slot] = hash;
             }
         }
@@ -92,9 +104,9 @@ impl Subtree {
         self.hash == UNHASHED && !matches!(self.content, Content::Stored(_))
     }
 
-    /// Gives each new subtree in this one its hash.
-    pub(super) fn hash_new_nodes(&mut self, depth: usize) {
-        let mut stages = Stages::default();
+    /// Gives each new subtree in this one its hash. So many keys have changed in it.
+    pub(super) fn hash_new_nodes(&mut self, depth: usize, changes: usize) {
+        let mut stages = Stages::for_paths(changes.min(STAGED));
         stages.add_subtree(self, depth);
         self.take_hashes(&mut stages.finish());
     }

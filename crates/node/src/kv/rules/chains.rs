@@ -63,7 +63,7 @@ pub async fn foresee(group: &Hosted, parts: &[ParallelPart]) -> Option<Refused> 
         let refused = match (title.parse(), group) {
             (Ok(title), _) => {
                 let rows = rows(group, &title, sender).await.ok()?;
-                let Some(objection) = certain_objection(&rows, false, sender, entries) else {
+                let Some(objection) = certain_objection(&rows, sender, entries) else {
                     continue;
                 };
                 let is_open = read_main(group, |main| Ok(may_change(main.state()))).await.ok()?;

@@ -46,7 +46,9 @@ pub struct Signer {
 }
 
 impl Signer {
-    pub(super) fn of(state: &StateView<'_>, sender: &Sender) -> Self {
+    /// The sender with the name and the role that a state has for it.
+    #[must_use]
+    pub fn of(state: &StateView<'_>, sender: &Sender) -> Self {
         let address = governance::address_of(sender);
         let key = match sender {
             Sender::Key(key) => Some(*key),
@@ -192,8 +194,8 @@ impl Judge {
         Self { explains: true, ..Self::default() }
     }
 
-    /// Says that the writes up to the next call are of one trx.
-    pub(super) fn begin_trx(&mut self) {
+    /// Says that the writes up to the next call meet the same rules, as those of one trx do.
+    pub fn begin_trx(&mut self) {
         (self.search, self.keeps_search) = (None, true);
     }
 

@@ -27,6 +27,8 @@ const ALL: &[u8] = b"\x01*";
 #[derive(Debug)]
 pub(super) struct Search {
     for_all_maps: Option<Value>,
+    /// How the rows for the map of the last key begin.
+    last_map: Vec<u8>,
     /// Where each step has begun, and the first row from there on.
     steps: Vec<(Vec<u8>, Option<Row>)>,
 }
@@ -36,7 +38,7 @@ pub(super) type Covering = SmallVec<[Stored; 2]>;
 
 impl Search {
     pub(super) fn new(state: &StateView<'_>) -> Self {
-        Self { for_all_maps: state.get(RULES, ALL), steps: Vec::new() }
+        Self { for_all_maps: state.get(RULES, ALL), last_map: Vec::new(), steps: Vec::new() }
     }
 
     /// The rules for a key: that for all maps, then those of its map from the shortest prefix to the longest.
@@ -56,7 +58,11 @@ impl Search {
         if map == Coverage::ALL_MAPS {
             return Ok(found);
         }
-        let whole = rule_key(map, key);
+        if self.last_map.get(1..) != Some(map.as_bytes()) {
+            self.last_map = rule_key(map, &[]);
+        }
+        let mut whole = SmallVec::<[u8; 96]>::from_slice(&self.last_map);
+        whole.extend_from_slice(key);
         let name = whole.len() - key.len();
         let mut least = name;
         // A shorter prefix sorts first. So no rule has a prefix of the key between `least` and what the row shares with it.

@@ -1,6 +1,6 @@
 //! How a sender makes a batch.
 
-use quorate_crypto::cipher::{COMMITTED_OVERHEAD, SymmetricKey, seal_committed};
+use quorate_crypto::cipher::{COMMITTED_OVERHEAD, SymmetricKey};
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::mac::MacKey;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
@@ -112,8 +112,8 @@ impl BatchDraft {
     ) -> Result<Trx, BatchError> {
         let head = self.head(member, keys.in_force(), rng, payloads, COMMITTED_OVERHEAD)?;
         let keys = head.keys(keys).ok_or(BatchError::Key(head.generation))?;
-        let seal = |(index, payload)| seal_committed(&keys.item(index), AsRef::as_ref(payload));
-        let stored: Vec<_> = (0..head.count).zip(payloads).map(seal).collect();
+        let both = keys.items(head.count).zip(payloads);
+        let stored = Vec::from_iter(both.map(|(key, payload)| key.seal(payload.as_ref())));
         Ok(sign_items(member, self.group, head, &stored))
     }
 

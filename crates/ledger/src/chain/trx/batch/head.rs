@@ -1,6 +1,6 @@
 //! What the sender of a batch signs, and what follows from it: ids and keys.
 
-use quorate_crypto::cipher::{SymmetricKey, open_committed};
+use quorate_crypto::cipher::{CommittedKey, SymmetricKey, open_committed};
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::mac::MacKey;
 use quorate_crypto::member::{MemberPublicKey, MemberSignature};
@@ -79,6 +79,11 @@ impl BatchKeys {
     #[must_use]
     pub fn item(&self, index: u16) -> SymmetricKey {
         SymmetricKey(self.0.derive("item", &[&index.to_be_bytes()]))
+    }
+
+    /// The keys of so many first items.
+    pub(super) fn items(&self, count: u16) -> impl ExactSizeIterator<Item = CommittedKey> + use<> {
+        CommittedKey::each(self.0.derive_each("item", (0..count).map(u16::to_be_bytes)))
     }
 
     /// The payload of a stored item; `None` if it is not sealed under the key of this index.

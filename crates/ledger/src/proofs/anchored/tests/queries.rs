@@ -230,7 +230,7 @@ fn the_vectors_of_queries_are_those_that_this_module_makes_and_give_their_facts(
 fn counts_and_postings_follow_all_writes_while_indexes_come_and_go() {
     let (mut world, rng, mut model) = (STORY.now().clone(), &mut rng(3), BTreeMap::new());
     let (terms, keys) =
-        (["a", "b", "c"], Vec::from_iter((0..1500).map(|number| format!("{number:04}"))));
+        (["a", "b", "c"], Vec::from_iter((0..300).map(|number| format!("{number:04}"))));
     // Long values use up the budget of a block, so that the building takes several.
     let values = terms.map(|term| format!(r#"{{"state":"{term}","pad":"{}"}}"#, "x".repeat(3000)));
     let (any, mut building) = (query("orders", Some("state"), ""), 0);
@@ -240,7 +240,7 @@ fn counts_and_postings_follow_all_writes_while_indexes_come_and_go() {
             8 => world.remove_index(&any),
             _ => {}
         }
-        let count = if block == 0 { 2500 } else { 60 };
+        let count = if block == 0 { 500 } else { 60 };
         let writes = Vec::from_iter(
             (0..count).map(|_| (&keys[rng.random_range(0..keys.len())], rng.random_range(0..4))),
         );
