@@ -143,6 +143,14 @@ pub fn sha256(data: &[u8]) -> Digest {
     digest::digest(&SHA256, data).into()
 }
 
+/// BLAKE3 of `data`, for a digest that never leaves the process. For long inputs it is several times faster than
+/// SHA-256 without the processor's instructions.
+#[must_use]
+pub fn local_digest(data: &[u8]) -> Digest {
+    use commonware_cryptography::{Blake3, Hasher as _};
+    Digest(Blake3::hash(&[data]).0)
+}
+
 /// SHA-384 of `data`, for other programs' protocols.
 #[must_use]
 pub fn sha384(data: &[u8]) -> Vec<u8> {

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
-use quorate_crypto::hash::{Digest, sha256};
+use quorate_crypto::hash::{Digest, local_digest};
 use quorate_ledger::encoding::ids::GroupId;
 
 use crate::Shared;
@@ -155,7 +155,7 @@ impl<C: AsRef<[u8]>> Message<C> {
 
     /// Whether this node has not had the content lately.
     pub fn is_new(&self, shared: &Shared) -> bool {
-        let digest = sha256(self.content.as_ref());
+        let digest = local_digest(self.content.as_ref());
         let mut groups = shared.groups.write();
         groups.get_mut(&self.group).is_some_and(|member| member.seen.note(digest, Instant::now()))
     }

@@ -105,6 +105,13 @@ pub const BACKLOG_MS: u64 = 2_000;
 /// has another order, or that received the trx late, orders it before that.
 pub const OVERTAKEN_BLOCKS: u32 = 8;
 
+/// A leader may wait for the callers of a block with so many items. A smaller block must be quick, and in a larger one
+/// the costs of the block itself hardly count.
+pub const GATHERED_ITEMS: std::ops::RangeInclusive<usize> = 16..=1024;
+
+/// Longest such wait, in milliseconds. It is a fifth of a leader's shortest timeout.
+pub const MAX_GATHERING_MS: u64 = 100;
+
 /// A leader is at fault when so many epochs in a row have made no block although trxs wait. A few
 /// such epochs prove nothing: a correct leader may propose a trx that the rules no longer allow.
 pub const BARREN_EPOCHS: u32 = 4;

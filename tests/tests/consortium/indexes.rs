@@ -4,7 +4,7 @@ use quorate_client::group::{self, Options};
 use quorate_ledger::state::index::Filter;
 use quorate_tests::prelude::*;
 
-use super::firms::{Consortium, field};
+use super::firms::{Consortium, PATIENT, field};
 use super::proofs::Lie;
 
 /// More than one block counts.
@@ -146,6 +146,34 @@ async fn lists_are_proved_complete_while_indexes_come_and_go_and_nodes_join_by_a
     assert!(firms.refused("p1", &verified).contains("there is no index"));
     assert_eq!(keys(&firms.at("p1", &format!("{verify}=open"))), still_open, "a file stays true");
     firms.net.stop().await;
+}
+
+#[tokio::test]
+async fn a_full_quota_stops_no_index_and_a_chain_scans() {
+    let firms = Consortium::found(2, 2).await;
+    let anchor = field(&firms.at("p1", "group anchor trade"), "anchor").to_owned();
+    import(&firms, 1500);
+    firms.agree("group quota trade 50KB --member 'Alice GmbH'");
+    firms.agree("kv index add orders state");
+    ready(&firms, "p1", 1).await;
+    assert!(firms.refused("p1", r#"kv put orders 9/9 {"state":"open"}"#).contains("quota"));
+    firms.at("p1", r#"kv put orders 0/7 {"state":"open"}"#);
+    firms.at("p1", "kv delete orders 0/0");
+    let open = format!("kv list orders --where state=open --anchor {anchor}");
+    assert_eq!(keys(&firms.at("p1", &open)), "0/1000 0/7");
+
+    firms.agree("para create trade store");
+    let api = firms.net.api("p2");
+    let runs = async || api.chain(&firms.id, "store").await.map(|now| now.chain.here.is_some());
+    wait_ok("the chain", runs, |runs| *runs).await;
+    for (key, state) in [("a", "open"), ("b", "paid")] {
+        let sent =
+            firms.at("p2", &format!(r#"para put trade store stock {key} {{"state":"{state}"}}"#));
+        firms
+            .at("p2", &format!("para trx trade store {} --wait {PATIENT}", field(&sent, "trx_id")));
+    }
+    let scanned = firms.at("p2", "para keys trade store stock --where state=open");
+    assert_eq!((&*keys(&scanned), &scanned["found_by"]), ("a", &json!("scan")));
 }
 
 #[tokio::test]

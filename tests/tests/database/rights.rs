@@ -98,6 +98,23 @@ async fn a_producer_of_a_private_group_decides_conditions_on_values_that_it_cann
 }
 
 #[tokio::test]
+async fn a_linearizable_read_writes_nothing_and_fails_rather_than_be_stale() {
+    let mut db = Database::new("--consensus bft --block-format 5", 1).await;
+    let written = db.ask("u1", "PUT kv/m/k new").await.is(200).at;
+    let (line, reader) = ("GET kv/m/k?consistency=linearizable", db.bearer("reader", "read"));
+    assert_eq!(db.send("p1", line, &remote(&reader)).await.is(200).text, "new");
+    let last = db.ask("u1", "GET kv/m/k").await.is(200).at;
+    assert_eq!(db.ask("u1", line).await.is(200).at, last, "after {written}");
+
+    // Without signed heads the node orders a barrier, which no block takes either.
+    db.cluster.kill("p1");
+    let unconfirmed = db.ask("u1", &format!("{line}&timeout_ms=500")).await;
+    assert!(unconfirmed.status >= 500, "{unconfirmed:?}");
+    db.cluster.restart("p1").await;
+    assert_eq!(db.ask("u1", &format!("{line}&timeout_ms=60000")).await.is(200).text, "new");
+}
+
+#[tokio::test]
 async fn tokens_and_lists_limit_readers_and_writers() {
     // In this format a proof contains the group's key.
     let mut db = Database::new("--consensus bft --block-format 4", 1).await;

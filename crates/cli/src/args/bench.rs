@@ -62,8 +62,8 @@ pub struct ConsortiumBenchArgs {
     /// How often each system takes each load.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=100))]
     pub rounds: u16,
-    /// Length of each load of concurrent writes, in seconds. The others take a quarter of it.
-    #[arg(long, default_value_t = 12, value_parser = time::seconds(1..=3600))]
+    /// Length of each load of concurrent writes, in seconds. The others take a tenth of it.
+    #[arg(long, default_value_t = 30, value_parser = time::seconds(1..=3600))]
     pub seconds: u64,
     /// Write the result into the section `consortium` of this Markdown file.
     #[arg(long, value_name = "FILE")]

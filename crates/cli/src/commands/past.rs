@@ -32,7 +32,7 @@ const PAGE: u64 = 1000;
 
 /// The note on a list that a node has made without an index.
 pub const SCANNED: &str = "note: the node has scanned the map, and that no entry is missing is its word. A poa or bft \
-    group proves a list of the present by an index: `quorate kv index add MAP FIELD`";
+    group, but no parallel chain, proves a list of the present by an index: `quorate kv index add MAP FIELD`";
 
 /// A command's node, group and flags.
 pub struct Reader<'a> {

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::Name;
 use crate::encoding::codec::{Canonical, CodecError, Reader, Writer};
 use crate::encoding::ids::{Address, BlockId};
+use crate::encoding::limits::MAX_MEMBER_NAME;
 
 /// What a member may do.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
@@ -85,18 +86,30 @@ pub struct Standing {
 impl Standing {
     /// Reads a value of [`MEMBERS`](super::maps::MEMBERS), and the name in it.
     pub(super) fn of(value: &[u8]) -> Result<(Self, Name), CodecError> {
-        let mut reader = Reader::new(value);
-        reader.raw(33 + 32)?;
-        Self::read(&mut reader)
+        Self::in_row(value, Name::read)
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<(Self, Name), CodecError> {
+    /// [`Self::of`] without checking the name, which takes longer than all else. Each packet needs a standing.
+    pub(super) fn without_name(value: &[u8]) -> Result<Self, CodecError> {
+        let skip = |reader: &mut Reader<'_>| reader.bytes("name", MAX_MEMBER_NAME).map(drop);
+        Self::in_row(value, skip).map(|(standing, ())| standing)
+    }
+
+    fn in_row<N>(value: &[u8], name: ReadName<N>) -> Result<(Self, N), CodecError> {
+        let mut reader = Reader::new(value);
+        reader.raw(33 + 32)?;
+        Self::read(&mut reader, name)
+    }
+
+    fn read<N>(reader: &mut Reader<'_>, name: ReadName<N>) -> Result<(Self, N), CodecError> {
         let (role, sponsor) = (Role::read(reader)?, Some(reader.array()?));
-        let (name, removed) = (Name::read(reader)?, Some(BlockId::read(reader)?));
+        let (name, removed) = (name(reader)?, Some(BlockId::read(reader)?));
         let sponsor = sponsor.filter(|sponsor| *sponsor != [0; 20]);
         Ok((Self { role, sponsor, removed: removed.filter(|block| block.0 != 0) }, name))
     }
 }
+
+type ReadName<N> = fn(&mut Reader<'_>) -> Result<N, CodecError>;
 
 /// A member of a group, or a former one.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -167,7 +180,7 @@ impl Member {
         let (key, encrypt_key) = (MemberPublicKey::read(reader)?, Some(reader.array()?));
         let encrypt_key =
             encrypt_key.filter(|key| *key != [0; 32]).map(read_encrypt_key).transpose()?;
-        let (Standing { role, sponsor, removed }, name) = Standing::read(reader)?;
+        let (Standing { role, sponsor, removed }, name) = Standing::read(reader, Name::read)?;
         let is_application = role == Role::Application;
         if sponsor.is_some() != is_application || encrypt_key.is_some() == is_application {
             return Err(CodecError::Invalid("member"));

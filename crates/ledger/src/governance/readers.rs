@@ -127,7 +127,7 @@ fn completed(state: &dyn Maps, row: Member) -> Member {
 
 /// The standing in a member's row, with the removal of its sponsor.
 fn standing_in(state: &dyn Maps, row: &[u8]) -> Option<Standing> {
-    let (own, _) = Standing::of(row).ok()?;
+    let own = Standing::without_name(row).ok()?;
     Some(Standing { removed: own.removed.or_else(|| leaving::removal(state, own.sponsor)), ..own })
 }
 

@@ -168,6 +168,13 @@ impl Drop for StateTree {
         while !open.is_empty() {
             let first = open.len().saturating_sub(PRELOADED);
             open[first..].iter().for_each(Content::preload);
+            for content in &open[first..] {
+                if let Content::Halves(_, halves) = content
+                    && Arc::strong_count(halves) == 1
+                {
+                    black_box(halves.each_ref().map(|half| (half.version, half.leaves())));
+                }
+            }
             for content in SmallVec::<[Content; PRELOADED]>::from_iter(open.drain(first..)) {
                 if let Content::Halves(_, halves) = content
                     && let Some([left, right]) = Arc::into_inner(halves)

@@ -73,7 +73,7 @@ pub async fn run(args: &ConsortiumBenchArgs) -> Result<Report> {
     for (name, calls, callers) in LOADS {
         bar.set_message(name);
         let is_long = callers > 1 && matches!(calls, Calls::Put | Calls::Bulk(_));
-        let load = (calls, callers, if is_long { whole } else { whole / 4 });
+        let load = (calls, callers, if is_long { whole } else { whole / 10 });
         let mut sums: [Spent; 3] = Default::default();
         for place in turns(args.rounds.into(), SYSTEMS.len()) {
             match (groups.get_mut(place), &etcd) {
@@ -103,11 +103,11 @@ pub async fn run(args: &ConsortiumBenchArgs) -> Result<Report> {
     let mut clients = Vec::new();
     for client in &args.clients {
         bar.set_message(client.clone());
-        clients.push((client, groups[0].client_rate(client, args.seconds).await?));
+        clients.push((client, groups[0].client_rate(client, args.seconds.div_ceil(3)).await?));
     }
     bar.set_message("killing all partners, and verifying the ledger");
     groups.truncate(1);
-    let writes = groups[0].kill_and_audit(whole / 4).await?;
+    let writes = groups[0].kill_and_audit(whole / 10).await?;
     let (mut sent, partners) = (Vec::new(), args.nodes.into());
     if let Some(many) = args.readers.map(usize::from) {
         bar.set_message("admitting readers");

@@ -27,7 +27,8 @@ use crate::bench::workload::maps::{Writes, key};
 const MAPS: [&str; 2] = ["orders", "few"];
 /// The orders of one customer.
 const MATCHES: u64 = 5;
-const LISTS: usize = 300;
+/// So many lists in each of so many turns.
+const LISTS: (usize, usize) = (50, 10);
 /// The name of each load, its map, and whether a write gives its order to another customer.
 const LOADS: [(&str, &str, bool); 3] = [
     ("without an index", MAPS[1], false),
@@ -50,15 +51,22 @@ struct Bench {
 }
 
 impl Bench {
+    async fn start() -> Result<Self> {
+        let mut network = Site { groups: 0, ..Site::new("bft", 4) }.start().await?;
+        let firms = network.found().await?;
+        Ok(Self { network, firms })
+    }
+
     async fn fill(&self, map: &str, keys: u64) -> Result<()> {
         self.network.fill(keys, &|number| put(map, number, number / MATCHES)).await?;
         rest(&self.network.pids(), 0.1).await.map(drop)
     }
 
-    /// Adds or removes an index. Returns the milliseconds from block to block until all indexes are ready.
-    async fn change(&self, (map, field): (&str, &str), remove: bool) -> Result<Vec<f64>> {
+    /// Adds an index. Returns the milliseconds from block to block until all indexes are ready.
+    async fn index(&self, field: &str) -> Result<Vec<f64>> {
         let (api, id) = (&self.firms.partners[0], &self.firms.id);
-        let change = IndexChange { map: map.to_owned(), field: Some(field.to_owned()), remove };
+        let change =
+            IndexChange { map: MAPS[0].to_owned(), field: Some(field.to_owned()), remove: false };
         let act = api.change_index(id, &change, &ProposalOptions::default()).await?;
         self.firms.approve(&Consortium::id_of(act.answer.proposed)?, None).await?;
         let (mut gaps, mut last) = (Vec::new(), (api.status(id).await?.head, Instant::now()));
@@ -76,52 +84,59 @@ impl Bench {
         Err(failed("the group makes no blocks for its index"))
     }
 
-    /// The median milliseconds in which a client gets and verifies a customer's orders, and the median size of the file.
-    async fn lists(&self, map: &str, keys: u64) -> Result<[f64; 2]> {
-        rest(&self.network.pids(), 0.1).await?;
+    /// Adds the milliseconds in which a client gets and verifies some customers' orders, and the sizes of the files.
+    async fn lists(&self, keys: u64, [times, sizes]: &mut [Vec<f64>; 2]) -> Result<()> {
         let api = &self.firms.partners[0];
         let anchor = api.anchor(&self.firms.id).await?.anchor.to_string();
         let mut reader = Group::open(api.clone(), &anchor, Options::default()).map_err(failed)?;
-        let (mut times, mut sizes) = (Vec::new(), Vec::new());
-        for _ in 0..LISTS {
+        for _ in 0..LISTS.0 {
             let condition = format!("customer={:07}", rand::random_range(0..keys / MATCHES))
                 .parse()
                 .map_err(failed)?;
             let (filter, began) =
                 (Filter { conditions: vec![condition], ..Filter::default() }, Instant::now());
-            let found = reader.entries_where(map, &filter).await.map_err(failed)?;
+            let found = reader.entries_where(MAPS[0], &filter).await.map_err(failed)?;
             times.push(ms(began.elapsed()));
             sizes.push(found.proof.to_string().len() as f64);
             if found.values.len() as u64 != MATCHES {
                 return Err(failed(format!("a list has {} entries", found.values.len())));
             }
         }
-        Ok([times, sizes].map(|all| median(all).unwrap_or_default()))
+        Ok(())
     }
 }
 
 pub async fn run(args: &IndexesBenchArgs) -> Result<Report> {
     let (bar, [large, small], few) = (spinner("writing all keys"), MAPS, args.keys / 10);
-    let mut network = Site { groups: 0, ..Site::new("bft", 4) }.start().await?;
-    let firms = network.found().await?;
-    let mut bench = Bench { network, firms };
+    let mut bench = Bench::start().await?;
     bench.fill(small, few).await?;
-    bench.change((small, "customer"), false).await?;
-    let [few_ms, few_bytes] = bench.lists(small, few).await?;
-    bench.change((small, "customer"), true).await?;
     bench.fill(large, args.keys).await?;
 
     bar.set_message("building two indexes");
-    let mut gaps = bench.change((large, "customer"), false).await?;
+    let mut gaps = bench.index("customer").await?;
     let (blocks, seconds) = (gaps.len(), gaps.iter().sum::<f64>() / 1e3);
-    gaps.extend(bench.change((large, "status"), false).await?);
-    let (longest, usual) =
-        (gaps.iter().copied().fold(0.0, f64::max), median(gaps).unwrap_or_default());
-    let [list_ms, list_bytes] = bench.lists(large, args.keys).await?;
+    gaps.extend(bench.index("status").await?);
+    gaps.sort_by(f64::total_cmp);
+    let [usual, seldom, longest] = [50, 99, 100].map(|percent| {
+        gaps.get(gaps.len().saturating_sub(1) * percent / 100).copied().unwrap_or_default()
+    });
+
+    bar.set_message("listing, by turns with a smaller consortium");
+    let (mut lesser, mut lists) = (Bench::start().await?, <[[Vec<f64>; 2]; 2]>::default());
+    lesser.fill(large, few).await?;
+    lesser.index("customer").await?;
+    rest(&[bench.network.pids(), lesser.network.pids()].concat(), 0.1).await?;
+    for place in turns(LISTS.1, 2) {
+        let (subject, keys) = [(&lesser, few), (&bench, args.keys)][place];
+        subject.lists(keys, &mut lists[place]).await?;
+    }
+    lesser.network.cluster.stop().await?;
+    let [[few_ms, few_bytes], [list_ms, list_bytes]] =
+        lists.map(|both| both.map(|all| median(all).unwrap_or_default()));
 
     bar.set_message("writing in bulk");
     let mut sums: [Measured; 3] = Default::default();
-    for place in turns(2, LOADS.len()) {
+    for place in turns(4, LOADS.len()) {
         let (_, map, moves) = LOADS[place];
         let put = |number| {
             put(map, number, if moves { rand::random_range(0..few) } else { number } / MATCHES)
@@ -147,6 +162,7 @@ pub async fn run(args: &IndexesBenchArgs) -> Result<Report> {
             "from block to block while an index is built: median, ms, and of a leader's shortest timeout | {usual:.0} | {:.2}",
             usual / timeout
         ),
+        format!("99 of 100 | {seldom:.0} | {:.2}", seldom / timeout),
         format!("the longest | {longest:.0} | {:.2}", longest / timeout),
     ];
     let of_load = |((name, ..), rate): (&(&str, &str, bool), f64)| {

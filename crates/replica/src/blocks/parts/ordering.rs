@@ -8,6 +8,7 @@
 //! - The core does not run while this member may have forgotten what it has sent ([`recall`]).
 
 mod begun;
+mod gathering;
 mod naming;
 mod producer;
 mod proposing;

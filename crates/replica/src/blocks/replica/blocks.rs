@@ -165,6 +165,7 @@ impl<C: Core> Replica<C> {
             self.end_view(env, block.header.view, &block, out);
         } else {
             self.settle_results(env, &block, out);
+            self.ordering.note_answered(env.now, block.item_count(), &self.pool);
             self.ordering.follow_head(env.now, &head, out);
         }
         let judge = self.changing.judge(&self.local);

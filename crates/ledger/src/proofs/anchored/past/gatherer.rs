@@ -196,18 +196,14 @@ impl Gatherer {
         let (empty, mut is_shown) = (SkimmedWrites::default(), false);
         let set = writes.unwrap_or(&empty);
         let tree = LazyCell::new(|| set.tree());
-        // Of equal keys a map keeps the last.
-        let records = || set.records().enumerate().rev().map(|(at, it)| (it.key, (at, it)));
-        let firsts = LazyCell::new(|| records().collect::<BTreeMap<_, _>>());
+        let firsts = self.first_records(id, set);
         while let Some(task) = self.tasks.get_mut(&id).and_then(Vec::pop) {
             is_shown |= match task {
                 Task::Header => true,
                 _ if writes.is_none() => return Err(Ungathered::NoWrites(id)),
                 Task::Successor(slot) => {
-                    let (map, key, _) = &self.keys[slot];
-                    let (index, record) =
-                        firsts.get(&key_hash(map, key)).ok_or(Ungathered::NoWrites(id))?;
-                    self.succeed(slot, (id, *index, **record), &tree)?
+                    let (index, record) = firsts.get(&slot).ok_or(Ungathered::NoWrites(id))?;
+                    self.succeed(slot, (id, *index, *record), &tree)?
                 }
                 Task::Replaced(slot, version) => {
                     let (map, key, source) = &mut self.keys[slot];
@@ -240,6 +236,24 @@ impl Gatherer {
             self.blocks.insert(id, earlier);
         }
         Ok(())
+    }
+
+    /// A block's first record of each key whose successor it may have, with its index.
+    fn first_records(
+        &self,
+        block: BlockId,
+        set: &SkimmedWrites<'_>,
+    ) -> BTreeMap<usize, (usize, WriteRecord)> {
+        let tasks = self.tasks.get(&block).into_iter().flatten();
+        let slots = tasks.filter_map(|task| match task {
+            Task::Successor(slot) => {
+                Some((key_hash(&self.keys[*slot].0, &self.keys[*slot].1), *slot))
+            }
+            _ => None,
+        });
+        let mut open = BTreeMap::from_iter(slots);
+        let records = set.records().enumerate();
+        records.filter_map(|(index, it)| Some((open.remove(&it.key)?, (index, *it)))).collect()
     }
 
     /// Takes a block's first record of a key. Returns whether the claim may show it.

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use quorate_ledger::chain::trx::TrxType;
 use quorate_ledger::chain::trx::batch::MAX_BATCH_ITEMS;
 use quorate_ledger::encoding::ids::TrxId;
-use quorate_replica::limits::BUSY_POOL;
+use quorate_replica::limits::{BUSY_POOL, GATHERED_ITEMS};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout_at};
 
@@ -112,11 +112,13 @@ impl Group {
     async fn make_batches(self: Arc<Self>, kind: TrxType) {
         let collector = self.intake.collector(kind);
         let is_busy = || self.live.load().status.pool >= BUSY_POOL;
+        // If one block has answered all callers, the pool is empty while they return.
         let last_wave = collector.last_wave.swap(0, Relaxed);
-        if is_busy() {
-            collector.gather(last_wave, Instant::now() + SPACING).await;
-        }
+        let mut returning =
+            if is_busy() || last_wave >= *GATHERED_ITEMS.start() { last_wave } else { 0 };
+        collector.gather(returning, Instant::now() + SPACING).await;
         while let Some(requests) = collector.take() {
+            returning = returning.saturating_sub(requests.len());
             collector.last_wave.fetch_add(requests.len(), Relaxed);
             let next = Instant::now() + SPACING;
             let (mut all, mut callers, began) = (Vec::new(), Vec::new(), requests[0].began);
@@ -147,7 +149,9 @@ impl Group {
                     (Err(error), None) => Err(error.clone().into()),
                 });
             }
-            if expected > 1 && is_busy() {
+            if returning > 0 {
+                collector.gather(expected.min(returning), next).await;
+            } else if expected > 1 && is_busy() {
                 collector.gather(expected, next).await;
             }
         }

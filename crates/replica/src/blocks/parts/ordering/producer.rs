@@ -18,6 +18,7 @@ use quorate_ledger::chain::view::View;
 use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::state::checkpoint::Checkpoint;
 
+use super::gathering::Gathering;
 use super::recall::{Heard, Hold, Past};
 use super::timely::Arrival;
 use super::{JointKey, Ordering, RecoveredProducer};
@@ -64,6 +65,7 @@ pub(super) struct Producing<C: Core> {
     /// When this process began to take part in the view.
     pub(super) opened: Time,
     proposed_at: Option<Time>,
+    pub(super) gathering: Gathering,
     progress_at: Time,
     pub(super) status_at: Time,
     pub(super) status_pause: u64,
@@ -173,7 +175,7 @@ impl<C: Core> Producing<C> {
         Some(if self.has_leader() { due.max(flow.leader_until(self.progress_at)) } else { due })
     }
 
-    /// RHY-1, RHY-3: when the next batch is due, if the core wants one.
+    /// RHY-1, RHY-3, RHY-4: when the next batch is due, if the core wants one.
     pub(super) fn proposal_due(&self, now: Time, pool: &Pool, backlog: Backlog) -> Option<Time> {
         match self.core.as_ref()?.appetite() {
             ProposalDemand::Full => None,
@@ -181,7 +183,7 @@ impl<C: Core> Producing<C> {
             ProposalDemand::Eager if backlog == Backlog::Empty => None,
             // One epoch without a block removes expired trxs. After two, the next may be in vain, too.
             ProposalDemand::Eager if self.barren > 1 => Some(self.interval_over(now, pool)),
-            ProposalDemand::Eager => Some(now),
+            ProposalDemand::Eager => Some(self.gathering.due(now, pool.items())),
             ProposalDemand::Ready if self.barren <= 1 && pool.fills_block() => Some(now),
             ProposalDemand::Ready => Some(self.interval_over(now, pool)),
         }
@@ -229,6 +231,7 @@ impl<C: Core> Ordering<C> {
             barren: 0,
             opened: env.now,
             proposed_at: None,
+            gathering: Gathering::default(),
             progress_at: env.now,
             status_at: env.now,
             status_pause: STATUS_MS,
@@ -302,6 +305,17 @@ impl<C: Core> Ordering<C> {
         let Some(core) = self.producing.as_mut().and_then(|p| p.core.as_mut()) else { return };
         let step = core.step(env, event);
         self.absorb(env.now, step, None, out);
+    }
+
+    /// RHY-4: notes that a block with so many items is certified, and has left the pool.
+    pub(crate) fn note_answered(&mut self, now: Time, items: usize, pool: &Pool) {
+        if let Some(Producing {
+            core: Some(core), proposed_at: Some(proposed), gathering, me, ..
+        }) = &mut self.producing
+            && core.leadership().is_some_and(|led| led.leader == *me)
+        {
+            gathering.note_block((*proposed, now), items, pool.items());
+        }
     }
 
     /// LAG-1: notes for how many milliseconds packets wait on this node.

@@ -85,6 +85,7 @@ impl<C: Core> Ordering<C> {
         // clock, which may be ahead of the time that the next block will get.
         let (trxs, names) = match selection {
             Selection::Leader => {
+                self.producing.iter_mut().for_each(|it| it.gathering.note_proposal(pool.items()));
                 let accounts = local.chain().and_then(Chain::accounts);
                 let mut trxs = pool.select_in_turn(local.ledger.block_time(), accounts);
                 if is_bounded {

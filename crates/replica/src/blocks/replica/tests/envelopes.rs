@@ -285,3 +285,26 @@ fn a_group_takes_batches_from_its_upgrade_on() {
     ordered(&mut net, &[posts[0].id]);
     assert_eq!(items(&net, 1, TrxType::Post), done(&ids(&posts)));
 }
+
+#[test]
+fn callers_that_wait_for_their_answers_come_to_share_a_block() {
+    let mut net = Net::with_history(Protocol::Bft, 4, 4, 1);
+    let (end, first) = (net.now.after(8_000), net.nodes[0].committed.len());
+    let mut awaited: [Option<TrxId>; 2] = [None; 2];
+    while net.now < end {
+        // The second crowd begins while the first is in a block.
+        let is_free = |at: &usize| awaited[*at].is_none_or(|id| net.nodes[*at + 1].has(&id));
+        if let Some(at) = (0..2).find(is_free) {
+            let is_first = awaited[at].is_none();
+            let made = batches(&net, at + 1, TrxType::Post, &["x"; 32], None);
+            awaited[at] = Some(made[0].id);
+            net.command(at + 1, Command::SubmitAll(made));
+            net.run_for(if is_first { 15 } else { 0 });
+        } else {
+            net.run_for(1);
+        }
+    }
+    let sizes = Vec::from_iter(net.nodes[0].committed[first..].iter().map(|it| it.1.item_count()));
+    let shared = sizes.iter().filter(|size| **size == 64).count();
+    assert!(sizes[..8] == [32; 8] && 3 * shared > 2 * sizes.len(), "{sizes:?}");
+}

@@ -35,7 +35,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         // Each of these values takes an eighth of a block's budget.
         for key in 0..18 {
             let value =
-                [stock(STATES[key % 2]), format!(r#""n":"{}"}}"#, "x".repeat(256 << 10)).into()]
+                [stock(STATES[key % 2]), format!(r#""n":"{}"}}"#, "x".repeat(32 << 10)).into()]
                     .concat();
             let entries = vec![MapWrite {
                 map: map.to_owned(),
