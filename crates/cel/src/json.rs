@@ -54,17 +54,21 @@ impl<'a> Reader<'a> {
         taken
     }
 
+    // Each caller's text is a constant, which then needs no call to compare it.
+    #[inline]
     fn take(&mut self, text: &str) -> bool {
         self.rest.strip_prefix(text).map(|rest| self.rest = rest).is_some()
     }
 
-    fn token(&mut self, text: &str) -> bool {
-        self.skip_space();
-        self.take(text)
+    /// Takes this ASCII character, if it comes next after white space.
+    fn token(&mut self, token: u8) -> bool {
+        let is_next = self.skip_space().as_bytes().first() == Some(&token);
+        self.rest = &self.rest[usize::from(is_next)..];
+        is_next
     }
 
-    fn expect(&mut self, text: &str) -> Result<(), Stop> {
-        self.token(text).then_some(()).ok_or(Stop::NoJson)
+    fn expect(&mut self, token: u8) -> Result<(), Stop> {
+        self.token(token).then_some(()).ok_or(Stop::NoJson)
     }
 
     fn value(&mut self, depth: u8) -> Result<Value, Stop> {
@@ -73,12 +77,12 @@ impl<'a> Reader<'a> {
         match first {
             Some(b'[' | b'{') if depth == MAX_DEPTH => Err(Fault::TooDeep.into()),
             Some(b'[') => {
-                Ok(Value::list(self.elements(["[", "]"], |reader| reader.value(depth + 1))?)?)
+                Ok(Value::list(self.elements(*b"[]", |reader| reader.value(depth + 1))?)?)
             }
-            Some(b'{') => Ok(Value::map(self.elements(["{", "}"], |reader| {
+            Some(b'{') => Ok(Value::map(self.elements(*b"{}", |reader| {
                 reader.budget.charge(ELEMENT)?;
                 let key = reader.string()?;
-                reader.expect(":")?;
+                reader.expect(b':')?;
                 Ok((key, reader.value(depth + 1)?))
             })?)?),
             Some(b'"') => self.string(),
@@ -91,14 +95,14 @@ impl<'a> Reader<'a> {
 
     fn elements<T>(
         &mut self,
-        [open, close]: [&str; 2],
+        [open, close]: [u8; 2],
         element: impl Fn(&mut Self) -> Result<T, Stop>,
     ) -> Result<Vec<T>, Stop> {
         self.expect(open)?;
         let mut elements = Vec::new();
         while !self.token(close) {
             if !elements.is_empty() {
-                self.expect(",")?;
+                self.expect(b',')?;
             }
             elements.push(element(self)?);
         }
@@ -152,10 +156,10 @@ impl<'a> Reader<'a> {
     }
 
     fn string(&mut self) -> Result<Value, Stop> {
-        self.expect("\"")?;
+        self.expect(b'"')?;
         let mut text = String::new();
         loop {
-            let plain = self.take_while(|byte| byte >= b' ' && byte != b'"' && byte != b'\\');
+            let plain = self.plain_text();
             if self.take("\"") {
                 return Ok(if text.is_empty() {
                     plain.into()
@@ -167,6 +171,20 @@ impl<'a> Reader<'a> {
             text.push_str(plain);
             text.push(self.escape().ok_or(Stop::NoJson)?);
         }
+    }
+
+    /// Takes the part of a string before its end or its next escape.
+    fn plain_text(&mut self) -> &'a str {
+        let is_plain = |byte: u8| (byte >= b' ') & (byte != b'"') & (byte != b'\\');
+        // Without an early end the compiler judges a chunk's bytes at once.
+        let all_plain =
+            |chunk: &&[u8; 16]| chunk.iter().fold(true, |all, byte| all & is_plain(*byte));
+        let bytes = self.rest.as_bytes();
+        let known = 16 * bytes.as_chunks().0.iter().take_while(all_plain).count();
+        let end = known + bytes[known..].iter().take_while(|byte| is_plain(**byte)).count();
+        let taken;
+        (taken, self.rest) = self.rest.split_at(end);
+        taken
     }
 
     fn escape(&mut self) -> Option<char> {

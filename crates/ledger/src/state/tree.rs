@@ -1,9 +1,9 @@
 //! The Merkle tree over a state. `hashes.rs` defines its hashes, and `pages.rs` how it lies in a file.
 //!
-//! A tree never changes. [`StateTree::after`] makes a second one that shares all untouched subtrees
-//! with the first, so a block can wait for its certificate beside the certified state. It hashes
-//! each changed node once, however many writes lie below it.
+//! [`StateTree::after`] makes a second tree that shares all untouched subtrees with the first, so a block can wait for
+//! its certificate beside the certified state. It hashes each changed node once, however many writes lie below it.
 
+mod head;
 mod pages;
 mod part;
 mod stages;
@@ -16,6 +16,7 @@ use std::sync::Arc;
 use quorate_crypto::hash::{Digest, sha256};
 use smallvec::SmallVec;
 
+pub use self::head::HeadTree;
 use self::pages::{Builder, PAGE_LEAVES, toward};
 use self::stages::UNHASHED;
 use super::file::Committed;
@@ -37,6 +38,20 @@ const STAGED: usize = 256;
 
 /// The hash of a key, and that of its new value or `None` for a delete.
 type Change = (Digest, Option<Digest>);
+
+/// The changes of a set with records. The latest record of a key comes first, and so counts.
+fn changes_of_records(writes: &WriteSet) -> Vec<Change> {
+    let records = writes.records().iter().rev();
+    records.map(|it| (it.record.key, it.stays().then_some(it.record.entry))).collect()
+}
+
+/// What an update has done beside changing nodes.
+struct Effects {
+    /// The memory of the pages that it has loaded.
+    memory: u64,
+    /// What each changed key had before.
+    replaced: Vec<Change>,
+}
 
 /// The Merkle tree over all maps of a state. Its root depends on the entries alone, not on the
 /// writes that have led to them. Cloning takes constant time.
@@ -101,10 +116,8 @@ impl StateTree {
     #[must_use]
     pub fn after_by(&self, workers: Workers<'_>, writes: &WriteSet) -> Self {
         if writes.has_records() {
-            return writes
-                .converted()
-                .map_or_else(|| self.clone(), Self::of)
-                .after_records(workers, writes);
+            let before = writes.converted().map_or_else(|| self.clone(), Self::of);
+            return before.changed(workers, changes_of_records(writes));
         }
         let mut changes = Vec::with_capacity(writes.len());
         for (map, key, value) in writes.iter() {
@@ -112,29 +125,31 @@ impl StateTree {
                 changes.push((key_hash(map, key), value.map(|value| sha256(value))));
             }
         }
-        self.changed(workers, changes)
+        self.clone().changed(workers, changes)
     }
 
-    fn after_records(&self, workers: Workers<'_>, writes: &WriteSet) -> Self {
-        // The latest record of a key comes first, and so stays.
-        let records = writes.records().iter().rev();
-        self.changed(
-            workers,
-            records.map(|it| (it.record.key, it.stays().then_some(it.record.entry))).collect(),
-        )
+    fn changed(mut self, workers: Workers<'_>, changes: Vec<Change>) -> Self {
+        self.change(self.version + 1, workers, changes);
+        self
     }
 
-    /// Of several changes of one key the first counts.
-    fn changed(&self, workers: Workers<'_>, mut changes: Vec<Change>) -> Self {
+    /// Makes it the tree with this version. Of several changes of one key the first counts. It copies only the nodes
+    /// that another tree shares. Returns the changes that lead back.
+    fn change(
+        &mut self,
+        version: u64,
+        workers: Workers<'_>,
+        mut changes: Vec<Change>,
+    ) -> Vec<Change> {
         // Nearly all comparisons end at the first word, which is faster than comparing bytes.
         let word = |key: &Digest| key.0.first_chunk().copied().map(u64::from_be_bytes);
         changes.sort_by(|(a, _), (b, _)| word(a).cmp(&word(b)).then_with(|| a.cmp(b)));
         changes.dedup_by_key(|(key, _)| *key);
-        let mut tree = self.clone();
-        tree.version += 1;
-        let (top, memory) = self.top.updated((&tree, workers), &changes, 0);
-        (tree.top, tree.memory) = (top, tree.memory + memory);
-        tree
+        self.version = version;
+        let mut top = std::mem::replace(&mut self.top, Subtree::ABSENT);
+        let effects = top.update((&*self, workers), &changes, 0);
+        (self.top, self.memory) = (top, self.memory + effects.memory);
+        effects.replaced
     }
 
     /// A subtree on the path of `key`, read from the file if need be.
@@ -164,7 +179,7 @@ impl StateTree {
 impl Drop for StateTree {
     fn drop(&mut self) {
         let mut open = SmallVec::<[Content; 2 * PRELOADED]>::new();
-        open.push(std::mem::replace(&mut self.top.content, Content::Stored(0)));
+        open.push(std::mem::replace(&mut self.top, Subtree::ABSENT).content);
         while !open.is_empty() {
             let first = open.len().saturating_sub(PRELOADED);
             open[first..].iter().for_each(Content::preload);
@@ -225,18 +240,18 @@ impl Content {
 }
 
 impl Subtree {
+    /// Stands in for a subtree that was taken out.
+    const ABSENT: Self = Self { hash: UNHASHED, version: 0, content: Content::Stored(0) };
+
     /// The subtree of sorted leaves, without its hashes.
     fn of(leaves: &[Leaf], depth: usize, version: u64) -> Self {
         if leaves.len() <= BUCKET {
             let content = Content::Leaves(leaves.into());
             return Self { hash: UNHASHED, version, content };
         }
-        Self::join(split(leaves, depth).map(|half| Self::of(half, depth + 1, version)), version)
-    }
-
-    fn join(halves: [Self; 2], version: u64) -> Self {
-        let leaves = halves[0].leaves().saturating_add(halves[1].leaves());
-        Self { hash: UNHASHED, version, content: Content::Halves(leaves, Arc::new(halves)) }
+        let halves = split(leaves, depth).map(|half| Self::of(half, depth + 1, version));
+        let count = u8::try_from(leaves.len()).unwrap_or(u8::MAX);
+        Self { hash: UNHASHED, version, content: Content::Halves(count, Arc::new(halves)) }
     }
 
     /// The number of its leaves, up to 255.
@@ -247,58 +262,64 @@ impl Subtree {
         }
     }
 
-    /// [`Self::changed`] with all hashes, and the memory of the pages that it has loaded.
-    fn updated(
-        &self,
+    /// [`Self::change`] with all hashes.
+    fn update(
+        &mut self,
         by: (&StateTree, Workers<'_>),
         changes: &[Change],
         depth: usize,
-    ) -> (Self, u64) {
-        let mut memory = 0;
-        let mut new = self.changed(by, &mut memory, changes, depth, false);
-        new.hash_new_nodes(depth, changes.len());
-        (new, memory)
+    ) -> Effects {
+        let mut effects = Effects { memory: 0, replaced: Vec::with_capacity(changes.len()) };
+        self.change(by, &mut effects, changes, depth, false);
+        self.hash_new_nodes(depth, changes.len());
+        effects
     }
 
-    /// This subtree in the new `tree`, after sorted changes of different keys. New nodes may lack their hashes.
+    /// Makes sorted changes of different keys for the new `tree`. Changed nodes may lack their hashes.
     /// `loaded` says whether a caller has preloaded the paths.
-    fn changed(
-        &self,
+    fn change(
+        &mut self,
         by @ (tree, workers): (&StateTree, Workers<'_>),
-        memory: &mut u64,
+        effects: &mut Effects,
         changes: &[Change],
         depth: usize,
         mut loaded: bool,
-    ) -> Self {
-        let Some((first, _)) = changes.first() else { return self.clone() };
-        let version = tree.version;
-        let halves = match &self.content {
-            Content::Leaves(leaves) => return Self::of(&merge(leaves, changes), depth, version),
-            Content::Halves(_, halves) => &**halves,
-            Content::Stored(_) => {
-                let (page, bytes) = tree.load(self, first, depth);
-                *memory += bytes;
-                return page.changed(by, memory, changes, depth, true);
-            }
-        };
+    ) {
+        let Some((first, _)) = changes.first() else { return };
+        let (version, was_one_page) = (tree.version, self.leaves() <= PAGE_LEAVES);
         if !loaded && changes.len() <= PRELOADED {
             self.preload(changes, depth);
             loaded = true;
         }
-        let middle = changes.partition_point(|(key, _)| !turns_right(key, depth));
-        let parts: [&[Change]; 2] = changes.split_at(middle).into();
-        let [left, right] = if changes.len() > STAGED {
-            let both = workers.both(changes.len(), |side, workers| {
-                halves[side].updated((tree, workers), parts[side], depth + 1)
-            });
-            *memory += both[0].1 + both[1].1;
-            both.map(|(half, _)| half)
-        } else {
-            [0, 1].map(|side| halves[side].changed(by, memory, parts[side], depth + 1, loaded))
+        let (leaves, halves) = match &mut self.content {
+            Content::Leaves(leaves) => {
+                *self = Self::of(&merge(leaves, changes, &mut effects.replaced), depth, version);
+                return;
+            }
+            Content::Halves(leaves, halves) => (leaves, Arc::make_mut(halves)),
+            Content::Stored(_) => {
+                let (page, bytes) = tree.load(self, first, depth);
+                (*self, effects.memory) = (page, effects.memory + bytes);
+                return self.change(by, effects, changes, depth, true);
+            }
         };
-        let is_one_page = left.leaves().saturating_add(right.leaves()) <= PAGE_LEAVES;
-        let mut halves = [left, right];
-        if is_one_page != (self.leaves() <= PAGE_LEAVES) {
+        let [left, right] = &mut *halves;
+        let (of_left, of_right) =
+            changes.split_at(changes.partition_point(|(key, _)| !turns_right(key, depth)));
+        if changes.len() > STAGED {
+            let sides = [(left, of_left), (right, of_right)];
+            for own in workers.both(changes.len(), sides, |(half, changes), workers| {
+                half.update((tree, workers), changes, depth + 1)
+            }) {
+                effects.memory += own.memory;
+                effects.replaced.extend(own.replaced);
+            }
+        } else {
+            left.change(by, effects, of_left, depth + 1, loaded);
+            right.change(by, effects, of_right, depth + 1, loaded);
+        }
+        *leaves = halves[0].leaves().saturating_add(halves[1].leaves());
+        if was_one_page != (*leaves <= PAGE_LEAVES) {
             // Pages merge or split, so the next commit has to write the unchanged half too.
             for (side, half) in halves.iter_mut().enumerate() {
                 let opened = tree.open(half, &toward(first, depth, side), depth + 1).into_owned();
@@ -306,26 +327,31 @@ impl Subtree {
             }
         }
         match (&halves[0].content, &halves[1].content) {
-            (Content::Leaves(left), Content::Leaves(right))
-                if left.len() + right.len() <= BUCKET =>
-            {
-                Self::of(&[&**left, &**right].concat(), depth, version)
+            (Content::Leaves(left), Content::Leaves(right)) if usize::from(*leaves) <= BUCKET => {
+                *self = Self::of(&[&**left, &**right].concat(), depth, version);
             }
-            _ => Self::join(halves, version),
+            _ => (self.hash, self.version) = (UNHASHED, version),
         }
     }
 
-    /// Reads the nodes on and beside the paths of the changes, level by level. The processor then waits
-    /// for many cache misses at once, while the update itself would meet them one after the other.
+    /// Reads the nodes on the paths of the changes, level by level. The processor then waits for many cache misses at
+    /// once, while the update itself would meet them one after the other.
     fn preload(&self, changes: &[Change], depth: usize) {
+        // The copy of a node also counts a reference to the node beside the path.
+        let is_copied =
+            matches!(&self.content, Content::Halves(_, it) if Arc::strong_count(it) > 1);
         let mut reached = [self; PRELOADED];
         for depth in depth.. {
             let mut descends = false;
             for (subtree, (key, _)) in reached.iter_mut().zip(changes) {
                 if let Content::Halves(_, halves) = &subtree.content {
-                    *subtree = &halves[usize::from(turns_right(key, depth))];
-                    descends = true;
-                    halves.iter().for_each(|half| half.content.preload());
+                    let side = usize::from(turns_right(key, depth));
+                    (*subtree, descends) = (&halves[side], true);
+                    halves[side].content.preload();
+                    if is_copied {
+                        halves[1 - side].content.preload();
+                    }
+                    black_box((halves[0].hash.0[0], halves[1].hash.0[31], halves[1].version));
                 }
             }
             if !descends {
@@ -375,8 +401,12 @@ fn hash_of(leaves: &[Leaf], depth: usize) -> Digest {
     }
 }
 
-/// Applies sorted changes to sorted leaves.
-fn merge(leaves: &[Leaf], changes: &[Change]) -> SmallVec<[Leaf; 2 * BUCKET]> {
+/// Applies sorted changes to sorted leaves, and adds what their keys had to `replaced`.
+fn merge(
+    leaves: &[Leaf],
+    changes: &[Change],
+    replaced: &mut Vec<Change>,
+) -> SmallVec<[Leaf; 2 * BUCKET]> {
     let mut merged = SmallVec::with_capacity(leaves.len() + changes.len());
     let mut leaves = leaves.iter().copied().peekable();
     for &(key, value) in changes {
@@ -384,6 +414,7 @@ fn merge(leaves: &[Leaf], changes: &[Change]) -> SmallVec<[Leaf; 2 * BUCKET]> {
             merged.push(leaf);
         }
         let before = leaves.next_if(|leaf| leaf.key == key);
+        replaced.push((key, before.map(|leaf| leaf.value)));
         if let Some(value) = value {
             let stale = before.filter(|_| mutated(Mutant::StateKeepsOldValue));
             merged.push(stale.unwrap_or(Leaf { key, value }));

@@ -28,18 +28,20 @@ impl Workers<'_> {
         self.threads > 1 && writes >= 2 * LEAST_SHARE
     }
 
-    /// Calls `work` with 0 and with 1. For enough writes that happens at the same time, with half of the threads each.
-    pub(crate) fn both<R: Send>(
+    /// Calls `work` with each of two parts. For enough writes that happens at the same time, with half of the threads each.
+    pub(crate) fn both<T: Send, R: Send>(
         self,
         writes: usize,
-        work: impl Fn(usize, Self) -> R + Sync,
+        parts: [T; 2],
+        work: impl Fn(T, Self) -> R + Sync,
     ) -> [R; 2] {
-        let half = Self { threads: self.threads / 2, ..self };
         let Some(files) = self.files.filter(|_| self.would_share(writes)) else {
-            return [work(0, self), work(1, self)];
+            return parts.map(|part| work(part, self));
         };
-        let (mut first, mut second) = (None, None);
-        files.join(&mut || first = Some(work(0, half)), &mut || second = Some(work(1, half)));
+        let half = Self { threads: self.threads / 2, ..self };
+        let ([mut one, mut other], mut first, mut second) = (parts.map(Some), None, None);
+        let run = |part: &mut Option<T>| part.take().map(|part| work(part, half));
+        files.join(&mut || first = run(&mut one), &mut || second = run(&mut other));
         [first, second].map(|result| result.expect("`join` runs both"))
     }
 
@@ -54,7 +56,7 @@ impl Workers<'_> {
         }
         let halves: [&[T]; 2] = items.split_at(items.len() / 2).into();
         let [mut first, second] =
-            self.both(items.len(), |side, workers| workers.map(halves[side], work));
+            self.both(items.len(), halves, |half, workers| workers.map(half, work));
         first.extend(second);
         first
     }

@@ -312,7 +312,7 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     pub fn prove(&self, map: &str, key: &[u8]) -> Result<ValueProof, QueryError> {
         let (chain, head) = (self.chain()?, self.head()?);
         check_write(map, key, &[]).map_err(|error| QueryError::NotFound(error.what))?;
-        let Some((header, tree)) = chain.header.as_ref().zip(chain.tree.as_ref()) else {
+        let Some((header, tree)) = chain.header.as_ref().zip(chain.proving_tree()) else {
             return Err(QueryError::NoStateRoot { format: chain.view().format });
         };
         let header = header.clone();

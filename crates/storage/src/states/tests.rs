@@ -1,3 +1,5 @@
+mod blocks;
+
 use std::path::Path;
 
 use rand_chacha::ChaCha8Rng;
@@ -151,45 +153,4 @@ fn a_start_gives_the_space_of_deleted_rows_back() {
         assert!(length() < before / 4, "{} of {before}", length());
         next.close();
     }
-}
-
-#[test]
-fn a_block_has_the_same_writes_and_root_on_any_number_of_threads() {
-    use quorate_crypto::member::MemberKey;
-    use quorate_ledger::chain::block::BlockSecret;
-    use quorate_ledger::encoding::ids::{BlockId, TrxId};
-    use quorate_ledger::governance::billing::Recorder;
-    use quorate_ledger::state::write_log::Author;
-    use quorate_ledger::state::{ReadAhead, State, StateTree, StateView};
-    let (key, rng) = (SymmetricKey([1; 32]), &mut ChaCha8Rng::seed_from_u64(1));
-    let sender = MemberKey::generate(rng).public().to_string();
-    let mut execute = |threads| {
-        let (disk, mut state) = (MemDisk::default(), State::new());
-        let folder = StateFolder::new(|| disk.clone(), &Cache::new(1 << 30), (&key, rng), false);
-        folder.set_threads(threads);
-        state.set_files(Some(folder));
-        let (mut tree, mut roots) = (StateTree::of(&state), Vec::new());
-        for block in 1..4 {
-            let keys = Vec::from_iter((0..2000_u64).map(|it| (it * block % 1500).to_be_bytes()));
-            let ahead = ReadAhead::of(&state, &key, keys.iter().map(|it| ("m", &it[..], true)));
-            let (mut view, mut ends) =
-                (StateView::opening(&state, &key).with_ahead(&ahead), vec![]);
-            for key in &keys {
-                let (mark, old) = (view.mark(), view.compared("m", key).unwrap_or_default());
-                view.put("m", key, [&old[..], &[block as u8]].concat()).expect("it fits");
-                let trx = TrxId::from_random([mark as u8; 16]).to_string();
-                view.attribute(mark, || Author { trx, sender: sender.clone() });
-                ends.push(view.mark());
-            }
-            let recorder = Recorder::new(BlockId(block), &BlockSecret([2; 32]), &key, false);
-            let (writes, _) = recorder.record_with((&state, &ahead), view.into_logged().1, &ends);
-            tree = tree.after_by(state.workers(), &writes);
-            state.apply(&writes);
-            roots.push((writes.digest(), tree.root()));
-        }
-        assert_eq!(tree.root(), StateTree::of(&state).root());
-        roots
-    };
-    let alone = execute(1);
-    assert_eq!([execute(2), execute(4)], [alone.clone(), alone]);
 }

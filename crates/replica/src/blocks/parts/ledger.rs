@@ -37,7 +37,9 @@ use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::proofs::link;
 use quorate_ledger::state::file::StateFiles;
 use quorate_ledger::state::write_log::{BlockWrites, SentValues, WriteLog};
-use quorate_ledger::state::{NotWritten, Reversal, State, StateTree, WriteSet, WrongState};
+use quorate_ledger::state::{
+    HeadTree, NotWritten, Reversal, State, StateTree, WriteSet, WrongState,
+};
 
 use super::Out;
 use super::genesis::genesis_note;
@@ -77,7 +79,7 @@ pub(crate) struct Chain {
     pub(crate) header: Option<BlockHeader>,
     /// The tree of the state, if that header has its root.
     #[unsaved]
-    pub(crate) tree: Option<StateTree>,
+    pub(crate) tree: Option<HeadTree>,
     /// The blocks since the last one after which all members store their state.
     backlog: Backlog,
     /// `None` until a view has format 5.
@@ -126,9 +128,18 @@ impl Chain {
     pub(crate) fn tree_after(&self, writes: &WriteSet) -> Option<StateTree> {
         self.view().format.has_state_root().then(|| match &self.tree {
             _ if mutated(Mutant::StateRootBeforeBlock) => StateTree::of(&self.state),
-            Some(tree) => tree.after_by(self.state.workers(), writes),
+            Some(tree) => tree.get().after_by(self.state.workers(), writes),
             None => StateTree::of(&self.state).after(writes),
         })
+    }
+
+    /// The tree of the state, for a proof.
+    pub(crate) fn proving_tree(&self) -> Option<StateTree> {
+        self.tree.as_ref().map(|tree| tree.for_proof().clone())
+    }
+
+    fn set_tree(&mut self, tree: Option<StateTree>) {
+        self.tree = tree.map(|tree| HeadTree::new(tree, self.tree.as_ref()));
     }
 
     /// [`Self::tree_after`] for a block that has its header already. Fails if that has another root.
@@ -159,7 +170,7 @@ impl Chain {
         if next_view.is_some() {
             self.revision = governance::revision(&self.state);
         }
-        self.tree = tree;
+        self.set_tree(tree);
         self.header = Some(header.clone());
         self.head = Head::after(header, hash, next_view.is_some());
         self.views
@@ -193,7 +204,12 @@ impl Chain {
 
     /// Keeps state and tree within their memory. The journal must have the head.
     fn keep_state(&mut self) -> Result<(), NotWritten> {
-        self.state.keep(self.tree.as_mut(), (self.head.id, self.head.hash), &self.backlog.to_note())
+        // It was kept before it was lent, and has not grown since.
+        if self.tree.as_ref().is_some_and(HeadTree::is_lent) {
+            return Ok(());
+        }
+        let tree = self.tree.as_mut().map(HeadTree::get_mut);
+        self.state.keep(tree, (self.head.id, self.head.hash), &self.backlog.to_note())
     }
 
     /// Makes the tables of the indexes for a state that was decoded, once this member has all keys. The journal must
@@ -203,14 +219,16 @@ impl Chain {
             let (head, note) = ((self.head.id, self.head.hash), self.backlog.to_note());
             // What a full disk refuses stays in memory.
             self.state.make_postings(&self.keys, |state| {
-                state.keep(self.tree.as_mut(), head, &note).unwrap_or_default()
+                state
+                    .keep(self.tree.as_mut().map(HeadTree::get_mut), head, &note)
+                    .unwrap_or_default()
             });
         }
     }
 
     /// An estimate of the bytes that state and tree take in memory.
     pub(crate) fn memory(&self) -> u64 {
-        self.state.memory() + self.tree.as_ref().map_or(0, StateTree::memory)
+        self.state.memory() + self.tree.as_ref().map_or(0, HeadTree::memory)
     }
 
     /// Continues after `block`, with the state and the views that it has led to.
@@ -228,7 +246,7 @@ impl Chain {
         self.keys.follow(&state);
         self.revision = governance::revision(&state);
         self.state = state;
-        self.tree = tree;
+        self.set_tree(tree);
         self.header = Some(block.header.clone());
         self.edge = None;
         self.find_origin();
@@ -240,9 +258,11 @@ impl Chain {
     }
 
     /// The record of what the block after the head writes.
-    fn record_of(&self, pending: &Pending, log: WriteLog) -> Arc<[u8]> {
-        let changes = self.changes(pending.writes.clone(), log);
-        changes.to_record(|| SentValues::of(&pending.block, &self.keys))
+    fn record_of(&self, pending: &mut Pending, log: WriteLog) -> Arc<[u8]> {
+        let changes = self.changes(std::mem::take(&mut pending.writes), log);
+        let record = changes.to_record(|| SentValues::of(&pending.block, &self.keys));
+        pending.writes = changes.writes;
+        record
     }
 
     /// The view that made a block.
@@ -374,7 +394,7 @@ impl Ledger {
     pub(crate) fn rebuild_tree(&mut self) {
         if let Some(chain) = &mut self.chain {
             let root = chain.header.as_ref().and_then(BlockHeader::state_root);
-            chain.tree = root.map(|_| StateTree::of(&chain.state));
+            chain.set_tree(root.map(|_| StateTree::of(&chain.state)));
         }
     }
 
@@ -494,10 +514,24 @@ impl Ledger {
         self.record_genesis(out);
     }
 
+    /// [`Chain::tree_after`] for the block that this member votes for.
+    pub(crate) fn tree_for_vote(&mut self, writes: &WriteSet) -> Option<StateTree> {
+        let chain = self.chain.as_mut()?;
+        // The tree of a head from this turn is not kept yet.
+        let is_kept = matches!(self.chain_before, ChainBefore::Same);
+        match &mut chain.tree {
+            Some(tree) if is_kept && !mutated(Mutant::StateRootBeforeBlock) => {
+                Some(tree.lend(chain.state.workers(), writes))
+            }
+            _ => chain.tree_after(writes),
+        }
+    }
+
     /// Records the block after the head in the ledger files.
-    pub(crate) fn record_block(&mut self, pending: &Pending, log: WriteLog, out: &mut Out) {
+    pub(crate) fn record_block(&mut self, pending: &mut Pending, log: WriteLog, out: &mut Out) {
         let chain = self.chain.as_ref().expect("a block follows a chain");
-        self.file(pending, chain.record_of(pending, log), out);
+        let writes = chain.record_of(pending, log);
+        self.file(pending, writes, out);
     }
 
     /// BLK-1, TKO-4: records the block after the head before this member votes for it.

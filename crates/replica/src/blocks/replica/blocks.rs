@@ -127,13 +127,13 @@ impl<C: Core> Replica<C> {
             self.ordering.made_no_block(env.now, self.local.head_id(), out);
             return;
         }
+        let tree = self.local.ledger.tree_for_vote(&planned.writes);
         let chain = self.local.chain().expect("a producer has a chain");
         if mutated(Mutant::OwnTimestamp) {
             planned.timestamp = planned.timestamp.max(nanoseconds(env.now));
         }
         let foreign = planned.checked.iter().filter(|trx| self.pool.get(&trx.id).is_none());
         out.output(Output::Notice(Notice::Checked(foreign.map(|trx| trx.leaf).collect())));
-        let tree = chain.tree_after(&planned.writes);
         let log = std::mem::take(&mut planned.log);
         let lineage = chain.lineage(&self.local.config.descriptor);
         let head = (&chain.head, lineage.expect("HIS-5: a producer has the edge"));

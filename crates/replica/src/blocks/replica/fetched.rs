@@ -275,10 +275,10 @@ impl<C: Core> Replica<C> {
                 accuse_signers(&certificate, &why, out);
                 BlockVerdict::Wrong(why)
             }
-            Ok(Ok((pending, log))) => {
+            Ok(Ok((mut pending, log))) => {
                 // TKO-4: the block replaces any that this member has voted for.
                 self.ordering.take_pending();
-                self.local.ledger.record_block(&pending, log, out);
+                self.local.ledger.record_block(&mut pending, log, out);
                 self.certified(env, pending, certificate, out);
                 BlockVerdict::Applied
             }

@@ -13,7 +13,9 @@ use quorate_ledger::chain::view::View;
 use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::{BlockId, Epoch};
 use quorate_ledger::state::write_log::{BlockWrites, WriteLog};
-use quorate_ledger::state::{KeptState, State, StateDecoder, StateTree, WriteSet, WrongState};
+use quorate_ledger::state::{
+    HeadTree, KeptState, State, StateDecoder, StateTree, WriteSet, WrongState,
+};
 
 use super::{Chain, Ledger};
 use crate::backlog::Backlog;
@@ -96,7 +98,8 @@ impl Chain {
         }
         if let Some(header) = &self.header {
             if self.tree.is_none() {
-                self.tree = StateTree::checked(&self.state, header)?;
+                let tree = StateTree::checked(&self.state, header)?;
+                self.tree = tree.map(|tree| HeadTree::new(tree, None));
                 self.state.add_backlog(u64::MAX);
             }
             if header.format().has_full_quorum() {
@@ -109,7 +112,8 @@ impl Chain {
     /// Compares a large state from a snapshot with its root, because a start trusts the file that it goes to.
     fn check_before_keeping(&mut self) -> Result<(), OpenError> {
         if let Some(header) = self.header.as_ref().filter(|_| self.state.has_file()) {
-            self.tree = StateTree::checked(&self.state, header)?;
+            let tree = StateTree::checked(&self.state, header)?;
+            self.tree = tree.map(|tree| HeadTree::new(tree, None));
             self.state.add_backlog(u64::MAX);
         }
         Ok(())
@@ -204,7 +208,7 @@ impl Ledger {
         last: BlockId,
     ) -> Result<Option<Record>, OpenError> {
         self.jump::<G, J>(&config.descriptor, journal, &mut chain, id, state)?;
-        chain.tree = tree;
+        chain.set_tree(tree);
         chain.backlog = Backlog::from_note(&note).unwrap_or(chain.backlog);
         let (chain, due) = chain.replay_to::<G, J>(config, journal, last)?;
         self.continue_with(chain, journal);
@@ -260,7 +264,7 @@ impl Ledger {
         let (writes, log, next_view) = chain.redo::<G>(descriptor, &block)?;
         let tree = chain.checked_tree_after(&block.header, &writes)?;
         let mut pending = Pending::new(block, writes, next_view, tree);
-        pending.unfiled = Some(chain.record_of(&pending, log));
+        pending.unfiled = Some(chain.record_of(&mut pending, log));
         Ok(Some(pending))
     }
 

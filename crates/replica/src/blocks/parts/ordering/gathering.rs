@@ -6,8 +6,8 @@
 //!
 //! | line | rule |
 //! |---|---|
-//! | RHY-4 | After a block with [`GATHERED_ITEMS`] items, a leader may wait until seven eighths as many have arrived. It waits at most two thirds of the time that the block has taken, and at most [`MAX_GATHERING_MS`]. |
-//! | RHY-5 | Now and then it takes the other way for [`WINDOW`] blocks, and keeps the faster one. It stops waiting if the items often do not come, as under a load that does not depend on answers. |
+//! | RHY-4 | After a block that has [`GATHERED_ITEMS`] items, alone and with the pool, a leader may wait until seven eighths as many have arrived. It waits at most as long as the block has taken, and at most [`MAX_GATHERING_MS`]. |
+//! | RHY-5 | Now and then it takes the other way for [`WINDOW`] blocks, and keeps the one that was faster in the last trials. It stops waiting if the items often do not come, as under a load that does not depend on answers. |
 
 use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
@@ -17,7 +17,11 @@ use crate::limits::{GATHERED_ITEMS, MAX_GATHERING_MS};
 /// The blocks over which a leader measures a rate.
 const WINDOW: u64 = 12;
 /// So many waits in vain within a window end the waiting.
-const MISSES: u64 = 4;
+const MISSES: u64 = 3;
+/// Waiting delays some writes, so it must be faster by so many percent.
+const LEAST_GAIN: i64 = 4;
+/// A trial counts with at most so many percent, because a stalled disk can spoil one.
+const MOST_GAIN: i64 = 30;
 /// A way that wins its trials is tried again after twice as many windows, up to two to this power.
 const CONFIDENT: u32 = 4;
 
@@ -39,6 +43,8 @@ pub(super) struct Gathering {
     window: Window,
     /// During a trial: the items a second of the other way.
     to_beat: Option<u64>,
+    /// By how many percent waiting was faster, smoothed over the trials.
+    gain: Option<i64>,
     /// How many trials in a row the present way has won.
     wins: u32,
     /// The windows before the next trial.
@@ -64,8 +70,9 @@ impl Gathering {
         if self.window.blocks == WINDOW || self.window.misses == MISSES {
             self.end_window(now);
         }
-        let longest = (now.0.saturating_sub(proposed.0) * 2 / 3).min(MAX_GATHERING_MS);
-        let waits = self.waits && GATHERED_ITEMS.contains(&items);
+        let longest = now.0.saturating_sub(proposed.0).min(MAX_GATHERING_MS);
+        let waits =
+            self.waits && [items, waiting + items].iter().all(|it| GATHERED_ITEMS.contains(it));
         self.awaited = waits.then(|| (waiting + items - items / 8, now.after(longest)));
     }
 
@@ -91,14 +98,19 @@ impl Gathering {
             if misses < MISSES { items * 1000 / now.0.saturating_sub(began.0).max(1) } else { 0 };
         match self.to_beat.take() {
             Some(other) => {
-                // Waiting must be clearly faster, because it delays some writes.
-                let has_won =
-                    if self.waits { rate > other + other / 16 } else { rate + rate / 16 >= other };
-                self.waits ^= !has_won;
-                self.wins = if has_won { 0 } else { (self.wins + 1).min(CONFIDENT) };
+                let [with, without] =
+                    if self.waits { [rate, other] } else { [other, rate] }.map(u64::cast_signed);
+                let measured =
+                    ((with - without) * 100 / without.max(1)).clamp(-MOST_GAIN, MOST_GAIN);
+                let gain =
+                    *self.gain.insert(self.gain.map_or(measured, |gain| (2 * gain + measured) / 3));
+                let tried = std::mem::replace(&mut self.waits, gain >= LEAST_GAIN);
+                self.wins = if self.waits == tried { 0 } else { (self.wins + 1).min(CONFIDENT) };
                 self.until_trial = 1 << self.wins;
             }
-            None if misses == MISSES => (self.waits, self.wins, self.until_trial) = (false, 0, 0),
+            None if misses == MISSES => {
+                (self.waits, self.gain, self.wins, self.until_trial) = (false, None, 0, 0);
+            }
             None if self.until_trial > 0 => self.until_trial -= 1,
             None if GATHERED_ITEMS.contains(&((items / blocks) as usize)) => {
                 (self.waits, self.to_beat) = (!self.waits, Some(rate));
@@ -180,7 +192,7 @@ mod tests {
         let stream = VecDeque::from_iter((0..60_000).map(|at| (at, 3)));
         let [with, without] = [true, false].map(|it| run(costs, it, stream.clone()));
         let ratio = (with.1 as f64 / with.0 as f64) / (without.1 as f64 / without.0 as f64);
-        assert!(ratio < 1.03, "{ratio}");
+        assert!(ratio < 1.05, "{ratio}");
     }
 
     #[test]

@@ -97,7 +97,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         let chain = self.chain()?;
         let head = chain.head.id;
         let present = || {
-            let tree = chain.tree.clone().ok_or(ProveError::NoHeader)?;
+            let tree = chain.proving_tree().ok_or(ProveError::NoHeader)?;
             Ok::<_, ProveError>((chain.state.clone(), tree))
         };
         let (id, material) = match subject.clone() {
@@ -148,7 +148,11 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     #[must_use]
     pub fn pinned(&self) -> Option<Pinned> {
         let chain = self.chain().ok()?;
-        Some(Pinned { block: chain.head.id, state: chain.state.clone(), tree: chain.tree.clone()? })
+        Some(Pinned {
+            block: chain.head.id,
+            state: chain.state.clone(),
+            tree: chain.proving_tree()?,
+        })
     }
 
     fn material_of_trx(&self, id: TrxId) -> Result<(BlockHeader, Material), ProveError> {

@@ -49,7 +49,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         let chain = self.chain()?;
         Ok(Present {
             state: chain.state.clone(),
-            tree: chain.tree.clone().ok_or(ProveError::NoHeader)?,
+            tree: chain.proving_tree().ok_or(ProveError::NoHeader)?,
             discloser: keys.discloser(),
             committee: chain.view_of(chain.head.id).producers.iter().map(|it| it.member).collect(),
         })

@@ -155,7 +155,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
                 last.is_some_and(|last| last > at.next()).then_some(*at)
             }
         };
-        let present = (state.clone(), chain.tree.clone().ok_or(ProveError::NoHeader)?);
+        let present = (state.clone(), chain.proving_tree().ok_or(ProveError::NoHeader)?);
         let gatherer = Box::new(Gatherer::new(head, present, map, goal));
         Ok(Material::Past { gatherer, replaced_after, undecoded: Vec::new() })
     }
