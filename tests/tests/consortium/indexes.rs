@@ -152,6 +152,19 @@ async fn lists_are_proved_complete_while_indexes_come_and_go_and_nodes_join_by_a
 async fn a_full_quota_stops_no_index_and_a_chain_scans() {
     let firms = Consortium::found(2, 2).await;
     let anchor = field(&firms.at("p1", "group anchor trade"), "anchor").to_owned();
+    firms.agree("para create trade store");
+    let api = firms.net.api("p1");
+    let runs = async || api.chain(&firms.id, "store").await.map(|now| now.chain.here.is_some());
+    for (key, state) in [("a", "open"), ("b", "paid")] {
+        let sent =
+            firms.at("p1", &format!(r#"para put trade store stock {key} {{"state":"{state}"}}"#));
+        wait_ok("the chain", runs, |runs| *runs).await;
+        firms
+            .at("p1", &format!("para trx trade store {} --wait {PATIENT}", field(&sent, "trx_id")));
+    }
+    let scanned = firms.at("p1", "para keys trade store stock --where state=open");
+    assert_eq!((&*keys(&scanned), &scanned["found_by"]), ("a", &json!("scan")));
+
     import(&firms, 1500);
     firms.agree("group quota trade 50KB --member 'Alice GmbH'");
     firms.agree("kv index add orders state");
@@ -161,19 +174,6 @@ async fn a_full_quota_stops_no_index_and_a_chain_scans() {
     firms.at("p1", "kv delete orders 0/0");
     let open = format!("kv list orders --where state=open --anchor {anchor}");
     assert_eq!(keys(&firms.at("p1", &open)), "0/1000 0/7");
-
-    firms.agree("para create trade store");
-    let api = firms.net.api("p2");
-    let runs = async || api.chain(&firms.id, "store").await.map(|now| now.chain.here.is_some());
-    wait_ok("the chain", runs, |runs| *runs).await;
-    for (key, state) in [("a", "open"), ("b", "paid")] {
-        let sent =
-            firms.at("p2", &format!(r#"para put trade store stock {key} {{"state":"{state}"}}"#));
-        firms
-            .at("p2", &format!("para trx trade store {} --wait {PATIENT}", field(&sent, "trx_id")));
-    }
-    let scanned = firms.at("p2", "para keys trade store stock --where state=open");
-    assert_eq!((&*keys(&scanned), &scanned["found_by"]), ("a", &json!("scan")));
 }
 
 #[tokio::test]

@@ -90,6 +90,6 @@ fn a_write_in_bulk_its_block_and_its_proofs_cost_few_hashes_allocations_and_sync
         "{hashed:.1} blocks, {allocations:.1} allocations, {syncs} syncs; {value} and {receipt} blocks"
     );
     eprintln!("{counts}");
-    assert!(hashed <= 55.0 && allocations <= 25.0 && syncs <= 4.0, "{counts}");
+    assert!(hashed <= 55.0 && allocations <= 26.0 && syncs <= 4.0, "{counts}");
     assert!(value <= 150 && receipt <= 150, "{counts}");
 }

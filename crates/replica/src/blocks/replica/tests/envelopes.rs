@@ -305,6 +305,7 @@ fn callers_that_wait_for_their_answers_come_to_share_a_block() {
         }
     }
     let sizes = Vec::from_iter(net.nodes[0].committed[first..].iter().map(|it| it.1.item_count()));
-    let shared = sizes.iter().filter(|size| **size == 64).count();
-    assert!(sizes[..8] == [32; 8] && 3 * shared > 2 * sizes.len(), "{sizes:?}");
+    let shared = |sizes: &[usize]| sizes.iter().filter(|size| **size == 64).count();
+    // The leader's first trial begins after twelve blocks.
+    assert!(shared(&sizes[..12]) < 4 && 3 * shared(&sizes) > 2 * sizes.len(), "{sizes:?}");
 }
