@@ -162,8 +162,9 @@ async fn a_full_quota_stops_no_index_and_a_chain_scans() {
         firms
             .at("p1", &format!("para trx trade store {} --wait {PATIENT}", field(&sent, "trx_id")));
     }
-    let scanned = firms.at("p1", "para keys trade store stock --where state=open");
-    assert_eq!((&*keys(&scanned), &scanned["found_by"]), ("a", &json!("scan")));
+    let scan = "para keys trade store stock --where state=open";
+    assert_eq!(keys(&firms.at("p1", scan)), "a");
+    assert!(firms.read("p1", scan).contains("no entry is missing is its word"));
 
     import(&firms, 1500);
     firms.agree("group quota trade 50KB --member 'Alice GmbH'");
