@@ -56,13 +56,15 @@ impl<'a, 'trx> Evaluation<'a, 'trx> {
                     (_, left, right) => operator.apply(&left, &right, edition, self.budget),
                 }
             }
-            Node::Text(stored) => match &stored.node {
+            Node::Stored(form, stored) => match &stored.node {
                 Node::Binary(_, both) => {
                     let [map, key] = [self.eval(&both[0])?, self.eval(&both[1])?];
-                    self.scope.get([&map, &key], Form::Text, self.budget)
+                    self.scope.get([&map, &key], *form, self.budget)
                 }
-                Node::Variable(variable) => self.scope.text(*variable, self.write, self.budget),
-                _ => unreachable!("the parser gives `text` nothing else"),
+                Node::Variable(variable) => {
+                    self.scope.stored((*variable, *form), self.write, self.budget)
+                }
+                _ => unreachable!("the parser gives these functions nothing else"),
             },
             Node::Changes(parts) => {
                 changes::first(&self.each(parts)?, self.budget).map(|it| Value::Bool(it.is_none()))

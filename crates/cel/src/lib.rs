@@ -48,7 +48,7 @@ pub use advice::{Mention, Obstacle, Review, Warning};
 pub use budget::Budget;
 pub use decimal::Decimal;
 pub use error::{Error, Fault, Span};
-pub use scope::{Scope, Sender, Store, Transaction, Write};
+pub use scope::{DETACHED, ERASED, Scope, Sender, Store, Transaction, Write};
 pub use value::{Type, Value};
 
 /// A version of the language. All nodes that judge a write must use the same one.
@@ -56,7 +56,7 @@ pub use value::{Type, Value};
 pub enum Edition {
     /// That of release 0.4.0. It reads a stored number as an int or a double.
     First,
-    /// It keeps all digits of a stored number, and adds `decimal`, `text` and `changesOnly`.
+    /// It keeps all digits of a stored number, and adds `decimal`, `text`, `changesOnly`, `detached` and `erased`.
     Exact,
 }
 

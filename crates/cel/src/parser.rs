@@ -4,7 +4,7 @@ use crate::functions::Function;
 use crate::lexer::{self, Token};
 use crate::limits::{MAX_HEIGHT, MAX_SOURCE};
 use crate::operators::Operator;
-use crate::scope::Variable;
+use crate::scope::{Form, Variable};
 use crate::syntax::{Expr, Macro, Node};
 use crate::{Edition, Error, Fault, Span, Type, Value, changes};
 
@@ -279,7 +279,9 @@ impl<'a> Parser<'a> {
         let (start, arguments) = (self.span(), self.elements(")", Self::expr)?);
         match (name, self.edition) {
             ("has", _) => {}
-            ("text", Edition::Exact) => return Ok(text(arguments)),
+            ("text", Edition::Exact) => return Ok(stored(Form::Text, arguments)),
+            ("detached", Edition::Exact) => return Ok(stored(Form::Detached, arguments)),
+            ("erased", Edition::Exact) => return Ok(stored(Form::Erased, arguments)),
             (changes::NAME, Edition::Exact) => return Ok(changes_only(arguments, start)),
             ("decimal", Edition::First) => return Ok(call(name, false, Vec::new())),
             _ => return Ok(call(name, false, arguments)),
@@ -322,7 +324,7 @@ fn list(items: Vec<Expr>) -> Result<Node, Fault> {
     }
 }
 
-fn text(arguments: Vec<Expr>) -> Node {
+fn stored(form: Form, arguments: Vec<Expr>) -> Node {
     match <[Expr; 1]>::try_from(arguments) {
         Ok(
             [
@@ -332,8 +334,11 @@ fn text(arguments: Vec<Expr>) -> Node {
                     ..
                 },
             ],
-        ) => Node::Text(Box::new(only)),
-        _ => Node::Unknown(Fault::Syntax("`text` takes a whole value: old, new or get(map, key)")),
+        ) => Node::Stored(form, Box::new(only)),
+        _ => Node::Unknown(Fault::Syntax(match form {
+            Form::Text => "`text` takes a whole value: old, new or get(map, key)",
+            _ => "`detached` and `erased` take a whole value: old, new or get(map, key)",
+        })),
     }
 }
 

@@ -109,9 +109,28 @@ impl Variable {
 pub(crate) enum Form {
     Json,
     Text,
+    /// Whether it is the reference to a detached value.
+    Detached,
+    /// Whether it is the mark of an erasure.
+    Erased,
 }
 
+/// How the reference to a detached value begins. The executor takes no other value that begins so.
+pub const DETACHED: &[u8] = br#"{"quorate.detached":"#;
+/// The value whose write erases detached values.
+pub const ERASED: &[u8] = br#"{"quorate.erased":true}"#;
+
 impl Form {
+    /// The function that gives a value in this form.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Json => "get",
+            Self::Text => "text",
+            Self::Detached => "detached",
+            Self::Erased => "erased",
+        }
+    }
+
     /// Only a missing value is `null`.
     fn read(
         self,
@@ -119,7 +138,14 @@ impl Form {
         edition: Edition,
         budget: &mut Budget,
     ) -> Result<Value, Fault> {
-        let Some(stored) = stored else { return Ok(Value::Null) };
+        let stored = match (self, stored) {
+            (Self::Detached, _) => {
+                return Ok(Value::Bool(stored.is_some_and(|it| it.starts_with(DETACHED))));
+            }
+            (Self::Erased, _) => return Ok(Value::Bool(stored == Some(ERASED))),
+            (_, None) => return Ok(Value::Null),
+            (_, Some(stored)) => stored,
+        };
         budget.charge(budget::of_bytes(stored.len()))?;
         match (self, str::from_utf8(stored)) {
             (Self::Json, Ok(text)) => json::read(text, edition, budget),
@@ -209,17 +235,17 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// The text of `old` or `new`.
-    pub(crate) fn text(
+    /// `old` or `new` in another form than JSON.
+    pub(crate) fn stored(
         &self,
-        variable: Variable,
+        (variable, form): (Variable, Form),
         place: usize,
         budget: &mut Budget,
     ) -> Result<Value, Fault> {
         self.note(variable);
         let write = self.trx.writes.get(place);
         let stored = write.and_then(|it| if variable == Variable::Old { it.old } else { it.new });
-        Form::Text.read(stored, self.edition(), budget)
+        form.read(stored, self.edition(), budget)
     }
 
     fn all_writes(&mut self, budget: &mut Budget) -> Result<Value, Fault> {

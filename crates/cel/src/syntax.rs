@@ -2,7 +2,7 @@
 
 use crate::functions::Function;
 use crate::operators::Operator;
-use crate::scope::Variable;
+use crate::scope::{Form, Variable};
 use crate::{Edition, Fault, Span, Value, changes};
 
 #[derive(Debug)]
@@ -42,8 +42,8 @@ pub(crate) enum Node {
     Binary(Operator, Box<[Expr; 2]>),
     /// Unary operators, too.
     Call(Function, Box<Expr>),
-    /// `text` of `old`, `new` or a call of `get`.
-    Text(Box<Expr>),
+    /// `text`, `detached` or `erased` of `old`, `new` or a call of `get`.
+    Stored(Form, Box<Expr>),
     /// `changesOnly`: the maps before and after, and the list of names.
     Changes(Box<[Expr; 3]>),
     /// The range, and one or two expressions with a further local variable.
@@ -92,7 +92,7 @@ impl Node {
     /// Refuses a function that the edition lacks.
     pub(crate) const fn require(&self, edition: Edition) -> Result<(), Fault> {
         Err(Fault::LaterFunction(match (edition, self) {
-            (Edition::First, Self::Text(_)) => "text",
+            (Edition::First, Self::Stored(form, _)) => form.name(),
             (Edition::First, Self::Changes(_)) => changes::NAME,
             (Edition::First, Self::Call(Function::Decimal, _)) => "decimal",
             _ => return Ok(()),
@@ -111,7 +111,7 @@ impl Node {
     /// The children that it always evaluates, and whose errors are its own.
     pub(crate) fn operands(&self) -> impl Iterator<Item = &Expr> {
         self.children().take(match self {
-            Self::Logic { .. } | Self::Text(_) => 0,
+            Self::Logic { .. } | Self::Stored(..) => 0,
             Self::Conditional(_) | Self::Macro(..) => 1,
             _ => usize::MAX,
         })
@@ -125,9 +125,10 @@ impl Node {
             | Self::Unknown(_)
             | Self::Presence { .. } => (None, &[]),
             Self::List(all) | Self::Map(all) | Self::Logic { operands: all, .. } => (None, all),
-            Self::Field(only, _) | Self::Has(only, _) | Self::Call(_, only) | Self::Text(only) => {
-                (Some(only), &[])
-            }
+            Self::Field(only, _)
+            | Self::Has(only, _)
+            | Self::Call(_, only)
+            | Self::Stored(_, only) => (Some(only), &[]),
             Self::Conditional(all) | Self::Changes(all) => (None, &all[..]),
             Self::Binary(_, all) => (None, &all[..]),
             Self::Macro(_, range, rest) => (Some(range), rest),

@@ -135,7 +135,7 @@ fn hint_for_cause(cause: Cause) -> Option<&'static str> {
             return None;
         }
         Cause::BodyTooLarge => {
-            "a value may have 1 MiB (300 KiB in poa and bft groups): split it over several keys"
+            "split it over several keys or requests; a consortium takes a value of up to 1 GiB with `quorate kv put --detached`"
         }
         Cause::ReservedMap => {
             "choose a map whose name does not begin with public:ccf., public:quorate. or quorate."

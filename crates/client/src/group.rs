@@ -6,6 +6,7 @@
 mod blocks;
 mod bulk;
 mod cft;
+mod detached;
 mod error;
 mod govern;
 mod items;
@@ -47,6 +48,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 pub use self::bulk::Outcomes;
+pub use self::detached::{Detached, DetachedError};
 pub use self::error::Error;
 use self::error::require;
 pub use self::govern::ProvedProposal;

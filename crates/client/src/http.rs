@@ -282,6 +282,23 @@ impl Api {
         Err(refusal(path, status, &self.body(response).await?))
     }
 
+    /// Sends a PUT request whose body streams, and returns the body of the answer. `limit` is for its headers.
+    pub(crate) async fn put_stream(
+        &self,
+        path: &str,
+        body: reqwest::Body,
+        headers: &[(&str, &str)],
+        limit: Duration,
+    ) -> Result<Vec<u8>, ApiError> {
+        let request =
+            self.http.put(format!("{}{path}", self.base)).body(body).timeout(Duration::MAX);
+        let request =
+            headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+        let response = self.within(limit, self.open(request)).await??;
+        let (status, body) = (response.status(), self.body(response).await?);
+        if status.is_success() { Ok(body) } else { Err(refusal(path, status, &body)) }
+    }
+
     /// Reads a response body. The timeout applies to each part, because a block may take minutes
     /// over a slow link.
     async fn body(&self, mut response: reqwest::Response) -> Result<Vec<u8>, ApiError> {

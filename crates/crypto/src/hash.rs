@@ -19,8 +19,8 @@ use aws_lc_rs::digest::{self, Context, SHA256};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha3::{Digest as _, Keccak256};
 
-pub use self::many::Messages;
 pub(crate) use self::many::outruns_double;
+pub use self::many::{Messages, sha256_parts};
 
 /// Parts of at most so many bytes together are copied and hashed in one call: a [`Context`] costs as much as half
 /// a block. A Merkle node with its prefix, or a `cft` leaf, fits.

@@ -24,6 +24,7 @@ pub mod audience;
 pub mod billing;
 mod binding;
 pub mod committee;
+pub mod detached;
 mod draft;
 mod file;
 pub mod inviting;

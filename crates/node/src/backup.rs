@@ -6,6 +6,7 @@
 //! | [`file`] | the format of the file |
 //! | [`save`] | collects: from a running node, or from the data directory of a stopped one |
 //! | `cft` | the ledger of a `cft` group of one node |
+//! | `detached` | the bytes of detached values |
 //! | [`last`] | remembers which keys the last backup has |
 //! | [`restore`] | checks the whole file, then makes a data directory |
 //!
@@ -14,6 +15,7 @@
 //! (`replica/replica/recall.rs`).
 
 pub(crate) mod cft;
+mod detached;
 pub mod file;
 pub mod last;
 pub mod restore;

@@ -6,6 +6,7 @@
 //! <data>/descriptors/<gid>.json    sealed seed of a group, and whether this node is in it
 //! <data>/descriptors/<gid>.anchor  the last block of the group that this node has seen
 //! <data>/groups/<gid>/             the group's store
+//! <data>/detached/<gid>/           the bytes of its detached values
 //! ```
 
 pub(crate) mod list_file;
@@ -113,6 +114,11 @@ pub fn stored_groups(root: &Path, keystore: Option<&Keystore>) -> Vec<StoredGrou
 /// The directory of a group's store.
 pub(crate) fn group_dir(root: &Path, id: GroupId) -> PathBuf {
     root.join("groups").join(id.to_string())
+}
+
+/// The directory of a group's detached values. It lies apart from the store, which other nodes can always replace.
+pub(crate) fn detached_dir(root: &Path, id: GroupId) -> PathBuf {
+    root.join("detached").join(id.to_string())
 }
 
 fn record_path(root: &Path, id: GroupId) -> PathBuf {
@@ -294,11 +300,12 @@ impl Files {
     /// Removes a group's store, then its record. So after a crash in between, the removal can be
     /// requested again.
     pub fn remove(&self, id: GroupId) -> Result<(), DataDirError> {
-        let store = self.store(id);
-        match fs::remove_dir_all(&store) {
-            Ok(()) => {}
-            Err(source) if source.kind() == io::ErrorKind::NotFound => {}
-            Err(source) => return Err(DataDirError::Io { path: store, source }),
+        for path in [detached_dir(&self.root, id), self.store(id)] {
+            match fs::remove_dir_all(&path) {
+                Ok(()) => {}
+                Err(source) if source.kind() == io::ErrorKind::NotFound => {}
+                Err(source) => return Err(DataDirError::Io { path, source }),
+            }
         }
         let anchor = AnchorFile::new(&self.root, id);
         anchor.remove().map_err(error(&anchor.path()))?;

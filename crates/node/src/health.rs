@@ -10,12 +10,14 @@
 //! | `members` | the group's members as advice needs them, and what to do about missing ones |
 //! | `removal` | judges a removal, for the removed member and for those that stay |
 //! | `upkeep` | the findings about a restore, backups and tokens |
+//! | `detached` | the findings and gauges about detached values |
 //! | `gauges` | writes that as metrics |
 //!
 //! A *voter* is a producer of a `poa` or `bft` group, a trusted node of a `cft` group, or a member of a parallel
 //! chain.
 
 mod clocks;
+mod detached;
 mod facts;
 mod gauges;
 mod judge;
@@ -26,6 +28,7 @@ mod removal;
 mod upkeep;
 
 pub use clocks::Clocks;
+pub use detached::Shortage;
 pub use facts::{Absence, Behind, Facts, Kind, Voter, Wait};
 pub use gauges::gauges;
 pub use judge::judge;

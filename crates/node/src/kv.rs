@@ -35,6 +35,7 @@ mod anchor;
 mod blocks;
 mod bulk;
 mod call;
+pub mod detached;
 mod error;
 pub mod idempotency;
 pub mod past;
@@ -50,6 +51,7 @@ use std::time::Duration;
 
 pub use quorate_client::answers::kv::TxStatus;
 use quorate_client::answers::kv::{MapInfo, Maps, TransactionStatus};
+use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::encoding::ids::{BlockId, GroupId, TrxId};
 use quorate_ledger::encoding::proto::{MapWrite, TrxType};
 use quorate_ledger::service::ccf::TxId;
@@ -96,6 +98,11 @@ pub trait Caller: Send + Sync {
 
     /// The name that a `cft` group records with its writes.
     fn stamp(&self) -> stamp::Caller;
+
+    /// The member to which the caller's token belongs; `None` if the caller acts for this node's member.
+    fn member(&self) -> Option<MemberPublicKey> {
+        None
+    }
 }
 
 /// The program that embeds the node. It may do all that the node's member may do.

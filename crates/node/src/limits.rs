@@ -239,3 +239,29 @@ pub const MAX_EXAMINED_BYTES: usize = 4 << 20;
 
 /// Most states that a group keeps for the further pages of lists. They share all rows that no block has replaced.
 pub const MAX_PINNED_STATES: usize = 16;
+
+/// Most bytes of a detached value that lies in a slot with its description. A larger one has a file.
+pub const MAX_SLOT_VALUE: u64 = 60 * 1024;
+
+/// Most bytes that a node holds for one writer in one group while no write names them: four of the largest values. A
+/// value counts as at least [`MAX_SLOT_VALUE`].
+pub const MAX_UNNAMED_BYTES: u64 = 4 << 30;
+
+/// Detached values leave so many bytes of the disk free, so that the ledgers can go on.
+pub const MIN_FREE_FOR_LEDGERS: u64 = 256 << 20;
+
+/// Most large detached values that one group takes from clients at once, and as many that it gives to them. Each holds
+/// up to three pieces in memory. Further ones wait.
+pub const MAX_LARGE_STREAMS: usize = 16;
+
+/// Most batches of small detached values that one group copies at once. Values that arrive meanwhile share the next one.
+pub const MAX_SMALL_COPIES: usize = 4;
+
+/// Most detached values in one message between nodes.
+pub const MAX_PARCELS: usize = 2048;
+
+/// Most transfers that one peer has open at this node. Each holds up to one message in memory.
+pub const MAX_TRANSFERS_OF_PEER: usize = 16;
+
+/// Most versions of a key whose copies one answer lists.
+pub const MAX_LISTED_VERSIONS: usize = 100;

@@ -360,6 +360,7 @@ impl Node {
                 stop.spawn(Arc::clone(archive).keep(self.backup_source(), self.peer_id()));
                 stop.spawn(Arc::clone(health).report_regularly(Arc::clone(groups)));
                 stop.spawn(crate::groups::exchange_heartbeats(Arc::clone(groups), network.clone()));
+                stop.spawn(crate::kv::detached::serve(Arc::clone(groups), network.clone()));
                 witnesses.start(network.clone(), Arc::clone(forks));
             }
             self.inner.opened.set(()).expect("a node starts once");

@@ -5,6 +5,7 @@
 //! * **Gossip** carries messages for a whole group: trxs, heads, blocks. Each group has one topic,
 //!   `user_channel_<gid>`. A group that limits its audience (`door`) gossips by streams instead (`spread`).
 //! * **Heartbeats** carry the marks of all `poa` groups that two nodes share (`heartbeats`).
+//! * **Transfers** carry the bytes of detached values between the nodes of their readers (`transfers`).
 //! * **Discovery**: in Kademlia a node provides the key of each of its groups, and of its member in
 //!   it. It looks the same keys up until it has found peers, at first in short intervals. Peers
 //!   that have subscribed to a group's topic exchange signed `presence` items, which tell at
@@ -60,6 +61,7 @@ mod spread;
 mod swarm;
 pub mod threads;
 mod traffic;
+mod transfers;
 mod transport;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,6 +93,7 @@ pub use relays::relay_of;
 pub use reports::{Report, Said};
 pub use seed::{Introduction, SeedLookup};
 use swarm::SwarmCommand;
+pub use transfers::Transfer;
 
 use crate::budget::ByteBudget;
 use crate::limits::{MAX_COMMANDS, MAX_LOOKUPS};
@@ -309,6 +312,7 @@ pub struct Network {
     shared: Arc<Shared>,
     links: Arc<Links>,
     heartbeats: Arc<heartbeats::Heartbeats>,
+    transfers: Arc<transfers::Transfers>,
     commands: mpsc::Sender<SwarmCommand>,
     lookups: Arc<Mutex<BTreeMap<(GroupId, MemberPublicKey), Instant>>>,
     ended: watch::Receiver<bool>,
@@ -397,6 +401,8 @@ impl Network {
         let control = swarm.behaviour().streams.new_control();
         let heartbeats = heartbeats::Heartbeats::start(control, &settings.name)?;
 
+        let control = swarm.behaviour().streams.new_control();
+        let transfers = Arc::new(transfers::Transfers::start(control, &settings.name)?);
         let (end, ended) = watch::channel(false);
         let (name, external) = (settings.name.as_str().into(), settings.external.as_slice().into());
         let task = swarm::Task::new(
@@ -415,6 +421,7 @@ impl Network {
             shared,
             links,
             heartbeats,
+            transfers,
             commands,
             lookups: Arc::default(),
             ended,

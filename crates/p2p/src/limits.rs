@@ -199,3 +199,15 @@ pub const AMPLE_ROOM: usize = 8 * 1024 * 1024;
 /// Largest number of peers whose clocks are remembered. A new one replaces the one heard longest
 /// ago.
 pub const MAX_PEER_CLOCKS: usize = 64;
+
+/// Longest message of a transfer, in bytes: a piece of a detached value, or many small values with their descriptions.
+pub const MAX_TRANSFER_MESSAGE: usize = 2 * 1024 * 1024;
+
+/// Most bytes of a transfer's message in one frame. Its receiver acknowledges each, so the window learns that often.
+pub const MAX_TRANSFER_PART: usize = 64 * 1024;
+
+/// Most incoming transfers that wait for the node. Further ones are closed.
+pub const MAX_WAITING_TRANSFERS: usize = 64;
+
+/// Most transfers that this node has opened at once. A connection ends when it has 512 streams.
+pub const MAX_OPENED_TRANSFERS: usize = 64;

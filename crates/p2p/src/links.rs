@@ -8,7 +8,7 @@
 //! queue drops its oldest frames, so that a peer that does not read costs the other peers none of theirs.
 
 pub mod acks;
-mod window;
+pub mod window;
 mod writer;
 
 use std::collections::{BTreeMap, VecDeque};

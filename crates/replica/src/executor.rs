@@ -23,6 +23,7 @@ mod batches;
 mod change;
 mod checked;
 pub mod committee;
+mod detached;
 mod entries;
 mod execute;
 pub mod gate;

@@ -562,3 +562,9 @@ pub const RECORDING_PAUSE_MS: u64 = 5_000;
 /// Most writes of the acts of one proposal. Each vote reserves as many in its block, which therefore has at most seven.
 /// Three changes of the members of parallel chains fit.
 pub const MAX_PROPOSAL_WRITES: usize = 8192;
+
+/// Most writes of one trx to the rows of detached values. Each item of the largest batch can erase its own value.
+pub const MAX_DETACHED_WRITES: usize = 12_288;
+
+/// Most members whose values of one key a single write erases. The next erasure takes the others.
+pub const MAX_ERASED_SERIES: usize = 8;

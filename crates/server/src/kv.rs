@@ -11,12 +11,14 @@
 //! | [`app`] | maps, ranges and batches |
 //! | [`stream`] | many requests on one connection |
 //! | [`writes`] | many writes in one request |
+//! | [`detached`] | uploads, downloads and erasures of detached values |
 //! | [`ops`] | operations and results in JSON |
 //! | [`names`] | maps and keys in a query |
 //! | [`past`] | the parameter `at` |
 //! | [`history`] | changes of keys: history and watch |
 
 pub mod app;
+pub mod detached;
 pub mod history;
 pub mod key;
 pub mod names;

@@ -99,6 +99,12 @@ impl Service<Request<Body>> for ConnectionService {
         let reads = request.method().is_safe();
         let is_key = self.api.has_maps && kv::key::is_key(request.uri().path());
         let received = upload::guard(&mut request, &connections);
+        // A handler that streams its body gives the budget back as it goes.
+        if let Some(received) =
+            received.as_ref().filter(|_| !is_key && request.method() == Method::PUT)
+        {
+            request.extensions_mut().insert(Arc::clone(received));
+        }
         let answer = self.route(request, is_key);
         Box::pin(async move {
             let Ok(answer) = answer.await;

@@ -6,7 +6,7 @@ use super::shape::{Detail, Shape, Types};
 use super::{Mention, Review, Warning};
 use crate::functions::Function;
 use crate::operators::Operator;
-use crate::scope::Variable;
+use crate::scope::{Form, Variable};
 use crate::syntax::{Expr, Macro, Node};
 use crate::{Budget, Edition, Error, Fault, Rule, Span, Type, Value, changes};
 
@@ -170,7 +170,8 @@ impl Inference<'_> {
             (Node::Variable(Variable::Writes), _) => {
                 Shape::list_of(Shape::of(Type::Map).with(Detail::Write))
             }
-            (Node::Text(_), _) => Shape::of(Types::TEXT | Type::Null.into()),
+            (Node::Stored(Form::Text, _), _) => Shape::of(Types::TEXT | Type::Null.into()),
+            (Node::Stored(..), _) => Shape::of(Type::Bool),
             (Node::List(_), _) => Shape::of(Type::List).with(Detail::Tuple(parts.into())),
             (Node::Map(_), _) => Shape::of(Type::Map),
             (Node::Field(_, name), [map]) => field(map, name)?,

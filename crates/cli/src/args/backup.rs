@@ -36,6 +36,9 @@ pub struct BackupArgs {
     /// The ledgers to include.
     #[arg(long, value_enum, default_value_t = BackupLedgers::Needed)]
     pub ledgers: BackupLedgers,
+    /// Also include the bytes of detached values. A later erasure does not reach this file.
+    #[arg(long)]
+    pub detached: bool,
 }
 
 impl BackupArgs {

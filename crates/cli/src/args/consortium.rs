@@ -174,6 +174,9 @@ pub enum MembersCommand {
         /// Name or key of the member. Without it: all members that have no quota of their own.
         #[arg(long, requires = "size")]
         member: Option<String>,
+        /// Set the quota for the bytes of detached values, which is 10 GB unless the owners have set one.
+        #[arg(long, requires = "size")]
+        detached: bool,
         /// The proposal.
         #[command(flatten)]
         flags: OwnerFlags,

@@ -64,6 +64,9 @@ pub enum KvCommand {
         /// Print the value's version in its place, for `--if-version`. `--output json` has both.
         #[arg(long, conflicts_with = "prove")]
         show_version: bool,
+        /// For a detached value, print what the ledger has in place of the bytes: size, writer and readers.
+        #[arg(long)]
+        reference: bool,
         /// Also write a proof of the value, or of its absence, for `quorate verify`.
         #[arg(long, value_name = "FILE", group = "proof_file")]
         prove: Option<PathBuf>,
@@ -95,9 +98,55 @@ pub enum KvCommand {
         /// Only if the key has a value of this version, as `kv get --show-version` prints it.
         #[arg(long, value_name = "VERSION", conflicts_with = "absent")]
         if_version: Option<String>,
+        /// Keep the bytes beside the ledger of a consortium: up to 1 GiB, only on the nodes of their readers, and
+        /// erasable.
+        #[arg(long)]
+        detached: bool,
+        /// A member that reads the detached value, beside this node's (repeat for several). Default: all members.
+        #[arg(long = "reader", value_name = "NAME", requires = "detached")]
+        readers: Vec<String>,
         /// Flags of the write.
         #[command(flatten)]
         flags: WriteFlags,
+    },
+    /// Send the bytes of a detached value, and print the value with which `kv batch` writes it within an hour.
+    Upload {
+        /// Map.
+        map: String,
+        /// Key.
+        key: String,
+        /// The value, or `-` for standard input.
+        #[arg(allow_negative_numbers = true)]
+        value: String,
+        /// A member that reads it, beside this node's (repeat for several). Default: all members.
+        #[arg(long = "reader", value_name = "NAME")]
+        readers: Vec<String>,
+        /// Which group.
+        #[command(flatten)]
+        target: GroupFlag,
+    },
+    /// Make all readers destroy the detached values that this member has written to a key, also earlier ones.
+    Erase {
+        /// Map.
+        map: String,
+        /// Key.
+        key: String,
+        /// Flags of the write.
+        #[command(flatten)]
+        flags: WriteFlags,
+    },
+    /// Show who holds the detached values of a key, and who has confirmed their erasure.
+    Copies {
+        /// Map.
+        map: String,
+        /// Key.
+        key: String,
+        /// Exit with 1 unless each present reader holds each value, or has confirmed its erasure.
+        #[arg(long)]
+        strict: bool,
+        /// Which group.
+        #[command(flatten)]
+        target: GroupFlag,
     },
     /// Add to the number that a key has, and print the sum. Writers that add at the same time all succeed.
     Add {

@@ -146,6 +146,9 @@ pub enum VerifyCommand {
         /// The block or the time that the file must be about.
         #[arg(long, value_name = "BLOCK|TIME")]
         at: Option<quorate_client::At>,
+        /// A file that must have exactly the bytes of the proved detached value.
+        #[arg(long = "file", id = "bytes", value_name = "FILE", conflicts_with_all = ["value", "service_cert"])]
+        bytes: Option<PathBuf>,
         /// What the file must prove.
         #[command(flatten)]
         written: WrittenArgs,

@@ -174,7 +174,11 @@ async fn of_running(api: &Api, args: &BackupArgs, mut out: impl Write) -> Result
         BackupLedgers::All => "all",
         BackupLedgers::None => "none",
     };
-    let mut parts = api.backup(wanted).await?;
+    let mut parts = if args.detached {
+        api.backup_with_detached(wanted).await?
+    } else {
+        api.backup(wanted).await?
+    };
     let left_out = parts.headers().get(LEFT_OUT).and_then(|ids| ids.to_str().ok());
     let left_out =
         left_out.map_or_else(Vec::new, |ids| ids.split(',').map(str::to_owned).collect());
@@ -206,7 +210,7 @@ fn of_stopped(args: &BackupArgs, dir: &Path, out: impl Write) -> Result<Vec<Stri
     })?;
     let keystore = Keystore::open(keys, &super::keys::password(&config)?, None)
         .map_err(|e| CliError::failed(e.to_string()))?;
-    let groups = saving::Groups::read(dir, &keystore).map_err(failed)?;
+    let groups = saving::Groups::read(dir, &keystore).map_err(failed)?.with_detached(args.detached);
     let mut out = BufWriter::new(out);
     let ledgers = ledgers(args.ledgers);
     saving::stopped(&config, &keystore, &groups, settings.is_some(), ledgers, &mut out)

@@ -88,9 +88,13 @@ pub async fn run(api: &Api, command: MembersCommand, format: Format) -> Result<O
                 api.close_group(&group, &[partner, writer, reader].concat(), &options).await?;
             made(api, &group, &act, &flags).await?
         }
-        MembersCommand::Quota { group, size: Some(Quota(bytes)), member, flags } => {
+        MembersCommand::Quota { group, size: Some(Quota(bytes)), member, detached, flags } => {
             let options = options(api, &group, &flags).await?;
-            let act = api.set_quota(&group, member.as_deref(), bytes, &options).await?;
+            let act = if detached {
+                api.set_detached_quota(&group, member.as_deref(), bytes, &options).await?
+            } else {
+                api.set_quota(&group, member.as_deref(), bytes, &options).await?
+            };
             made(api, &group, &act, &flags).await?
         }
         MembersCommand::Application(command) => super::application::run(api, command).await?,

@@ -1,12 +1,13 @@
 //! `quorate kv`: reads and writes the maps of a group.
 
 use std::borrow::Cow;
-use std::io::{IsTerminal as _, Write as _};
+use std::io::{IsTerminal as _, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_client::answers::detached::TOO_LARGE_FOR_A_BLOCK;
 use quorate_client::answers::kv::{
     Listed, MapInfo, OperationResult, ProvedValue, TxStatus, Written,
 };
@@ -17,9 +18,11 @@ use quorate_ledger::chain::anchor::Anchor;
 use quorate_ledger::proofs::anchored::KeyFact;
 use quorate_ledger::proofs::{Content, ProofFile, ProvedWrite, Trust, WriteFile};
 use quorate_ledger::service::request::version_of;
+use quorate_ledger::state::MAX_VALUE;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
+use super::detached::{self, Resolved};
 use super::idempotency::Key;
 use super::past::Reader;
 use super::tx::Certificate;
@@ -109,15 +112,47 @@ struct Maps {
     maps: Vec<MapInfo>,
 }
 
+/// What `kv get` prints.
+#[derive(Clone, Copy)]
+pub struct Showing {
+    pub format: Format,
+    pub show_version: bool,
+    /// The reference of a detached value in place of its bytes.
+    pub reference: bool,
+}
+
+impl Showing {
+    /// What to show for the value that the ledger has.
+    pub(super) async fn resolve(
+        self,
+        kv: &KvApi,
+        name: (&str, &str),
+        stored: &[u8],
+    ) -> Result<Resolved> {
+        if self.reference || self.show_version {
+            return Ok(Resolved::Stored);
+        }
+        Resolved::of(kv, name, stored).await
+    }
+}
+
 /// Runs the command; `None` if it has already printed its output.
 pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option<Report>> {
     let kv = |group: &Option<String>| KvApi::new(api.clone(), group.as_deref());
     let report = match command {
-        KvCommand::Get { map, key, show_version, prove, flags, consistency, target, .. }
-            if Reader::takes(flags, &prove) =>
-        {
+        KvCommand::Get {
+            map,
+            key,
+            show_version,
+            reference,
+            prove,
+            flags,
+            consistency,
+            target,
+            ..
+        } if Reader::takes(flags, &prove) => {
             let reader = Reader { api, group: target.group, flags, consistency, file: prove };
-            return reader.get(&map, &key, (format, show_version)).await;
+            return reader.get(&map, &key, Showing { format, show_version, reference }).await;
         }
         KvCommand::List {
             map,
@@ -152,6 +187,7 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             map,
             key,
             prove: Some(file),
+            reference,
             flags,
             service_cert,
             consistency,
@@ -170,7 +206,9 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
                 // That read has waited for the consistency level, so the reader's proof is no older.
                 let (group, file) = (args.group, Some(file));
                 let reader = Reader { api, group, flags, consistency: None, file };
-                return reader.get(&map, &key, (format, false)).await;
+                return reader
+                    .get(&map, &key, Showing { format, show_version: false, reference })
+                    .await;
             }
             let trusted = (flags.anchor, certificate.as_ref());
             let (answer, verified) = older_value(api, (&map, &key), answer, trusted).await?;
@@ -184,15 +222,45 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
         KvCommand::Index(command) => super::indexes::run(api, command).await?,
         KvCommand::Writers(command) => super::writers::run(api, command).await?,
         KvCommand::Get {
-            map, key, prove: None, show_version, consistency, target: args, ..
+            map,
+            key,
+            prove: None,
+            show_version,
+            reference,
+            consistency,
+            target: args,
+            ..
         } => {
-            return get(&kv(&args.group), &map, &key, consistency, (format, show_version)).await;
+            return get(
+                &kv(&args.group),
+                &map,
+                &key,
+                consistency,
+                Showing { format, show_version, reference },
+            )
+            .await;
         }
-        KvCommand::Put { map, key, value, absent, if_version, flags } => {
+        KvCommand::Put { map, key, value, absent, if_version, detached, readers, flags } => {
             let condition = if absent { Condition::Absent } else { Condition::None };
             let condition = if_version.map_or(condition, Condition::Version);
-            let kv = kv(&flags.target.group);
-            put(&kv, &map, &key, bytes_of(value)?, condition, &flags).await?
+            let (kv, (options, once)) = (kv(&flags.target.group), options(&flags, condition)?);
+            let value = if detached {
+                let upload =
+                    detached::upload(&kv, (&map, &key, value), &readers, Some(once.text()));
+                upload.await?.encode().into_bytes()
+            } else {
+                bytes_of(value)?
+            };
+            report(kv.put(&map, &key, value, &options).await, None, &once, &flags)?
+        }
+        KvCommand::Upload { map, key, value, readers, target } => detached::uploaded(
+            &detached::upload(&kv(&target.group), (&map, &key, value), &readers, None).await?,
+        ),
+        KvCommand::Erase { map, key, flags } => {
+            erase(&kv(&flags.target.group), &map, &key, &flags).await?
+        }
+        KvCommand::Copies { map, key, strict, target } => {
+            detached::copies(&kv(&target.group), (&map, &key), strict).await?
         }
         KvCommand::Add { map, key, number, flags } => {
             add(&kv(&flags.target.group), &map, &key, number, &flags).await?
@@ -242,11 +310,34 @@ pub(super) async fn catch_up(
 
 /// The bytes of an argument, or of standard input for `-`.
 fn bytes_of(value: String) -> Result<Vec<u8>> {
-    if input::is_stdin(&value) {
-        input::bytes(Path::new(&value), MAX_TEXT)
-    } else {
-        Ok(value.into_bytes())
+    if !input::is_stdin(&value) {
+        return Ok(value.into_bytes());
     }
+    let (path, mut bytes) = (Path::new(&value), Vec::new());
+    let read = input::open(path)?.take(MAX_VALUE as u64 + 1).read_to_end(&mut bytes);
+    if read.map_err(|error| input::unreadable(path, error))? > MAX_VALUE {
+        return Err(CliError {
+            kind: ErrorKind::Refused,
+            ..CliError::usage(TOO_LARGE_FOR_A_BLOCK)
+        });
+    }
+    Ok(bytes)
+}
+
+/// `quorate kv erase`. It fails if the key keeps values of other members, so that no script takes that for the end.
+async fn erase(kv: &KvApi, map: &str, key: &str, flags: &WriteFlags) -> Result<Report> {
+    let (options, once) = options(flags, Condition::None)?;
+    let mut report = report(kv.erase(map, key.as_bytes(), &options).await, None, &once, flags)?;
+    if !flags.early
+        && let Some(left) = detached::left_by_erasure(&*kv.copies(map, key.as_bytes()).await?)
+    {
+        return Err(CliError::failed(format!("what this member may erase is erased, but {left}"))
+            .hint("a writer erases its own; the owners can let others do that with a rule for `erase:MAP`")
+            .with(&report.value));
+    }
+    report.human += "
+`quorate kv copies MAP KEY` shows which readers have confirmed the erasure";
+    Ok(report)
 }
 
 /// The condition of `--expected` or `--expected-file`.
@@ -356,8 +447,9 @@ async fn get(
     map: &str,
     key: &str,
     consistency: Option<Consistency>,
-    (format, show_version): (Format, bool),
+    showing: Showing,
 ) -> Result<Option<Report>> {
+    let Showing { format, show_version, .. } = showing;
     let found = kv.read(map, key, consistency).await.map_err(explain)?;
     let found = found.ok_or_else(|| {
         CliError::failed(format!("there is no key {key:?} in map {map:?}"))
@@ -368,13 +460,16 @@ async fn get(
             "versions need nodes of release 0.4.0, and in a poa or bft group block format 5: `quorate group upgrade GROUP`",
         ));
     }
-    if format == Format::Human {
-        match found.version.filter(|_| show_version) {
-            Some(version) => print_line(&inline(&version)),
-            None => print_value(&found.body),
-        }
+    if let Some(version) =
+        found.version.as_ref().filter(|_| show_version && format == Format::Human)
+    {
+        print_line(&inline(version));
         return Ok(None);
     }
+    let resolved = showing.resolve(kv, (map, key), &found.body).await?;
+    let Some((value, described)) = resolved.show(&found.body, format).await? else {
+        return Ok(None);
+    };
     // Only the positions of `cft` groups have a view.
     let is_cft = found.transaction_id.as_ref().is_some_and(|at| at.contains('.'));
     let consistency = consistency.unwrap_or(if is_cft {
@@ -385,13 +480,13 @@ async fn get(
     let read = Read {
         map,
         key,
-        value: str::from_utf8(&found.body).ok(),
-        value_base64: STANDARD.encode(&found.body),
+        value: str::from_utf8(&value).ok(),
+        value_base64: STANDARD.encode(&value),
         version: found.version,
         transaction_id: found.transaction_id,
         consistency: consistency.name(),
     };
-    Ok(Some(Report::of(&read, "")))
+    Ok(Some(Report::of(&read, "").with(&described)))
 }
 
 pub(super) fn print_value(value: &[u8]) {
@@ -486,7 +581,8 @@ pub(super) fn list(map: &str, listed: &Listed) -> Report {
     let mut rows = table(["key", "value"]);
     let mut entries = Vec::new();
     for (at, (key, value)) in listed.entries.iter().enumerate() {
-        rows.add_row([cell(key), cell(value.as_deref().unwrap_or(b"(unreadable)"))]);
+        let shown = value.as_deref().unwrap_or(b"(unreadable)");
+        rows.add_row([cell(key), detached::words(shown).unwrap_or_else(|| cell(shown))]);
         entries.push(Entry {
             key: String::from_utf8_lossy(key),
             value: value.as_deref().map(String::from_utf8_lossy),

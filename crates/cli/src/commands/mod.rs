@@ -14,6 +14,7 @@ mod checkpoint;
 mod committee;
 pub(crate) mod consensus;
 mod consortium;
+mod detached;
 mod doctor;
 mod future;
 mod group;

@@ -13,6 +13,7 @@ use quorate_client::{Api, ApiError, At, KvApi};
 use quorate_ledger::chain::anchor::AnchorKind;
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::governance::detached::ERASED;
 use quorate_ledger::proofs::anchored::{Facts, KeyFact, Query, WriteFact};
 use quorate_ledger::proofs::{Content, WrittenBy};
 use quorate_ledger::state::index::{Condition, Filter};
@@ -20,7 +21,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::changes::{WAITING, indexed};
-use super::kv::{self, KeyState, Stored, cell, explain};
+use super::kv::{self, KeyState, Showing, Stored, cell, explain};
 use super::proof_file;
 use super::verified::{self, Checked, Verified, other_proof};
 use crate::args::{Format, HistoryArgs, ReadFlags};
@@ -115,12 +116,8 @@ impl Reader<'_> {
     }
 
     /// `quorate kv get`.
-    pub async fn get(
-        &self,
-        map: &str,
-        key: &str,
-        (format, show_version): (Format, bool),
-    ) -> Result<Option<Report>> {
+    pub async fn get(&self, map: &str, key: &str, showing: Showing) -> Result<Option<Report>> {
+        let Showing { format, show_version, .. } = showing;
         // A file of the present has the field `version` also for a key without one.
         let is_of_present = self.file.is_some() && self.flags.at.is_none();
         let (mut unit, mut version) = ("block", is_of_present.then_some(None));
@@ -167,7 +164,18 @@ impl Reader<'_> {
                 return Err(CliError::failed("the node names no version of the value").hint(hint));
             }
             (_, Format::Human) if show_version => print_line(&or_blank(named)),
-            (Content::Plain(bytes), Format::Human) => kv::print_value(bytes),
+            (Content::Plain(stored), _) => {
+                // The proof of an erasure is an answer, as that of a key's absence is.
+                let reference = showing.reference || (self.file.is_some() && stored == ERASED);
+                let resolved = Showing { reference, ..showing }
+                    .resolve(&self.kv(), (map, key), stored)
+                    .await?;
+                self.file.iter().try_for_each(|file| resolved.complete(file))?;
+                if let Some((value, described)) = resolved.show(stored, format).await? {
+                    let state = KeyState { value: Stored::of(Some(&value)), ..state };
+                    return Ok(Some(Report::of(&state, "").with(&source).with(&described)));
+                }
+            }
             (Content::Absent, Format::Human) => print_note(&absent),
             (Content::Unreadable, Format::Human) => print_note("the node cannot decrypt the value"),
             _ => return Ok(Some(Report::of(&state, "").with(&source))),

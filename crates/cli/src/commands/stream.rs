@@ -214,6 +214,7 @@ fn human(event: &Event, map: Option<&str>) -> Option<String> {
                 format!("{place}  {of}{key} deleted{more}")
             } else {
                 let value = shown(write.value, write.value_base64, write.unreadable);
+                let value = super::detached::words(value.as_bytes()).unwrap_or(value);
                 format!("{place}  {of}{key} = {value}{more}")
             }
         }

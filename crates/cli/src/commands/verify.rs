@@ -63,7 +63,10 @@ pub async fn run(command: VerifyCommand) -> Result<Report> {
         VerifyCommand::Receipt { args, service_cert, written } => {
             receipt::run(args, service_cert.as_deref(), written)
         }
-        VerifyCommand::Value { args, service_cert, at, written } => {
+        VerifyCommand::Value { args, at, written, bytes: Some(bytes), .. } => {
+            value::with_bytes(args, (written, *at), bytes)
+        }
+        VerifyCommand::Value { args, service_cert, at, written, bytes: None } => {
             value::run(args, service_cert.as_deref(), (written, *at))
         }
         VerifyCommand::Row(args) => row::check(args),

@@ -4,6 +4,7 @@
 pub mod bulk;
 pub mod cft;
 pub mod consortium;
+pub mod detached;
 pub mod error;
 pub mod kv;
 pub mod ledger;

@@ -350,6 +350,19 @@ impl Api {
         self.act((group, "quotas"), body, options).await
     }
 
+    /// As [`Self::set_quota`], for the bytes of detached values.
+    pub async fn set_detached_quota(
+        &self,
+        group: &str,
+        member: Option<&str>,
+        bytes: Option<u64>,
+        options: &ProposalOptions,
+    ) -> Result<Received<OwnersAct>, ApiError> {
+        let action = if bytes.is_some() { "set" } else { "remove" };
+        let body = json!({ "action": action, "member": member, "bytes": bytes, "detached": true });
+        self.act((group, "quotas"), body, options).await
+    }
+
     /// Registers an application of the node's member. `signature` is the application's consent, in hexadecimal.
     pub async fn register_application(
         &self,

@@ -216,7 +216,7 @@ impl KvApi {
         Ok(Written { results: Vec::new(), ..written })
     }
 
-    async fn write(
+    pub(super) async fn write(
         &self,
         method: Method,
         path: &str,

@@ -4,6 +4,7 @@
 pub mod bulk;
 mod cft;
 pub mod consortium;
+pub mod detached;
 pub mod kv;
 pub mod ledger;
 mod operations;

@@ -42,6 +42,11 @@ impl Api {
         self.download(&format!("/api/v1/backup?ledgers={ledgers}"), BACKUP_SILENCE).await
     }
 
+    /// As [`Self::backup`], with the bytes of the node's detached values.
+    pub async fn backup_with_detached(&self, ledgers: &str) -> Result<reqwest::Response, ApiError> {
+        self.backup(&format!("{ledgers}&detached=true")).await
+    }
+
     /// The recording of a group, to be read as a backup is.
     pub async fn incident(
         &self,

@@ -32,6 +32,17 @@ pub(crate) fn outruns_double(messages: usize) -> bool {
     messages >= 5 && has_lanes()
 }
 
+/// The SHA-256 of each part of `data`. All but the last have `length` bytes.
+#[must_use]
+pub fn sha256_parts(data: &[u8], length: usize) -> Vec<Digest> {
+    let parts = Vec::from_iter(data.chunks(length));
+    if parts.len() < 5 || !has_lanes() {
+        return parts.into_iter().map(super::sha256).collect();
+    }
+    parts.iter().for_each(|part| count(part.len()));
+    Sha256::hash_many(&parts, &Sequential).into_iter().map(|digest| Digest(digest.0)).collect()
+}
+
 /// Messages whose SHA-256 digests are needed only when all of them are known.
 #[derive(Debug, Default)]
 pub struct Messages {

@@ -172,9 +172,10 @@ static CHECKS: LazyLock<Vec<Check>> = LazyLock::new(|| {
             service_cert,
             written,
             at: None,
+            bytes: None,
         }),
         (file("cft/write"), text("cft/write.pem"), |args, service_cert, written| {
-            VerifyCommand::Value { args, service_cert, written, at: None }
+            VerifyCommand::Value { args, service_cert, written, at: None, bytes: None }
         }),
     ]
 });

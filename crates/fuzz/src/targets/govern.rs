@@ -114,6 +114,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         Act::Owners(Owners::founder(member_key(0).public())),
         Act::Invite { key: member_key(5).public(), invitation },
         Act::Quota { account: None, bytes: Some(1) },
+        Act::DetachedQuota { account: None, bytes: Some(1) },
         Act::Quota { account: Some([1; 20]), bytes: None },
         Act::Index { indexed: Indexed::of_row(b"\x06ordersa.b").expect("an index"), adds: true },
     ];

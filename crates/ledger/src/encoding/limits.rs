@@ -304,3 +304,6 @@ pub const MAX_BUILD_UNITS: usize = 512;
 
 /// Most counts of a removed index that one block deletes.
 pub const MAX_SWEPT_AT_ONCE: usize = 1024;
+
+/// Most bytes of a detached value. The hashes of its pieces then take 32 KiB.
+pub const MAX_DETACHED_VALUE: u64 = 1 << 30;

@@ -67,6 +67,8 @@ super::format::properties! {
 
         /// Whether the owners can give a map indexes, whose counts the executor keeps.
         has_indexes,
+        /// Whether a consortium has values whose bytes lie beside the ledger, and can be erased.
+        has_detached_values,
     }
 }
 

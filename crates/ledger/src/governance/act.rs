@@ -191,6 +191,13 @@ pub enum Act {
         /// `false` removes it.
         adds: bool,
     },
+    /// 17: sets or deletes a quota for [detached values](super::detached).
+    DetachedQuota {
+        /// Whose quota it is; `None` for the default one.
+        account: Option<Address>,
+        /// The detached bytes that the account may have; `None` deletes the quota.
+        bytes: Option<u64>,
+    },
 }
 
 impl Act {
@@ -257,8 +264,8 @@ impl Canonical for Act {
                 writer.raw(&[16, u8::from(*adds)]);
                 writer.bytes(&indexed.row());
             }
-            Self::Quota { account, bytes } => {
-                writer.u8(8);
+            Self::Quota { account, bytes } | Self::DetachedQuota { account, bytes } => {
+                writer.u8(if matches!(self, Self::Quota { .. }) { 8 } else { 17 });
                 writer.option(account.as_ref(), |writer, account| writer.raw(account));
                 writer.option(*bytes, Writer::u64);
             }
@@ -325,6 +332,10 @@ impl Canonical for Act {
                     (reader.bool()?, Indexed::of_row(reader.bytes("index", MAX_KEY)?));
                 Self::Index { indexed: indexed.ok_or(CodecError::Invalid("index"))?, adds }
             }
+            17 => Self::DetachedQuota {
+                account: reader.option(Reader::array)?,
+                bytes: reader.option(Reader::u64)?,
+            },
             _ => return Err(CodecError::Invalid("act")),
         })
     }

@@ -74,6 +74,7 @@ fn overwritten(act: &Act) -> Option<(&'static str, Vec<u8>)> {
         | Act::Uninvite { .. }
         | Act::BoundInvitations(_)
         | Act::Index { .. }
+        | Act::DetachedQuota { .. }
         | Act::Invite { .. }
         | Act::Remove(_)
         | Act::NewKey { .. }

@@ -151,6 +151,8 @@ pub enum Message {
     Holds(u32),
     /// `06`: the sender gives its application with this name a new key.
     ReplaceApplication(Box<Application>),
+    /// `07`: the sender's node has carried out all [erasures](super::detached::Erasure) up to this number.
+    Erased(u64),
 }
 
 impl Message {
@@ -168,7 +170,7 @@ impl Message {
             Self::Propose { proposal, .. } => Some(proposal.digest()),
             Self::Vote { proposal, .. } => Some(*proposal),
             Self::Join(_) | Self::Register(_) | Self::Unregister(_) | Self::Holds(_) => None,
-            Self::ReplaceApplication(_) => None,
+            Self::ReplaceApplication(_) | Self::Erased(_) => None,
         }
     }
 
@@ -192,7 +194,7 @@ impl Message {
             Self::Register(application) | Self::ReplaceApplication(application) => {
                 application.verify(group, sender)
             }
-            Self::Unregister(_) | Self::Holds(_) => true,
+            Self::Unregister(_) | Self::Holds(_) | Self::Erased(_) => true,
         };
         let is_signed = is_signed || mutated(Mutant::GovernUnsigned);
         if is_signed { Ok(()) } else { Err("a signature in it does not verify") }
@@ -232,6 +234,10 @@ impl Canonical for Message {
                 writer.u8(5);
                 writer.u32(*generation);
             }
+            Self::Erased(number) => {
+                writer.u8(7);
+                writer.u64(*number);
+            }
         }
     }
 
@@ -247,6 +253,7 @@ impl Canonical for Message {
             4 => Self::Unregister(reader.array()?),
             5 => Self::Holds(reader.u32()?),
             6 => Self::ReplaceApplication(Box::new(Application::read(reader)?)),
+            7 => Self::Erased(reader.u64()?),
             _ => return Err(CodecError::Invalid("kind of GOVERN payload")),
         })
     }

@@ -118,5 +118,12 @@ pub(super) fn words(coverage: &Coverage, expression: Option<&str>) -> String {
         ""
     };
     let Some(expression) = expression else { return format!("Delete the rule for {keys}.") };
+    if let Some(map) = coverage.map.strip_prefix(super::detached::ERASING) {
+        let of = Coverage { map: map.to_owned(), prefix: coverage.prefix.clone() };
+        return format!(
+            "Set the rule for {keys}: a member may erase the detached values that others have written to {of} if {}.",
+            quoted(expression)
+        );
+    }
     format!("Set the rule for {keys}: each write must satisfy {}.{limit}", quoted(expression))
 }

@@ -118,10 +118,11 @@ pub fn words(proposal: &Proposal, names: &Names<'_>) -> Vec<String> {
         Act::Close => "Close the group for ever: only members write and are served, and only \
                        partners order."
             .to_owned(),
-        Act::Quota { account, bytes } => {
+        Act::Quota { account, bytes } | Act::DetachedQuota { account, bytes } => {
+            let kind = if matches!(act, Act::Quota { .. }) { "" } else { " for detached values" };
             let whose = account.map_or_else(
-                || "the default quota".to_owned(),
-                |account| format!("the quota of {}", names.address(&account)),
+                || format!("the default quota{kind}"),
+                |account| format!("the quota of {}{kind}", names.address(&account)),
             );
             bytes.map_or_else(
                 || format!("Delete {whose}."),

@@ -154,6 +154,10 @@ fn write(
             write_record(half, keys()?, file, &bytes)?;
             continue;
         }
+        if name.starts_with(super::detached::ITEMS) {
+            super::detached::restore(&half.join(place(&name)?), &bytes)?;
+            continue;
+        }
         match name.strip_prefix("groups/").and_then(|rest| rest.split_once('/')) {
             Some((group, part)) => {
                 let group: GroupId = group.parse().map_err(|_| BackupError::Damaged)?;
@@ -221,7 +225,7 @@ fn settle(half: &Path, dir: &Path) -> Result<(), BackupError> {
         }
         names.push(entry.file_name().into());
     }
-    // Single files come first, since nothing depends on them.
+    // Single files and detached values come first, since they need nothing else.
     names.sort_by_key(|name| ORDER.iter().position(|known| Path::new(known) == name));
     let sync = || File::open(dir).and_then(|d| d.sync_all()).map_err(io(dir));
     let mut moved = Vec::new();

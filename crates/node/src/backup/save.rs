@@ -55,6 +55,7 @@ fn of_group(group: GroupId) -> impl Fn(String) -> BackupError {
 pub struct Groups {
     listed: Vec<(GroupId, GroupRecord, Seed)>,
     left_out: Vec<GroupId>,
+    with_detached: bool,
 }
 
 impl Groups {
@@ -75,7 +76,13 @@ impl Groups {
                 }
             }
         }
-        Ok(Self { listed, left_out })
+        Ok(Self { listed, left_out, with_detached: false })
+    }
+
+    /// Says whether the backup also has the bytes of their detached values.
+    #[must_use]
+    pub fn with_detached(self, with_detached: bool) -> Self {
+        Self { with_detached, ..self }
     }
 
     /// Groups whose descriptors cannot be read. The backup lacks them, and whoever asked for it must be told.
@@ -343,6 +350,9 @@ fn write(
     for id in services {
         let add = |name: &str, bytes: &[u8]| sealer.item(&format!("groups/{id}/{name}"), bytes);
         cft::files(&group_dir(root, id), add).map_err(BackupError::Write)?;
+    }
+    for (id, ..) in from.listed.iter().filter(|_| from.with_detached) {
+        super::detached::save(&mut sealer, root, *id)?;
     }
     sealer.end().map_err(BackupError::Write)?;
     Ok(inventory)

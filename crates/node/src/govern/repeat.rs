@@ -71,8 +71,9 @@ impl Governance {
                 })?
             }
             [Act::Change(request)] => self.repeat_change(request)?,
-            [Act::Quota { account, bytes }] => {
+            [act @ (Act::Quota { account, bytes } | Act::DetachedQuota { account, bytes })] => {
                 let size = bytes.map_or_else(|| "none".to_owned(), |bytes| format!("{bytes}B"));
+                let size = size + if matches!(act, Act::Quota { .. }) { "" } else { " --detached" };
                 match account {
                     Some(it) => {
                         format!("group quota {group} {size} --member {}", self.present(it)?)

@@ -130,6 +130,7 @@ pub struct Group {
     block_users: all_blocks::BlockUsers,
     /// The invitation with which this node has joined.
     pub invitation: Option<InvitationTicket>,
+    pub(crate) detached: crate::detached::holdings::Holdings,
     port: Arc<Port>,
     live: Arc<ArcSwap<Live>>,
 }
@@ -348,6 +349,7 @@ impl Group {
     /// Tells the group's peers that this member leaves, and ends the thread. Blocks until it has
     /// ended.
     pub fn stop(&self) {
+        self.detached.close();
         if self.port.host.stop() {
             waiting::closed(self.id(), self.live().status.waiting_for.as_ref());
         }

@@ -196,6 +196,8 @@ pub struct Facts {
     pub clocks: super::Clocks,
     /// What this node's member has in the state.
     pub usage: quorate_ledger::governance::billing::Usage,
+    /// What it lacks of its detached values.
+    pub detached: super::Shortage,
     /// The parallel chains that this node follows, by title.
     pub chains: BTreeMap<String, Self>,
 }

@@ -63,5 +63,5 @@ pub fn gauges(observer: &Observer, groups: &[Hosted], starting: bool) -> String 
             }
         }
     }
-    text + &observer.upkeep.gauges(groups)
+    text + &observer.upkeep.gauges(groups) + &super::detached::gauges(groups)
 }

@@ -48,6 +48,7 @@ pub fn judge(facts: &Facts) -> Health {
     findings.extend(super::clocks::findings(facts));
     findings.extend(notes(facts));
     findings.extend(chains.iter().filter_map(|(title, chain)| of_chain(title, chain)));
+    findings.extend(facts.detached.findings());
     findings.extend(super::upkeep::warnings(&facts.due));
     let worst = findings.iter().map(|finding| finding.level).max();
     let (state, summary) = match findings.first() {

@@ -55,7 +55,8 @@ impl Observer {
             (generation, awaited.iter().map(ToString::to_string).collect())
         });
         let facts = Facts { usage, barred, waiting_key, ..observe(self, group).0 };
-        let facts = Facts { due: self.upkeep.due(group), ..facts };
+        let detached = group.blocks().map(|group| super::Shortage::of(group)).unwrap_or_default();
+        let facts = Facts { due: self.upkeep.due(group), detached, ..facts };
         let mut health = judge(&Facts { members: Members::of(group, &governance), ..facts });
         let of_chains = health.chains.values_mut().flat_map(|chain| &mut chain.findings);
         for finding in health.findings.iter_mut().chain(of_chains) {

@@ -32,6 +32,9 @@ pub enum Error {
     /// A `poa` or `bft` group has refused the call, or cannot answer.
     #[error(transparent)]
     Group(#[from] AskError),
+    /// A detached value cannot be written, read or erased.
+    #[error(transparent)]
+    Detached(#[from] crate::detached::DetachedError),
     /// The caller may not write.
     #[error("this token may only read")]
     ReadOnly,
@@ -42,9 +45,7 @@ pub enum Error {
     #[error("the map {0} is written by the service itself")]
     SystemMap(String),
     /// The writes do not fit into one trx. With `conditions`, expected values take some of the room.
-    #[error(
-        "the keys, values and conditions of a transaction of this group have at most {limit_kib} KiB, encrypted"
-    )]
+    #[error("{}", too_large(*limit_kib, *conditions))]
     TooLarge { limit_kib: usize, conditions: bool },
     /// A condition has failed, so nothing was written. `ordered` is the trx and its block, in a `poa` or `bft`
     /// group. `current` is what the key has, if the call has only this operation.
@@ -123,6 +124,15 @@ pub enum Error {
     /// The search for earlier writes has failed.
     #[error(transparent)]
     History(AskError),
+}
+
+fn too_large(limit_kib: usize, conditions: bool) -> String {
+    if !conditions {
+        return quorate_client::answers::detached::TOO_LARGE_FOR_A_BLOCK.to_owned();
+    }
+    format!(
+        "the keys, values and conditions of a transaction of this group have at most {limit_kib} KiB, encrypted"
+    )
 }
 
 impl Error {

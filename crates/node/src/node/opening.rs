@@ -37,6 +37,10 @@ impl Node {
             return Err(error);
         }
         self.inner.groups.insert(group.clone());
+        if let Hosted::Group(group) = &group {
+            let keep = || self.inner.stop.spawn(crate::kv::detached::keep(Arc::clone(group)));
+            group.detached.keeper.get_or_init(keep);
+        }
         let changes = match &group {
             Hosted::Group(_) => Changes::Blocks(self.inner.events.subscribe()),
             Hosted::Cft(cft) => Changes::Log(cft.parallel_changes()),
@@ -124,6 +128,7 @@ impl Node {
                     archive: inner.archive.clone(),
                     recording: inner.incidents.sink(id.into(), &sealing_key),
                     dir,
+                    detached_dir: crate::data_dir::detached_dir(&inner.config.data_dir, id),
                     sealing_key,
                     keystore,
                     network,

@@ -15,7 +15,7 @@ use futures::{AsyncRead, AsyncWrite};
 use parking_lot::Mutex;
 
 /// The receiver acknowledges whole units of so many bytes, so that a lone vote or post costs no answer.
-pub(super) const UNIT: usize = 8 * 1024;
+pub(crate) const UNIT: usize = 8 * 1024;
 /// A stream that brings nothing for this long has nothing on its way, whatever its last frame has announced.
 const SILENCE: Duration = Duration::from_secs(2);
 /// A frame still counts as arriving for this long after its last byte, because other threads check it first.
@@ -24,7 +24,7 @@ const MORE: u16 = 1 << 15;
 
 /// An acknowledgement.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Ack {
+pub(crate) struct Ack {
     pub units: u32,
     pub clock_ms: u32,
 }
@@ -32,7 +32,7 @@ pub(super) struct Ack {
 impl Ack {
     pub const LEN: usize = 8;
 
-    fn to_bytes(self) -> [u8; Self::LEN] {
+    pub fn to_bytes(self) -> [u8; Self::LEN] {
         (u64::from(self.units) << 32 | u64::from(self.clock_ms)).to_be_bytes()
     }
 

@@ -40,7 +40,7 @@ struct Round {
 }
 
 /// See the module.
-pub(super) struct Window {
+pub(crate) struct Window {
     opened: Instant,
     /// In bytes.
     size: usize,

@@ -121,6 +121,13 @@ pub enum Intent {
         /// `false` removes it.
         adds: bool,
     },
+    /// Set or delete a quota for detached values.
+    DetachedQuota {
+        /// Whose it is; `None` for the default one.
+        member: Option<MemberPublicKey>,
+        /// `None` deletes it.
+        bytes: Option<u64>,
+    },
 }
 
 /// What the member does with an act that it cannot carry out directly.

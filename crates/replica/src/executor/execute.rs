@@ -22,6 +22,7 @@ use quorate_ledger::state::write_log::{Author, WriteLog};
 use quorate_ledger::state::{Maps, State, StateView, Value, WriteSet, number};
 
 use super::committee::{self, Position};
+use super::detached::{self, Asked, Detaching, Plan};
 use super::entries::Entering;
 use super::layout::{self, Proof, ViewEntry};
 use super::quotas::Purchase;
@@ -70,7 +71,9 @@ pub fn execute<'a>(
     block.rules = BlockRules::of(ground, position, &state);
     let meter = entering.as_ref().map(Entering::meter);
     let (results, ends) = (Vec::new(), Vec::new());
-    let mut run = Execution { ground, position, state, block, meter, results, ends, change: None };
+    let (detaching, plan, change) = (Detaching::of(ground, position), None, None);
+    let mut run =
+        Execution { ground, position, state, block, meter, detaching, plan, results, ends, change };
     let mut postponed = Vec::new();
     for (index, (trx, admitted)) in trxs.iter().zip(admitted).enumerate() {
         if run.block.rules.as_mut().is_some_and(|rules| rules.postpones(admitted)) {
@@ -112,6 +115,9 @@ struct Execution<'a, 't> {
     state: StateView<'a>,
     block: parallel::OpenBlock,
     meter: Option<Meter<'a>>,
+    detaching: Option<Detaching<'a>>,
+    /// What the detached values of the present item write once its sender has paid for it.
+    plan: Option<Plan>,
     /// The result at each place so far.
     results: Vec<TrxResult>,
     /// The mark of the state's log after each place.
@@ -127,6 +133,7 @@ impl<'t> Execution<'_, 't> {
         let (parts, before) = (admitted.parts(), charged(self));
         let mut judges = Default::default();
         self.block.rules.iter().for_each(BlockRules::begin_trx);
+        self.detaching.iter_mut().for_each(Detaching::begin_trx);
         for (index, part) in parts.iter().enumerate() {
             let units = values::item_budget((index, parts.len()), charged(self) - before);
             let result = match self.results.last() {
@@ -157,12 +164,37 @@ impl<'t> Execution<'_, 't> {
         let result = result.expect("the rules keep writes within the limits of the state");
         let author = || Author { trx: item.id.to_string(), sender: trx.sender_pubkey.clone() };
         self.state.attribute(mark, author);
+        let plan = self.plan.take();
         if let Some((purchase, meter)) = purchase.zip(self.meter.as_mut())
             && !purchase.complete(meter, (&mut self.state, &mut self.block), &self.ends)
         {
             return TrxResult::Refused { reason: Reason::Quota };
         }
+        if let Some(plan) = plan {
+            let mark = self.state.mark();
+            plan.complete(&mut self.state).expect("the block has room for these writes");
+            self.state.attribute(mark, author);
+        }
         result
+    }
+
+    /// Executes the writes of a MAP_WRITE trx or item.
+    fn maps(
+        &mut self,
+        (sender, batch): (&Sender, &MapWriteBatch),
+        mut units: u64,
+    ) -> Result<TrxResult, WriteError> {
+        let (rules, place) = (self.block.rules.as_ref(), self.results.len() as u32);
+        let asked = Asked { state: &self.state, rules, sender, place };
+        let plan = self.detaching.as_mut().map(|it| it.plan(&asked, batch, &mut units));
+        let plan = match plan.transpose() {
+            Ok(plan) => plan.flatten(),
+            Err(reason) => return Ok(TrxResult::Refused { reason }),
+        };
+        let result = parallel::write_now(&mut self.state, &self.block, (sender, batch), units)?;
+        self.plan = plan.filter(|_| result == TrxResult::Done);
+        self.plan.iter().try_for_each(|plan| plan.enter(&mut self.state))?;
+        Ok(result)
     }
 
     fn write(
@@ -177,8 +209,13 @@ impl<'t> Execution<'_, 't> {
         let written = match payload {
             Payload::Post | Payload::Posts(_) => Ok(()),
             Payload::Writes(_) => unreachable!("no part of a trx is a batch of writes"),
-            Payload::Maps(batch) => {
-                return parallel::write_now(state, block, (sender, batch), units);
+            Payload::Maps(batch) => return self.maps((sender, batch), units),
+            Payload::Parallel(item)
+                if self.detaching.is_some()
+                    && parallel::own_writes(item)
+                        .is_some_and(|own| detached::is_in(state, own)) =>
+            {
+                return Ok(TrxResult::Refused { reason: Reason::InvalidAct });
             }
             Payload::Parallel(item) => return parallel::execute(state, block, id, sender, item),
             Payload::User(item) => return users::execute(state, item, &trx.trx_id),

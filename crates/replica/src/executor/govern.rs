@@ -88,7 +88,7 @@ pub(super) fn writes(message: &Message) -> usize {
         Message::Vote { .. } => MAX_PROPOSAL_WRITES,
         Message::Join(_) | Message::Register(_) | Message::Unregister(_) => MEMBER_WRITES,
         Message::ReplaceApplication(_) => MEMBER_WRITES,
-        Message::Holds(_) => 1,
+        Message::Holds(_) | Message::Erased(_) => 1,
     }
 }
 
@@ -166,6 +166,9 @@ pub(super) fn execute(
         Message::Register(application) => members::register(scene, state, sender, application),
         Message::Unregister(address) => members::unregister(scene, state, sender, address),
         Message::ReplaceApplication(new) => replacing::application(scene, state, sender, new),
+        Message::Erased(number) => super::detached::confirm(state, sender, *number)
+            .map_err(Denied::from)
+            .and_then(|written| Ok(written?)),
         Message::Holds(generation) => {
             let holders =
                 generations::holders_with(state, governance::address_of(sender), *generation);

@@ -159,6 +159,7 @@ fn is_result(candidate: &Candidate) -> bool {
 /// EXE-6: how much a block has already taken.
 pub(super) struct BlockUsage {
     format: Format,
+    has_detached: bool,
     content: usize,
     count: usize,
     items: usize,
@@ -173,12 +174,22 @@ impl BlockUsage {
             writes + if view.format.has_governance() { super::govern::CLOSING_WRITES } else { 0 };
         let writes = writes + super::govern::upkeep::writes(parent);
         let writes = writes.max(super::indexes::reserved_writes(parent));
-        Self { format: view.format, content: 0, count: 0, items: 0, writes }
+        let has_detached = quorate_ledger::governance::detached::applies(parent);
+        Self { format: view.format, has_detached, content: 0, count: 0, items: 0, writes }
+    }
+
+    fn writes_of(&self, payload: &Payload) -> usize {
+        const _: () = assert!(
+            crate::limits::MAX_BATCH_WRITES + crate::limits::MAX_DETACHED_WRITES <= MAX_WRITES / 2,
+            "a block with indexes must have room for the largest batch"
+        );
+        let detached = if self.has_detached { super::detached::writes(payload) } else { 0 };
+        payload.writes(self.format) + detached
     }
 
     /// The largest part that a trx takes of any limit of a block, as bytes of its content.
     fn weight(&self, content: usize, payload: &Payload) -> usize {
-        let writes = payload.writes(self.format) * (MAX_CONTENT / MAX_WRITES);
+        let writes = self.writes_of(payload) * (MAX_CONTENT / MAX_WRITES);
         let items = payload.items() * (MAX_CONTENT / MAX_ITEMS);
         content.max(writes).max(items).max(MAX_CONTENT / MAX_TRXS)
     }
@@ -189,7 +200,7 @@ impl BlockUsage {
             content: self.content + content,
             count: self.count + 1,
             items: self.items + payload.items(),
-            writes: self.writes + payload.writes(self.format),
+            writes: self.writes + self.writes_of(payload),
             ..*self
         };
         let fits = next.content <= MAX_CONTENT

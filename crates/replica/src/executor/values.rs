@@ -16,7 +16,7 @@ mod search;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use quorate_cel::Edition;
+use quorate_cel::{Edition, Write};
 use quorate_ledger::chain::result::TrxResult;
 use quorate_ledger::chain::trx::{MAX_MAP_WRITES, Sender};
 use quorate_ledger::encoding::proto::MapWriteBatch;
@@ -133,6 +133,19 @@ impl BlockRules {
             sender,
         };
         self.judge.borrow_mut().objection(&case, writes, units)
+    }
+
+    /// DET-3: whether the rules for these maps permit a write. Their cost goes out of `units`.
+    pub(super) fn permits(
+        &self,
+        state: &StateView<'_>,
+        sender: &Sender,
+        asked: (&[String], Write<'_>),
+        units: &mut u64,
+    ) -> bool {
+        let Self { edition, private, time_ns, .. } = *self;
+        let case = Case { edition, state, private, time_ns, sender: sender.into() };
+        self.judge.borrow_mut().permits(&case, asked, units)
     }
 
     /// VAL-2: the result of a batch whose net effect is `writes`.

@@ -144,6 +144,7 @@ struct Guard {
     declared: Declared,
     policy: Policy,
     manner: Manner,
+    streams: bool,
 }
 
 /// The handler of an endpoint behind the check of its callers. It may extract the [`Authorization`]. Its
@@ -156,6 +157,7 @@ pub fn guard(endpoint: &Endpoint, context: &Context) -> MethodRouter<Context> {
         declared: Declared::of(endpoint),
         policy: Policy::of(endpoint),
         manner: endpoint.manner,
+        streams: endpoint.streams,
     };
     endpoint.handler.clone().route_layer(from_fn_with_state(Arc::new(guard), check))
 }
@@ -167,7 +169,7 @@ async fn check(
     request: Request,
     next: Next,
 ) -> Response {
-    let Guard { context, access, act, declared, policy, manner } = &*guard;
+    let Guard { context, access, act, declared, policy, manner, streams } = &*guard;
     let is_kv = *manner == Manner::Kv;
     let answer = async {
         let path = path.map_err(|error| ApiError::invalid(error.body_text()))?;
@@ -182,7 +184,7 @@ async fn check(
         if !is_kv {
             parts.extensions.insert(*declared);
         }
-        if parts.method.is_safe() && act.is_none() {
+        if (parts.method.is_safe() || *streams) && act.is_none() {
             return Ok(next.run(Request::from_parts(parts, body)).await);
         }
         let request = Request::from_parts(

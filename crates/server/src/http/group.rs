@@ -71,6 +71,10 @@ impl Caller for Authorization {
         members::check_sender(self, group, kind, writes)
     }
 
+    fn member(&self) -> Option<quorate_crypto::member::MemberPublicKey> {
+        self.grant()?.holder.as_ref()?.member.parse().ok()
+    }
+
     fn stamp(&self) -> stamp::Caller {
         let name = self.grant().map(|grant| grant.claims.name.as_str().into());
         name.map_or(stamp::Caller::Local, stamp::Caller::Token)

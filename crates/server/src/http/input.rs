@@ -97,22 +97,24 @@ pub async fn bytes_of(body: Body, limit: usize) -> Result<Bytes, ApiError> {
     if body.size_hint().lower() > limit as u64 {
         return Err(ApiError::too_large(limit));
     }
-    to_bytes(body, limit).await.map_err(|error| {
-        let mut cause: &(dyn std::error::Error + 'static) = &error;
-        while let Some(next) = cause.source() {
-            cause = next;
-        }
-        if let Some(refusal) = super::upload::refusal(cause) {
-            return refusal;
-        }
-        // If the body is too large, that is the innermost cause. Every other error means a broken
-        // connection.
-        if cause.is::<http_body_util::LengthLimitError>() {
-            ApiError::too_large(limit)
-        } else {
-            ApiError::body(format!("the body could not be read: {error}"))
-        }
-    })
+    to_bytes(body, limit).await.map_err(|error| unread(&error, limit))
+}
+
+/// The answer to a request whose body of at most `limit` bytes has failed.
+pub fn unread(error: &axum::Error, limit: usize) -> ApiError {
+    let mut cause: &(dyn std::error::Error + 'static) = error;
+    while let Some(next) = cause.source() {
+        cause = next;
+    }
+    if let Some(refusal) = super::upload::refusal(cause) {
+        return refusal;
+    }
+    // If the body is too large, that is the innermost cause. Every other error means a broken connection.
+    if cause.is::<http_body_util::LengthLimitError>() {
+        ApiError::too_large(limit)
+    } else {
+        ApiError::body(format!("the body could not be read: {error}"))
+    }
 }
 
 /// Reads the body as UTF-8, whatever its content type says.

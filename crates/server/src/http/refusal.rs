@@ -1,5 +1,7 @@
 //! Errors of the key-value API and of the API of `cft` groups.
 
+mod detached;
+
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
@@ -147,6 +149,12 @@ impl Refusal {
         Self::of(Code::InvalidInput, message)
     }
 
+    /// No block takes a value of this size.
+    pub fn too_large_for_a_block() -> Self {
+        Self::of(Code::RequestBodyTooLarge, quorate_client::answers::detached::TOO_LARGE_FOR_A_BLOCK)
+            .hint("by HTTP that is PUT /app/detached?map=MAP&key=KEY; in other groups split the value over several keys")
+    }
+
     /// Only the service itself may write to this map.
     pub fn reserved(map: &str) -> Self {
         let hint = "use a map whose name does not begin with public:ccf. or public:quorate.";
@@ -208,7 +216,8 @@ impl From<Error> for Refusal {
             Error::SystemMap(_) => {
                 forbidden(message, "use a map whose name does not begin with quorate.").cause(Cause::ReservedMap)
             }
-            Error::TooLarge { conditions: false, .. } => Self::of(Code::RequestBodyTooLarge, message),
+            Error::Detached(error) => error.into(),
+            Error::TooLarge { conditions: false, .. } => Self::too_large_for_a_block(),
             Error::TooLarge { .. } => Self::of(Code::RequestBodyTooLarge, message).cause(Cause::ConditionTooLarge).hint(
                 "the transaction holds each expected value, too: compare the version of a large value, with \
                  If-Match or `--if-version`; before block format 5 keep one of your own under a second key",

@@ -129,6 +129,7 @@ pub struct Endpoint {
     pub terms: Option<&'static [Term]>,
     pub by_handler: bool,
     pub is_batch: bool,
+    pub streams: bool,
     pub is_post: bool,
     pub ends_with_key: bool,
 }
@@ -165,6 +166,7 @@ impl Endpoint {
             terms: None,
             by_handler: false,
             is_batch: false,
+            streams: false,
             is_post: false,
             ends_with_key: false,
         }
@@ -270,6 +272,11 @@ impl Endpoint {
     /// In a `cft` group the body may have the size of a batch.
     pub fn batch(self) -> Self {
         Self { is_batch: true, ..self }
+    }
+
+    /// The handler reads the body part by part, and checks the caller's token again at its end.
+    pub fn streams(self) -> Self {
+        Self { streams: true, ..self }
     }
 
     /// The path is also served by the fast path of posts.

@@ -110,21 +110,14 @@ async fn answer(
             if is_reserved(&map) {
                 return Err(Refusal::reserved(&map));
             }
-            let bytes = store.caller.receive(context, body, MAX_BODY).await.map_err(refusal_of)?;
+            let bytes = store.caller.receive(context, body, MAX_BODY).await.map_err(unreceived)?;
             let value = (parts.method == Method::PUT).then(|| state::Value::from(&*bytes));
             // Some clients send an empty object with every request.
             if value.is_none() && !matches!(bytes.trim_ascii(), b"" | b"{}") {
                 let hint = "the parameter `expected` makes it conditional";
                 return Err(Refusal::input("a DELETE takes no body").hint(hint));
             }
-            let map = Arc::from(&*map);
-            let op = match (condition_of(parts)?, version::expected_version(parts)?) {
-                (condition, None) => write_op(map, key, condition, value),
-                (None, Some(version)) => Op::SetIfVersion { map, key, version, value },
-                (Some(_), Some(_)) => {
-                    return Err(wrong_header("a write with `if-match` takes no other condition"));
-                }
-            };
+            let op = conditional(parts, Arc::from(&*map), key, value)?;
             let call = terms_of(&store, parts)?.transaction(&store, vec![op])?;
             Ok(written(&store.call(call).await?, None))
         }
@@ -133,6 +126,28 @@ async fn answer(
             "POST /app/batch does several things at once",
         )),
     }
+}
+
+/// The write of a value, or without one the deletion of a key, under the condition of a request.
+pub fn conditional(
+    parts: &Parts,
+    map: Arc<str>,
+    key: Vec<u8>,
+    value: Option<state::Value>,
+) -> Result<Op, Refusal> {
+    match (condition_of(parts)?, version::expected_version(parts)?) {
+        (condition, None) => Ok(write_op(map, key, condition, value)),
+        (None, Some(version)) => Ok(Op::SetIfVersion { map, key, version, value }),
+        (Some(_), Some(_)) => Err(wrong_header("a write with `if-match` takes no other condition")),
+    }
+}
+
+/// The error for a value that has not come.
+fn unreceived(error: crate::ApiError) -> Refusal {
+    if error.cause != Some(Cause::BodyTooLarge) {
+        return refusal_of(error);
+    }
+    Refusal::too_large_for_a_block().cause(Cause::BodyTooLarge)
 }
 
 /// The name of a map in a path.

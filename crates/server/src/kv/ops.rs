@@ -52,7 +52,11 @@ impl Encoding {
     }
 
     /// The bytes of a text. `room` is used for decoding them.
-    fn read<'a>(self, text: &'a Text<'_>, room: &'a mut Vec<u8>) -> Result<&'a [u8], Refusal> {
+    pub(super) fn read<'a>(
+        self,
+        text: &'a Text<'_>,
+        room: &'a mut Vec<u8>,
+    ) -> Result<&'a [u8], Refusal> {
         match self {
             Self::Utf8 => Ok(text.0.as_bytes()),
             Self::Base64 => {

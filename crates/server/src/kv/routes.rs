@@ -145,8 +145,9 @@ fn of_applications() -> Vec<Endpoint> {
 }
 
 /// The tables of these paths, each with its tag.
-pub fn tables() -> [(Tag, Vec<Endpoint>); 2] {
-    [of_applications(), history::endpoints()].map(|lines| (Tag::Maps, under(ROOTS, &lines)))
+pub fn tables() -> [(Tag, Vec<Endpoint>); 3] {
+    [of_applications(), history::endpoints(), super::detached::endpoints()]
+        .map(|lines| (Tag::Maps, under(ROOTS, &lines)))
 }
 
 /// Each line under both beginnings, with the conventions of the key-value API.

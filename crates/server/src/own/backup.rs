@@ -27,9 +27,9 @@ pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/backup", Backup, take,
             "A backup of this node, sealed with the password of its keystore",
-            [may("ledgers", OneOf(LEDGERS))];
+            [may("ledgers", OneOf(LEDGERS)), may("detached", Boolean)];
             act("take backup").gives(Bytes)
-            .note("the file; ledgers: needed (of groups whose only producer this node is), all, none; the header quorate-left-out names groups that it lacks, because their descriptors cannot be read")),
+            .note("the file; ledgers: needed (of groups whose only producer this node is), all, none; detached: also the bytes of detached values; the header quorate-left-out names groups that it lacks, because their descriptors cannot be read")),
         endpoint!(GET "/api/v1/archive", Archive, archive, "What the archive has of each group"),
         endpoint!(POST "/api/v1/archive", Archive, archive_now, "Sends what is new to the archive";
             act("run archive")),
@@ -78,6 +78,7 @@ async fn take(State(ctx): State<Context>, params: Params) -> Result<Response, Ap
     let groups =
         blocking(move || save::Groups::read(&node.config().data_dir, node.keystore())).await?;
     let groups = groups.map_err(|error| ApiError::internal(error.to_string()))?;
+    let groups = groups.with_detached(params.flag("detached", false)?);
     let left_out = groups.left_out();
     let mut answer = download(move |sender| {
         if let Err(error) = ctx.node.back_up(&groups, ledgers, BodyWriter(sender.clone())) {

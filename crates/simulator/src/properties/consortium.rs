@@ -388,6 +388,7 @@ impl ConsortiumModel {
                 self.remove(block.header.id, &address);
                 Ok(())
             }
+            Message::Erased(_) => Ok(()),
             Message::Holds(generation) => {
                 self.holders
                     .extend(Some(*sender).filter(|_| generation as usize == self.generations));
@@ -495,6 +496,7 @@ impl ConsortiumModel {
             Act::Close
             | Act::Rule { .. }
             | Act::Index { .. }
+            | Act::DetachedQuota { .. }
             | Act::Nodes { .. }
             | Act::Replace { .. } => {}
         }

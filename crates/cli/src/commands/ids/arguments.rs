@@ -193,6 +193,9 @@ pub const fn flag_of(command: &mut Command) -> Option<&mut GroupFlag> {
             | KvCommand::Delete { flags: WriteFlags { target, .. }, .. }
             | KvCommand::Batch { flags: WriteFlags { target, .. }, .. }
             | KvCommand::Import(KvImportArgs { target, .. })
+            | KvCommand::Erase { flags: WriteFlags { target, .. }, .. }
+            | KvCommand::Upload { target, .. }
+            | KvCommand::Copies { target, .. }
             | KvCommand::Maps { target, .. }
             | KvCommand::List { target, .. }
             | KvCommand::Watch(WatchArgs { target, .. })

@@ -93,6 +93,7 @@ enum Payload<'a> {
     Register { registers: MemberPublicKey, name: &'a str },
     ReplaceApplication { new_key: MemberPublicKey, name: &'a str },
     Holds { holds_generation: u32 },
+    Erased { confirms_erasures: u64 },
     Unregister { removes: String },
 }
 
@@ -294,6 +295,7 @@ fn act(message: &governance::Message) -> Payload<'_> {
             Payload::ReplaceApplication { new_key: new.key, name: new.name.as_str() }
         }
         governance::Message::Holds(generation) => Payload::Holds { holds_generation: *generation },
+        governance::Message::Erased(number) => Payload::Erased { confirms_erasures: *number },
         governance::Message::Unregister(address) => {
             Payload::Unregister { removes: format!("0x{}", hex::encode(address)) }
         }

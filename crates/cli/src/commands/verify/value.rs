@@ -6,10 +6,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::At;
 use quorate_client::at::format_time;
+use quorate_client::calls::detached::{Reference, hash_pieces};
+use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::encoding::ids::TrxId;
-use quorate_ledger::proofs::anchored::{Facts, KeyFact, Query, QueryFacts};
-use quorate_ledger::proofs::{Content, ProvedValue, ProvedWrite, ValueFile, WriteFile, WrittenBy};
+use quorate_ledger::proofs::anchored::{Facts, KeyFact, ProvedClaim, Query, QueryFacts};
+use quorate_ledger::proofs::{
+    Content, ProvedValue, ProvedWrite, Trust, ValueFile, WriteFile, WrittenBy,
+};
 use quorate_ledger::state::index::Filter;
 use serde::Serialize;
 
@@ -20,6 +24,7 @@ use super::{bytes_named, claim_of, name_of, other_claim, past, read, trust, type
 use crate::args::{VerifyArgs, WrittenArgs};
 use crate::commands::kv::Stored;
 use crate::error::{CliError, Result};
+use crate::input;
 use crate::output::{Report, count};
 
 #[derive(Serialize)]
@@ -87,17 +92,54 @@ pub(super) fn run(
     }
     let trust = trust::of_blocks(args, certificate)?;
     if let Some(proved) = claim_of(&file, &trust)? {
-        let mut footing = Footing::of_claim(&trust, &proved);
-        if let Facts::Past(past) = &proved.facts {
-            footing.block = &past.at;
-        }
-        return of_block(&footing, &proved.facts, (expected, at));
+        return of_claim(&trust, &proved, (expected, at));
     }
     let ProvedValue { views, proof, content, standing } =
         typed::<ValueFile>(file)?.check(&trust)?;
     let footing = Footing::of_views(&views, (&proof.header, &proof.certificate), &standing);
     let facts = Facts::Values(vec![KeyFact::unversioned(&proof.map, &proof.key, content)]);
     of_block(&footing, &facts, (expected, at))
+}
+
+/// As [`run`], and checks that the file at `bytes` is the detached value that the proof shows.
+pub(super) fn with_bytes(
+    args: &VerifyArgs,
+    (expected, at): (&WrittenArgs, Option<At>),
+    bytes: &Path,
+) -> Result<Report> {
+    #[derive(Serialize)]
+    struct Matched<'a> {
+        file: &'a Path,
+        reference: &'a Reference,
+    }
+    let (file, trust) = (read(&args.file)?, trust::of_blocks(args, None)?);
+    let not_detached = || CliError::failed("the proof is not that of one detached value");
+    let proved = claim_of(&file, &trust)?.ok_or_else(not_detached)?;
+    let mut report = of_claim(&trust, &proved, (expected, at))?;
+    let [fact] = proved.facts.keys() else { return Err(not_detached()) };
+    let reference = fact.content.plain().and_then(Reference::decode).ok_or_else(not_detached)?;
+    let Some(Ok(Digest(salt))) = file["salt"].as_str().map(str::parse) else {
+        return Err(CliError::failed("the proof lacks the salt of the value")
+            .hint("a reader's `quorate kv get MAP KEY --prove PROOF > FILE` writes one with it"));
+    };
+    let (name, hashes) = (input::name(bytes), hash_pieces(input::open(bytes)?, |_| true)?);
+    if !reference.commits_to(&hashes.with_salt(salt)) {
+        return Err(CliError::failed(format!("{name} is not the value that the proof shows")));
+    }
+    report.human = format!("{name} is exactly this value:\n{}", report.human);
+    Ok(report.with(&Matched { file: bytes, reference: &reference }))
+}
+
+fn of_claim(
+    trust: &Trust,
+    proved: &ProvedClaim,
+    expected: (&WrittenArgs, Option<At>),
+) -> Result<Report> {
+    let mut footing = Footing::of_claim(trust, proved);
+    if let Facts::Past(past) = &proved.facts {
+        footing.block = &past.at;
+    }
+    of_block(&footing, &proved.facts, expected)
 }
 
 fn of_block(
@@ -205,9 +247,13 @@ type Verb = fn(&Content) -> String;
 
 const CLOSED: &str = "an encrypted value that neither the file nor the group's key opens";
 
+fn quoted(value: &[u8]) -> String {
+    crate::commands::detached::words(value).unwrap_or_else(|| format!("{:?}", name_of(value)))
+}
+
 fn has(content: &Content) -> String {
     match content {
-        Content::Plain(value) => format!("has the value {:?}", name_of(value)),
+        Content::Plain(value) => format!("has the value {}", quoted(value)),
         Content::Unreadable => format!("has {CLOSED}"),
         Content::Absent => "has no value".to_owned(),
     }
@@ -216,7 +262,7 @@ fn has(content: &Content) -> String {
 /// Says what a write has done to its key.
 pub(super) fn got(content: &Content) -> String {
     match content {
-        Content::Plain(value) => format!("got the value {:?}", name_of(value)),
+        Content::Plain(value) => format!("got the value {}", quoted(value)),
         Content::Unreadable => format!("got {CLOSED}"),
         Content::Absent => "was deleted".to_owned(),
     }

@@ -93,7 +93,7 @@ impl Sealed {
 }
 
 impl Group {
-    pub(super) fn format(&self) -> Option<Format> {
+    pub(crate) fn format(&self) -> Option<Format> {
         self.port.context.load().views.last().map(|view| view.format)
     }
 

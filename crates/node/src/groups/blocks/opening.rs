@@ -32,6 +32,7 @@ use super::{
     trx_ids,
 };
 use crate::data_dir::AnchorFile;
+use crate::detached::holdings::Holdings;
 use crate::dropped::Drops;
 use crate::groups::parallel::Followers;
 use crate::groups::{Callers, Died, Timer, rng, waiting};
@@ -116,6 +117,8 @@ pub(crate) struct Opening {
     pub recording: Option<Box<dyn Sink>>,
     /// Directory of the group's store.
     pub dir: PathBuf,
+    /// Directory of its detached values.
+    pub detached_dir: PathBuf,
     /// The key that encrypts the group's secrets on the disk.
     pub sealing_key: SymmetricKey,
     /// The keystore, which also stores the keys of a producer without which the group could order
@@ -213,6 +216,8 @@ impl Group {
             has_archive: opening.archive.keeps_copies(),
             from_checkpoint: opening.from_checkpoint,
         };
+        let detached =
+            Holdings::new(opening.detached_dir, &opening.sealing_key, opening.network.clone());
         let mut worker = BlockWorker {
             block_users: block_users.clone(),
             group,
@@ -266,6 +271,7 @@ impl Group {
             pins: super::Pins::default(),
             sent_proposals: Mutex::default(),
             rounds: super::current::Rounds::default(),
+            detached,
             author,
             port,
             live,

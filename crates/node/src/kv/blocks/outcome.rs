@@ -70,6 +70,11 @@ pub async fn require_effect(
     let sender = || item_at(block, place).sender_text().parse().ok();
     let signer = || Sender::parse(&item_at(block, place).sender_text());
     let (effect, block) = (effect(group, id, block, place).await?, block.header.id);
+    if let Effect::Refused(reason) = effect
+        && let Some(error) = crate::kv::detached::explain(group, &values::entries(ops)?, reason)
+    {
+        return Err(error.into());
+    }
     match effect {
         Effect::Done => Ok(()),
         Effect::Refused(Reason::NotAWriter) => {

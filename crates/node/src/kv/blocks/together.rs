@@ -149,6 +149,7 @@ impl Writes<'_> {
             values::check_supported(self.group, ops).ok()?;
             let plain = Arc::new(values::entries(ops).ok()?);
             self.caller.may_send(self.group, TrxType::MapWrite, &plain).ok()?;
+            crate::kv::detached::admit(self.group, self.caller, &plain).ok()?;
             if rules::foresee(self.group, &plain).is_some() {
                 return None;
             }

@@ -4,6 +4,7 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::recipient::EncryptPublicKey;
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::Address;
 use quorate_ledger::governance::{
     self, Act, Coverage, Invitation, Member, Owners, Role, keys, threshold,
 };
@@ -137,13 +138,10 @@ impl Planner<'_> {
             Intent::Replace(wish) => self.replace(&wish)?,
             Intent::Close(admissions) => self.close(admissions)?,
             Intent::Quota { member, bytes } => {
-                let account =
-                    member.map(|key| governance::first_address(self.state, &key.address()));
-                if account.is_some_and(|own| governance::account(self.state, &own) != own) {
-                    let why = "an application has no quota of its own: its sponsor pays";
-                    return Err(impossible(Reason::InvalidAct, why));
-                }
-                Act::Quota { account, bytes }.into()
+                Act::Quota { account: self.payer(member)?, bytes }.into()
+            }
+            Intent::DetachedQuota { member, bytes } => {
+                Act::DetachedQuota { account: self.payer(member)?, bytes }.into()
             }
             Intent::Index { map, field, adds } => {
                 let invalid = |why: String| impossible(Reason::InvalidAct, why);
@@ -166,6 +164,16 @@ impl Planner<'_> {
     }
 
     /// A member that was not removed.
+    /// The account that a quota for this member concerns.
+    fn payer(&self, member: Option<MemberPublicKey>) -> Result<Option<Address>, CommandError> {
+        let account = member.map(|key| governance::first_address(self.state, &key.address()));
+        if account.is_some_and(|own| governance::account(self.state, &own) != own) {
+            let why = "an application has no quota of its own: its sponsor pays";
+            return Err(impossible(Reason::InvalidAct, why));
+        }
+        Ok(account)
+    }
+
     fn member(&self, key: &MemberPublicKey) -> Result<Member, CommandError> {
         let member = governance::member_by_key(self.state, key).filter(|one| one.removed.is_none());
         member.ok_or_else(|| impossible(Reason::NoSuchMember, format!("{key} is no member")))

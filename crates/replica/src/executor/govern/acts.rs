@@ -122,10 +122,12 @@ pub(super) fn carry_out(
                 sequel.last_of_members = Some(at);
                 state.put(GROUP, maps::CLOSED, [1]).map_err(Denied::from)
             }
-            Act::Quota { account, bytes } => {
+            Act::Quota { account, bytes } | Act::DetachedQuota { account, bytes } => {
+                let is_of_state = matches!(act, Act::Quota { .. });
+                let map = if is_of_state { QUOTAS } else { governance::detached::QUOTAS };
                 let key = account.as_ref().map_or(&[][..], |account| &account[..]);
                 let value = bytes.map(|bytes| bytes.to_be_bytes().into());
-                execute::set(state, QUOTAS, key, value.as_ref()).map_err(Denied::from)
+                execute::set(state, map, key, value.as_ref()).map_err(Denied::from)
             }
             Act::Rule { coverage, expression } => {
                 let private = scene.ground.private();

@@ -24,6 +24,7 @@ pub(super) fn check_revision(state: &dyn Maps, proposal: &Proposal) -> Result<()
         Act::Threshold(_) => revision.keeps_threshold(),
         Act::Uninvite { .. } | Act::BoundInvitations(_) => revision.ends_invitations(),
         Act::Index { .. } => revision.has_indexes(),
+        Act::DetachedQuota { .. } => revision.has_detached_values(),
         _ => true,
     };
     if proposal.acts.iter().all(is_known) {

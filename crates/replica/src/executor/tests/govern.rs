@@ -17,6 +17,7 @@ use crate::executor::committee::Roster;
 
 mod batches;
 mod chains;
+mod detached;
 mod gate;
 mod members;
 mod names;

@@ -224,6 +224,27 @@ impl Judge {
         found
     }
 
+    /// Whether a rule of these maps covers the key of a write to another map, and all such rules accept that write.
+    pub(super) fn permits(
+        &mut self,
+        case: &Case<'_>,
+        (maps, write): (&[String], Write<'_>),
+        units: &mut u64,
+    ) -> bool {
+        let (mut budget, mut search) = (Budget::new(*units), Search::new(case.state));
+        let found =
+            maps.iter().map(|map| search.covering(case.state, (map, write.key), &mut budget));
+        let found: Vec<_> = found.collect::<Result<_, _>>().unwrap_or_default();
+        let rules =
+            Vec::from_iter(found.iter().flatten().filter(|it| it.scope != Breach::ALL_MAPS));
+        let permits = !rules.is_empty()
+            && case.in_scope(&[write], |scope| {
+                rules.iter().all(|rule| self.parse(rule).judge(scope, 0, &mut budget).is_ok())
+            });
+        self.spent += std::mem::replace(units, budget.left()) - budget.left();
+        permits
+    }
+
     /// An objection that these rules have in every state and at every time, whatever else is ordered first.
     pub fn certain_objection(&mut self, case: &Case<'_>, writes: &WriteSet) -> Option<Objection> {
         // This judge outlives blocks, and with them the rules that it has parsed.

@@ -74,8 +74,8 @@ pub fn endpoints() -> Vec<Endpoint> {
             [may("members", ListOf(schema::<NewMember>)), MEMO, EXPIRES_IN, DRAFT];
             act("close group")),
         endpoint!(POST "/api/v1/group/{gid}/quotas", Chain, quota,
-            "Proposes how many `bytes` of the state a member may use; without `member`, the default",
-            [must("action", OneOf(OF_QUOTAS)), may("member", Text), may("bytes", Integer),
+            "Proposes how many `bytes` of the state a member may use, or of `detached` values; without `member`, the default",
+            [must("action", OneOf(OF_QUOTAS)), may("member", Text), may("bytes", Integer), may("detached", Boolean),
              MEMO, EXPIRES_IN, DRAFT]; act("change quota")),
         endpoint!(POST "/api/v1/group/{gid}/applications", Chain, application,
             "Registers or removes an application of this node's member, or replaces its key. Except to remove it, \
@@ -343,7 +343,11 @@ async fn quota(
     let group = ctx.hosted(&gid)?;
     // An empty name must not stand for the default quota.
     let member = input.value("member").map(|_| Directory::of(&group).key(&input.text("member")?));
-    propose(&group, Intent::Quota { member: member.transpose()?, bytes }, terms).await
+    let intent = match (member.transpose()?, input.flag("detached", false)?) {
+        (member, true) => Intent::DetachedQuota { member, bytes },
+        (member, false) => Intent::Quota { member, bytes },
+    };
+    propose(&group, intent, terms).await
 }
 
 /// `POST /api/v1/group/:gid/applications`

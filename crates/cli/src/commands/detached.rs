@@ -1,0 +1,246 @@
+//! The parts of `quorate kv` for detached values.
+
+use std::io::{self, Cursor, IsTerminal as _, Read, Seek as _, Write as _};
+use std::os::fd::AsFd as _;
+use std::path::Path;
+
+use quorate_client::answers::detached::{Copies, CopyState, Holder, VersionCopies};
+use quorate_client::calls::detached::{Destination, Download, Readers, Reference, TransferError};
+use quorate_client::limits::MAX_TEXT;
+use quorate_client::{ApiError, KvApi};
+use quorate_ledger::governance::detached::ERASED;
+use serde::Serialize;
+
+use crate::args::Format;
+use crate::error::{CliError, Result};
+use crate::input;
+use crate::output::{Report, count, inline, print_line, print_note, table};
+
+impl From<TransferError> for CliError {
+    fn from(error: TransferError) -> Self {
+        let message = error.to_string();
+        match error {
+            TransferError::Node(error) => error.into(),
+            TransferError::TooLarge => Self::usage(message).hint("split it over several keys"),
+            TransferError::Source(_) => Self::usage(message),
+            TransferError::False(_) => {
+                Self::failed(message).hint("ask another node with --api URL")
+            }
+        }
+    }
+}
+
+/// How many bytes standard input has left, if it is a file.
+fn size_of_stdin() -> Option<u64> {
+    let mut file = std::fs::File::from(io::stdin().as_fd().try_clone_to_owned().ok()?);
+    let length = file.metadata().ok().filter(std::fs::Metadata::is_file)?.len();
+    length.checked_sub(file.stream_position().ok()?)
+}
+
+/// Uploads an argument, or standard input for `-`.
+pub async fn upload(
+    kv: &KvApi,
+    (map, key, value): (&str, &str, String),
+    readers: &[String],
+    idempotency_key: Option<&str>,
+) -> Result<Reference> {
+    let source: (Box<dyn Read + Send>, _) = if input::is_stdin(&value) {
+        (input::open(Path::new(&value))?, size_of_stdin())
+    } else {
+        if input::is_file(&value) {
+            print_note(
+                "note: the value is this text, and not the file with this name; `- < FILE` sends a file",
+            );
+        }
+        let size = value.len() as u64;
+        (Box::new(Cursor::new(value)), Some(size))
+    };
+    let to = Destination {
+        map,
+        key: key.as_bytes(),
+        readers: Some(readers).filter(|it| !it.is_empty()),
+    };
+    Ok(kv.upload(to, source, idempotency_key).await?)
+}
+
+/// The result of `kv upload`.
+pub fn uploaded(reference: &Reference) -> Report {
+    #[derive(Serialize)]
+    struct Uploaded<'a> {
+        reference: &'a str,
+    }
+    let reference = reference.encode();
+    Report::of(&Uploaded { reference: &reference }, &reference)
+}
+
+/// The field that a read of a detached value adds.
+#[derive(Serialize)]
+pub struct Described {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reference: Option<Reference>,
+}
+
+/// What `kv get` shows for the value that the ledger has.
+pub enum Resolved {
+    /// That value.
+    Stored,
+    /// The bytes of a detached one.
+    Bytes(Box<(Reference, Download)>),
+}
+
+fn lacks_detached_values(error: &ApiError) -> bool {
+    matches!(error, ApiError::Refused { code, .. } if code == "NoDetachedValues" || code == "NotDetached")
+        || error.status() == Some(404)
+}
+
+impl Resolved {
+    /// Begins to read the bytes if the value is a reference. Outside a consortium any value is an ordinary one.
+    ///
+    /// # Errors
+    /// Also if the value is the mark of an erasure.
+    pub async fn of(kv: &KvApi, (map, key): (&str, &str), stored: &[u8]) -> Result<Self> {
+        if let Some(reference) = Reference::decode(stored) {
+            return match kv.download(map, key.as_bytes(), &reference).await {
+                Err(TransferError::Node(error)) if lacks_detached_values(&error) => {
+                    Ok(Self::Stored)
+                }
+                download => Ok(Self::Bytes(Box::new((reference, download?)))),
+            };
+        }
+        if stored != ERASED {
+            return Ok(Self::Stored);
+        }
+        let copies = match kv.copies(map, key.as_bytes()).await {
+            Err(error) if lacks_detached_values(&error) => return Ok(Self::Stored),
+            copies => copies?.answer,
+        };
+        let last =
+            copies.versions.iter().filter_map(|it| it.erased.as_ref()).max_by_key(|it| it.block);
+        let who = last.map(|it| format!(" by {} at {}", inline(&it.by), inline(&it.time)));
+        Err(CliError::failed(format!(
+            "key {key:?} of map {map:?} was erased{}",
+            who.unwrap_or_default()
+        ))
+        .hint("`quorate kv copies MAP KEY` shows who has confirmed that"))
+    }
+
+    /// Prints the value for people, or returns it for JSON.
+    pub async fn show(self, stored: &[u8], format: Format) -> Result<Option<(Vec<u8>, Described)>> {
+        let Self::Bytes(found) = self else {
+            if format == Format::Human {
+                super::kv::print_value(stored);
+                return Ok(None);
+            }
+            return Ok(Some((stored.to_vec(), Described { reference: None })));
+        };
+        let (reference, mut download) = *found;
+        let is_streamed = format == Format::Human && !io::stdout().is_terminal();
+        if !is_streamed && reference.size > MAX_TEXT {
+            let message =
+                format!("the value has {} bytes, too many for JSON or a terminal", reference.size);
+            return Err(CliError::usage(message)
+                .hint("write it to a file: `quorate kv get MAP KEY > FILE`"));
+        }
+        if format != Format::Human {
+            return Ok(Some((download.bytes().await?, Described { reference: Some(reference) })));
+        }
+        if !is_streamed {
+            print_line(&String::from_utf8_lossy(&download.bytes().await?));
+        }
+        while let Some(piece) = download.next().await? {
+            let mut out = io::stdout().lock();
+            match out.write_all(&piece).and_then(|()| out.flush()) {
+                Err(error) if error.kind() == io::ErrorKind::BrokenPipe => break,
+                written => written
+                    .map_err(|it| CliError::file("write", Path::new("standard output"), &it))?,
+            }
+        }
+        Ok(None)
+    }
+
+    /// Adds the salt to the file with the proof of the reference.
+    pub fn complete(&self, proof: &Path) -> Result<()> {
+        let Self::Bytes(found) = self else { return Ok(()) };
+        let mut file: serde_json::Value = serde_json::from_str(&input::text(proof)?)
+            .map_err(|error| input::unreadable(proof, error))?;
+        file["salt"] = hex::encode(found.1.salt()).into();
+        print_note(
+            "with `--file FILE` that command also checks the value's bytes. An erasure does not reach this proof",
+        );
+        super::trx::write_json(proof, &file)
+    }
+}
+
+/// A reference or the mark of an erasure in words; `None` for other values.
+pub fn words(value: &[u8]) -> Option<String> {
+    if value == ERASED {
+        return Some("(erased)".to_owned());
+    }
+    let Reference { size, readers, .. } = Reference::decode(value)?;
+    let readers = if let Readers::Named(names) = readers {
+        names.join(", ")
+    } else {
+        "all members".to_owned()
+    };
+    Some(inline(&format!("(detached: {} for {readers})", count(size, "byte"))))
+}
+
+fn state_of(Holder { former, state, .. }: &Holder) -> String {
+    let state = match state {
+        CopyState::Held => "holds it",
+        CopyState::Missing => "lacks it",
+        CopyState::Unknown if *former => "may hold it",
+        CopyState::Unknown => "does not answer",
+        CopyState::Confirmed => "has confirmed the erasure",
+        CopyState::Unconfirmed => "unconfirmed",
+    };
+    format!("{state}{}", if *former { " (a removed or replaced key)" } else { "" })
+}
+
+/// The members whose values of a key an erasure has left.
+pub fn left_by_erasure(copies: &Copies) -> Option<String> {
+    let kept = copies.versions.iter().filter(|version| version.erased.is_none());
+    let writers =
+        std::collections::BTreeSet::from_iter(kept.map(|version| inline(&version.writer)));
+    let writers = Vec::from_iter(writers).join(", ");
+    (copies.kept > 0)
+        .then(|| format!("the key still has {} of {writers}", count(copies.kept, "detached value")))
+}
+
+/// `quorate kv copies`.
+pub async fn copies(kv: &KvApi, (map, key): (&str, &str), strict: bool) -> Result<Report> {
+    let copies = kv.copies(map, key.as_bytes()).await?;
+    let mut human = String::new();
+    for VersionCopies { version, writer, size, erased, holders, .. } in &copies.versions {
+        let erased = erased.as_ref().map(|it| format!("; erased by {} at {}", it.by, it.time));
+        let line = format!(
+            "version {version}: {} of {writer}{}",
+            count(*size, "byte"),
+            erased.unwrap_or_default()
+        );
+        let mut rows = table(["reader", "its node"]);
+        for holder in holders {
+            rows.add_row([inline(&holder.member), state_of(holder)]);
+        }
+        human += &format!("{}\n{rows}\n\n", inline(&line));
+    }
+    let Copies { kept, erased, pending, former, .. } = *copies;
+    human += &format!("{kept} kept, {erased} erased; ");
+    human += &match (pending, kept) {
+        (0, 0) => "all present readers have confirmed".to_owned(),
+        (0, _) => "all present readers are up to date".to_owned(),
+        _ => format!("copies that are missing or unconfirmed: {pending}"),
+    };
+    if former > 0 {
+        human += &format!("\ncopies that removed or replaced nodes may still have: {former}");
+    }
+    if strict && pending > 0 {
+        crate::output::print_for_people(&human);
+        return Err(CliError::failed(
+            "a reader's node lacks a value, or has not confirmed an erasure",
+        )
+        .hint("a node that was away catches up by itself")
+        .with(&copies));
+    }
+    Ok(Report::of(&copies, human))
+}

@@ -1,0 +1,106 @@
+//! Answers about detached values.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The one message for a value that no block takes, wherever that turns out.
+pub const TOO_LARGE_FOR_A_BLOCK: &str = "a transaction has at most 300 KiB of keys and values, or in a cft group 1 MiB \
+     for each value; a consortium takes a value of up to 1 GiB with `quorate kv put --detached`";
+
+/// The detached bytes of the node's member.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Room {
+    /// Those that it has written, without the erased ones.
+    pub usage: u64,
+    /// The most that it may have.
+    pub quota: u64,
+}
+
+/// A value that the nodes of two readers hold, or that of the only one.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Upload {
+    /// The value that a write of the key must have, within an hour.
+    pub reference: String,
+    /// The salt of the reference's commitment, in hexadecimal. It is as secret as the value.
+    pub salt: String,
+}
+
+/// Several uploads.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Uploads {
+    /// In the order of the request.
+    pub uploads: Vec<Upload>,
+}
+
+/// What is known of a value on one reader's node.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum CopyState {
+    /// The node says that it holds the value.
+    Held,
+    /// It says that it lacks the value.
+    Missing,
+    /// It has not answered.
+    Unknown,
+    /// It has confirmed the erasure on the ledger.
+    Confirmed,
+    /// It has not confirmed the erasure.
+    Unconfirmed,
+}
+
+/// The node of a reader.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Holder {
+    /// The reader's name.
+    pub member: String,
+    /// Whether the node's key was removed or replaced. Such a node hears of no later erasure.
+    pub former: bool,
+    /// What is known of its copy.
+    #[schema(inline)]
+    pub state: CopyState,
+}
+
+/// An erasure.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = Erasure)]
+pub struct Erased {
+    /// The name of the member or application that has signed it.
+    pub by: String,
+    /// Its block.
+    pub block: u64,
+    /// That block's time, as RFC 3339 writes it.
+    pub time: String,
+}
+
+/// One detached value of a key.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct VersionCopies {
+    /// The version of its write.
+    pub version: String,
+    /// The member that has written it.
+    pub writer: String,
+    /// Its bytes.
+    pub size: u64,
+    /// Its commitment, in hexadecimal.
+    pub commitment: String,
+    /// The erasure that has ended it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub erased: Option<Erased>,
+    /// The nodes of its readers.
+    pub holders: Vec<Holder>,
+}
+
+/// The detached values that a key has had. The numbers also count those that `versions` lacks.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Copies {
+    /// The last 100, the latest first.
+    pub versions: Vec<VersionCopies>,
+    /// How many are not erased.
+    pub kept: u64,
+    /// How many are erased.
+    pub erased: u64,
+    /// How many copies of present members are neither held nor confirmed as erased.
+    pub pending: u64,
+    /// How many copies the nodes of removed or replaced keys may still have.
+    pub former: u64,
+}

@@ -1,0 +1,63 @@
+//! Why a detached value cannot be written, read or erased.
+
+use quorate_ledger::governance::detached::MAX_DETACHED_VALUE;
+
+use crate::limits::MAX_UNNAMED_BYTES;
+
+/// Why a detached value cannot be written, read or erased. Nothing was written to the ledger's maps.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs, reason = "each message explains its variant")]
+pub enum DetachedError {
+    #[error("only a consortium that is not private has detached values, and this is {0}")]
+    NoConsortium(&'static str),
+    #[error("detached values need revision 1, which this consortium lacks")]
+    OldRevision,
+    #[error("a detached value has at most {} GiB", MAX_DETACHED_VALUE >> 30)]
+    TooLarge,
+    #[error("no present member has exactly the name {name}; the other members are: {members}")]
+    UnknownReader { name: String, members: String },
+    #[error("a reader of this value is no member any more")]
+    ReaderRemoved,
+    #[error("this node's key is no present member of the group")]
+    NoMember,
+    #[error(
+        "this token belongs to another member, and a member writes and erases detached values on its own node"
+    )]
+    OtherMember,
+    #[error(
+        "the value would take this member above its quota for detached values: it uses {usage} of {quota} bytes"
+    )]
+    Quota { usage: u64, quota: u64 },
+    #[error("this member has {} GiB of uploads that no write names", MAX_UNNAMED_BYTES >> 30)]
+    TooManyUploads,
+    #[error(
+        "the node of a second reader must hold the value before the write, and none has taken it: {0}"
+    )]
+    NotCopied(String),
+    #[error("this node has no upload that this reference names for this key")]
+    NoUpload,
+    #[error("the upload has expired, or the key was erased after it")]
+    Outdated,
+    #[error("the key has no detached value")]
+    NotDetached,
+    #[error("only {0} can read this value")]
+    NotAReader(String),
+    #[error("{by} has erased this value at {time}")]
+    Erased { by: String, time: String },
+    #[error(
+        "this member has no detached value of this key left, and no rule lets it erase those of others"
+    )]
+    NotErasable,
+    #[error("this node lacks the bytes of this value, and no reader's node has sent them")]
+    Missing,
+    #[error("this node has yet to compare its detached values with the group's present ledger")]
+    NotReady,
+    #[error("this node cannot use the files of its detached values: {0}")]
+    Disk(String),
+}
+
+impl From<std::io::Error> for DetachedError {
+    fn from(error: std::io::Error) -> Self {
+        Self::Disk(error.to_string())
+    }
+}

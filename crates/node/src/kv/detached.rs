@@ -1,0 +1,82 @@
+//! Detached values: values whose bytes only the nodes of their readers have, and that can be erased.
+//!
+//! A write has two steps. An *upload* stores the bytes on this node and on that of a second reader, and returns a
+//! reference. Any write can then put that reference as the key's value.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | `upload`, `download` | take the bytes from a caller, and give them to one |
+//! | `copies` | tells who holds a key's values, and who has confirmed their erasure |
+//! | `keeper` | follows the ledger: names, erases and confirms, and lets uploads expire |
+//! | `repair` | fetches what this node lacks, and looks for damage |
+//! | `peers`, `serving` | the two sides of a transfer |
+//! | `scene` | what all of these know of the group |
+
+mod copies;
+mod download;
+mod keeper;
+mod peers;
+mod repair;
+mod scene;
+mod serving;
+mod upload;
+
+use quorate_ledger::chain::result::Reason;
+use quorate_ledger::encoding::proto::MapWrite;
+use quorate_ledger::governance::detached::{self, ERASED, Readers, Reference, Series};
+
+pub use self::download::Download;
+pub(crate) use self::keeper::keep;
+use self::scene::Scene;
+pub(crate) use self::serving::serve;
+pub use self::upload::{Destination, Upload, Uploaded};
+use super::Caller;
+pub use crate::detached::DetachedError;
+use crate::detached::wire::{Id, readers_digest};
+use crate::groups::blocks::Group;
+
+fn is_special(write: &MapWrite) -> bool {
+    write.has_value() && (write.value == ERASED || Reference::is_claimed_by(&write.value))
+}
+
+/// Checks the references and erasures among a caller's writes. The ledger would take a reference without bytes, which
+/// its readers would then miss for ever.
+pub(super) fn admit(
+    group: &Group,
+    caller: &dyn Caller,
+    writes: &[MapWrite],
+) -> Result<(), DetachedError> {
+    let changes = |write: &&MapWrite| write.expected_value() != Some(&write.value[..]);
+    let mut writes = writes.iter().filter(|write| is_special(write)).filter(changes).peekable();
+    let Some(Ok(scene)) = writes.peek().map(|_| Scene::of(group)) else { return Ok(()) };
+    scene.require_own(caller)?;
+    for write in writes.filter(|write| write.value != ERASED) {
+        let reference = Reference::decode(&write.value).ok_or(DetachedError::NoUpload)?;
+        let names = if let Readers::Named(names) = &reference.readers { &names[..] } else { &[] };
+        let readers = names.iter().map(|name| detached::account_named(scene.state(), name));
+        let mut readers: Vec<_> =
+            readers.collect::<Option<_>>().ok_or(DetachedError::ReaderRemoved)?;
+        readers.sort_unstable();
+        let series = Series::new(&write.map, &write.key, scene.account);
+        let id = Id::new(series, &reference.commitment, &readers_digest(&readers));
+        if !group.detached.ready.get().ok_or(DetachedError::NotReady)?.has(&id) {
+            return Err(DetachedError::NoUpload);
+        }
+    }
+    Ok(())
+}
+
+/// What a block's refusal of these writes means, if it concerns their detached values.
+pub(super) fn explain(group: &Group, writes: &[MapWrite], reason: Reason) -> Option<DetachedError> {
+    let scene = writes.iter().any(is_special).then(|| Scene::of(group).ok())??;
+    let sizes = writes.iter().filter_map(|write| Reference::decode(&write.value)).map(|it| it.size);
+    match reason {
+        Reason::Expired => Some(DetachedError::Outdated),
+        Reason::NoSuchMember => Some(DetachedError::ReaderRemoved),
+        Reason::NotAWriter if writes.iter().any(|write| write.value == ERASED) => {
+            Some(DetachedError::NotErasable)
+        }
+        Reason::Quota => scene.check_quota(sizes.sum()).err(),
+        _ => None,
+    }
+}

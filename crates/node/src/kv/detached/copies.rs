@@ -1,0 +1,164 @@
+//! Tells who holds the detached values of a key, and who has confirmed their erasure.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use quorate_client::answers::detached::{Copies, CopyState, Erased, Holder, VersionCopies};
+use quorate_client::at::format_time;
+use quorate_ledger::encoding::ids::{Address, BlockId};
+use quorate_ledger::governance;
+use quorate_ledger::governance::detached::{self, ERASED, Entry, Erasure, Series};
+use tokio::time::timeout;
+
+use super::download::erasure_of;
+use super::peers::{Failure, Peer};
+use super::scene::{Scene, blocking, with_blocks};
+use crate::detached::DetachedError;
+use crate::detached::wire::{Id, Row};
+use crate::groups::blocks::Group;
+use crate::kv::{Answer, Caller, Consistency, Error, Local, Op, Store, Terms, blocks, deadline};
+use crate::limits::{MAX_LISTED_VERSIONS, MAX_PARCELS};
+
+/// How long the other nodes have for their answers.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// A key that a member has or had, and so a node.
+struct Node {
+    key: Address,
+    account: Address,
+    removed: Option<BlockId>,
+}
+
+/// What the state has about a key.
+struct Found {
+    /// The latest first.
+    versions: Vec<(Entry, Option<Erasure>)>,
+    nodes: Vec<Node>,
+}
+
+impl Found {
+    fn of(scene: &Scene, map: &str, key: &[u8]) -> Self {
+        let state = scene.state();
+        let entries = Series::all(state, map, key).flat_map(|series| series.entries(state));
+        let mut versions =
+            Vec::from_iter(entries.map(|entry| (entry.clone(), erasure_of(scene, &entry))));
+        versions.sort_by_key(|(entry, _)| std::cmp::Reverse(entry.version));
+        let firms = governance::standings(state).filter(|(_, standing)| standing.sponsor.is_none());
+        let node = |(key, standing): (Address, governance::Standing)| Node {
+            key,
+            account: governance::first_address(state, &key),
+            removed: standing.removed,
+        };
+        let mut nodes = Vec::from_iter(firms.map(node));
+        nodes.sort_by_cached_key(|node| (scene.name(&node.key), node.removed));
+        Self { versions, nodes }
+    }
+
+    /// The entries whose bytes a member must hold.
+    fn due(&self, account: &Address) -> Vec<&Entry> {
+        let kept = self.versions.iter().filter(|(_, erasure)| erasure.is_none());
+        kept.map(|(entry, _)| entry).filter(|entry| entry.is_for(account)).collect()
+    }
+}
+
+/// What the nodes that answer say that they hold.
+async fn held(group: &Arc<Group>, scene: &Scene, found: &Found) -> BTreeMap<(Address, Row), bool> {
+    let row = |entry: &Entry| (entry.series, entry.version);
+    let ask = async |(account, key)| {
+        let (rows, mut said) =
+            (Vec::from_iter(found.due(&account).into_iter().map(row)), Vec::new());
+        let asked = async {
+            for rows in rows.chunks(MAX_PARCELS) {
+                let held = Peer::open(group, key).await?.holds(rows.to_vec()).await?;
+                said.extend(rows.iter().map(|row| (account, *row)).zip(held));
+            }
+            Ok::<_, Failure>(())
+        };
+        drop(timeout(PATIENCE, asked).await);
+        said
+    };
+    let mut held =
+        BTreeMap::from_iter(join_all(scene.others().into_iter().map(ask)).await.concat());
+    if let Ok(shelf) = group.detached.shelf().await {
+        let own = found.due(&scene.account).into_iter();
+        held.extend(own.map(|entry| ((scene.account, row(entry)), shelf.has(&Id::of(entry)))));
+    }
+    held
+}
+
+fn shown(scene: &Scene, found: &Found, held: &BTreeMap<(Address, Row), bool>) -> Copies {
+    let mut copies = Copies::default();
+    for (entry, erasure) in &found.versions {
+        let may_have = |node: &&Node| {
+            entry.is_for(&node.account)
+                && node.removed.is_none_or(|block| block >= entry.version.block)
+        };
+        let holder = |node: &Node| {
+            let said = held.get(&(node.account, (entry.series, entry.version)));
+            let state = match (erasure, said.filter(|_| node.removed.is_none())) {
+                (Some(it), _) if detached::confirmed(scene.state(), &node.key) >= it.number => {
+                    CopyState::Confirmed
+                }
+                (Some(_), _) => CopyState::Unconfirmed,
+                (None, Some(true)) => CopyState::Held,
+                (None, Some(false)) => CopyState::Missing,
+                (None, None) => CopyState::Unknown,
+            };
+            Holder { member: scene.name(&node.key), former: node.removed.is_some(), state }
+        };
+        let holders = Vec::from_iter(found.nodes.iter().filter(may_have).map(holder));
+        for open in
+            holders.iter().filter(|it| !matches!(it.state, CopyState::Held | CopyState::Confirmed))
+        {
+            *if open.former { &mut copies.former } else { &mut copies.pending } += 1;
+        }
+        *if erasure.is_some() { &mut copies.erased } else { &mut copies.kept } += 1;
+        if copies.versions.len() < MAX_LISTED_VERSIONS {
+            let erased = |it: Erasure| Erased {
+                by: scene.name(&it.eraser),
+                block: it.block.0,
+                time: format_time(it.time),
+            };
+            copies.versions.push(VersionCopies {
+                version: entry.version.to_string(),
+                writer: scene.name(&entry.series.writer),
+                size: entry.size,
+                commitment: entry.commitment.to_string(),
+                erased: erasure.map(erased),
+                holders,
+            });
+        }
+    }
+    copies
+}
+
+impl<C: Caller> Store<C> {
+    /// The group as it is after a look at the producers' heads, if this node's state has no detached value of a key.
+    async fn scene_with(&self, map: &str, key: &[u8]) -> Result<Scene, Error> {
+        let group = with_blocks(&self.group)?;
+        let has_some = |scene: &Scene| Series::all(scene.state(), map, key).next().is_some();
+        if !has_some(&Scene::of(group)?) {
+            blocks::catch_up(group, &Local, Some(Consistency::Linearizable), None, deadline(None))
+                .await?;
+        }
+        Ok(Some(Scene::of(group)?).filter(has_some).ok_or(DetachedError::NotDetached)?)
+    }
+
+    /// The detached values that a key has had, each with the nodes of its readers.
+    pub async fn copies(&self, map: &str, key: &[u8]) -> Result<Copies, Error> {
+        let (scene, name) = (self.scene_with(map, key).await?, (map.to_owned(), key.to_vec()));
+        let (found, scene) =
+            blocking(move || Ok((Found::of(&scene, &name.0, &name.1), scene))).await?;
+        let held = held(with_blocks(&self.group)?, &scene, &found).await;
+        Ok(blocking(move || Ok(shown(&scene, &found, &held))).await?)
+    }
+
+    /// Erases the detached values of a key that this node's member has written, and those that a rule lets it erase.
+    pub async fn erase(&self, map: &str, key: &[u8], terms: Terms) -> Result<Answer, Error> {
+        self.scene_with(map, key).await?;
+        let put = Op::Put { map: map.into(), key: key.to_vec(), value: ERASED.into() };
+        self.call(terms.transaction(self, vec![put])?).await
+    }
+}

@@ -1,0 +1,86 @@
+//! The errors of detached values. Each hint serves the callers of the API and the users of commands.
+
+use axum::http::StatusCode;
+use quorate_client::answers::error::Cause;
+use quorate_node::kv::Code;
+use quorate_node::kv::detached::DetachedError::{self, *};
+
+use super::Refusal;
+
+impl From<DetachedError> for Refusal {
+    fn from(error: DetachedError) -> Self {
+        const CONFLICT: StatusCode = StatusCode::CONFLICT;
+        const FORBIDDEN: StatusCode = StatusCode::FORBIDDEN;
+        const UNAVAILABLE: StatusCode = StatusCode::SERVICE_UNAVAILABLE;
+        let (status, code, hint) = match &error {
+            NoConsortium(_) => (
+                CONFLICT,
+                "NoDetachedValues",
+                "`quorate group create --consortium` makes such a group",
+            ),
+            OldRevision => {
+                (CONFLICT, "NoDetachedValues", "an owner can run `quorate group upgrade GROUP`")
+            }
+            TooLarge => (
+                StatusCode::PAYLOAD_TOO_LARGE,
+                Code::RequestBodyTooLarge.name(),
+                "split it over several keys",
+            ),
+            UnknownReader { .. } | ReaderRemoved => (
+                StatusCode::BAD_REQUEST,
+                "UnknownReader",
+                "name members as `quorate group members GROUP` does; an application reads through its sponsor",
+            ),
+            NoMember => (FORBIDDEN, "Forbidden", "`quorate group status GROUP` says what to do"),
+            OtherMember => (FORBIDDEN, "Forbidden", "send it to the node of the token's member"),
+            Quota { .. } => (
+                FORBIDDEN,
+                "QuotaExceeded",
+                "erase values, or have the owners raise it: `quorate group quota GROUP SIZE --detached --member NAME`",
+            ),
+            TooManyUploads => (
+                UNAVAILABLE,
+                "TooManyUploads",
+                "write them, or wait: an upload expires after an hour",
+            ),
+            NotCopied(_) => (
+                UNAVAILABLE,
+                "NotCopied",
+                "nothing was written; try again when another reader's node runs",
+            ),
+            NoUpload | Outdated => {
+                (CONFLICT, "NoUpload", "upload the value again, for this key and on this node")
+            }
+            NotDetached => (
+                CONFLICT,
+                "NotDetached",
+                "only a value that was written with `kv put --detached` is one",
+            ),
+            NotAReader(_) => (
+                FORBIDDEN,
+                "NotAReader",
+                "a reader can write it again for further readers; `quorate kv get --reference` shows what all members see",
+            ),
+            Erased { .. } => (
+                StatusCode::GONE,
+                "Erased",
+                "`quorate kv copies MAP KEY` shows who has confirmed that",
+            ),
+            NotErasable => (
+                FORBIDDEN,
+                "NotErasable",
+                "`quorate kv copies MAP KEY` names the writers; the owners can let others erase with a rule for `erase:MAP`",
+            ),
+            Missing => {
+                (UNAVAILABLE, "NotHeld", "`quorate kv copies MAP KEY` shows which nodes hold it")
+            }
+            NotReady | Disk(_) => (
+                UNAVAILABLE,
+                Code::NodeCannotHandleRequest.name(),
+                "`quorate group status GROUP` shows what this node waits for",
+            ),
+        };
+        let cause = matches!(error, Quota { .. }).then_some(Cause::OverQuota);
+        Self::new(status, code, error.to_string(), hint).cause(cause)
+    }
+}

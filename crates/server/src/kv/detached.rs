@@ -1,0 +1,288 @@
+//! Detached values: `/app/detached`, `/app/uploads` and `/app/copies`.
+//!
+//! They have paths of their own, because a node of an earlier release would ignore a parameter of `/app/kv`, and write
+//! the bytes to the ledger.
+
+use std::io;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::body::{Body, HttpBody as _};
+use axum::extract::{Request, State};
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, header};
+use axum::response::Response;
+use futures::{StreamExt as _, stream};
+use http_body_util::BodyExt as _;
+use percent_encoding::percent_decode_str;
+use quorate_client::answers::detached::{Copies, Room, Upload, Uploads};
+use quorate_client::answers::error::Cause;
+use quorate_client::answers::kv::TransactionStatus;
+use quorate_ledger::encoding::codec::Writer;
+use quorate_ledger::governance::detached::{ERASED, Reference};
+use quorate_node::kv::Op;
+use quorate_node::kv::detached::{Destination, Download, Uploaded};
+use serde::Deserialize;
+use utoipa::ToSchema;
+
+use super::key::{conditional, written};
+use super::names::{bytes_of, map_of};
+use super::ops::{Encoding, Text, json_of};
+use super::{Served, version};
+use crate::http::group::Store;
+use crate::http::input;
+use crate::http::openapi::answers::schema;
+use crate::http::policy::Term::{Condition, Consistency, Idempotency, Session, Version, Wait};
+use crate::http::refusal::{Refusal, refusal_of};
+use crate::http::route::Kind::{Boolean, Integer, Key, ListOf, Text as Plain, Texts, Word};
+use crate::http::route::{Endpoint, Field, endpoint, may, must};
+use crate::http::terms::{WaitMode, idempotency_key, pairs, parameter, terms_of};
+use crate::http::upload::Received;
+use crate::limits::MAX_WRITTEN_LINES;
+use crate::{ApiError, Context};
+
+const MAP: Field = must("map", Plain);
+const KEY: Field = must("key", Key);
+const READER: Field = may("reader", Texts);
+const ONLY_WRITER: Field = may("only_writer", Boolean);
+const WAIT: Field = may("wait", Word(schema::<WaitMode>));
+const TIMEOUT: Field = may("timeout_ms", Integer);
+const EXPECTED: Field = may("expected", Plain);
+const ABSENT: Field = may("absent", Boolean);
+const WRITE: &[Field] = &[MAP, KEY, READER, ONLY_WRITER, WAIT, TIMEOUT, EXPECTED, ABSENT];
+const UPLOAD: &[Field] = &[MAP, KEY, READER, ONLY_WRITER];
+const ROOM: &[Field] = &[MAP, KEY, READER, ONLY_WRITER, may("size", Integer)];
+const READ: &[Field] =
+    &[MAP, KEY, may("writer", Plain), may("commitment", Plain), may("manifest", Boolean)];
+const MANY: &[Field] =
+    &[must("values", ListOf(schema::<Small<'static>>)), may("encoding", Word(schema::<Encoding>))];
+
+/// The paths of this module.
+pub fn endpoints() -> Vec<Endpoint> {
+    vec![
+        endpoint!(PUT "/app/detached", Post, write,
+            "Writes a detached value of up to 1 GiB, which is the body. Each `reader` is a member's name; without one, and \
+             without `only_writer`, all members read it", WRITE;
+            json::<TransactionStatus>().statuses(&[200, 202]).streams().refusals(&[409])
+            .handler_obeys(&[Condition, Version, Session, Consistency, Idempotency, Wait])),
+        endpoint!(GET "/app/detached", KvRead, read,
+            "Reads the bytes of a key's detached value, or of the one with this `writer` and `commitment`", READ;
+            gives(Bytes).refusals(&[409, 410])
+            .note("with manifest=true the salt and the hash of each MiB come first")),
+        endpoint!(DELETE "/app/detached", Post, erase,
+            "Erases the detached values of a key that this member has written, and those that a rule lets it erase",
+            [MAP, KEY, WAIT, TIMEOUT];
+            json::<TransactionStatus>().statuses(&[200, 202]).refusals(&[409])
+            .handler_obeys(&[Session, Consistency, Idempotency, Wait])),
+        endpoint!(GET "/app/uploads", Post, room,
+            "Checks that the node would take an upload of this `size`", ROOM; refusals(&[409, 413])),
+        endpoint!(PUT "/app/uploads", Post, upload,
+            "Takes the bytes of a detached value. Any write of the key can then have the `reference` as its value", UPLOAD;
+            streams().refusals(&[409]).handler_obeys(&[Idempotency])),
+        endpoint!(POST "/app/uploads", Post, upload_all,
+            "Takes up to 1,024 detached values of up to 60 KiB each", MANY;
+            refusals(&[409]).handler_obeys(&[Idempotency])),
+        endpoint!(GET "/app/copies", KvRead, copies,
+            "Who holds the detached values of a key, and who has confirmed their erasure", [MAP, KEY];
+            refusals(&[409])),
+    ]
+}
+
+fn query_of(parts: &Parts) -> &str {
+    parts.uri.query().unwrap_or_default()
+}
+
+fn name_of(query: &str) -> Result<(String, Vec<u8>), Refusal> {
+    let key =
+        bytes_of(query, "key").ok_or_else(|| Refusal::parameter("the parameter `key` is missing"));
+    let hint = |refusal: Refusal| refusal.hint("add ?map=MAP&key=KEY");
+    Ok((map_of(query).map_err(hint)?, key.map_err(hint)?))
+}
+
+fn flag(query: &str, name: &str) -> Result<bool, Refusal> {
+    let wrong = |_| Refusal::parameter(format!("{name} must be `true` or `false`"));
+    parameter(query, name)?.map_or(Ok(false), str::parse).map_err(wrong)
+}
+
+/// Refuses every parameter that `fields` lacks: a mistaken name for `reader` must not give a value to all members.
+fn destination(query: &str, fields: &[Field]) -> Result<Destination, Refusal> {
+    let is_known =
+        |name: &str| name == "consistency" || fields.iter().any(|field| field.name == name);
+    if let Some((name, _)) = pairs(query).find(|(name, _)| !is_known(name)) {
+        return Err(Refusal::parameter(format!("there is no parameter `{name}`"))
+            .hint("name each reader with reader=NAME"));
+    }
+    let decoded =
+        |text: &str| percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned();
+    let names = pairs(query).filter(|(name, _)| *name == "reader").map(|(_, value)| decoded(value));
+    let (names, (map, key)) = (Vec::from_iter(names), name_of(query)?);
+    let readers = match (flag(query, "only_writer")?, names.is_empty()) {
+        (true, false) => {
+            return Err(Refusal::parameter("`only_writer` and `reader` contradict each other"));
+        }
+        (false, true) => None,
+        _ => Some(names),
+    };
+    Ok(Destination { map, key, readers })
+}
+
+/// Passes a request's body on to the node, part by part.
+async fn receive(
+    (ctx, store): (&Context, &Store),
+    to: Destination,
+    (parts, mut body): (&Parts, Body),
+) -> Result<Uploaded, Refusal> {
+    let key = idempotency_key(&parts.headers)?;
+    let mut upload = store.upload(to, body.size_hint().lower(), key.as_deref()).await?;
+    while let Some(frame) = body.frame().await {
+        let frame = frame.map_err(|error| refusal_of(input::unread(&error, usize::MAX)))?;
+        upload.write(&frame.into_data().unwrap_or_default()).await?;
+        // The node has the bytes on its disk, or in a buffer that has a limit of its own.
+        parts.extensions.get::<Received>().iter().for_each(|received| received.lock().resize(0));
+    }
+    store.caller.receive(ctx, Body::empty(), 0).await.map_err(refusal_of)?;
+    Ok(upload.finish().await?)
+}
+
+fn shown(Uploaded { reference, salt }: Uploaded) -> Upload {
+    Upload { reference: reference.encode(), salt: hex::encode(salt) }
+}
+
+async fn write(State(ctx): State<Context>, store: Store, request: Request) -> Served {
+    let (parts, body) = request.into_parts();
+    let to = destination(query_of(&parts), WRITE)?;
+    let op = |value| conditional(&parts, Arc::from(&*to.map), to.key.clone(), value);
+    // Mistakes in the request must show before the body is read.
+    let (terms, _) = (terms_of(&store, &parts)?, op(None)?);
+    let uploaded = receive((&ctx, &store), to.clone(), (&parts, body)).await?;
+    let put = op(Some(uploaded.reference.encode().as_bytes().into()))?;
+    Ok(written(&store.call(terms.transaction(&store, vec![put])?).await?, None))
+}
+
+async fn room(store: Store, parts: Parts) -> Result<Json<Room>, Refusal> {
+    let (query, key) = (query_of(&parts), idempotency_key(&parts.headers)?);
+    let size = parameter(query, "size")?.map_or(Ok(0), str::parse);
+    let size = size.map_err(|_| Refusal::parameter("size must be a number"))?;
+    Ok(Json(store.upload(destination(query, ROOM)?, size, key.as_deref()).await?.room()))
+}
+
+async fn upload(
+    State(ctx): State<Context>,
+    store: Store,
+    request: Request,
+) -> Result<Json<Upload>, Refusal> {
+    let (parts, body) = request.into_parts();
+    let to = destination(query_of(&parts), UPLOAD)?;
+    Ok(Json(shown(receive((&ctx, &store), to, (&parts, body)).await?)))
+}
+
+/// One of several values to upload.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = SmallUpload)]
+struct Small<'a> {
+    map: String,
+    #[serde(borrow)]
+    #[schema(value_type = String)]
+    key: Text<'a>,
+    #[serde(borrow)]
+    #[schema(value_type = String)]
+    value: Text<'a>,
+    /// The readers beside the writer. Leave it out for all members.
+    readers: Option<Vec<String>>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Many<'a> {
+    #[serde(borrow)]
+    values: Vec<Small<'a>>,
+    #[serde(default)]
+    encoding: Encoding,
+}
+
+async fn upload_all(store: Store, request: Request) -> Result<Json<Uploads>, Refusal> {
+    let (key, has_query) = (idempotency_key(request.headers())?, request.uri().query().is_some());
+    let body = input::body(request).await.map_err(refusal_of)?;
+    let Many { values, encoding } = json_of(&body)?;
+    if has_query {
+        return Err(Refusal::parameter("this path has no parameters")
+            .hint("each value names its `readers`"));
+    }
+    if values.len() > MAX_WRITTEN_LINES {
+        return Err(refusal_of(ApiError::too_many(MAX_WRITTEN_LINES, "values")));
+    }
+    let read = |Small { map, key, value, readers }| {
+        let bytes = |text| encoding.read(text, &mut Vec::new()).map(<[u8]>::to_vec);
+        Ok::<_, Refusal>((Destination { map, key: bytes(&key)?, readers }, bytes(&value)?))
+    };
+    let values = values.into_iter().map(read).collect::<Result<_, _>>()?;
+    let uploaded = store.upload_all(values, key.as_deref()).await?;
+    Ok(Json(Uploads { uploads: uploaded.into_iter().map(shown).collect() }))
+}
+
+/// The value that a request names, and the version of its key if that is the present one.
+async fn open(store: &Store, parts: &Parts) -> Result<(Download, Option<String>), Refusal> {
+    let query = query_of(parts);
+    let (map, key) = name_of(query)?;
+    let writer = bytes_of(query, "writer").map(|name| String::from_utf8_lossy(&name).into_owned());
+    let (writer, commitment, version) =
+        match (writer, parameter(query, "commitment")?.map(str::parse)) {
+            (Some(writer), Some(Ok(commitment))) => (writer, commitment, None),
+            (None, None) => {
+                let get = Op::Get { map: Arc::from(&*map), key: key.clone() };
+                let found = store.call(quorate_node::kv::Terms::default().read(vec![get])).await?;
+                let absent =
+                    || Refusal::not_found("the map has no such key").cause(Cause::NoSuchKey);
+                let (value, version) = found.versioned()?.ok_or_else(absent)?;
+                let other = || store.why_no_download(&map, &key, *value == *ERASED);
+                let Reference { writer, commitment, .. } =
+                    Reference::decode(&value).ok_or_else(other)?;
+                (writer, commitment, version)
+            }
+            _ => {
+                return Err(Refusal::parameter(
+                    "give both `writer` and `commitment` as a reference has them, or neither",
+                ));
+            }
+        };
+    Ok((store.download((&map, &key), (&writer, commitment)).await?, version))
+}
+
+async fn read(State(ctx): State<Context>, store: Store, parts: Parts) -> Served {
+    let (with_manifest, mut first) = (flag(query_of(&parts), "manifest")?, Writer::new());
+    let (mut download, version) = open(&store, &parts).await?;
+    if with_manifest {
+        download.manifest().write(&mut first);
+    }
+    let mut first = first.finish();
+    let length = first.len() as u64 + download.manifest().size();
+    // An error of the first piece can still be an answer with a reason.
+    first.extend(download.next().await.map_err(quorate_node::kv::Error::from)?.unwrap_or_default());
+    let rest =
+        stream::try_unfold((download, ctx, store.caller), async |(mut download, ctx, caller)| {
+            if !caller.still_holds(&ctx) {
+                return Err(io::Error::from(io::ErrorKind::PermissionDenied));
+            }
+            let piece = download.next().await.map_err(io::Error::other)?;
+            Ok(piece.map(|piece| (piece, (download, ctx, caller))))
+        });
+    let mut response = Response::new(Body::from_stream(stream::iter([Ok(first)]).chain(rest)));
+    let headers = response.headers_mut();
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
+    headers.insert(header::CONTENT_LENGTH, length.into());
+    // No cache may outlast an erasure.
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    version::tag(headers, version.as_deref());
+    Ok(response)
+}
+
+async fn erase(store: Store, parts: Parts) -> Served {
+    let (map, key) = name_of(query_of(&parts))?;
+    Ok(written(&store.erase(&map, &key, terms_of(&store, &parts)?).await?, None))
+}
+
+async fn copies(store: Store, parts: Parts) -> Result<Json<Copies>, Refusal> {
+    let (map, key) = name_of(query_of(&parts))?;
+    Ok(Json(store.copies(&map, &key).await?))
+}
