@@ -90,6 +90,14 @@ def the_map_gets_an_index(story: Story) -> None:
     story.agree("kv", "index", "add", MAP, "state", "--group", story.group)
 
 
+def a_detached_value_is_written_and_erased(story: Story) -> None:
+    story.agree("group", "quota", story.group, "1GB", "--detached")
+    for key in ("kept", "erased"):
+        story.partners[0].run("kv", "put", "files", key, "1200", "--detached", "--group", story.group)
+    story.partners[0].run("kv", "erase", "files", "erased", "--group", story.group)
+    until(lambda: not story.partners[0].run("kv", "copies", "files", "erased", "--group", story.group)["pending"])
+
+
 STEPS: list[Callable[[Story], None]] = [
     a_partner_joins_and_is_elected,
     the_partners_set_a_rule,
@@ -98,6 +106,7 @@ STEPS: list[Callable[[Story], None]] = [
     an_invitation_ends,
     a_key_is_replaced,
     the_map_gets_an_index,
+    a_detached_value_is_written_and_erased,
 ]
 SPARE_NODES = 3
 """As many as the steps take from `Story.spare`."""

@@ -5,6 +5,7 @@ mod batches;
 mod cft;
 mod chains;
 mod closed;
+mod detached;
 pub mod firms;
 mod founder;
 mod generations;

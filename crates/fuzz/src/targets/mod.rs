@@ -15,6 +15,7 @@
 //! | `salted` | blocks, states, write records, certificates, links, charters, frontiers and tiles of block format 5 | as `codec` |
 //! | `batches` | envelopes of batches, their items, and blocks and receipts with them, from `vectors/batches.json` | as `codec`; no other envelope is valid, and no other receipt holds |
 //! | `govern` | GOVERN payloads, stored proposals and their files; proposals that the owner signs after the change | as `codec`; the words are printable ASCII and describe each act that takes effect; no proposal writes more than it reserves |
+//! | `detached` | frames and messages of transfers; references, entries and erasures of detached values | one encoding; no message exceeds its limit; the bytes of a small value are those of its hash |
 //! | `cel` | expressions of rules, and stored values | a value reads as `serde_json` reads it; the units spent are exactly those needed, and nothing absorbs an exhausted budget |
 //! | `tlog` | signed notes, checkpoints, keys of witnesses, and their requests | what a value prints is read as that value; no other block is cosigned |
 //! | `service` | a stranger's packets and clients' commands for the leader of a `cft` group | an auditor accepts the ledger |
@@ -57,6 +58,7 @@ mod ccf;
 mod cel;
 mod codec;
 mod crypto;
+mod detached;
 mod files;
 mod govern;
 mod group;
@@ -95,6 +97,7 @@ targets! {
     "salted": salted::values, salted::seeds;
     "batches": batches::check, batches::seeds;
     "govern": govern::check, govern::seeds;
+    "detached": detached::check, detached::seeds;
     "cel": cel::check, cel::seeds;
     "tlog": tlog::check, tlog::seeds;
     "service": service::leader, service::seeds;

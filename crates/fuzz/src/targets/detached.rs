@@ -1,0 +1,162 @@
+//! What a node reads of detached values: transfers from peers, and references and rows of the ledger.
+
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use futures::{AsyncRead, AsyncWrite};
+use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::governance::detached::{Entry, Erasure, Manifest, Readers, Reference, Series};
+use quorate_node::detached::wire::{Parcel, Refusal, Reply, Request, readers_digest};
+use quorate_p2p::Transfer;
+
+use crate::fixtures::group::GROUP;
+use crate::input::{choose, tagged};
+
+/// The longest message that [`transfer`] takes.
+const MOST: usize = 4096;
+
+pub fn check(input: &[u8]) {
+    choose(&[transfer, request, reply, reference, rows], input);
+}
+
+/// A peer that sends these bytes, and takes all.
+struct Peer<'a>(&'a [u8]);
+
+impl AsyncRead for Peer<'_> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+        into: &mut [u8],
+    ) -> Poll<io::Result<usize>> {
+        Poll::Ready(io::Read::read(&mut self.0, into))
+    }
+}
+
+impl AsyncWrite for Peer<'_> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Poll::Ready(Ok(bytes.len()))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_close(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+}
+
+/// The node answers each message with one that is 100 times as long, so that it needs acknowledgements.
+fn transfer(bytes: &[u8]) {
+    thread_local!(static RUNTIME: tokio::runtime::Runtime =
+        tokio::runtime::Builder::new_current_thread().enable_time().build().expect("a runtime"));
+    let serve = async {
+        let mut transfer = Transfer::on(Peer(bytes));
+        while let Ok(message) = transfer.receive(MOST).await {
+            assert!(message.len() <= MOST);
+            request(&message);
+            if transfer.send(&vec![0; 100 * message.len()]).await.is_err() {
+                break;
+            }
+        }
+    };
+    RUNTIME.with(|runtime| runtime.block_on(serve));
+}
+
+fn assert_genuine(parcels: &[Parcel]) {
+    for Parcel { manifest, bytes, .. } in parcels.iter().filter(|parcel| !parcel.is_large()) {
+        assert_eq!(*manifest, Manifest::of(*manifest.salt(), bytes));
+    }
+}
+
+fn request(bytes: &[u8]) {
+    let Ok((group, request)) = Request::decode(bytes) else { return };
+    assert_eq!(request.encode(group), bytes);
+    if let Request::Keep(parcels) = request {
+        assert_genuine(&parcels);
+    }
+}
+
+fn reply(bytes: &[u8]) {
+    let Ok(reply) = Reply::decode(bytes) else { return };
+    assert_eq!(reply.encode(), bytes);
+    if let Reply::Parcels(parcels) = reply {
+        assert_genuine(&parcels);
+    }
+}
+
+fn reference(bytes: &[u8]) {
+    assert!(Reference::decode(bytes).is_none_or(|it| it.encode().as_bytes() == bytes));
+}
+
+/// The first byte is the length of the row's key.
+fn rows(bytes: &[u8]) {
+    let Some((length, rest)) = bytes.split_first() else { return };
+    let Some((key, value)) = rest.split_at_checked(usize::from(*length)) else { return };
+    let again = Entry::decode(key, value).map(|it| it.encode());
+    for (row, stored) in again.into_iter().chain(Erasure::decode(key, value).map(|it| it.encode()))
+    {
+        assert_eq!((&row[..], &stored[..]), (key, value));
+    }
+}
+
+pub fn seeds() -> Vec<Vec<u8>> {
+    let (series, readers) = (Series::new("files", b"key", [1; 20]), vec![[1; 20], [2; 20]]);
+    let (version, digest) = (Version { block: BlockId(9), place: 1 }, readers_digest(&readers));
+    let parcel = |value: &[u8]| {
+        let manifest = Manifest::of([7; 32], value);
+        let parcel =
+            Parcel { series, readers: digest, after: 8, until: 99, manifest, bytes: vec![] };
+        Parcel { bytes: if parcel.is_large() { vec![] } else { value.to_vec() }, ..parcel }
+    };
+    let (small, large, row) = (parcel(b"1200"), parcel(&vec![1; 70_000]), (series, version));
+    let requests = [
+        Request::Keep(vec![small.clone(), parcel(b"")]),
+        Request::Keep(vec![large.clone()]),
+        Request::Fetch(vec![row]),
+        Request::Pieces(row, vec![0, 3]),
+        Request::Ask(vec![row, row]),
+    ];
+    let (mut seeds, mut frames) = (Vec::new(), Vec::new());
+    for message in requests.map(|request| request.encode(GROUP)) {
+        for (kind, part) in [(0, &message[..9]), (1, &message[9..])] {
+            frames.extend([&[kind][..], &(part.len() as u32).to_be_bytes(), part].concat());
+        }
+        frames.extend([2, 0, 0, 0, 1, 0, 0, 0, 5]);
+        seeds.extend([tagged(0, &frames), tagged(1, message)]);
+    }
+    let commitment = small.manifest.commitment();
+    let replies = [
+        Reply::Lacks(vec![1, 2]),
+        Reply::Parcels(vec![small, large]),
+        Reply::Holds(vec![true]),
+        Reply::Refused(Refusal::Disk),
+    ];
+    seeds.extend(replies.map(|reply| tagged(2, reply.encode())));
+    for readers in [Readers::All, Readers::Named(vec!["Ann".into(), "Größe".into()])] {
+        let named =
+            Reference { commitment, size: 4, writer: "Ann".into(), readers, after: 8, until: 99 };
+        seeds.push(tagged(3, named.encode()));
+    }
+    let entry = Entry {
+        series,
+        version,
+        commitment,
+        size: 4,
+        total: 4,
+        readers,
+        map: "files".into(),
+        key: b"key".into(),
+    };
+    let erasure = Erasure { series, block: BlockId(10), number: 1, eraser: [2; 20], time: 5 };
+    for (key, value) in [entry.encode(), erasure.encode()] {
+        seeds.push(tagged(4, [&[key.len() as u8][..], &key, &value].concat()));
+    }
+    seeds
+}

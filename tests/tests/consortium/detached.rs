@@ -1,0 +1,80 @@
+//! Detached values: the commands, and what they promise through losses and against other partners.
+
+mod erasing;
+mod keeping;
+mod others;
+mod writing;
+
+use std::collections::BTreeMap;
+
+use quorate_tests::prelude::*;
+use rand::Rng as _;
+
+use super::firms::{Consortium, PATIENT};
+
+const MIB: usize = 1 << 20;
+const FOR_BOB: &str = "--reader 'Bob Ltd'";
+
+fn random(length: usize) -> Vec<u8> {
+    let mut bytes = vec![0; length];
+    rand::rng().fill_bytes(&mut bytes);
+    bytes
+}
+
+/// All files below a directory that are still there when they are read.
+fn files_in(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut files = BTreeMap::new();
+    for path in std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()) {
+        files.extend(files_in(&path));
+        files.extend(std::fs::read(&path).ok().map(|bytes| (path, bytes)));
+    }
+    files
+}
+
+impl Consortium {
+    /// Runs a command whose standard input is a file with these bytes.
+    fn fed(&self, node: &str, line: &str, bytes: &[u8]) -> Output {
+        let mut file = tempfile::NamedTempFile::new().expect("a file");
+        std::io::Write::write_all(&mut file, bytes).expect("written");
+        self.command(node, line)
+            .stdin(file.reopen().expect("it opens"))
+            .output()
+            .expect("it starts")
+    }
+
+    /// Writes a key of the map `files`.
+    #[track_caller]
+    fn attach(&self, node: &str, key: &str, bytes: &[u8], flags: &str) {
+        self.fed(node, &format!("kv put files {key} - --detached {flags} {PATIENT}"), bytes)
+            .succeeded();
+    }
+
+    #[track_caller]
+    fn gives(&self, node: &str, key: &str, bytes: &[u8]) {
+        let read = self.command(node, &format!("kv get files {key}")).output().expect("it starts");
+        assert!(read.status.success(), "{node}: {key}: {}", read.errors());
+        assert!(read.stdout == bytes, "{node} gives other bytes for {key}");
+    }
+
+    /// Waits until each reader holds the values of a key, or has confirmed their erasure.
+    async fn settled(&self, node: &str, key: &str) -> Value {
+        let copies = async || self.at(node, &format!("kv copies files {key}"));
+        wait_for("all copies", copies, |copies| copies["pending"] == 0).await
+    }
+
+    fn shelf(&self, node: &str) -> PathBuf {
+        Path::new(&self.net.data_dir(node)).join("detached")
+    }
+
+    /// Whether the files of a node's detached values have nothing but zeros.
+    fn holds_nothing(&self, node: &str) -> bool {
+        files_in(&self.shelf(node)).values().flatten().all(|byte| *byte == 0)
+    }
+
+    /// The first series of a metric, or 0.
+    async fn metric(&self, node: &str, name: &str) -> usize {
+        let (_, text) = get(&self.net.api(node), "/metrics").await;
+        let line = text.lines().find(|line| line.starts_with(&format!("quorate_detached_{name}")));
+        line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).unwrap_or_default()
+    }
+}

@@ -1,0 +1,184 @@
+//! What a partner that is no reader gets, also with a program of its own.
+
+use std::sync::{Arc, Mutex};
+
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::chain::seed::Seed;
+use quorate_ledger::encoding::codec::Reader;
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::governance::audience::Audience;
+use quorate_ledger::governance::detached::{MAX_DETACHED_VALUE, Manifest, Series};
+use quorate_node::config::Secret;
+use quorate_node::detached::wire::{Parcel, Refusal, Reply, Request, Row};
+use quorate_node::keystore::Keystore;
+use quorate_p2p::{Delivery, Network, Settings};
+use quorate_tests::prelude::*;
+
+use super::super::firms::{Consortium, PATIENT, field};
+use super::{FOR_BOB, MIB, random};
+
+/// A member's own program, with the keys of its stopped node.
+struct Own {
+    network: Network,
+    group: GroupId,
+    key: MemberPublicKey,
+    alice: MemberPublicKey,
+    heard: Arc<Mutex<Vec<u8>>>,
+}
+
+impl Own {
+    async fn instead_of(firms: &mut Consortium, node: &str) -> Self {
+        firms.net.stop_node(node).await;
+        let seed = Seed::parse(field(&firms.at("p1", "group seed trade"), "seed")).expect("a seed");
+        let (dir, password) =
+            (Path::new(&firms.net.data_dir(node)).join("keystore"), firms.net.password());
+        let keystore = Keystore::open(dir, &Secret::new(password), None).expect("it opens");
+        let (group, alice) = (seed.group.id, firms.key("p1").await.parse().expect("a key"));
+        let member = keystore.group_keys(group).expect("its keys").member;
+        let settings = Settings {
+            name: quorate_node::config::NodeConfig::default().network.name,
+            version: "0",
+            listen: Vec::new(),
+            external: Vec::new(),
+            bootstrap: vec![firms.net.node("p1").info().listen[0].parse().expect("an address")],
+            max_peers: 50,
+            mdns: false,
+            relay: false,
+            relays: Vec::new(),
+            closed: false,
+            threads: 1,
+        };
+        let network = Network::start(settings, &keystore.node_key().expect("a key"))
+            .await
+            .expect("it starts");
+        let (key, heard) = (member.public(), Arc::<Mutex<Vec<u8>>>::default());
+        let kept = Arc::clone(&heard);
+        let sink = move |delivery| {
+            if let Delivery::Packet(packet) = delivery {
+                kept.lock().expect("not poisoned").extend(packet.bytes);
+            }
+        };
+        network.set_audience(
+            group,
+            &seed.group.cipher_key,
+            Audience::Members(Arc::new([key, alice].into())),
+        );
+        network.join(group, member, Arc::new(sink)).await.expect("it subscribes");
+        let own = Self { network, group, key, alice, heard };
+        let ask = async || own.ask(&Request::Ask(Vec::new())).await.is_some();
+        wait_for("an answer of Alice's node", ask, |answers| *answers).await;
+        own
+    }
+
+    /// The first message with which Alice's node answers.
+    async fn ask(&self, request: &Request) -> Option<Vec<u8>> {
+        let mut transfer = self.network.open_transfer(self.group, &self.alice).await.ok()?;
+        transfer.send(&request.encode(self.group)).await.ok()?;
+        transfer.receive(2 * MIB).await.ok()
+    }
+
+    /// How many of the two ways to ask for a large value give something.
+    async fn gets(&self, row: Row) -> usize {
+        let parcels = self.ask(&Request::Fetch(vec![row])).await.map(|it| Reply::decode(&it));
+        let piece = self.ask(&Request::Pieces(row, vec![0])).await;
+        usize::from(matches!(parcels, Some(Ok(Reply::Parcels(some))) if !some.is_empty()))
+            + usize::from(piece.is_some_and(|piece| piece.len() == MIB))
+    }
+
+    /// The row of a value of Alice.
+    fn row(&self, firms: &Consortium, key: &str) -> Row {
+        let found = firms.at("p1", &format!("kv get files {key} --reference"));
+        let version = field(&found, "version").parse().expect("a version");
+        (Series::new("files", key.as_bytes(), self.alice.address()), version)
+    }
+}
+
+#[tokio::test]
+async fn a_partner_that_is_no_reader_gets_nothing_and_a_removed_one_no_more() {
+    let mut firms = Consortium::found(4, 4).await;
+    firms.ordered_by("p1", &["p1", "p2", "p3", "p4"]).await;
+    let secret = random(MIB + 1);
+    firms.attach("p1", "offer", &secret, FOR_BOB);
+    firms.attach("p1", "price", b"1200", FOR_BOB);
+    firms.attach("p1", "again", b"1200", FOR_BOB);
+    firms.attach("p1", "terms", &secret, "--reader 'Carol SA'");
+    firms.level(&[]).await;
+    assert!(firms.refused("p4", "kv get files price").contains("can read this value"));
+    assert!(!firms.shelf("p4").exists() || firms.holds_nothing("p4"));
+    let reference =
+        |key| firms.at("p4", &format!("kv get files {key} --reference"))["value"].clone();
+    let (price, again) = (reference("price"), reference("again"));
+    let text = |value: &Value| value.as_str().expect("a text").to_owned();
+    assert_ne!(text(&price)[..80], text(&again)[..80]);
+
+    // The commitment under a key of Dave, as it is and with his own name.
+    for copied in [
+        text(&price),
+        text(&price).replace("Bob Ltd", "Dave Inc").replace(r#"r":"Alice GmbH"#, r#"r":"Dave Inc"#),
+    ] {
+        firms.refused("p4", &format!("kv put files mine '{copied}'"));
+    }
+    let token = firms
+        .at("p1", "token create --name dave --role read --for-group trade --member 'Dave Inc'");
+    let url = format!(
+        "{}/api/v1/group/{}/app/detached?map=files&key=price",
+        firms.net.url("p1"),
+        firms.id
+    );
+    let request = reqwest::Client::new().get(url).header("forwarded", "for=test");
+    assert_eq!(answer_to(request.bearer_auth(field(&token, "token"))).await.0, 403);
+
+    let carol = Own::instead_of(&mut firms, "p3").await;
+    firms.attach("p1", "later", &secret, FOR_BOB);
+    let terms = carol.row(&firms, "terms");
+    assert_eq!(carol.gets(terms).await, 2);
+    for key in ["offer", "price", "later"] {
+        let row = carol.row(&firms, key);
+        assert_eq!(carol.gets(row).await, 0, "{key}");
+        assert_eq!(carol.gets((Series { writer: carol.key.address(), ..row.0 }, row.1)).await, 0);
+    }
+    let heard = carol.heard.lock().expect("not poisoned").clone();
+    assert!(
+        !heard.is_empty() && heard.len() < MIB && !heard.windows(16).any(|it| it == &secret[..16])
+    );
+    uploads_are_bounded(&carol).await;
+
+    firms.partners.retain(|node| node != "p3");
+    let removal = firms.at("p1", "group remove trade 'Carol SA'");
+    for node in ["p2", "p4"] {
+        firms.approve(node, &removal);
+    }
+    firms.at(
+        "p1",
+        &format!("proposal show trade {} --wait {PATIENT}", field(&removal, "proposal_id")),
+    );
+    assert_eq!(carol.gets(terms).await, 0);
+    assert_eq!(firms.at("p1", "kv copies files terms")["former"], 1);
+    firms.net.stop().await;
+}
+
+/// Carol announces values that no write names.
+async fn uploads_are_bounded(carol: &Own) {
+    let offer = async |writer, number: u8| {
+        let hashes = vec![number; Manifest::encoded_length(MAX_DETACHED_VALUE)];
+        let manifest =
+            Manifest::read(&mut Reader::new(&hashes), MAX_DETACHED_VALUE).expect("a manifest");
+        let series = Series::new("files", &[number], writer);
+        let parcel = Parcel {
+            series,
+            readers: Digest::default(),
+            after: 1,
+            until: i64::MAX,
+            manifest,
+            bytes: vec![],
+        };
+        let answer = carol.ask(&Request::Keep(vec![parcel])).await.expect("an answer");
+        Reply::decode(&answer).expect("a reply")
+    };
+    assert!(offer(carol.alice.address(), 0).await == Reply::Refused(Refusal::Stranger));
+    for number in 0..4 {
+        assert!(matches!(offer(carol.key.address(), number).await, Reply::Lacks(_)));
+    }
+    assert!(offer(carol.key.address(), 4).await == Reply::Refused(Refusal::TooManyUploads));
+}
