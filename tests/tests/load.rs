@@ -52,6 +52,14 @@ fn the_benchmark_finds_its_posts_in_the_verified_ledger() {
 }
 
 #[test]
+fn detached_values_are_measured() {
+    let said = json_of(&quorate(&words("bench detached --mib 3 --seconds 1 --output json")));
+    for figure in ["written_seconds", "held_seconds", "median_ms", "per_second"] {
+        assert!((0..2).all(|side| said[figure][side].as_f64() > Some(0.0)), "{said}");
+    }
+}
+
+#[test]
 fn a_consortium_is_measured_and_keeps_its_writes_when_its_partners_are_killed() {
     let line =
         "bench consortium --nodes 2 --keys 100 --readers 1 --rounds 1 --seconds 1 --output json";

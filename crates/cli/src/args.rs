@@ -36,9 +36,9 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 pub use self::audit::{AuditArgs, AuditCommand, AuditTrust, ProveRowArgs};
 pub use self::backup::{BackupArgs, BackupLedgers, RestoreArgs};
 pub use self::bench::{
-    BenchCommand, ConsortiumBenchArgs, IndexesBenchArgs, KvArgs, KvSystem, KvWire, LedgerArgs,
-    LoadArgs, MemoryArgs, MemoryPart, PostsArgs, PostsWay, RulesArgs, RulesPart, SourceBenchArgs,
-    StateArgs,
+    BenchCommand, ConsortiumBenchArgs, DetachedBenchArgs, IndexesBenchArgs, KvArgs, KvSystem,
+    KvWire, LedgerArgs, LoadArgs, MemoryArgs, MemoryPart, PostsArgs, PostsWay, RulesArgs,
+    RulesPart, SourceBenchArgs, StateArgs,
 };
 pub use self::cft::{ChangeFlags, MemberCommand, RecoverArgs};
 pub use self::committee::{AdmissionPolicy, CommitteeCommand, CommitteeSettings};

@@ -14,6 +14,8 @@ pub enum BenchCommand {
     Consortium(ConsortiumBenchArgs),
     /// Measure proofs of lists, what indexes cost writes, and the blocks that build an index.
     Indexes(IndexesBenchArgs),
+    /// Measure a large detached value on its way to its readers, and small ones in bulk.
+    Detached(DetachedBenchArgs),
     /// Measure throughput and latency of signed posts, with all producers on this machine.
     Load(LoadArgs),
     /// Measure posts and writes against an earlier program, in large committees, over slow lines
@@ -80,6 +82,26 @@ pub struct IndexesBenchArgs {
     #[arg(long, default_value_t = 8, value_parser = time::seconds(1..=3600))]
     pub seconds: u64,
     /// Write the result into the section `indexes` of this Markdown file.
+    #[arg(long, value_name = "FILE")]
+    pub write: Option<PathBuf>,
+}
+
+/// Flags of `bench detached`.
+#[derive(Args, Clone, Debug)]
+pub struct DetachedBenchArgs {
+    /// Size of the large value, in MiB.
+    #[arg(long, default_value_t = 1024, value_parser = clap::value_parser!(u64).range(1..=1024))]
+    pub mib: u64,
+    /// Speed of the line between two nodes, in Mbit/s.
+    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    pub mbit: u32,
+    /// Round trip of that line, in milliseconds.
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(0..=500))]
+    pub trip_ms: u32,
+    /// Length of each turn of writes, in seconds.
+    #[arg(long, default_value_t = 15, value_parser = time::seconds(1..=3600))]
+    pub seconds: u64,
+    /// Write the result into the section `detached` of this Markdown file.
     #[arg(long, value_name = "FILE")]
     pub write: Option<PathBuf>,
 }

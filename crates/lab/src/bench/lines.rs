@@ -70,6 +70,12 @@ impl Lines {
     fn to(&self, address: &str) -> std::io::Result<String> {
         let port: u16 =
             address.split('/').nth(4).and_then(|port| port.parse().ok()).expect("a TCP address");
+        let own = self.before(port)?;
+        Ok(address.replace(&format!("/tcp/{port}/"), &format!("/tcp/{own}/")))
+    }
+
+    /// Puts a line in front of a port of the loopback interface, and returns the line's.
+    pub fn before(&self, port: u16) -> std::io::Result<u16> {
         let _entered = self.runtime.as_ref().map(Runtime::enter);
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
@@ -86,7 +92,7 @@ impl Lines {
                 tokio::spawn(Arc::clone(&state).carry(far.0, near.1));
             }
         });
-        Ok(address.replace(&format!("/tcp/{port}/"), &format!("/tcp/{own}/")))
+        Ok(own)
     }
 }
 

@@ -17,6 +17,7 @@ mod measured;
 mod per_post;
 mod presets {
     pub mod consortium;
+    pub mod detached;
     pub mod indexes;
     pub mod kv;
     pub mod ledger;
@@ -61,6 +62,7 @@ pub async fn run(command: BenchCommand) -> Result<Report> {
     match command {
         BenchCommand::Consortium(args) => presets::consortium::run(&args).await,
         BenchCommand::Indexes(args) => presets::indexes::run(&args).await,
+        BenchCommand::Detached(args) => presets::detached::run(&args).await,
         BenchCommand::Load(args) => presets::load::run(&args).await,
         BenchCommand::Posts(args) => presets::posts::run(&args).await,
         BenchCommand::Kv(args) => presets::kv::run(&args).await,

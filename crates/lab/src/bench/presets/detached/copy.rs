@@ -1,0 +1,63 @@
+//! The plain copy of a file over lines, against which a detached value is measured.
+
+use std::fs::File;
+use std::io::{self, Read as _, Write as _};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::path::Path;
+use std::time::Instant;
+
+use quorate_crypto::hash::sha256;
+use quorate_ledger::governance::detached::PIECE;
+
+use crate::bench::lines::Lines;
+
+/// So many pieces are on their way, because the buffer of a line has no limit.
+const WINDOW: u64 = 16;
+
+fn send(file: &Path, port: u16, pieces: u64) -> io::Result<()> {
+    let (mut file, mut line) =
+        (File::open(file)?, TcpStream::connect((Ipv4Addr::LOCALHOST, port))?);
+    let mut piece = vec![0; PIECE];
+    for number in 0..pieces {
+        if number >= WINDOW {
+            line.read_exact(&mut [0])?;
+        }
+        file.read_exact(&mut piece)?;
+        line.write_all(&piece)?;
+    }
+    line.read_exact(&mut vec![0; pieces.min(WINDOW) as usize])
+}
+
+fn receive(listener: &TcpListener, dir: &Path, pieces: u64) -> io::Result<()> {
+    let (mut line, mut file) = (listener.accept()?.0, tempfile::tempfile_in(dir)?);
+    let mut piece = vec![0; PIECE];
+    for left in (0..pieces).rev() {
+        line.read_exact(&mut piece)?;
+        std::hint::black_box(sha256(&piece));
+        file.write_all(&piece)?;
+        if left == 0 {
+            file.sync_all()?;
+        }
+        line.write_all(&[0])?;
+    }
+    Ok(())
+}
+
+/// The seconds until so many receivers have hashed and synced a file of whole pieces. Each has a line of its own.
+pub fn seconds(lines: &Lines, file: &Path, receivers: usize) -> io::Result<f64> {
+    let (pieces, dir) = (file.metadata()?.len() / PIECE as u64, file.parent().unwrap_or(file));
+    let began = Instant::now();
+    std::thread::scope(|scope| {
+        let mut senders = Vec::new();
+        for _ in 0..receivers {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+            let port = lines.before(listener.local_addr()?.port())?;
+            scope.spawn(move || receive(&listener, dir, pieces));
+            senders.push(scope.spawn(move || send(file, port, pieces)));
+        }
+        senders
+            .into_iter()
+            .try_for_each(|sender| sender.join().expect("a sender does not panic"))?;
+        Ok(began.elapsed().as_secs_f64())
+    })
+}
