@@ -48,7 +48,7 @@ class Request(BaseHTTPRequestHandler):
                     while chunk := answer.read1():
                         self.wfile.write(chunk)
 
-    do_POST = do_GET
+    do_POST = do_PUT = do_GET
 
     def forward(self):
         """The node's answer, unread."""

@@ -2,15 +2,18 @@
 
 from ._posts import PendingPost
 from .client import Client
+from .detached import Copies, Detached, Erasure, Holder, VersionCopies
 from .errors import (
     Cancelled,
     ClientClosed,
     ConditionFailed,
+    Erased,
     InvalidInput,
     MissingHistory,
     NodeError,
     NotAdmitted,
     NotANumber,
+    NotDetached,
     NotFinal,
     QuorateError,
     QuotaExceeded,
@@ -52,6 +55,7 @@ from .rows import RowChange, RowGap, RowSource
 from .rules import APPEND_ONLY, WRITE_ONCE, Rules
 from .signer import Signer
 from .verify.basis import Basis
+from .verify.detached import ERASED, Reference
 from .verify.members import Parties, WrittenBy
 from .verify.rules import Coverage, Refusal
 from .writers import Writers
@@ -59,6 +63,7 @@ from .writers import Writers
 __all__ = [
     "ANY",
     "APPEND_ONLY",
+    "ERASED",
     "WRITE_ONCE",
     "Basis",
     "Cancelled",
@@ -66,9 +71,14 @@ __all__ = [
     "Client",
     "ClientClosed",
     "ConditionFailed",
+    "Copies",
     "Coverage",
+    "Detached",
+    "Erased",
+    "Erasure",
     "Governance",
     "Group",
+    "Holder",
     "InvalidInput",
     "Invitation",
     "MapSummary",
@@ -78,6 +88,7 @@ __all__ = [
     "NodeError",
     "NotANumber",
     "NotAdmitted",
+    "NotDetached",
     "NotFinal",
     "Owners",
     "Parties",
@@ -92,6 +103,7 @@ __all__ = [
     "QuorateError",
     "QuotaExceeded",
     "Receipt",
+    "Reference",
     "Refusal",
     "RefusedByRule",
     "RefusedEntry",
@@ -108,6 +120,7 @@ __all__ = [
     "Unverifiable",
     "Value",
     "VerificationFailed",
+    "VersionCopies",
     "Vote",
     "Write",
     "WriterRule",

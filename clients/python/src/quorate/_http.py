@@ -30,6 +30,7 @@ from .verify.codec import require
 
 T = TypeVar("T")
 Query = Mapping[str, str | bytes | int | list[str]]
+_Content = bytes | Iterator[bytes] | None
 
 MAX_ANSWER = 128 * 2**20
 """Bytes of an answer or event. The largest are view chains, which grow with each change of the producers."""
@@ -149,6 +150,23 @@ def _connect(
     return _Connections(client, network.closed)
 
 
+class Download:
+    """The body of an answer, in parts of the reader's choice."""
+
+    def __init__(self, response: httpx.Response, typed_errors: Callable[[], AbstractContextManager[None]]) -> None:
+        self._chunks, self._typed_errors, self._rest = response.iter_raw(), typed_errors, bytearray()
+        self.close = response.close
+
+    def take(self, length: int) -> bytes:
+        with self._typed_errors():
+            while len(self._rest) < length:
+                if (chunk := next(self._chunks, None)) is None:
+                    raise httpcore.ReadError("the answer ends early")
+                self._rest += chunk
+        taken, self._rest = bytes(self._rest[:length]), self._rest[length:]
+        return taken
+
+
 class Http:
     """Each request needs an enclosing `call`, whose deadline it obeys."""
 
@@ -212,7 +230,7 @@ class Http:
             raise Unreachable(f"no answer from {self._url.netloc.decode()}: {error}", _tls_advice(error)) from error
 
     def _open(
-        self, method: str, path: str, query: Query | None, headers: Mapping[str, str] | None, body: bytes | None
+        self, method: str, path: str, query: Query | None, headers: Mapping[str, str] | None, body: _Content
     ) -> httpx.Response:
         """Sends a request, and returns its successful answer unread. The caller closes it."""
         client = self._connections().client
@@ -277,6 +295,14 @@ class Http:
         content = body if isinstance(body, bytes) else json.dumps(body).encode()
         headers = {"Content-Type": "application/json", **(headers or {})}
         return parse(self._body(self._open("POST", path, query, headers, content)))
+
+    def put(self, path: str, query: Query, headers: Mapping[str, str], body: Iterator[bytes]) -> Any:
+        """Sends bytes once, as they come."""
+        return parse(self._body(self._open("PUT", path, query, headers, body)))
+
+    def download(self, path: str, query: Query) -> Download:
+        """Each later read obeys the deadline of its own `call`. The caller closes the result."""
+        return Download(self._open("GET", path, query, None, None), self._typed_errors)
 
     @contextmanager
     def events(self, path: str, query: Query) -> Iterator[Iterator[tuple[str, bytes]]]:

@@ -235,8 +235,9 @@ class Transport(httpx.BaseTransport):
         return made
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
+        assert isinstance(request.stream, httpx.SyncByteStream)
         sent = httpcore.Request(
-            request.method, _address(request.url), headers=request.headers.raw, content=request.read()
+            request.method, _address(request.url), headers=request.headers.raw, content=request.stream
         )
         with self._network.turn():
             connection = self._take(sent.url.origin)

@@ -6,14 +6,14 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Itera
 from itertools import islice
 from typing import Any, Concatenate, Generic, Literal, ParamSpec, Self, TypeVar, overload
 
-from . import _posts, client, governance, group, rules, writers
+from . import _posts, client, detached, governance, group, rules, writers
 from ._checked import checked
 from ._fiber_network import FiberNetwork
 from ._worker import Worker
 from .errors import Cancelled, InvalidInput
 from .results import Change, Post, Progress
 
-__all__ = ["Client", "Governance", "Group", "PendingPost", "Rules", "Stream", "Writers", "cancelled"]
+__all__ = ["Client", "Detached", "Governance", "Group", "PendingPost", "Rules", "Stream", "Writers", "cancelled"]
 
 P = ParamSpec("P")
 C = TypeVar("C")
@@ -86,14 +86,18 @@ class _Face(Generic[C]):
         self._worker, self._core = worker, core
 
 
+def _drawn(argument: object) -> Any:
+    """A generator of the application must run on the application's thread. A file need not."""
+    return list(argument) if isinstance(argument, Iterator) and not hasattr(argument, "read") else argument
+
+
 def _making(
     face: Callable[[Worker, T], F], method: Callable[Concatenate[C, P], T]
 ) -> Callable[Concatenate[_Face[C], P], Coroutine[Any, Any, F]]:
     @functools.wraps(method, assigned=("__name__", "__qualname__", "__doc__"))
     async def call(self: _Face[C], /, *arguments: Any, **options: Any) -> F:
-        # A generator of the application must run on the application's thread.
-        arguments = tuple(list(one) if isinstance(one, Iterator) else one for one in arguments)
-        options = {name: list(one) if isinstance(one, Iterator) else one for name, one in options.items()}
+        arguments = tuple(_drawn(one) for one in arguments)
+        options = {name: _drawn(one) for name, one in options.items()}
         return face(self._worker, await self._worker.run(lambda: method(self._core, *arguments, **options)))
 
     return call
@@ -117,6 +121,17 @@ class PendingPost(_Face[_posts.PendingPost]):
         self.trx_id, self.idempotency_key = core.trx_id, core.idempotency_key
 
     wait = _call(_posts.PendingPost.wait)
+
+
+class Detached(_Face[detached.Detached]):
+    def __init__(self, worker: Worker, core: detached.Detached) -> None:
+        super().__init__(worker, core)
+        self.reference, self.value = core.reference, core.value
+
+    pieces = _stream(detached.Detached.pieces)
+    read = _call(detached.Detached.read)
+    save = _call(detached.Detached.save)
+    export_proof = _call(detached.Detached.export_proof)
 
 
 class Governance(_Face[governance.Governance]):
@@ -182,6 +197,11 @@ class Group(_Face[group.Group]):
     delete = _call(group.Group.delete)
     add = _call(group.Group.add)
     write = _call(group.Group.write)
+    upload = _call(group.Group.upload)
+    put_detached = _call(group.Group.put_detached)
+    get_detached = _making(Detached, group.Group.get_detached)
+    erase = _call(group.Group.erase)
+    copies = _call(group.Group.copies)
     rows = _stream(group.Group.rows)
 
     # `_stream` would keep only the first of a method's overloads.

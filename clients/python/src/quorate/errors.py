@@ -143,6 +143,18 @@ class QuotaExceeded(Rejected):
     hint = "delete values, or ask the owners for a larger quota"
 
 
+class NotDetached(QuorateError):
+    """A proof shows that the key has an ordinary value, or none."""
+
+    hint = "get() reads an ordinary value"
+
+
+class Erased(NotDetached):
+    """A proof shows that the key's detached values were erased."""
+
+    hint = "history() shows who has erased them, and copies() who has confirmed it"
+
+
 class NotAdmitted(QuorateError):
     """The group has not admitted the node. If the join has not `failed`, the node goes on with it."""
 

@@ -188,11 +188,20 @@ class Governance:
         return self._propose("members", action="role", member=name_or_key, role=role, memo=memo, expires_in=expires_in)
 
     def set_quota(
-        self, size: int | None, *, member: str | None = None, memo: str | None = None, expires_in: int | None = None
+        self,
+        size: int | None,
+        *,
+        member: str | None = None,
+        detached: bool = False,
+        memo: str | None = None,
+        expires_in: int | None = None,
     ) -> Proposal:
-        """Proposes the bytes of the state that a member may fill, or else all without a quota. None removes it."""
-        action = "remove" if size is None else "set"
-        return self._propose("quotas", action=action, member=member, bytes=size, memo=memo, expires_in=expires_in)
+        """Proposes the bytes of the state that a member may fill, or else all without a quota. None removes it.
+
+        With `detached` it is the quota for the bytes of detached values.
+        """
+        quota = {"action": "remove" if size is None else "set", "member": member, "bytes": size}
+        return self._propose("quotas", **quota, detached=detached or None, memo=memo, expires_in=expires_in)
 
     def set_owners(
         self,

@@ -2,12 +2,13 @@
 
 import json
 import re
-from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
 from datetime import datetime
+from secrets import token_hex
 from typing import Any, Literal, overload
 
-from . import _posts, _writes
+from . import _posts, _writes, detached
 from ._arguments import given_bytes, given_map, given_write
 from ._blocks import BlockLedger
 from ._checked import checked_calls
@@ -23,11 +24,14 @@ from ._past import Moment, proved_at, value_at, with_proofs
 from ._position import Position, given_anchor
 from ._posts import PendingPost, PostKeys
 from ._request import Request, waiting
+from ._source import Source
+from .detached import Copies, Detached
 from .errors import InvalidInput, StaleAnswer, Unverifiable
 from .governance import Governance
 from .results import ANY, Anything, Change, MapSummary, Post, Progress, Receipt, Value, Write
 from .rows import RowChange, RowGap, recorded
 from .rules import Rules
+from .verify.detached import ERASED
 from .verify.trx import MAP_WRITE, POST
 from .writers import Writers
 
@@ -283,6 +287,51 @@ class Group:
         with request.call():
             names_versions = any(write.expected_version is not ANY for write in given)
             return _writes.write(request, asked, names_versions, self._collectors.get(MAP_WRITE))
+
+    def upload(
+        self,
+        map: str,
+        key: str | bytes,
+        source: Source,
+        *,
+        readers: Sequence[str] | None = None,
+        idempotency_key: str | None = None,
+    ) -> str:
+        """Sends up to 1 GiB, and returns the reference, which a `Write` of this key can take within an hour.
+
+        `readers` names the members that get the bytes beside this node's; with None all do. With the same idempotency
+        key and bytes it is the same reference. Only a consortium has detached values.
+        """
+        return detached.upload(self._ledger, given_map(map), given_bytes(key), source, readers, idempotency_key)
+
+    def put_detached(
+        self,
+        map: str,
+        key: str | bytes,
+        source: Source,
+        *,
+        readers: Sequence[str] | None = None,
+        expected_version: str | None | Anything = ANY,
+        idempotency_key: str | None = None,
+    ) -> Receipt:
+        """`upload`, and `put` of the reference."""
+        given_write(Write(map, key, b"", expected_version=expected_version))
+        # A repetition with the key of an error must get the same reference.
+        request = token_hex(16) if idempotency_key is None else idempotency_key
+        reference = self.upload(map, key, source, readers=readers, idempotency_key=request)
+        return self.put(map, key, reference, expected_version=expected_version, idempotency_key=request)
+
+    def get_detached(self, map: str, key: str | bytes, *, at: int | datetime | None = None) -> Detached:
+        """Reads a key's reference as `get` does. The result reads the bytes. Raises NotDetached or Erased."""
+        return Detached(self._ledger, self.get(map, key, at=at), self.export_proof)
+
+    def erase(self, map: str, key: str | bytes, *, idempotency_key: str | None = None) -> Receipt:
+        """Erases the detached values of a key that this member has written, and those that a rule lets it erase."""
+        return self.put(map, key, ERASED, idempotency_key=idempotency_key)
+
+    def copies(self, map: str, key: str | bytes) -> Copies:
+        """Who holds the detached values of a key, and who has confirmed their erasure. This is the node's word."""
+        return detached.copies(self._ledger, given_map(map), given_bytes(key))
 
     @overload
     def follow(

@@ -13,12 +13,14 @@ from ._http import MAX_ANSWER, parse
 from ._options import Demands, demanding, trust_in
 from ._position import Position
 from ._proved import change_in, post_of, receipt_of, values_of
+from ._source import Source, opened, pieces_of
 from .errors import InvalidInput, VerificationFailed
 from .results import Change, Proved, ProvedHistory, Value
 from .verify import proof, service_file
 from .verify._legacy import files as legacy_files
 from .verify.basis import FUTURE
 from .verify.codec import member, require
+from .verify.detached import Hashes, Reference
 from .verify.proof import Proof
 from .verify.service import version_of
 from .verify.trust import Trust, is_in_future
@@ -75,6 +77,20 @@ def _of_service(file: dict[str, Any], trust: Trust, certificate: str | None) -> 
     )
 
 
+def _require_bytes(proved: Proved, salt: object, source: Source) -> None:
+    reference = Reference.of(proved.values[0].value) if len(proved.values) == 1 else None
+    if not reference:
+        raise VerificationFailed("the proof is not that of one detached value", "leave out `detached`")
+    if not isinstance(salt, str) or not re.fullmatch("[0-9a-f]{64}", salt):
+        raise VerificationFailed("the proof has no salt", "ask a reader for the proof: only readers know the salt")
+    hashes = Hashes()
+    with opened(source) as file:
+        for _ in pieces_of(file, hashes):
+            pass
+    if not hashes.are_of(reference, bytes.fromhex(salt)):
+        raise VerificationFailed("the bytes are not those of the proved value", "ask the sender for the right file")
+
+
 @checked
 def check_proof(
     file: Mapping[str, Any] | str | os.PathLike[str],
@@ -83,20 +99,22 @@ def check_proof(
     anchor: str | None = None,
     service_certificate: str | None = None,
     nonce: str | None = None,
+    detached: Source | None = None,
     **demands: Unpack[Demands],
 ) -> Proved:
     """Checks a proof file, given as parsed JSON or by its path, from an anchor or a seed. It makes no request.
 
     The options are those of `Client.group`. Raises VerificationFailed unless the file holds, and OSError if it cannot
     be read. `nonce` is 64 hexadecimal digits that the caller has drawn and given to the file's writer. The producers
-    must have signed for it that the block was their last, and no clock has a say.
+    must have signed for it that the block was their last, and no clock has a say. `detached` must have the bytes of
+    the detached value that the file proves.
     """
     if nonce is not None and not (isinstance(nonce, str) and re.fullmatch("[0-9a-fA-F]{64}", nonce)):
         raise InvalidInput("the nonce is not 64 hexadecimal digits", "pass `secrets.token_hex(32)`")
     trust, now = demanding(trust_in(trusted, anchor), **demands), time.time_ns()
     if isinstance(file, str | os.PathLike):
-        with Path(file).open("rb") as opened:
-            text = opened.read(MAX_ANSWER + 1)
+        with Path(file).open("rb") as stored:
+            text = stored.read(MAX_ANSWER + 1)
         require(len(text) <= MAX_ANSWER, "the file is too long")
         try:
             file = parse(text)
@@ -119,6 +137,8 @@ def check_proof(
         proved = _of_service(content, trust, service_certificate)
     else:
         raise VerificationFailed(f"this client does not check files of kind {kind[:40]!r}", "use `quorate verify`")
+    if detached is not None:
+        _require_bytes(proved, content.get("salt"), detached)
     if is_fresh:
         return proved
     trust.require_recent(proved.block, proved.time_ns, now)

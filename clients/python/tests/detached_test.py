@@ -1,0 +1,138 @@
+"""Detached values, from an honest node and from one that lies."""
+
+import asyncio
+import io
+import json
+import os
+import tempfile
+import tracemalloc
+from pathlib import Path
+
+import quorate
+from quorate import Write, aio
+from quorate.verify.detached import PIECE, Hashes
+from servers import NODE, OTHER_NODE, Case, command, for_each
+
+ALICE, BOB = "Alice GmbH", "Bob Ltd"
+
+
+class Pipe(io.RawIOBase):
+    """It cannot tell its size, and gives few bytes at a time."""
+
+    def __init__(self, size):
+        self.left = size
+
+    def readinto(self, buffer):
+        count = min(self.left, len(buffer), 70_000)
+        buffer[:count], self.left = bytes(count), self.left - count
+        return count
+
+
+class DetachedValues(Case):
+    def setUp(self):
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def found(self):
+        group = self.client().create_consortium("trade", ALICE)
+        self.addCleanup(command, "group", "leave", group.id, "--clear", "--yes")
+        return group
+
+    def test_the_commitments_are_those_of_the_vectors(self):
+        for case in json.loads((Path(__file__).parents[3] / "vectors/detached.json").read_text())["cases"]:
+            value, hashes = bytes(at % 251 for at in range(case["size"])), Hashes()
+            for at in range(0, len(value), PIECE):
+                hashes.add(value[at : at + PIECE])
+            self.assertEqual(hashes.commitment(bytes([7] * 32)), case["commitment"])
+
+    def test_only_readers_get_a_value_until_it_is_erased(self):
+        alice, invoice, file = self.found(), os.urandom(2 * PIECE + 1), self.folder / "invoice.pdf"
+        bob = self.client(OTHER_NODE).join_group(alice.governance.invite(BOB, "writer").text)
+        file.write_bytes(invoice)
+        receipt = alice.put_detached("files", "invoice", file, readers=[BOB], expected_version=None)
+        alice.write(
+            [Write("orders", "1", "open"), Write("files", "cost", alice.upload("files", "cost", "9", readers=[]))]
+        )
+        bob.put("orders", "2", "open")
+        found = bob.get_detached("files", "invoice")
+        self.assertEqual((found.reference.readers, found.value.version), ((ALICE, BOB), receipt.version))
+        found.save(copy := self.folder / "copy.pdf")
+        self.assertEqual(copy.read_bytes(), invoice)
+        with self.assertRaisesRegex(quorate.NodeError, "only Alice GmbH can read"):
+            bob.get_detached("files", "cost").read()
+        self.assertRaises(quorate.NotDetached, bob.get_detached, "orders", "1")
+        self.assertRaises(quorate.ConditionFailed, alice.put_detached, "files", "cost", "8", expected_version=None)
+
+        (proof := self.folder / "proof.json").write_text(json.dumps(found.export_proof(anchor=alice.seen)))
+        quorate.check_proof(proof, alice.seen, detached=copy)
+        command("verify", proof, "--anchor", alice.seen, "--file", copy)
+        with self.refuses("not those of the proved value"):
+            quorate.check_proof(proof, alice.seen, detached=invoice[:-1] + bytes([invoice[-1] ^ 1]))
+
+        alice.erase("files", "invoice")
+        self.assertRaises(quorate.Erased, alice.get_detached, "files", "invoice")
+        with self.assertRaisesRegex(quorate.NodeError, "has erased"):
+            alice.get_detached("files", "invoice", at=receipt.block).read()
+        (version,) = alice.copies("files", "invoice").versions
+        self.assertEqual((version.erased.by, [one.member for one in version.holders]), (ALICE, [ALICE, BOB]))
+
+    def test_values_stream_and_repetitions_write_once(self):
+        group, size = self.found(), 24 * PIECE
+        tracemalloc.start()
+        self.addCleanup(tracemalloc.stop)
+        group.put_detached("files", "large", Pipe(size))
+        self.assertEqual(sum(piece.count(0) for piece in group.get_detached("files", "large").pieces()), size)
+        self.assertLess(tracemalloc.get_traced_memory()[1], size / 2)
+        first, second = (group.put_detached("files", b"\xff", b"", idempotency_key="once") for _ in range(2))
+        self.assertEqual((first.trx_id, group.get_detached("files", b"\xff").read()), (second.trx_id, b""))
+
+    def test_wrong_input_is_refused_before_it_is_sent(self):
+        group, huge = self.through(lambda _: None, self.found()), self.folder / "huge"
+        with huge.open("wb") as file:
+            file.truncate(2**30 + 1)
+        for source, readers in [(huge, None), (io.StringIO("x"), None), (1, None), (b"x", BOB)]:
+            self.assertRaises(quorate.InvalidInput, group.put_detached, "files", "key", source, readers=readers)
+        self.assertEqual(self.server.requests, [])
+        with self.assertRaisesRegex(quorate.QuorateError, "--detached"):
+            group.put("files", "key", bytes(400_000))
+        group.governance.set_quota(10, detached=True)
+        self.assertRaises(quorate.QuotaExceeded, group.put_detached, "files", "key", bytes(PIECE))
+
+    def test_a_lying_node_gets_no_byte_through(self):
+        honest, value = self.found(), os.urandom(PIECE + 5)
+        honest.put_detached("files", "key", value)
+        for at in (0, 40, 100, -1):
+
+            def flip(request, at=at):
+                if "/app/detached" in request.path:
+                    body = bytearray(request.ask()[1])
+                    body[at] ^= 1
+                    request.answer(200, bytes(body))
+
+            with self.refuses("not those of the reference"):
+                self.through(flip, honest).get_detached("files", "key").save(self.folder / "copy")
+            self.assertEqual(list(self.folder.iterdir()), [])
+
+        def change(request):
+            if request.command == "PUT":
+                request.path, request.body = request.path.replace("&only_writer=true", ""), b"1200"
+
+        with self.refuses("not that of these bytes"):
+            self.through(change, honest).put_detached("files", "price", "1300")
+        with self.refuses("other readers"):
+            self.through(change, honest).put_detached("files", "price", "1200", readers=[])
+        self.assertIsNone(honest.get("files", "price").value)
+
+    def test_asyncio_streams_a_file(self):
+        async def run(seed):
+            async with aio.Client(NODE) as client:
+                group = client.group(seed)
+                await group.put_detached("files", "key", Pipe(PIECE + 1))
+                found = await group.get_detached("files", "key")
+                return [len(piece) async for piece in found.pieces()]
+
+        self.assertEqual(asyncio.run(run(self.found().seed)), [PIECE, 1])
+
+    @for_each("bft", "cft")
+    def test_other_groups_refuse(self, group):
+        with self.assertRaisesRegex(quorate.NodeError, "only a consortium"):
+            group.put_detached("files", "key", "value")
