@@ -2,10 +2,12 @@
 import type { JSX } from "preact";
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 
+import { AttachedFile, type Attached } from "../parts/attached";
 import { Foreign, Prose } from "../parts/basics";
 import { Proved, Says, Views } from "../parts/report";
 import { useTitle } from "../use";
 import { verify } from "../verify/ask";
+import { referenceIn, saltOf } from "../verify/detached";
 import type { Given, Report } from "../verify/file";
 import { Refused } from "../verify/refused";
 
@@ -18,6 +20,7 @@ const TYPING_MS = 250;
 interface Result {
   name: string;
   report?: Report;
+  attached?: Attached;
   /** Why the file does not hold. */
   refused?: string;
   /** Why it could not be checked. */
@@ -41,17 +44,21 @@ async function look(
   try {
     const bytes = new Uint8Array(await file.arrayBuffer());
     const given: Given = { allowTakeover, witnesses: witnesses.split(/\s+/).filter((key) => key !== "") };
-    return {
-      name,
-      report: await verify(bytes, trusted, given, (done, of) => progress(`View ${done} of ${of} holds…`)),
-    };
+    const report = await verify(bytes, trusted, given, (done, of) =>
+      progress(`View ${done} of ${of} holds…`),
+    );
+    const [only, other] = report.values ?? [];
+    const reference = !other && only?.value !== "unreadable" && referenceIn(only?.value);
+    if (!reference) return { name, report };
+    const { salt } = JSON.parse(await file.text()) as { salt?: unknown };
+    return { name, report, attached: { reference, salt: saltOf(salt) } };
   } catch (error) {
     if (error instanceof Refused) return { name, refused: error.message };
     return { name, failed: error instanceof Error ? error.message : String(error) };
   }
 }
 
-function Outcome({ result: { name, report, refused, failed } }: { result: Result }): JSX.Element {
+function Outcome({ result: { name, report, attached, refused, failed } }: { result: Result }): JSX.Element {
   return (
     <section aria-label={`Result for ${name}`}>
       <h2>
@@ -62,6 +69,7 @@ function Outcome({ result: { name, report, refused, failed } }: { result: Result
           <Says report={report}>
             <Proved report={report} />
           </Says>
+          {attached && <AttachedFile {...attached} />}
           {report.views.length > 0 && (
             <details>
               <summary>The committees that the file proves</summary>

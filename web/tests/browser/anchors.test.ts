@@ -147,3 +147,30 @@ test("on a static server the page checks files, and names a takeover and a check
   await checkPage(view);
   await Promise.all([view.close(), server.close()]);
 });
+
+test("a stranger checks a file against the proof of a detached value, in a page without a node", async () => {
+  const [node, text] = [await startNode(), "Invoice 1001: 1,200 EUR"];
+  const run = (...words: string[]): Promise<string> =>
+    quorate(...words, "--output", "json", "--api", node.api);
+  const created = await run("group", "create", "--name", "trade", "--consortium", "--as", "Alice GmbH");
+  const { anchor } = JSON.parse(created) as { anchor: string };
+  const [proof, bare] = [join(folder, "invoice.json"), join(folder, "bare.json")];
+  await run("kv", "put", "files", "1001", text, "--detached", "--group", "trade");
+  await run("kv", "get", "files", "1001", "--group", "trade", "--prove", proof);
+  await run("kv", "get", "files", "1001", "--group", "trade", "--prove", bare, "--reference");
+  await node.stop();
+
+  const auditor = await look(browser, pathToFileURL(PAGE).href);
+  expect(await checkFile(auditor, bare, anchor)).toContain("ask a reader for a proof that has the salt");
+  expect(await checkFile(auditor, proof, anchor)).toContain("a detached value of 23 bytes");
+  for (const [bytes, says] of [
+    [text.replace("2", "3"), "is not the proved value"],
+    [text, "has exactly the bytes of the proved value"],
+  ] as const) {
+    const file = { name: "invoice.txt", mimeType: "text/plain", buffer: Buffer.from(bytes) };
+    await auditor.page.getByLabel(/^Choose the file to check/).setInputFiles(file);
+    await auditor.page.getByText(says).waitFor();
+  }
+  await checkSizes(auditor);
+  await auditor.close();
+});
