@@ -35,6 +35,7 @@ execFileSync(process.execPath, [tsc, ...options.split(" ")], { stdio: "inherit" 
 for (const name of [
   "index",
   "client",
+  "detached",
   "governance",
   "group",
   "errors",

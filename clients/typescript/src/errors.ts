@@ -168,3 +168,20 @@ export class NotAdmitted extends QuorateError {
     super(message, failed ? "ask a partner for an invitation" : "call joinGroup again to wait longer");
   }
 }
+
+/** A proof shows that the key has an ordinary value, or none. */
+export class NotDetached extends QuorateError {
+  constructor(message: string, hint = "get() reads an ordinary value") {
+    super(message, hint);
+  }
+}
+
+/** A proof shows that the key's detached values were erased. */
+export class Erased extends NotDetached {
+  constructor() {
+    super(
+      "the key's detached values were erased",
+      "history() shows who has erased them, and copies() who has confirmed it",
+    );
+  }
+}

@@ -138,10 +138,14 @@ export class Governance {
   /** Proposes the bytes of the state that a `member` may fill, or else all without a quota. `null` removes it. */
   async setQuota(
     bytes: number | null,
-    options: ProposalOptions & { member?: string | undefined } = {},
+    options: ProposalOptions & { member?: string | undefined; detached?: boolean } = {},
   ): Promise<Proposal> {
     const change = bytes === null ? { action: "remove" } : { action: "set", bytes };
-    return this.#propose("quotas", { ...change, member: options.member }, options);
+    return this.#propose(
+      "quotas",
+      { ...change, member: options.member, detached: options.detached || undefined },
+      options,
+    );
   }
 
   /** Proposes all future owners. By default the `threshold` of those who must approve an act is more than half. */

@@ -1,10 +1,13 @@
 /** The operations on one group. */
+import { toHex } from "#verify/bytes";
 import { POST } from "#verify/content";
+import { ERASED } from "#verify/detached";
 
 import { ensure } from "./answer.js";
 import { BlockLedger } from "./blocks.js";
 import { Call, waiting } from "./call.js";
 import { checkArguments, checkCalls, jsonOf } from "./checked.js";
+import { copiesOf, Detached, upload } from "./detached.js";
 import { InvalidInput, MissingHistory, StaleAnswer } from "./errors.js";
 import { requireWrites, steps } from "./follow.js";
 import { Governance } from "./governance.js";
@@ -13,6 +16,7 @@ import { SYSTEM_MAP, type Ledger, type Step } from "./ledger.js";
 import { postMany } from "./many.js";
 import { momentIn, valueAt } from "./past.js";
 import { placed, textOf } from "./position.js";
+import { randomBytes } from "./random.js";
 import { entriesOf, exportedProof, historyOf, mapsOf, startsWith } from "./reads.js";
 import { recorded } from "./rows.js";
 import { Rules } from "./rules.js";
@@ -23,6 +27,7 @@ import type {
   Bytes,
   Change,
   Condition,
+  Copies,
   EntriesOptions,
   FollowOptions,
   HistoryOptions,
@@ -36,7 +41,9 @@ import type {
   RowChange,
   RowGap,
   RowsOptions,
+  Source,
   Subject,
+  UploadOptions,
   Value,
   Write,
   WriteOptions,
@@ -220,6 +227,43 @@ export class Group {
     return ledger instanceof BlockLedger
       ? this.#sender(ledger).write(call, asked, key)
       : write(ledger, call, asked, key, shares);
+  }
+
+  /**
+   * Sends up to 1 GiB, and returns the reference that a write of this key must have as its value within an hour. Only
+   * a consortium has detached values.
+   */
+  async upload(map: string, key: Bytes, source: Source, options: UploadOptions = {}): Promise<string> {
+    return upload(this.#ledger, { map, key: bytesOf(key) }, source, options);
+  }
+
+  /** `upload`, and `put` of the reference. */
+  async putDetached(
+    map: string,
+    key: Bytes,
+    source: Source,
+    options: UploadOptions & Pick<Condition, "expectedVersion"> = {},
+  ): Promise<Receipt> {
+    // A repetition with the key of an error must get the same reference.
+    const { readers, idempotencyKey = toHex(await randomBytes(16)), ...condition } = options;
+    askedWrite({ map, key, value: "", ...condition });
+    const reference = await this.upload(map, key, source, { ...(readers && { readers }), idempotencyKey });
+    return this.put(map, key, reference, { ...condition, idempotencyKey });
+  }
+
+  /** Reads a key's reference as `get` does. The result reads the bytes. Throws `NotDetached` or `Erased`. */
+  async getDetached(map: string, key: Bytes, options: PastOption = {}): Promise<Detached> {
+    return new Detached(this.#ledger, await this.get(map, key, options));
+  }
+
+  /** Erases the detached values of a key that this member has written, and those that a rule lets it erase. */
+  async erase(map: string, key: Bytes, options: Pick<WriteOptions, "idempotencyKey"> = {}): Promise<Receipt> {
+    return this.put(map, key, ERASED, options);
+  }
+
+  /** Who holds the detached values of a key, and who has confirmed their erasure. This is the node's word. */
+  async copies(map: string, key: Bytes): Promise<Copies> {
+    return copiesOf(this.#ledger, map, bytesOf(key));
   }
 
   /**

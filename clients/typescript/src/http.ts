@@ -31,6 +31,8 @@ export interface Request {
   headers?: Headers;
   /** Makes it a POST. */
   body?: string;
+  /** Makes it a PUT. */
+  bytes?: Blob | ReadableStream<Uint8Array>;
   /** Gets the headers of the answer, also of a refusal. */
   heard?: (headers: Response["headers"]) => void;
 }
@@ -170,7 +172,8 @@ export class Http {
     for (const closer of this.closers) closer();
   }
 
-  async #open(call: Waiter, { path, query, headers, body, heard }: Request, signal: AbortSignal): Promise<Response> {
+  async #open(call: Waiter, request: Request, signal: AbortSignal): Promise<Response> {
+    const { path, query, headers, body, bytes, heard } = request;
     const pairs = Object.entries(query).flatMap(([name, value]) =>
       (Array.isArray(value) ? value : [value]).map((one) => `${name}=${escaped(one)}`),
     );
@@ -181,6 +184,8 @@ export class Http {
       redirect: "manual",
       cache: "no-store",
       signal,
+      // With other settings `fetch` keeps a copy of the whole body in memory, for a redirection.
+      ...(bytes && { method: "PUT", body: bytes, duplex: "half", redirect: "error", window: null }),
     };
     const response = await call.race(() => fetch(url, init));
     heard?.(response.headers);
@@ -203,6 +208,20 @@ export class Http {
     } catch (error) {
       abort.abort();
       throw this.#failure(call, error);
+    }
+  }
+
+  /** The body of an answer as it arrives. `call` bounds the wait for the headers, and `later` that for each chunk. */
+  async *download(call: Waiter, request: Request, later: Waiter): AsyncGenerator<Uint8Array, void> {
+    const abort = new AbortController();
+    const forget = call.onEnd(() => abort.abort());
+    try {
+      yield* chunksOf(later, await this.#open(call, request, abort.signal));
+    } catch (error) {
+      throw this.#failure(call, error);
+    } finally {
+      abort.abort();
+      forget();
     }
   }
 

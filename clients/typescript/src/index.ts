@@ -1,9 +1,10 @@
 /** A client for quorate that verifies a node's answers down to the group's anchor or seed. */
 export { Client } from "./client.js";
+export { ERASED, referenceIn, type Detached } from "./detached.js";
 export * from "./errors.js";
 export type { Governance } from "./governance.js";
 export type { Group } from "./group.js";
-export { checkProof } from "./offline.js";
+export { checkDetached, checkProof } from "./offline.js";
 export { APPEND_ONLY, WRITE_ONCE, type Rules } from "./rules.js";
 export { Signer } from "./signer.js";
 export type * from "./types.js";

@@ -1,6 +1,7 @@
 /** Checks a proof file without a node. */
 import { fromHex, toHex } from "#verify/bytes";
 import { POST } from "#verify/content";
+import { referenceIn, saltOf } from "#verify/detached";
 import { ONE_NODE, prove, proveInService } from "#verify/file";
 import { isObject, readJson } from "#verify/json";
 import type { History } from "#verify/past";
@@ -14,12 +15,13 @@ import { ensure, verifying } from "./answer.js";
 import { ageFromNow, basisOf, dateOf, givenTrust, verified, withParties } from "./basis.js";
 import { postOf, receiptOf } from "./blocks.js";
 import { checkArguments } from "./checked.js";
+import { hashesOf, sourceOf } from "./detached.js";
 import { InvalidInput } from "./errors.js";
 import { placed, textOf } from "./position.js";
 import { changeIn, keyValueOf } from "./records.js";
 import { versionOf } from "./service.js";
 import { CHECK_PROOF } from "./signatures.js";
-import type { CheckOptions, FileOptions, Proved, ProvedHistory } from "./types.js";
+import type { CheckOptions, FileOptions, Proved, ProvedHistory, Source } from "./types.js";
 
 type Json = Record<string, unknown>;
 
@@ -109,4 +111,20 @@ export function checkProof(
       ? facts.map((fact) => ({ kind: "change", ...fact, trxId: null, sender: null, ...common }))
       : writes.map((write) => changeIn(found, write)),
   };
+}
+
+/** As `checkProof`, for the proof of a detached value. `source` must have the bytes of that value. */
+export async function checkDetached(
+  file: object | string,
+  seedOrAnchor: string,
+  source: Source,
+  options: FileOptions = {},
+): Promise<Proved> {
+  const proved = checkProof(file, seedOrAnchor, options);
+  const [only, other] = proved.values;
+  const [reference, salt] = [referenceIn(only?.value), saltOf(only?.proof?.["salt"])];
+  ensure(!!reference && !other, "the proof is not that of one detached value");
+  ensure(!!salt, "the proof has no salt, which only a reader can give");
+  ensure((await hashesOf(sourceOf(source))).areOf(reference, salt), "the bytes are not those of the proved value");
+  return proved;
 }

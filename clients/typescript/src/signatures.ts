@@ -5,6 +5,7 @@
 import { definite, listOf, objectOf, optional, optionsOf, timeout } from "./checked.js";
 import type { Check, Signature, Signatures } from "./checked.js";
 import type { Client } from "./client.js";
+import type { Detached } from "./detached.js";
 import type { Governance } from "./governance.js";
 import type { Group } from "./group.js";
 import type { Rules } from "./rules.js";
@@ -56,6 +57,7 @@ const sending = { idempotencyKey: optional, share: optional };
 const writing = optionsOf<types.WriteOptions>(sending);
 const writingOne = optionsOf<types.Condition & types.WriteOptions>({ ...condition, ...sending });
 const write = objectOf<types.Write & types.Add>({ ...place, ...condition, value: definite, add: definite });
+const uploading = { readers: names, idempotencyKey: optional };
 const stream = { after: optional, live: optional, signal: optional };
 const events = { ...stream, overwritten: optional, progress: optional };
 type EventOptions = types.FollowOptions & types.ProgressOptions;
@@ -96,10 +98,21 @@ export const GROUP: Signatures<Group> = {
   delete: { ...place, options: writingOne },
   add: { ...place, amount: definite, options: writing },
   write: { writes: listOf(write), options: writing },
+  upload: { ...place, source: definite, options: optionsOf<types.UploadOptions>(uploading) },
+  putDetached: { ...place, source: definite, options: optionsOf({ ...uploading, expectedVersion: definite }) },
+  getDetached: { ...place, options: optionsOf<types.PastOption>({ at: optional }) },
+  erase: { ...place, options: optionsOf({ idempotencyKey: optional }) },
+  copies: place,
   follow: { options: optionsOf<EventOptions>(events) },
   posts: { options: optionsOf<EventOptions>(events) },
   watch: { map: definite, options: optionsOf<EventOptions & types.PrefixOption>({ ...events, prefix: optional }) },
   rows: { options: optionsOf<types.RowsOptions>({ ...stream, name: optional }) },
+};
+
+export const DETACHED: Signatures<Detached> = {
+  pieces: {},
+  read: {},
+  exportProof: { options: optionsOf({ anchor: optional }) },
 };
 
 const proposal: Record<keyof types.ProposalOptions, Check> = { memo: optional, expiresIn: optional };
@@ -118,7 +131,7 @@ export const GOVERNANCE: Signatures<Governance> = {
   invite: { name: definite, role: definite, options: optionsOf({ ...proposal, key: definite }) },
   remove: { member: definite, options: optionsOf(proposal) },
   setRole: { member: definite, role: definite, options: optionsOf(proposal) },
-  setQuota: { bytes: definite, options: optionsOf({ ...proposal, member: definite }) },
+  setQuota: { bytes: definite, options: optionsOf({ ...proposal, member: definite, detached: definite }) },
   setOwners: { owners: names, options: optionsOf({ ...proposal, threshold: definite }) },
   register: { signer: definite, name: definite },
   unregister: { name: definite },

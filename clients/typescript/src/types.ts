@@ -526,3 +526,52 @@ export interface RefusedEntry {
   key: string;
   message: string;
 }
+
+/** The bytes of a detached value: the value itself, a file, or a stream. */
+export type Source = Bytes | Blob | AsyncIterable<Uint8Array>;
+
+/** What the ledger has of a detached value. */
+export interface Reference {
+  commitment: string;
+  size: number;
+  writer: string;
+  /** With the writer. `null`: all members, also later ones. */
+  readers: string[] | null;
+}
+
+export interface UploadOptions {
+  /** The members that get the bytes beside the node's own. Left out, all do. */
+  readers?: readonly string[];
+  /** With the same key and bytes a repetition gets the same reference. */
+  idempotencyKey?: string | undefined;
+}
+
+/** The node of a reader. */
+export interface Holder {
+  member: string;
+  /** The last two follow an erasure. */
+  state: "held" | "missing" | "unknown" | "confirmed" | "unconfirmed";
+  /** Its key was removed or replaced, so it hears of no later erasure. */
+  former: boolean;
+}
+
+/** One detached value of a key. */
+export interface VersionCopies {
+  version: string;
+  writer: string;
+  size: number;
+  erased: { by: string; block: number; time: Date } | null;
+  holders: Holder[];
+}
+
+/** The detached values that a key has had. The numbers also count those that `versions` lacks. */
+export interface Copies {
+  /** The last 100, the latest first. */
+  versions: VersionCopies[];
+  kept: number;
+  erased: number;
+  /** How many copies of present members are neither held nor confirmed as erased. */
+  pending: number;
+  /** How many copies the nodes of removed or replaced keys may still have. */
+  former: number;
+}

@@ -38,7 +38,8 @@ export const proxy = (handler: Handler, node = setting("TEST_NODE")): Promise<st
       const response = await handler(request, (changes) => {
         const { path, body, key } = { ...request, ...changes };
         const headers = { "Accept-Encoding": "identity", ...(key && { "Idempotency-Key": key }) };
-        return fetch(node + path, { headers, signal: abort.signal, ...(body && { method: "POST", body }) });
+        const method = incoming.method === "PUT" ? "PUT" : "POST";
+        return fetch(node + path, { headers, signal: abort.signal, ...(body && { method, body }) });
       });
       if (!response) throw new Error("cut");
       const kept = [...response.headers].filter(([name]) => ["retry-after", "etag", "x-quorate-at"].includes(name));
