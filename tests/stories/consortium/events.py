@@ -42,6 +42,7 @@ class Events:
         self.model = Model([Firm(machines.add()) for _ in range(setting.firms)], is_old=setting.begins_old)
         self.owners = Owners(machines, self.model)
         self.promises = Promises(machines, self.model, self.owners)
+        self.files = self.promises.files
         self.invitations: list[str] = []
         """Those that were used or revoked."""
         self.names_used = Counter[str]()
@@ -54,6 +55,8 @@ class Events:
         for firm in self.model.firms[2 : setting.partners]:
             self.promises.follow_advice()
             self._admit(firm, "partner", founder)
+        self.promises.follow_advice()
+        self.attach()
         self.promises.check()
 
     def invite(self) -> None:
@@ -118,8 +121,23 @@ class Events:
         self.come_back()
         firm = self.random.choice(self.model.members)
         if len(others := self._others(firm)) >= self.model.needed:
+            self.files.attach(self.random, firm)
             self.machines.wipe(firm.node)
             self._replace(firm, self.random.choice(others), others)
+
+    def attach(self) -> None:
+        for _ in range(self.random.randint(1, 4)):
+            self.files.attach(self.random, self.random.choice(self.model.writers))
+
+    def erase(self) -> None:
+        """A firm may have backed the value up just before."""
+        if self.files.kept:
+            if self.random.random() < 0.5:
+                self.back_up()
+            self.files.erase(self.random.choice(self.files.kept).key, self.random.choice(self.model.writers))
+
+    def damage(self) -> None:
+        self.files.damage(self.random)
 
     def back_up(self) -> None:
         self.promises.back_up(self.random.choice(self.model.present))
@@ -129,6 +147,7 @@ class Events:
         self.come_back()
         firm = self.random.choice(self.model.members)
         is_only = self.model.partners == [firm]
+        self.files.attach(self.random, firm)
         if is_only or not firm.backups or self.random.random() < 0.3:
             self.promises.back_up(firm)
         peers = [other.node for other in self.model.members if other is not firm]
@@ -157,6 +176,7 @@ class Events:
                 self.machines.start(firm.node)
                 firm.is_away = False
             self.promises.follow_advice()
+            self.files.settle()
 
     def vanish(self) -> None:
         """A partner is gone for good, and the others remove it."""

@@ -23,6 +23,9 @@ WEIGHTS = {
     "wrong_clock": 5,
     "reuse_invitation": 2,
     "offer_old_past": 3,
+    "attach": 12,
+    "erase": 9,
+    "damage": 5,
 }
 """How often each method of `Events` is drawn."""
 BEFORE_UPDATE = ["invite", "back_up", "rule", "move"]

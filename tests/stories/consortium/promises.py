@@ -7,6 +7,7 @@ from harness.api import NotYet, need
 from harness.node import Node
 
 from ..broken import Broken
+from .files import Files
 from .machines import GROUP, Machines, soon
 from .model import Firm, Model
 from .owners import Owners
@@ -17,6 +18,7 @@ class Promises:
         self.machines, self.model, self.owners = machines, model, owners
         self.applications: dict[tuple[str, str], quorate.Group] = {}
         """One for each node and anchor. It stays open from step to step."""
+        self.files = Files(machines, model, owners)
         self.rounds = 0
 
     def check(self) -> None:
@@ -31,12 +33,13 @@ class Promises:
             return
         soon("the auditor's anchor works", self.audit)
         soon("the application works", self.use_application)
+        self.files.check()
         self.try_the_rule()
         self.act_alone()
 
     def back_up(self, firm: Firm) -> None:
         file = self.machines.folder / f"backup{len(self.machines.script)}"
-        self.machines.do(firm.node, "backup", file)
+        self.machines.do(firm.node, "backup", file, *["--detached"] * (self.files.has_rule and self.rounds % 3 > 0))
         firm.backups.append(file)
 
     def follow_advice(self) -> None:
