@@ -109,13 +109,13 @@ impl Variable {
 pub(crate) enum Form {
     Json,
     Text,
-    /// Whether it is the reference to a detached value.
+    /// Whether it is a reference to a detached value.
     Detached,
     /// Whether it is the mark of an erasure.
     Erased,
 }
 
-/// How the reference to a detached value begins. The executor takes no other value that begins so.
+/// How a reference to a detached value begins. The executor takes no other value that begins so.
 pub const DETACHED: &[u8] = br#"{"quorate.detached":"#;
 /// The value whose write erases detached values.
 pub const ERASED: &[u8] = br#"{"quorate.erased":true}"#;

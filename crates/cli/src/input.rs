@@ -17,7 +17,8 @@ pub mod time;
 
 use std::fmt::Display;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, Read, Seek as _};
+use std::os::fd::AsFd as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -39,6 +40,14 @@ pub fn is_stdin(path: impl AsRef<Path>) -> bool {
 #[must_use]
 pub fn is_file(argument: impl AsRef<Path>) -> bool {
     is_stdin(&argument) || argument.as_ref().metadata().is_ok_and(|found| !found.is_dir())
+}
+
+/// How many bytes standard input has left, if it is a file.
+#[must_use]
+pub fn stdin_size() -> Option<u64> {
+    let mut file = File::from(io::stdin().as_fd().try_clone_to_owned().ok()?);
+    let length = file.metadata().ok().filter(std::fs::Metadata::is_file)?.len();
+    length.checked_sub(file.stream_position().ok()?)
 }
 
 /// How messages call an input.

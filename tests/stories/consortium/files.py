@@ -55,6 +55,8 @@ class Files:
         self.machines, self.model, self.owners = machines, model, owners
         self.kept: list[Version] = []
         self.erased: list[Version] = []
+        self.names: dict[Path, set[str]] = {}
+        """Those under which each node has been a member."""
         self.has_rule = False
         """Whether each member may erase all values."""
 
@@ -140,13 +142,15 @@ class Files:
             need(not is_erased, f"{firm.name} still gives {version.key}")
 
     def _count(self, firm: Firm) -> None:
+        """A firm that has returned after a removal may still have what it got under its former name."""
+        (names := self.names.setdefault(firm.node.data, set())).add(firm.name)
         own = [it for it in self.kept if it.is_for(firm)]
+        had = [it for it in self.kept if it.readers is None or it.readers & names]
         found = Counter(path.name.startswith("slots-") for path, _, _ in stored(firm))
-        wanted = (len(own), sum(len(it.data) > LARGE for it in own))
-        need(
-            (found[True], found[False]) == wanted,
-            f"{firm.name} has {found[True]} slots and {found[False]} files, not {wanted}",
-        )
+        has_slots = len(own) <= found[True] <= len(had)
+        least, most = (sum(len(it.data) > LARGE for it in some) for some in (own, had))
+        shown = f"{firm.name} has {found[True]} slots and {found[False]} files, not {len(own)} and {least}"
+        need(has_slots and least <= found[False] <= most, shown)
 
     def _search(self) -> None:
         """No file or log has a value or a salt in the clear. `_count` shows that the encrypted ones are gone."""

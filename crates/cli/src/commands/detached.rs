@@ -1,15 +1,15 @@
 //! The parts of `quorate kv` for detached values.
 
-use std::io::{self, Cursor, IsTerminal as _, Read, Seek as _, Write as _};
-use std::os::fd::AsFd as _;
+use std::io::{self, Cursor, IsTerminal as _, Read, Write as _};
 use std::path::Path;
 
 use quorate_client::answers::detached::{Copies, CopyState, Holder, VersionCopies};
 use quorate_client::calls::detached::{Destination, Download, Readers, Reference, TransferError};
 use quorate_client::limits::MAX_TEXT;
 use quorate_client::{ApiError, KvApi};
+use quorate_crypto::hash::Digest;
 use quorate_ledger::governance::detached::ERASED;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::args::Format;
 use crate::error::{CliError, Result};
@@ -30,13 +30,6 @@ impl From<TransferError> for CliError {
     }
 }
 
-/// How many bytes standard input has left, if it is a file.
-fn size_of_stdin() -> Option<u64> {
-    let mut file = std::fs::File::from(io::stdin().as_fd().try_clone_to_owned().ok()?);
-    let length = file.metadata().ok().filter(std::fs::Metadata::is_file)?.len();
-    length.checked_sub(file.stream_position().ok()?)
-}
-
 /// Uploads an argument, or standard input for `-`.
 pub async fn upload(
     kv: &KvApi,
@@ -45,7 +38,7 @@ pub async fn upload(
     idempotency_key: Option<&str>,
 ) -> Result<Reference> {
     let source: (Box<dyn Read + Send>, _) = if input::is_stdin(&value) {
-        (input::open(Path::new(&value))?, size_of_stdin())
+        (input::open(Path::new(&value))?, input::stdin_size())
     } else {
         if input::is_file(&value) {
             print_note(
@@ -78,6 +71,15 @@ pub fn uploaded(reference: &Reference) -> Report {
 pub struct Described {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reference: Option<Reference>,
+}
+
+/// The file with the proof of a reference.
+#[derive(Serialize, Deserialize)]
+pub struct Salted {
+    #[serde(flatten)]
+    proof: serde_json::Value,
+    /// Only a reader can add it.
+    pub salt: Option<Digest>,
 }
 
 /// What `kv get` shows for the value that the ledger has.
@@ -161,9 +163,9 @@ impl Resolved {
     /// Adds the salt to the file with the proof of the reference.
     pub fn complete(&self, proof: &Path) -> Result<()> {
         let Self::Bytes(found) = self else { return Ok(()) };
-        let mut file: serde_json::Value = serde_json::from_str(&input::text(proof)?)
+        let mut file: Salted = serde_json::from_str(&input::text(proof)?)
             .map_err(|error| input::unreadable(proof, error))?;
-        file["salt"] = hex::encode(found.1.salt()).into();
+        file.salt = Some(Digest(*found.1.salt()));
         print_note(
             "with `--file FILE` that command also checks the value's bytes. An erasure does not reach this proof",
         );

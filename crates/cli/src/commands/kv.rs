@@ -117,7 +117,7 @@ struct Maps {
 pub struct Showing {
     pub format: Format,
     pub show_version: bool,
-    /// The reference of a detached value in place of its bytes.
+    /// A detached value's reference in place of its bytes.
     pub reference: bool,
 }
 

@@ -19,13 +19,11 @@ pub use self::rows::{
     quota, usage,
 };
 use super::maps::NAMES;
+pub use super::rule::ERASING;
 use super::{Name, readers, replaced};
 use crate::encoding::ids::Address;
 pub use crate::encoding::limits::MAX_DETACHED_VALUE;
 use crate::state::Maps;
-
-/// The rule for the map `erase:MAP` says who may erase the values that other members have written to `MAP`.
-pub const ERASING: &str = "erase:";
 
 /// Whether a group that is not private has detached values. In any other group a reference is an ordinary value.
 #[must_use]

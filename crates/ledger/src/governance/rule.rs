@@ -9,6 +9,9 @@ use crate::encoding::limits::{MAX_KEY, MAX_PROPOSAL};
 use crate::parallel::Title;
 use crate::state::Maps;
 
+/// The rule for the map `erase:MAP` says who may erase the values that other members have written to `MAP`.
+pub const ERASING: &str = "erase:";
+
 /// The keys that a rule judges.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Coverage {
@@ -118,7 +121,7 @@ pub(super) fn words(coverage: &Coverage, expression: Option<&str>) -> String {
         ""
     };
     let Some(expression) = expression else { return format!("Delete the rule for {keys}.") };
-    if let Some(map) = coverage.map.strip_prefix(super::detached::ERASING) {
+    if let Some(map) = coverage.map.strip_prefix(ERASING) {
         let of = Coverage { map: map.to_owned(), prefix: coverage.prefix.clone() };
         return format!(
             "Set the rule for {keys}: a member may erase the detached values that others have written to {of} if {}.",

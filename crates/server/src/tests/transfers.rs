@@ -101,9 +101,20 @@ fn assert_unavailable(answer: &str, why: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_path_gives_up_on_a_body_that_does_not_arrive() {
     let server = Server::start(Limits { body: SHORT, ..Limits::default() }).await;
-    let mut begun = Vec::new();
+    let founding = serde_json::json!({ "group_name": "trade", "consensus_type": "bft", "app_key": "test_app",
+        "encryption_type": "public", "consortium": true, "member_name": "Alice GmbH" });
+    let made = server.host.good_post("/api/v1/group", founding).await;
+    let (consortium, mut begun) = (made["group_id"].as_str().expect("an id"), Vec::new());
     for endpoint in routes::endpoints(NodeKind::Full) {
-        let path = endpoint.path.replace("{gid}", &server.gid).replace(['{', '}'], "");
+        // These refuse a wrong destination before they read a body.
+        let is_upload =
+            ["/app/detached", "/app/uploads"].iter().any(|it| endpoint.path.ends_with(it));
+        let (gid, query) =
+            if is_upload { (consortium, "?map=m&key=k") } else { (&*server.gid, "") };
+        let path = endpoint.path.replace("{gid}", gid).replace(['{', '}'], "") + query;
+        if is_upload && !endpoint.path.contains("{gid}") {
+            continue;
+        }
         let method = match endpoint.method {
             Method::Post => "POST",
             Method::Put => "PUT",

@@ -22,6 +22,7 @@ use super::kind::Marks;
 use super::receipt::entry_report;
 use super::{bytes_named, claim_of, name_of, other_claim, past, read, trust, typed};
 use crate::args::{VerifyArgs, WrittenArgs};
+use crate::commands::detached::Salted;
 use crate::commands::kv::Stored;
 use crate::error::{CliError, Result};
 use crate::input;
@@ -118,7 +119,7 @@ pub(super) fn with_bytes(
     let mut report = of_claim(&trust, &proved, (expected, at))?;
     let [fact] = proved.facts.keys() else { return Err(not_detached()) };
     let reference = fact.content.plain().and_then(Reference::decode).ok_or_else(not_detached)?;
-    let Some(Ok(Digest(salt))) = file["salt"].as_str().map(str::parse) else {
+    let Ok(Salted { salt: Some(Digest(salt)), .. }) = serde_json::from_value(file) else {
         return Err(CliError::failed("the proof lacks the salt of the value")
             .hint("a reader's `quorate kv get MAP KEY --prove PROOF > FILE` writes one with it"));
     };
