@@ -231,5 +231,8 @@ class Files(Case):
         ):
             with self.subTest(words[:2]):
                 result = self.command(*words, feed=(b"x" * MIB for _ in range(10 * limit // MIB)))
-                self.assert_refused(result, "more than 4 MiB")
+                if words[0] == "kv":
+                    self.assertIn("--detached", result[1]["error"]["message"])
+                else:
+                    self.assert_refused(result, "more than 4 MiB")
                 self.assertFalse(result[2], "it has read everything")

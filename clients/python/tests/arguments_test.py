@@ -31,6 +31,8 @@ class Arguments(Case):
         server = self.stand_in()
         client = self.client(server.url)
         group = client.create_group("a test")
+        trade = client.create_consortium("trade", "Alice GmbH")
+        trade.put_detached("files", "key", "value")
         things = (
             client,
             group,
@@ -38,6 +40,7 @@ class Arguments(Case):
             group.rules,
             group.writers,
             group.submit({}),
+            trade.get_detached("files", "key"),
             quorate.Signer.generate(),
         )
         kinds = {type(one._face._core if isinstance(one, Blocking) else one) for one in things}

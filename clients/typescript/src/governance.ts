@@ -138,7 +138,7 @@ export class Governance {
   /** Proposes the bytes of the state that a `member` may fill, or else all without a quota. `null` removes it. */
   async setQuota(
     bytes: number | null,
-    options: ProposalOptions & { member?: string | undefined; detached?: boolean } = {},
+    options: ProposalOptions & { member?: string | undefined; detached?: boolean | undefined } = {},
   ): Promise<Proposal> {
     const change = bytes === null ? { action: "remove" } : { action: "set", bytes };
     return this.#propose(
