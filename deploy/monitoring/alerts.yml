@@ -164,6 +164,16 @@ groups:
           description: Run `quorate backup` on that node, or `quorate archive` if it has an archive.
           manual: docs/operate/health.md#backups-and-tokens
 
+      - alert: QuorateDetachedMissing
+        expr: quorate_detached_missing > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} lacks {{ $value }} detached values of group {{ $labels.group }}"
+          description: >-
+            `quorate group status` on that node names one, and `quorate kv copies` shows which readers hold it.
+          manual: docs/apps/detached.md#losses-and-backups
+
   - name: quorate-sources
     rules:
       # A second source waits for the slot, so only the smallest lag counts.
