@@ -1,4 +1,5 @@
 /** Calls the API of the node that serves the page, and of no other. */
+import { SESSION_ENDED, token } from "./token";
 import { toHex } from "./verify/bytes";
 
 /** Why a call gave no answer, in the API's own words. */
@@ -33,34 +34,6 @@ export const problemOf = (error: unknown): Problem =>
 export const isDropped = (error: unknown): boolean =>
   error instanceof Problem && ["trx_dropped", "trx_expired"].includes(error.code);
 
-const TOKEN = "quorate.token";
-const listeners = new Set<() => void>();
-
-/** Uses the tab's storage. Browsers that block site data throw at every access to it. */
-function stored<T>(use: (storage: Storage) => T): T | undefined {
-  try {
-    return use(sessionStorage);
-  } catch {
-    return undefined;
-  }
-}
-
-let entered = stored((storage) => storage.getItem(TOKEN)) ?? "";
-
-/** The token that the reader entered. The tab keeps it until it is closed or, without storage, reloaded. */
-export const token = {
-  get: (): string => entered,
-  set(value: string): void {
-    entered = value;
-    stored((storage) => (value === "" ? storage.removeItem(TOKEN) : storage.setItem(TOKEN, value)));
-    listeners.forEach((listener) => listener());
-  },
-  listen(listener: () => void): () => void {
-    listeners.add(listener);
-    return () => listeners.delete(listener);
-  },
-};
-
 const MOST_TEXT = 300;
 
 async function problem(response: Response): Promise<Problem> {
@@ -87,9 +60,17 @@ async function problem(response: Response): Promise<Problem> {
   }
 }
 
-async function call(path: string, init: RequestInit): Promise<Response> {
+/** With this header the node treats a request as one that came from elsewhere, and asks for its token. */
+const FORWARDED = "by=_dashboard";
+
+/** Calls a path with the page's token, or with none if `init` has an empty `authorization`. */
+export async function call(path: string, init: RequestInit): Promise<Response> {
   const headers = new Headers(init.headers);
-  if (token.get() !== "") headers.set("authorization", `Bearer ${token.get()}`);
+  const sent = headers.has("authorization") ? "" : token.get();
+  if (sent === "") headers.delete("authorization");
+  else headers.set("authorization", `Bearer ${sent}`);
+  // So the node ends a session by its own clock and revocations, also in a browser on its machine.
+  if (token.isSession()) headers.set("forwarded", FORWARDED);
   let response: Response;
   try {
     response = await fetch(new URL(path, document.baseURI), { ...init, headers, cache: "no-store" });
@@ -105,8 +86,10 @@ async function call(path: string, init: RequestInit): Promise<Response> {
       "Write on the leader's dashboard.",
     );
   }
-  if (!response.ok) throw await problem(response);
-  return response;
+  if (response.ok) return response;
+  const refusal = await problem(response);
+  if (refusal.code === "unauthorized") token.end(sent, SESSION_ENDED);
+  throw refusal;
 }
 
 /** What a path answers, as text. */
@@ -119,7 +102,6 @@ export async function getBytes(path: string, signal: AbortSignal): Promise<Uint8
   return new Uint8Array(await (await call(path, { signal })).arrayBuffer());
 }
 
-/** One header of what a path answers. */
 /** The server-sent events of a path, each with its fields. A reader that stops early ends the request. */
 export async function* getEvents(path: string, signal: AbortSignal): AsyncGenerator<Record<string, string>> {
   const reader = (await call(path, { signal })).body?.pipeThrough(new TextDecoderStream()).getReader();
@@ -139,6 +121,7 @@ export async function* getEvents(path: string, signal: AbortSignal): AsyncGenera
   }
 }
 
+/** One header of what a path answers. */
 export const getHeader = async (path: string, name: string): Promise<string | null> =>
   (await call(path, {})).headers.get(name);
 
@@ -147,11 +130,13 @@ export async function get<T>(path: string, signal?: AbortSignal): Promise<T> {
   return JSON.parse(await getText(path, signal)) as T;
 }
 
-/**
- * Writes. Callers on the node's own machine need no token, but this page is not to write without one. With the header
- * `Forwarded` the node treats the request as one that came from elsewhere, and asks for the token.
- */
-export async function write<T>(path: string, body: string, headers: Record<string, string> = {}): Promise<T> {
+/** Writes. Callers on the node's own machine need no token, but this page is not to write without one. */
+export async function write<T>(
+  path: string,
+  body: string,
+  headers: Record<string, string> = {},
+  method = "POST",
+): Promise<T> {
   // The node's policy forbids frames, but a proxy may have dropped that header.
   if (window.top !== window.self)
     throw new Problem(
@@ -161,10 +146,10 @@ export async function write<T>(path: string, body: string, headers: Record<strin
       "Open it in a tab of its own.",
     );
   const response = await call(path, {
-    method: "POST",
+    method,
     body,
     redirect: "manual",
-    headers: { ...headers, forwarded: "by=_dashboard" },
+    headers: { ...headers, forwarded: FORWARDED },
   });
   return (await response.json()) as T;
 }

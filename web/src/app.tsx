@@ -1,4 +1,4 @@
-/** The frame of all pages: header, search, and the page that the address names. */
+/** The frame of all pages: the header, and the page that the address names. */
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 
@@ -9,17 +9,15 @@ import { Home } from "./pages/home";
 import { MetricsPage } from "./pages/metrics";
 import { NetworkPage } from "./pages/network";
 import { SearchPage } from "./pages/search";
+import { SignInPage } from "./pages/sign-in";
 import { VerifyPage } from "./pages/verify";
 import { Prose, Trouble } from "./parts/basics";
-import { TokenButton, TokenForm } from "./parts/token";
-import { useApi, useRoute } from "./use";
-
-const LINKS = [
-  ["", "Groups"],
-  ["network", "Network"],
-  ["metrics", "Metrics"],
-  ["verify", "Verify"],
-] as const;
+import { Header } from "./parts/header";
+import { TokenForm } from "./parts/token";
+import { useLacks } from "./session";
+import { token } from "./token";
+import { useApi, useRoute, useToken } from "./use";
+import { checksInPage } from "./verify/ask";
 
 function Page({ route, node }: { route: string[]; node: NodeInfo }): JSX.Element {
   const [first = "", ...rest] = route;
@@ -46,39 +44,21 @@ function Page({ route, node }: { route: string[]; node: NodeInfo }): JSX.Element
   }
 }
 
-function Search(): JSX.Element {
-  const [text, setText] = useState("");
-  const go = (event: Event): void => {
-    event.preventDefault();
-    if (text.trim() !== "") location.hash = `#/search/${encodeURIComponent(text.trim())}`;
-  };
-  return (
-    <form role="search" onSubmit={go}>
-      <input
-        type="search"
-        aria-label="Search for text, a transaction, a block or a key"
-        placeholder="Text, key, transaction or block"
-        value={text}
-        onInput={(event) => setText(event.currentTarget.value)}
-      />
-      <button type="submit" class="quiet">
-        Search
-      </button>
-    </form>
-  );
-}
-
 export function App(): JSX.Element {
   const route = useRoute();
   // A page from a file, or from a server that is no node, only checks files.
-  const [isAlone, setAlone] = useState(location.protocol === "file:");
+  const [isAlone, setAlone] = useState(checksInPage);
+  const entered = useToken();
   const { data: node, problem } = useApi<NodeInfo>(isAlone ? undefined : "api/v1/node", 5000);
   const lacksApi = !node && (problem?.status === 404 || problem?.code === "page");
   useEffect(() => setAlone((known) => known || lacksApi), [lacksApi]);
   const verifies = isAlone || lacksApi || route[0] === "verify";
+  const signsIn = !verifies && route[0] === "sign-in";
+  const showsNode = !verifies && !signsIn;
+  const refused = problem?.status === 401 || problem?.status === 403;
   // From the node's first answer on, so that the plots have something to show when they are opened.
-  const answers = node !== undefined;
-  useEffect(() => (answers ? sample() : undefined), [answers]);
+  const samples = !useLacks("metrics") && node !== undefined && !refused;
+  useEffect(() => (samples ? sample() : undefined), [samples]);
   const main = useRef<HTMLElement>(null);
   const first = useRef(true);
   // The page of maps stays when the reader chooses a key, and moves the focus itself.
@@ -89,37 +69,12 @@ export function App(): JSX.Element {
     if (!first.current) scrollTo(0, 0);
     first.current = false;
   }, [address]);
-  const refused = problem?.status === 401 || problem?.status === 403;
   return (
     <>
       <a class="skip" href="#main" onClick={(event) => (event.preventDefault(), main.current?.focus())}>
         Skip to the page
       </a>
-      <header>
-        <a class="brand" href="#/">
-          <img src="./icon.svg" alt="" width="24" height="24" />
-          quorate
-        </a>
-        {!isAlone && (
-          <>
-            <nav aria-label="Pages">
-              {LINKS.map(([path, name]) => (
-                <a
-                  key={path}
-                  href={`#/${path}`}
-                  aria-current={
-                    (route[0] ?? "") === path || (path === "" && route[0] === "group") ? "page" : undefined
-                  }
-                >
-                  {name}
-                </a>
-              ))}
-            </nav>
-            <Search />
-            <TokenButton />
-          </>
-        )}
-      </header>
+      <Header route={route} isAlone={isAlone} isOutside={refused || signsIn} />
       <main id="main" tabIndex={-1} ref={main}>
         {problem && !refused && !verifies && (
           <div class="banner bad" role="alert">
@@ -140,15 +95,22 @@ export function App(): JSX.Element {
             ),
         )}
         {verifies && <VerifyPage />}
-        {refused && !verifies && (
-          <section class="part">
+        {signsIn && <SignInPage inAddress={route.slice(1).join("/")} />}
+        {showsNode && token.farewell() && (
+          <p class="banner warn" role="status">
+            {token.farewell()}
+          </p>
+        )}
+        {showsNode && refused && (
+          <section class="part gate">
             <h1>This node asks for a token</h1>
-            <Trouble problem={problem} />
+            <p>Open the sign-in link that the node's operator has sent you, or paste a token.</p>
+            {entered !== "" && <Trouble problem={problem} />}
             <TokenForm />
           </section>
         )}
-        {node && !refused && !verifies && <Page route={route} node={node} />}
-        {!node && !problem && !verifies && <p class="note">Asking the node…</p>}
+        {showsNode && node && !refused && <Page route={route} node={node} />}
+        {showsNode && !node && !problem && <p class="note">Asking the node…</p>}
       </main>
       <footer>
         {node && (

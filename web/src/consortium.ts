@@ -52,7 +52,14 @@ export interface Roster {
 
 export type Verdict = "approve" | "reject" | "withdraw" | "accept";
 
-export interface Proposal {
+/** What would follow from a proposal. */
+export interface Outlook {
+  /** Who can act alone afterwards, and whether the node reaches the others. */
+  consequences: string[];
+  warnings: string[];
+}
+
+export interface Proposal extends Outlook {
   proposal_id: string;
   status: "open" | "done" | "rejected" | "withdrawn" | "failed" | "expired";
   reason: string | null;
@@ -71,9 +78,8 @@ export interface Proposal {
   missing_acceptances: NamedKey[];
   /** The votes that this node's member can cast now. */
   own_verdicts: Verdict[];
-  /** Who can act alone afterwards, and whether the node reaches the others. */
-  consequences: string[];
-  warnings: string[];
+  /** The names that it invites. */
+  invites?: string[];
   effect_waits: string | null;
   effect_lost: string | null;
   /** The command that proposes it again. */
@@ -109,8 +115,8 @@ function useGoverned<T>(status: Status, what: string, query = ""): Polled<T | nu
   );
 }
 
-export const useProposals = (status: Status): Polled<{ proposals: Proposal[] } | null> =>
-  useGoverned(status, "proposals");
+export const useProposals = (status: Status, query = ""): Polled<{ proposals: Proposal[] } | null> =>
+  useGoverned(status, "proposals", query);
 
 export const useRoster = (status: Status): Polled<Roster | null> =>
   useGoverned(status, "members", SOME_APPLICATIONS);

@@ -29,7 +29,6 @@ export function label(series: string, name: string): string | undefined {
 
 const samples: Sample[] = [];
 const listeners = new Set<() => void>();
-let running = false;
 
 async function take(): Promise<void> {
   try {
@@ -42,14 +41,15 @@ async function take(): Promise<void> {
   }
 }
 
-/** Begins to take samples, while the page is visible. */
-export function sample(): void {
-  if (running) return;
-  running = true;
+/** Takes samples while the page is visible, until the returned function is called. */
+export function sample(): () => void {
+  let running = true;
   const look = (): void => {
-    void (document.hidden ? Promise.resolve() : take()).finally(() => setTimeout(look, EVERY_MS));
+    if (running)
+      void (document.hidden ? Promise.resolve() : take()).finally(() => setTimeout(look, EVERY_MS));
   };
   look();
+  return () => void (running = false);
 }
 
 /** All samples so far, and news of further ones. */

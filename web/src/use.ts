@@ -1,7 +1,8 @@
 /** Hooks: what the address bar says, and what the node says now. */
-import { useCallback, useEffect, useRef, useState } from "preact/hooks";
+import { useCallback, useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
-import { get, problemOf, token, type Problem } from "./api";
+import { get, problemOf, type Problem } from "./api";
+import { token } from "./token";
 
 /** Parts of the address behind `#/`, unescaped. */
 export function useRoute(): string[] {
@@ -9,6 +10,8 @@ export function useRoute(): string[] {
   useEffect(() => {
     const changed = (): void => setHash(location.hash);
     addEventListener("hashchange", changed);
+    // The address may have changed between the rendering and this effect.
+    changed();
     return () => removeEventListener("hashchange", changed);
   }, []);
   return hash
@@ -26,7 +29,7 @@ export function useRoute(): string[] {
 
 export function useToken(): string {
   const [value, setValue] = useState(token.get());
-  useEffect(() => token.listen(() => setValue(token.get())), []);
+  useLayoutEffect(() => token.listen(() => setValue(token.get())), []);
   return value;
 }
 
@@ -56,6 +59,8 @@ export function usePoll<T>(
     const stop = new AbortController();
     let timer: ReturnType<typeof setTimeout> | undefined;
     let asking = false;
+    // The refusal of one token says nothing about the next.
+    setState((before) => (before.problem?.status === 401 ? { key } : before));
     const look = async (): Promise<void> => {
       clearTimeout(timer);
       asking = true;

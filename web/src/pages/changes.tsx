@@ -5,10 +5,11 @@ import { useEffect, useState } from "preact/hooks";
 import type { Group, Proof } from "../answers";
 import { get, path, problemOf, type Problem } from "../api";
 import { Facts, Foreign, Keys, Kind, Part, State, Trouble, When } from "../parts/basics";
-import { Prove, save } from "../parts/prove";
+import { save } from "../files";
+import { Prove } from "../parts/prove";
 import { originText } from "../parts/report";
 import { plural } from "../format";
-import { useApi } from "../use";
+import { useApi, useToken } from "../use";
 import { verify } from "../verify/ask";
 import { requireCovered } from "../verify/covered";
 import type { Report, ViewReport } from "../verify/file";
@@ -21,6 +22,8 @@ interface Checked {
   refused?: string;
   /** Why they could not be checked. */
   failed?: string;
+  /** Whether the token may not have them. */
+  isWithheld?: boolean;
 }
 
 /** The view chain, checked again whenever a view was added. */
@@ -30,6 +33,7 @@ export function useViews(
   ready: boolean,
 ): Checked {
   const [checked, setChecked] = useState<Checked>({});
+  const entered = useToken();
   useEffect(() => {
     const stop = new AbortController();
     const look = async (): Promise<Checked> => {
@@ -45,11 +49,12 @@ export function useViews(
       (error: unknown) => {
         if (stop.signal.aborted) return;
         const why = error instanceof Error ? error.message : String(error);
-        setChecked(error instanceof Refused ? { refused: why } : { failed: why });
+        if (problemOf(error).status === 403) setChecked({ isWithheld: true });
+        else setChecked(error instanceof Refused ? { refused: why } : { failed: why });
       },
     );
     return () => stop.abort();
-  }, [group, owner, view, ready]);
+  }, [group, owner, view, ready, entered]);
   return checked;
 }
 
@@ -149,7 +154,7 @@ function Failed({ proof, group }: { proof: Proof; group: string }): JSX.Element 
 
 export function ChangesPage({ group, status }: GroupProps): JSX.Element {
   const id = group.group_id;
-  const { report, refused, failed } = useViews(group, status.view, status.ready);
+  const { report, refused, failed, isWithheld } = useViews(group, status.view, status.ready);
   const { data } = useApi<{ proofs: Proof[] | null }>(path`api/v1/group/${id}/consensus/proof/history`, 5000);
   const unsuccessful = (data?.proofs ?? []).filter((proof) => proof.result !== "SUCCESS");
   const views = report?.views ?? [];
@@ -169,7 +174,13 @@ export function ChangesPage({ group, status }: GroupProps): JSX.Element {
             The proofs could not be checked: <Foreign>{failed}</Foreign>
           </p>
         )}
-        {!refused && !failed && (
+        {isWithheld && (
+          <p class="note">
+            These proofs come with the group's key, so reading them needs the role <code>chain</code>, or a
+            member's token. <a href={`#/group/${id}/ordering`}>See the present committee</a>
+          </p>
+        )}
+        {!refused && !failed && !isWithheld && (
           <p role="status">{report ? "This browser has checked every proof." : "Checking the proofs…"}</p>
         )}
         <ol class="timeline" reversed>

@@ -1,24 +1,25 @@
 /** One group: how it is doing now, and the pages about its posts, maps, blocks, members, changes and protocol. */
 import type { JSX } from "preact";
-import { useContext, useMemo } from "preact/hooks";
+import { useMemo, useState } from "preact/hooks";
 
-import type { Group, GroupAnchor, Status } from "../answers";
-import { get, path, type Problem } from "../api";
+import { useAnchor } from "../anchors";
+import type { Group, Status } from "../answers";
+import { path, type Problem } from "../api";
 import { GroupOwners, Names, useNames, useOwners } from "../consortium";
 import { readSources } from "../database";
-import { Facts, Foreign, Key, Kind, Part, State, Trouble, Whole } from "../parts/basics";
-import { LatestBlocks } from "../parts/blocks";
-import { Health, Verdict, votersOf } from "../parts/health";
-import { OwnersFact, Standing, Waiting } from "../parts/owners";
-import { number } from "../format";
+import { Foreign, State, Trouble } from "../parts/basics";
+import { Health, Verdict } from "../parts/health";
+import { Standing } from "../parts/owners";
+import { OpenGroupId } from "../session";
 import { useApi, usePoll, useTitle } from "../use";
 import { BlockPage } from "./block";
 import { ChainsPage } from "./chains";
 import { ChangesPage } from "./changes";
 import { DatabasePage } from "./database";
-import { FirstMaps, MapsPage } from "./maps/page";
+import { MapsPage } from "./maps/page";
 import { MembersPage } from "./members";
-import { LatestPosts, PostsPage } from "./posts";
+import { Overview } from "./overview";
+import { PostsPage } from "./posts";
 import { ProposalsPage } from "./proposals";
 import { BftPage } from "./protocols/bft";
 import { CftPage, ServiceMembersPage } from "./protocols/cft";
@@ -32,109 +33,21 @@ export interface GroupProps {
   status: Status;
 }
 
-const TABS = {
-  blocks: [
-    ["", "Overview"],
-    ["database", "Database"],
-    ["posts", "Posts"],
-    ["maps", "Maps"],
-    ["rules", "Rules"],
-    ["members", "Members"],
-    ["proposals", "Proposals"],
-    ["changes", "Consensus history"],
-    ["ordering", "Ordering"],
-    ["chains", "Parallel chains"],
-  ],
-  service: [
-    ["", "Overview"],
-    ["maps", "Maps"],
-    ["rules", "Rules"],
-    ["members", "Members"],
-    ["proposals", "Proposals"],
-    ["ordering", "Ordering"],
-  ],
-} as const;
-
-function Overview({ group, status }: GroupProps): JSX.Element {
-  const service = group.consensus_type === "CFT";
-  const owners = useContext(GroupOwners);
-  // Not with each block, because a text that keeps changing cannot be copied.
-  const from = path`api/v1/group/${group.group_id}/anchor`;
-  const { data: anchor } = usePoll(`${from} ${status.view} ${String(status.ready)}`, 0, (signal) =>
-    get<GroupAnchor>(from, signal),
-  );
-  return (
-    <>
-      <div class="figures">
-        <Facts
-          rows={[
-            service
-              ? ["Committed", status.committed_transaction_id ?? "nothing"]
-              : ["Block", number(status.head)],
-            status.epoch !== undefined && ["Epoch", number(status.epoch)],
-            [service ? "Term" : "View", number(status.view)],
-            service && ["This node", status.role ?? "not known"],
-            !service && ["This node", status.producing ? "Producer" : "Member"],
-            ["Waiting to be ordered", number(status.pool)],
-            ["Connected members", number(status.peers)],
-          ]}
-        />
-      </div>
-      <div class={service ? undefined : "columns"}>
-        {!service && (
-          <Part title="Latest posts" action={<a href={`#/group/${group.group_id}/posts`}>All posts</a>}>
-            <LatestPosts group={group} status={status} />
-          </Part>
-        )}
-        <Part title="Maps" action={<a href={`#/group/${group.group_id}/maps`}>All maps</a>}>
-          <FirstMaps group={group} status={status} />
-        </Part>
-      </div>
-      {!service && (
-        <Part title="Blocks">
-          <LatestBlocks
-            group={group.group_id}
-            head={status.head}
-            epoch={status.protocol === "poa" ? status.epoch : undefined}
-          />
-        </Part>
-      )}
-      <Part title="About this group">
-        <Facts
-          rows={[
-            ["Group id", <Whole key="id" value={group.group_id} />],
-            anchor && [
-              "Anchor",
-              <>
-                <Whole value={anchor.anchor} />
-                <p class="small">
-                  Of {service ? "transaction" : "block"} {number(anchor.head)}. It is public: with it anybody
-                  checks this group's proofs, and it opens nothing.
-                </p>
-              </>,
-            ],
-            typeof status.block_format === "number" && ["Block format", String(status.block_format)],
-            typeof status.revision === "number" && ["Revision", String(status.revision)],
-            owners
-              ? [
-                  owners.owners.length > 1 ? "Owners" : "Owner",
-                  <OwnersFact owners={owners} own={group.user_pubkey} />,
-                ]
-              : [
-                  status.membership && !service ? "Founder" : "Owner",
-                  <Key value={group.owner_pubkey} own={group.owner_pubkey === group.user_pubkey} />,
-                ],
-            group.encryption_type === "PRIVATE" && [
-              "Posts",
-              "are encrypted to the owner and to the users that it approves",
-            ],
-            ["Application", <Foreign key="app">{group.app_key}</Foreign>],
-          ]}
-        />
-      </Part>
-    </>
-  );
-}
+/** The pages in the order of their tabs. A phone shows the first four. */
+const TABS = [
+  ["", "Overview"],
+  ["database", "Database"],
+  ["maps", "Maps"],
+  ["proposals", "Proposals"],
+  ["members", "Members"],
+  ["posts", "Posts"],
+  ["rules", "Rules"],
+  ["changes", "Consensus history"],
+  ["ordering", "Ordering"],
+  ["chains", "Parallel chains"],
+] as const;
+const OF_PROTOCOL = ["changes", "ordering", "chains"];
+const NOT_OF_CFT = ["posts", "changes", "chains"];
 
 function Ordering(props: GroupProps): JSX.Element {
   if (props.group.consensus_type === "CFT") return <CftPage {...props} />;
@@ -202,8 +115,14 @@ function OpenGroup({ route, ...props }: GroupProps & { route: string[] }): JSX.E
   const { data: sources = [] } = usePoll(group.consensus_type === "CFT" ? undefined : id, 10_000, (signal) =>
     readSources(id, signal),
   );
-  const tabs = (group.consensus_type === "CFT" ? TABS.service : TABS.blocks).filter(
-    ([to]) => (to !== "proposals" || isGoverned) && (to !== "database" || sources.length > 0),
+  useAnchor(group, status);
+  const [isUnfolded, setUnfolded] = useState(false);
+  const hasPages = !status.admission || status.head > 0;
+  const tabs = TABS.filter(
+    ([to]) =>
+      !(group.consensus_type === "CFT" && NOT_OF_CFT.includes(to)) &&
+      (to !== "proposals" || isGoverned) &&
+      (to !== "database" || sources.length > 0),
   );
   return (
     <Names.Provider value={names}>
@@ -215,32 +134,32 @@ function OpenGroup({ route, ...props }: GroupProps & { route: string[] }): JSX.E
           <span role="status">
             <Verdict health={status.health} />
           </span>
-          <span class="small">
-            <Kind name={status.protocol ?? group.consensus_type} />
-            {group.encryption_type === "PRIVATE" && " · private"} · can vote: {votersOf(status.health)}
-            {name && (
-              <>
-                {" · this node is "}
-                <Foreign>{name}</Foreign>
-              </>
-            )}
-          </span>
+          {group.encryption_type === "PRIVATE" && <State mood="plain">private</State>}
+          {name && (
+            <span class="small">
+              this node is <Foreign>{name}</Foreign>
+            </span>
+          )}
         </div>
-        <Health status={status} />
+        {/* The overview has the findings below the votes, which they would push off a phone. */}
+        {(first !== "" || !hasPages) && <Health status={status} />}
         <Standing status={status} />
-        {first !== "proposals" && <Waiting status={status} />}
-        {(!status.admission || status.head > 0) && (
+        {hasPages && (
           <>
-            <nav class="tabs" aria-label="Pages of this group">
+            <nav class={isUnfolded ? "tabs unfolded" : "tabs"} aria-label="Pages of this group">
               {tabs.map(([to, title]) => (
                 <a
                   key={to}
+                  class={OF_PROTOCOL.includes(to) ? "folded" : undefined}
                   href={`#/group/${id}/${to}`}
                   aria-current={(first === "past" ? "maps" : first) === to ? "page" : undefined}
                 >
                   {title} {to === "proposals" && waiting > 0 && <State mood="warn">{waiting}</State>}
                 </a>
               ))}
+              <button type="button" aria-expanded={isUnfolded} onClick={() => setUnfolded(!isUnfolded)}>
+                {isUnfolded ? "Less" : "More"}
+              </button>
             </nav>
             <Content {...props} route={route} />
           </>
@@ -266,5 +185,9 @@ export function GroupPage({ id, route }: { id: string; route: string[] }): JSX.E
   const { data: group, problem } = useApi<Group>(path`api/v1/group/${id}`);
   const { data: status, problem: silent } = useApi<Status>(path`api/v1/group/${id}/status`, 1000);
   if (!group || !status) return <Unanswered problem={problem ?? silent} />;
-  return <OpenGroup group={group} status={status} route={route} />;
+  return (
+    <OpenGroupId.Provider value={group.group_id}>
+      <OpenGroup group={group} status={status} route={route} />
+    </OpenGroupId.Provider>
+  );
 }

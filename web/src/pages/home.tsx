@@ -46,7 +46,6 @@ function Card({ group }: { group: Group }): JSX.Element {
         <Kind name={status?.protocol ?? protocol} />
         {group.encryption_type === "PRIVATE" && " · private"} · {protocol === "cft" ? "transaction" : "block"}{" "}
         {number(status?.head ?? group.currt_top_block)}
-        {status?.epoch !== undefined && ` · epoch ${number(status.epoch)}`}
       </p>
       <p class="row">
         {protocol !== "cft" && <a href={`#/group/${group.group_id}/posts`}>Posts</a>}

@@ -5,10 +5,11 @@ import { useContext } from "preact/hooks";
 import type { Consensus, Group, Member, Peers } from "../answers";
 import { get, path } from "../api";
 import { GroupOwners, useRoster } from "../consortium";
-import { Ago, Asking, Facts, Foreign, Key, Table } from "../parts/basics";
+import { Ago, Asking, Foreign, Key, Part, Table } from "../parts/basics";
 import { OwnersFact } from "../parts/owners";
 import { Reach } from "../parts/reach";
 import { plural } from "../format";
+import { maybe } from "../search";
 import { usePoll } from "../use";
 import type { GroupProps } from "./group";
 import { RosterParts } from "./roster";
@@ -28,7 +29,7 @@ export async function everybody(group: string, signal: AbortSignal): Promise<Eve
   const [consensus, announced, peers] = await Promise.all([
     get<Consensus>(path`api/v1/group/${group}/consensus`, signal),
     get<{ producers: Announced[] | null }>(path`api/v1/group/${group}/announced/producers`, signal),
-    get<Peers>("api/v1/peers", signal),
+    maybe(get<Peers>("api/v1/peers", signal)),
   ]);
   return {
     producers: consensus.producers.map((producer) => producer.ProducerPubkey),
@@ -36,7 +37,7 @@ export async function everybody(group: string, signal: AbortSignal): Promise<Eve
       (announced.producers ?? []).map((one) => [one.AnnouncerPubkey, one.Content?.Memo ?? ""]),
     ),
     known: new Map(
-      peers.members.filter((member) => member.group_id === group).map((member) => [member.member, member]),
+      peers?.members.filter((member) => member.group_id === group).map((member) => [member.member, member]),
     ),
   };
 }
@@ -112,8 +113,12 @@ export function MembersPage({ group, status }: GroupProps): JSX.Element {
     return <KnownKeys group={group} owners={owners?.owners.map(({ key }) => key) ?? [group.owner_pubkey]} />;
   return (
     <>
-      {owners && <Facts rows={[["Owners", <OwnersFact owners={owners} own={group.user_pubkey} />]]} />}
-      <RosterParts group={group} roster={roster} />
+      <RosterParts group={group} status={status} roster={roster} />
+      {owners && (
+        <Part title="Owners">
+          <OwnersFact owners={owners} own={group.user_pubkey} />
+        </Part>
+      )}
     </>
   );
 }

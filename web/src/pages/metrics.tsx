@@ -6,6 +6,8 @@ import type { Groups } from "../answers";
 import { curve, history, label, medians, type Sample } from "../metrics";
 import { Plot, type Line } from "../parts/plot";
 import { bytes, duration, rounded, short } from "../format";
+import { Needs } from "../parts/token";
+import { useLacks } from "../session";
 import { useApi, useTitle } from "../use";
 
 const rate = (value: number): string => `${rounded(value)}/s`;
@@ -75,6 +77,13 @@ export function MetricsPage(): JSX.Element {
   const delays = linesOf("quorate_commit_delay_seconds_count", (group) =>
     medians(all, "quorate_commit_delay_seconds", group),
   );
+  if (useLacks("metrics"))
+    return (
+      <>
+        <h1>Metrics</h1>
+        <Needs right="metrics" />
+      </>
+    );
   return (
     <>
       <h1>Metrics</h1>

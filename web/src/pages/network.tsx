@@ -1,15 +1,19 @@
 /** The peers of the node, and the machines that it cannot reach. */
 import type { JSX } from "preact";
 
-import type { Groups, NodeInfo, Peers } from "../answers";
+import type { Groups, NodeInfo } from "../answers";
 import { Ago, Facts, Foreign, Key, Part, Prose, Short, State, Table, Trouble, Whole } from "../parts/basics";
 import { duration, plural } from "../format";
 import { machinesOf } from "../machines";
+import { usePeers } from "../parts/reach";
+import { Needs } from "../parts/token";
+import { useLacks } from "../session";
 import { useApi, useTitle } from "../use";
 
 export function NetworkPage({ node }: { node: NodeInfo }): JSX.Element {
   useTitle("Network");
-  const { data, problem } = useApi<Peers>("api/v1/peers", 3000);
+  const { data, problem } = usePeers();
+  const lacks = useLacks("peers");
   const groups = useApi<Groups>(node.node_type === "peer" ? "api/v1/groups" : undefined).data?.groups;
   const nameOf = (id: string): string => groups?.find((group) => group.group_id === id)?.group_name ?? id;
   const lost = node.unreachable ?? [];
@@ -70,6 +74,7 @@ export function NetworkPage({ node }: { node: NodeInfo }): JSX.Element {
         </Part>
       )}
       <Part title="Peers">
+        {lacks && <Needs right="peers" />}
         {data?.peers.length === 0 && (
           <p>
             <Prose text="No peer yet. `quorate peer add ADDRESS` connects to one." />

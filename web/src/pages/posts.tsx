@@ -13,9 +13,8 @@ import { PostForm } from "../parts/write";
 import { useLive, useSettled } from "../use";
 import type { GroupProps } from "./group";
 
-/** Posts on a page of the feed, and on the group's overview. */
+/** Posts on a page of the feed. */
 const PAGE = 25;
-const LATEST = 4;
 
 export function PostList({
   group,
@@ -53,19 +52,6 @@ export function PostList({
         </li>
       ))}
     </ul>
-  );
-}
-
-export function LatestPosts({ group, status }: GroupProps): JSX.Element {
-  const id = group.group_id;
-  const { data, problem } = useLive<Posts>(id, status.head, (signal, known) =>
-    readPosts(id, { size: LATEST }, signal, known),
-  );
-  if (!data) return <Asking problem={problem} />;
-  return data.posts.length > 0 ? (
-    <PostList group={group} posts={data.posts} />
-  ) : (
-    <p class="empty">No posts yet.</p>
   );
 }
 

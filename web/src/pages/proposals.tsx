@@ -1,17 +1,27 @@
 /** The owners' proposals: what each does, who has voted, and the buttons with which this node's member votes. */
 import type { JSX } from "preact";
-import { useContext, useEffect, useRef, useState } from "preact/hooks";
+import { useContext, useState } from "preact/hooks";
 
 import { get, path, problemOf, write, type Problem } from "../api";
-import { GroupOwners, useProposals, waitsHere, type Proposal, type Verdict } from "../consortium";
-import { duration, short } from "../format";
+import {
+  GroupOwners,
+  useProposals,
+  waitsHere,
+  type Outlook,
+  type Proposal,
+  type Verdict,
+} from "../consortium";
+import { duration, plural, short } from "../format";
 import { proposalLink } from "../links";
 import { Asking, Facts, Foreign, Key, Part, Prose, State, Trouble, When, Whole } from "../parts/basics";
+import { Dialog } from "../parts/dialog";
 import { Named, OwnersFact, Warnings } from "../parts/owners";
 import { usePage } from "../parts/payload";
-import { save } from "../parts/prove";
+import { save } from "../files";
 import { Difference } from "../parts/rule";
+import { Needs } from "../parts/token";
 import { Writing } from "../parts/write";
+import { useLacks } from "../session";
 import type { GroupProps } from "./group";
 
 const STATUSES = {
@@ -41,7 +51,18 @@ interface Vote {
 const apiPath = (group: string, { proposal_id: id }: Proposal): string =>
   path`api/v1/group/${group}/proposals/${id}`;
 
-function Words({ proposal }: { proposal: Proposal }): JSX.Element {
+export function Consequences({ outlook }: { outlook: Outlook }): JSX.Element {
+  return (
+    <>
+      <p>
+        <Foreign>{outlook.consequences.join(" ")}</Foreign>
+      </p>
+      <Warnings all={outlook.warnings} />
+    </>
+  );
+}
+
+export function Words({ proposal }: { proposal: Proposal }): JSX.Element {
   return (
     <>
       <ul class="acts">
@@ -55,10 +76,7 @@ function Words({ proposal }: { proposal: Proposal }): JSX.Element {
           );
         })}
       </ul>
-      <p>
-        <Foreign>{proposal.consequences.join(" ")}</Foreign>
-      </p>
-      <Warnings all={proposal.warnings} />
+      <Consequences outlook={proposal} />
     </>
   );
 }
@@ -74,7 +92,7 @@ function NewKey({ newcomer: { name, replaces }, value, set }: NewKeyProps): JSX.
   return (
     <>
       <label>
-        The newcomer's key
+        The newcomer's key (fingerprint)
         <input
           required={replaces !== null}
           autocomplete="off"
@@ -84,7 +102,8 @@ function NewKey({ newcomer: { name, replaces }, value, set }: NewKeyProps): JSX.
         />
       </label>
       <p class="note">
-        Ask <Foreign>{name}</Foreign> for the key that <code>quorate group join</code> shows on its new node.
+        Ask <Foreign>{name}</Foreign> itself, not the inviter, for the key that{" "}
+        <code>quorate group join</code> shows on its new node.
         {replaces === null && " Without a key, any holder of the invitation can join, also the inviter."}
       </p>
     </>
@@ -95,35 +114,36 @@ function NewKey({ newcomer: { name, replaces }, value, set }: NewKeyProps): JSX.
  * Asks once more. The list moves when others propose, so the button under the pointer may have become that of another
  * proposal. The dialog stays with one, and has no memo, which could pass for its words.
  */
-function Confirm({ group, vote, close }: { group: string; vote: Vote; close: () => void }): JSX.Element {
+function Confirm({
+  group,
+  vote,
+  close,
+  sent,
+}: {
+  group: string;
+  vote: Vote;
+  close: () => void;
+  sent?: (id: string) => void;
+}): JSX.Element {
   const { proposal, verdict } = vote;
-  const dialog = useRef<HTMLDialogElement>(null);
-  const heading = useRef<HTMLHeadingElement>(null);
   const [key, setKey] = useState("");
   const newcomer = verdict === "approve" && proposal.newcomer?.takes_key ? proposal.newcomer : undefined;
-  useEffect(() => {
-    dialog.current?.showModal();
-    // A key that is still pressed must not vote.
-    heading.current?.focus();
-  }, []);
   const send = async (): Promise<undefined> => {
     await write(apiPath(group, proposal), JSON.stringify({ action: verdict, key: key.trim() || undefined }));
+    sent?.(proposal.proposal_id);
     close();
   };
   return (
-    <dialog ref={dialog} aria-labelledby="vote-title" onClose={close}>
-      <h2 id="vote-title" tabIndex={-1} ref={heading}>
-        Proposal {short(proposal.proposal_id)}
-      </h2>
+    <Dialog title={`Proposal ${short(proposal.proposal_id)}`} close={close}>
       <p>
         <Key value={proposal.proposer.key} name={proposal.proposer.name} /> proposes:
       </p>
       <Words proposal={proposal} />
-      <Writing send={send} button={VERDICTS[verdict][0]} cancel={close}>
+      <Writing right="vote" send={send} button={VERDICTS[verdict][0]} cancel={close}>
         {newcomer && <NewKey newcomer={newcomer} value={key} set={setKey} />}
         <p class="note">This node signs with its member's key. A vote cannot be taken back.</p>
       </Writing>
-    </dialog>
+    </Dialog>
   );
 }
 
@@ -140,6 +160,92 @@ interface CardProps {
   own: string;
   proposal: Proposal;
   vote: (vote: Vote) => void;
+}
+
+function Buttons({ proposal, vote }: Pick<CardProps, "proposal" | "vote">): JSX.Element {
+  const verdicts = ORDER.filter((verdict) => proposal.own_verdicts.includes(verdict));
+  if (useLacks("vote") && verdicts.length > 0) return <Needs right="vote" />;
+  return (
+    <>
+      {verdicts.map((verdict) => (
+        <button
+          key={verdict}
+          type="button"
+          class={verdict === "approve" || verdict === "accept" ? undefined : "quiet"}
+          onClick={() => vote({ proposal, verdict })}
+        >
+          {VERDICTS[verdict][0]}
+        </button>
+      ))}
+    </>
+  );
+}
+
+/** A proposal in a few lines, so that its buttons are in sight on a phone. The dialog of a vote has all its words. */
+function Brief({ group, proposal, vote }: Omit<CardProps, "own">): JSX.Element {
+  const { proposal_id: id, proposer, words, differences, warnings } = proposal;
+  const titles = words.map((all, place) => differences.find(({ act }) => act === place)?.title ?? all);
+  return (
+    <li class="proposal" aria-label={`Proposal ${short(id)}`}>
+      <p class="gist">
+        <Foreign>{titles.join(" ")}</Foreign>
+      </p>
+      <p class="small">
+        Proposed by <Key value={proposer.key} name={proposer.name} />
+        <State mood="plain">
+          {proposal.approvals} of {proposal.threshold} approvals
+        </State>{" "}
+        {warnings.length > 0 && <State mood="warn">{plural(warnings.length, "warning")}</State>}
+      </p>
+      <div class="row">
+        <Buttons proposal={proposal} vote={vote} />
+        <a href={proposalLink(group, id)}>Details</a>
+      </div>
+    </li>
+  );
+}
+
+/** Proposals that another page lists. Each owner can have 16 open ones. */
+const BRIEFS = 5;
+
+/** The open proposals that `fit`, with their buttons; nothing if there is none. */
+export function OpenProposals({
+  status,
+  title,
+  fit,
+}: Pick<GroupProps, "status"> & { title: string; fit: (proposal: Proposal) => boolean }): JSX.Element {
+  const group = status.group_id;
+  const { data, problem, again } = useProposals(status, "?status=open");
+  const [vote, setVote] = useState<Vote>();
+  const [voted, setVoted] = useState<string>();
+  const all = data?.proposals.filter(fit) ?? [];
+  const close = (): void => {
+    setVote(undefined);
+    again();
+  };
+  return (
+    <div class="votes">
+      {problem && !problem.passing && <Trouble problem={problem} />}
+      {voted && (
+        <p class="banner good" role="status">
+          Your vote is sent. <a href={proposalLink(group, voted)}>See where the proposal stands</a>
+        </p>
+      )}
+      {all.length > 0 && (
+        <Part
+          title={title}
+          action={all.length > BRIEFS && <a href={proposalLink(group)}>All {all.length}</a>}
+        >
+          <ul class="feed">
+            {all.slice(0, BRIEFS).map((proposal) => (
+              <Brief key={proposal.proposal_id} group={group} proposal={proposal} vote={setVote} />
+            ))}
+          </ul>
+        </Part>
+      )}
+      {vote && <Confirm group={group} vote={vote} close={close} sent={setVoted} />}
+    </div>
+  );
 }
 
 function Card({ group, own, proposal, vote }: CardProps): JSX.Element {
@@ -179,6 +285,15 @@ function Card({ group, own, proposal, vote }: CardProps): JSX.Element {
         </span>
       </p>
       <Words proposal={proposal} />
+      {isOpen && (
+        <div class="row">
+          <Buttons proposal={proposal} vote={vote} />
+          <button type="button" class="quiet" onClick={saveFile}>
+            Save for an offline key
+          </button>
+        </div>
+      )}
+      {problem && <Trouble problem={problem} />}
       <Facts
         rows={[
           proposal.reason !== null && ["Why it has failed", <Foreign>{proposal.reason}</Foreign>],
@@ -211,24 +326,6 @@ function Card({ group, own, proposal, vote }: CardProps): JSX.Element {
           ],
         ]}
       />
-      {isOpen && (
-        <div class="row">
-          {ORDER.filter((verdict) => proposal.own_verdicts.includes(verdict)).map((verdict) => (
-            <button
-              key={verdict}
-              type="button"
-              class={verdict === "approve" || verdict === "accept" ? undefined : "quiet"}
-              onClick={() => vote({ proposal, verdict })}
-            >
-              {VERDICTS[verdict][0]}
-            </button>
-          ))}
-          <button type="button" class="quiet" onClick={saveFile}>
-            Save for an offline key
-          </button>
-        </div>
-      )}
-      {problem && <Trouble problem={problem} />}
     </li>
   );
 }
@@ -282,15 +379,17 @@ export function ProposalsPage({ group, status, id }: GroupProps & { id: string }
         </Part>
       ) : (
         <>
-          {owners && <Facts rows={[["Owners", <OwnersFact owners={owners} own={group.user_pubkey} />]]} />}
           <Part title="Open">
             {open.length === 0 && (
-              <p class="empty">
-                <Prose text="No proposal is open. A command that needs the owners makes one, such as `quorate group invite`." />
-              </p>
+              <p class="empty">No proposal is open. A change of the members or the rules makes one.</p>
             )}
             <List all={[...open.filter(waitsHere), ...open.filter((one) => !waitsHere(one))]} {...props} />
           </Part>
+          {owners && (
+            <Part title="Owners">
+              <OwnersFact owners={owners} own={group.user_pubkey} />
+            </Part>
+          )}
           {ended.length > 0 && (
             <Part title="Ended" note="The ledger keeps a proposal until its expiry.">
               <List all={ended} {...props} />

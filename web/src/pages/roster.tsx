@@ -1,13 +1,17 @@
 /** The members that the owners have admitted: their roles and quotas, open invitations, and those that were removed. */
 import type { JSX } from "preact";
+import { useState } from "preact/hooks";
 
-import type { Group, Peers } from "../answers";
 import type { Roster, RosterMember } from "../consortium";
 import { bytes, number, plural } from "../format";
 import { blockLink } from "../links";
 import { Foreign, Key, Part, State, Table, When } from "../parts/basics";
-import { Reach } from "../parts/reach";
-import { useApi } from "../use";
+import { Reach, usePeers } from "../parts/reach";
+import { Needs } from "../parts/token";
+import { useLacks, useMay } from "../session";
+import { Invite, Remove, Uninvite } from "./admit";
+import type { GroupProps } from "./group";
+import { OpenProposals } from "./proposals";
 
 /** The share of its quota from which a member is marked. */
 const NEARLY_FULL = 0.9;
@@ -34,51 +38,86 @@ function deletedOf({ deleted, deleted_allowance: allowance, sponsor }: RosterMem
 const rolesOf = ({ role, owner, producer }: RosterMember): string =>
   [role, owner && "owner", producer && "producer"].filter(Boolean).join(", ");
 
-export function RosterParts({ group, roster }: { group: Group; roster: Roster }): JSX.Element {
+export function RosterParts({ group, status, roster }: GroupProps & { roster: Roster }): JSX.Element {
   const id = group.group_id;
-  const peers = useApi<Peers>("api/v1/peers", 3000).data?.members.filter((one) => one.group_id === id);
+  const peers = usePeers().data?.members.filter((one) => one.group_id === id);
   const present = roster.members.filter(({ removed }) => removed === null);
   const removed = roster.members.filter(({ removed }) => removed !== null);
   const unlisted = roster.members.reduce((sum, one) => sum + one.applications - (one.sponsor ? 1 : 0), 0);
   const who = ({ key, name, own }: RosterMember): JSX.Element => <Key value={key} name={name} own={own} />;
+  const isOwner = present.some(({ own, owner }) => own && owner);
+  const governs = useMay("govern") && isOwner;
+  const seesPeers = !useLacks("peers");
+  const [dialog, setDialog] = useState<JSX.Element>();
+  const act = { group: id, close: () => setDialog(undefined) };
+  const button = (verb: string, name: string, opens: JSX.Element): JSX.Element => (
+    <button type="button" class="quiet" aria-label={`${verb} ${name}`} onClick={() => setDialog(opens)}>
+      {verb}
+    </button>
+  );
+  // No member proposes its own removal, and an application is its sponsor's affair.
+  const removal = ({ key, name, own, sponsor }: RosterMember): JSX.Element | null =>
+    own || sponsor || name === null
+      ? null
+      : button("Remove", name, <Remove {...act} name={name} member={key} />);
   return (
     <>
-      <p class="note">
-        {roster.closed
-          ? "This group is closed: only these members read and write."
-          : "This group is open: everybody with its seed can join, and the list has only those with a name."}
-      </p>
-      <Table
-        caption={plural(present.length, "member")}
-        columns={["Member", "Role", "State that it pays for", "Connection"]}
-        rows={present.map((member) => ({
-          key: member.key,
-          cells: [
-            who(member),
-            rolesOf(member),
-            <>
-              <Usage member={member} />
-              {deletedOf(member)}
-            </>,
-            member.sponsor ? (
-              "has no node"
-            ) : (
-              <Reach member={peers?.find((one) => one.member === member.key)} own={member.own} />
-            ),
-          ],
-        }))}
-      />
-      {unlisted > 0 && (
+      {dialog}
+      <Part
+        title="Members"
+        action={
+          governs && (
+            <button type="button" onClick={() => setDialog(<Invite {...act} />)}>
+              Invite a member
+            </button>
+          )
+        }
+      >
         <p class="note">
-          The tables lack {plural(unlisted, "application")}: <code>quorate group application list</code> has
-          all.
+          {roster.closed
+            ? "This group is closed: only these members read and write."
+            : "This group is open: everybody with its seed can join, and the list has only those with a name."}
         </p>
-      )}
+        <Table
+          caption={plural(present.length, "member")}
+          columns={["Member", "Role", "Storage", seesPeers && "Connection", governs && "Action"]}
+          rows={present.map((member) => ({
+            key: member.key,
+            cells: [
+              who(member),
+              rolesOf(member),
+              <span>
+                <Usage member={member} />
+                {deletedOf(member)}
+              </span>,
+              member.sponsor ? (
+                "has no node"
+              ) : (
+                <Reach member={peers?.find((one) => one.member === member.key)} own={member.own} />
+              ),
+              removal(member),
+            ],
+          }))}
+        />
+        {unlisted > 0 && (
+          <p class="note">
+            The tables lack {plural(unlisted, "application")}: <code>quorate group application list</code> has
+            all.
+          </p>
+        )}
+        {!isOwner && <p class="note">Only an owner invites and removes, and this node's member is none.</p>}
+        {isOwner && !governs && <Needs right="govern" />}
+      </Part>
+      <OpenProposals
+        status={status}
+        title="Proposed invitations"
+        fit={({ invites = [] }) => invites.length > 0}
+      />
       {roster.invitations.length > 0 && (
         <Part title="Open invitations" note="The owners have approved them. Each admits one key, once.">
           <Table
             caption={plural(roster.invitations.length, "invitation")}
-            columns={["Name", "Role", "Admits", "Expiry"]}
+            columns={["Name", "Role", "Admits", "Expiry", governs && "Action"]}
             rows={roster.invitations.map(({ name, role, key, expires_at: expiry, overdue }, place) => ({
               key: place,
               cells: [
@@ -89,6 +128,7 @@ export function RosterParts({ group, roster }: { group: Group; roster: Roster })
                   <When at={Date.parse(expiry)} />
                   {overdue && ", but valid until a block has a later time"}
                 </>,
+                button("Uninvite", name, <Uninvite {...act} name={name} />),
               ],
             }))}
           />
@@ -98,7 +138,7 @@ export function RosterParts({ group, roster }: { group: Group; roster: Roster })
         <Part title="Removed" note="They write nothing any more. What they have signed before stays valid.">
           <Table
             caption={plural(removed.length, "removed member")}
-            columns={["Member", "Role", "Removed in", "State that it pays for"]}
+            columns={["Member", "Role", "Removed in", "Storage"]}
             rows={removed.map((member) => ({
               key: member.key,
               cells: [

@@ -2,63 +2,23 @@
 import type { JSX } from "preact";
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 
-import { AttachedFile, type Attached } from "../parts/attached";
-import { Foreign, Prose } from "../parts/basics";
+import { lookAtAll, MAX_FILES, type Entered, type Result } from "../chosen";
+import { number, plural } from "../format";
+import { AttachedFile } from "../parts/attached";
+import { Foreign, Prose, State, type Mood } from "../parts/basics";
+import { usePage } from "../parts/payload";
 import { Proved, Says, Views } from "../parts/report";
+import { KeyName, MapName } from "../parts/value";
 import { useTitle } from "../use";
-import { verify } from "../verify/ask";
-import { referenceIn, saltOf } from "../verify/detached";
-import type { Given, Report } from "../verify/file";
-import { Refused } from "../verify/refused";
-
-/** As `quorate verify`: a view chain of thousands of changes fits easily. */
-const MAX_FILE = 256 * 1024 * 1024;
 
 /** The pause in typing after which the page checks the file again, in milliseconds. */
 const TYPING_MS = 250;
 
-interface Result {
-  name: string;
-  report?: Report;
-  attached?: Attached;
-  /** Why the file does not hold. */
-  refused?: string;
-  /** Why it could not be checked. */
-  failed?: string;
-}
-
-/** What the reader has entered. */
-interface Entered {
-  trusted: string;
-  allowTakeover: boolean;
-  witnesses: string;
-}
-
-async function look(
-  file: File,
-  { trusted, allowTakeover, witnesses }: Entered,
-  progress: (text: string) => void,
-): Promise<Result> {
-  const { name } = file;
-  if (file.size > MAX_FILE) return { name, failed: "the file is larger than 256 MiB" };
-  try {
-    const bytes = new Uint8Array(await file.arrayBuffer());
-    const given: Given = { allowTakeover, witnesses: witnesses.split(/\s+/).filter((key) => key !== "") };
-    const report = await verify(bytes, trusted, given, (done, of) =>
-      progress(`View ${done} of ${of} holds…`),
-    );
-    const [only, other] = report.values ?? [];
-    const reference = !other && only?.value !== "unreadable" && referenceIn(only?.value);
-    if (!reference) return { name, report };
-    const { salt } = JSON.parse(await file.text()) as { salt?: unknown };
-    return { name, report, attached: { reference, salt: saltOf(salt) } };
-  } catch (error) {
-    if (error instanceof Refused) return { name, refused: error.message };
-    return { name, failed: error instanceof Error ? error.message : String(error) };
-  }
-}
-
-function Outcome({ result: { name, report, attached, refused, failed } }: { result: Result }): JSX.Element {
+function Outcome({
+  result: { name, report, attached, copies, refused, failed },
+}: {
+  result: Result;
+}): JSX.Element {
   return (
     <section aria-label={`Result for ${name}`}>
       <h2>
@@ -69,7 +29,7 @@ function Outcome({ result: { name, report, attached, refused, failed } }: { resu
           <Says report={report}>
             <Proved report={report} />
           </Says>
-          {attached && <AttachedFile {...attached} />}
+          {attached && !copies && <AttachedFile {...attached} />}
           {report.views.length > 0 && (
             <details>
               <summary>The committees that the file proves</summary>
@@ -98,38 +58,123 @@ function Outcome({ result: { name, report, attached, refused, failed } }: { resu
   );
 }
 
+function verdictOn({ report, attached, copies, refused }: Result): [Mood, string] {
+  if (!report) return ["bad", refused === undefined ? "not checked" : "does not hold"];
+  if (report.trusted === "nothing") return ["warn", "holds, but without an anchor"];
+  if (report.warnings.length > 0) return ["warn", "holds, with a warning"];
+  if (report.kind === "receipt" && (report.trxs?.[0]?.result?.status ?? "done") !== "done")
+    return ["warn", "holds, but has had no effect"];
+  return attached && !copies ? ["warn", "holds, but its attachment is missing"] : ["good", "holds"];
+}
+
+function Line({ result }: { result: Result }): JSX.Element {
+  const [isUnfolded, setUnfolded] = useState(false);
+  const [mood, word] = verdictOn(result);
+  const { name, report, copies, refused, failed } = result;
+  const [only, other] = report?.values ?? [];
+  const place = report?.history ?? (other ? undefined : only);
+  return (
+    <li>
+      <p class="heading">
+        <strong>
+          <Foreign>{name}</Foreign>
+        </strong>{" "}
+        <State mood={mood}>{word}</State>
+      </p>
+      <p>
+        {place && (
+          <>
+            <MapName name={place.map} /> / <KeyName name={place.key} />:{" "}
+          </>
+        )}
+        <Foreign>{report?.says ?? refused ?? failed ?? ""}</Foreign>
+      </p>
+      {copies?.map((copy, at) => (
+        <p key={at}>
+          <strong>
+            <Foreign>{copy}</Foreign>
+          </strong>{" "}
+          has exactly the bytes of the proved value.
+        </p>
+      ))}
+      {report && (
+        <details onToggle={(event) => setUnfolded(event.currentTarget.open)}>
+          <summary>What it proves</summary>
+          {isUnfolded && <Outcome result={result} />}
+        </details>
+      )}
+    </li>
+  );
+}
+
+function Several({ results, count }: { results: Result[]; count: number }): JSX.Element {
+  const those = (mood: Mood): Result[] => results.filter((result) => verdictOn(result)[0] === mood);
+  const [bad, warned] = [those("bad"), those("warn")];
+  const [shown, pager] = usePage([...bad, ...warned, ...those("good")], "files");
+  const warnings = new Set(warned.flatMap(({ report }) => report?.warnings ?? []));
+  return (
+    <section class="part" aria-label="Results">
+      <div class={`banner ${bad.length > 0 ? "bad" : warned.length > 0 ? "warn" : "good"}`} role="status">
+        <p class="strong">
+          {number(count - bad.length)} of {number(count)} files hold.
+          {warned.length > 0 && ` ${plural(warned.length, "proof needs", "proofs need")} your attention.`}
+        </p>
+        {[...warnings].map((warning) => (
+          <p key={warning}>
+            <Foreign>{warning}</Foreign>
+          </p>
+        ))}
+        <p>Each proof stands for itself. Their sender may have left out others.</p>
+      </div>
+      <ul class="feed">
+        {shown.map((result) => (
+          <Line key={results.indexOf(result)} result={result} />
+        ))}
+      </ul>
+      {pager}
+    </section>
+  );
+}
+
 export function VerifyPage(): JSX.Element {
   useTitle("Verify");
   const [entered, setEntered] = useState<Entered>({ trusted: "", allowTakeover: false, witnesses: "" });
-  const [file, setFile] = useState<File>();
-  const [result, setResult] = useState<Result>();
+  const [files, setFiles] = useState<File[]>([]);
+  const [results, setResults] = useState<Result[]>([]);
   const [progress, setProgress] = useState("");
   const [over, setOver] = useState(false);
   // A result must not stand beside an anchor or a file with which it was not checked.
   useLayoutEffect(() => {
-    setResult(undefined);
-    if (!file) return undefined;
-    let isCurrent = true;
+    setResults([]);
+    setProgress("");
+    if (files.length === 0 || files.length > MAX_FILES) return undefined;
+    const stop = new AbortController();
     setProgress("Checking…");
     const check = async (): Promise<void> => {
-      const found = await look(file, entered, (text) => isCurrent && setProgress(text));
-      if (!isCurrent) return;
+      const found = await lookAtAll(
+        files,
+        entered,
+        (text) => stop.signal.aborted || setProgress(text),
+        stop.signal,
+      );
+      if (stop.signal.aborted) return;
       setProgress("");
-      setResult(found);
+      setResults(found);
     };
     const timer = setTimeout(() => void check(), TYPING_MS);
     return () => {
-      isCurrent = false;
+      stop.abort();
       clearTimeout(timer);
     };
-  }, [entered, file]);
+  }, [entered, files]);
   const type = (change: Partial<Entered>): void => setEntered((before) => ({ ...before, ...change }));
   useEffect(() => {
     // A file can be dropped anywhere: beside the field the browser would leave this page and show the file.
     const drag = (event: DragEvent): void => {
       event.preventDefault();
       setOver(event.type === "dragover");
-      if (event.type === "drop") setFile(event.dataTransfer?.files[0] ?? file);
+      if (event.type === "drop" && event.dataTransfer?.files.length)
+        setFiles(Array.from(event.dataTransfer.files));
     };
     const kinds = ["dragover", "dragleave", "drop"] as const;
     kinds.forEach((kind) => addEventListener(kind, drag));
@@ -156,11 +201,11 @@ export function VerifyPage(): JSX.Element {
           />
         </label>
         <label class={over ? "drop over" : "drop"}>
-          <span>Drop a file here, or choose one</span>
+          <span>Drop a file here, or choose several: proofs and their attachments</span>
           <input
             type="file"
-            accept=".json,application/json"
-            onChange={(event) => setFile(event.currentTarget.files?.[0])}
+            multiple
+            onChange={(event) => setFiles(Array.from(event.currentTarget.files ?? []))}
           />
         </label>
         <details>
@@ -188,7 +233,17 @@ export function VerifyPage(): JSX.Element {
         </details>
       </form>
       <p role="status">{progress}</p>
-      {result && <Outcome result={result} />}
+      {files.length > MAX_FILES && (
+        <p class="banner bad" role="alert">
+          Nothing was checked: choose at most {number(MAX_FILES)} files at once.
+        </p>
+      )}
+      {results[0] &&
+        (files.length > 1 ? (
+          <Several results={results} count={files.length} />
+        ) : (
+          <Outcome result={results[0]} />
+        ))}
       <details>
         <summary>Which files?</summary>
         <p>

@@ -2,25 +2,18 @@
 import type { JSX } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 
-import { Hashes, piecesOfBlob, type Reference } from "../verify/detached";
+import { hashesOf, type Attached } from "../chosen";
+import type { Reference } from "../verify/detached";
 import { Foreign } from "./basics";
-
-/** A proved reference, with the salt of its proof file. */
-export interface Attached {
-  reference: Reference;
-  salt: Uint8Array | undefined;
-}
 
 type Verdict = "checking" | "same" | "other" | "unreadable";
 
 async function verdictOn(file: File, reference: Reference, salt: Uint8Array): Promise<Verdict> {
-  const hashes = new Hashes();
   try {
-    if (file.size === reference.size) for await (const piece of piecesOfBlob(file)) hashes.add(piece);
+    return file.size === reference.size && (await hashesOf(file)).areOf(reference, salt) ? "same" : "other";
   } catch {
     return "unreadable";
   }
-  return file.size === reference.size && hashes.areOf(reference, salt) ? "same" : "other";
 }
 
 const SAID: Record<Verdict, [look: string, words: string]> = {

@@ -174,14 +174,15 @@ export function Ago({ at }: { at: number }): JSX.Element {
 }
 
 const DATE = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
+const BRIEF_DATE = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "short" });
 
 /** Date and time in the reader's time zone, with UTC in its title: the `exact` time, if the caller has it. */
-export function When({ at, exact }: { at: number; exact?: string }): JSX.Element {
+export function When({ at, exact, brief }: { at: number; exact?: string; brief?: boolean }): JSX.Element {
   const time = new Date(at);
   if (Number.isNaN(time.getTime())) return <span>no valid time</span>;
   return (
     <time dateTime={time.toISOString()} title={exact ?? time.toISOString()}>
-      {DATE.format(time)}
+      {(brief ? BRIEF_DATE : DATE).format(time)}
     </time>
   );
 }
@@ -280,7 +281,8 @@ export function Table({
 }: {
   caption: string;
   long?: boolean;
-  columns: readonly string[];
+  /** `false` leaves a column out, with its cells. */
+  columns: readonly (string | false)[];
   rows: readonly { key: string | number; cells: readonly ComponentChildren[] }[];
 }): JSX.Element {
   return (
@@ -288,21 +290,27 @@ export function Table({
       <caption>{caption}</caption>
       <thead role="rowgroup">
         <tr role="row">
-          {columns.map((column) => (
-            <th key={column} role="columnheader" scope="col">
-              {column}
-            </th>
-          ))}
+          {columns.map(
+            (column) =>
+              column !== false && (
+                <th key={column} role="columnheader" scope="col">
+                  {column}
+                </th>
+              ),
+          )}
         </tr>
       </thead>
       <tbody role="rowgroup">
         {rows.map((row) => (
           <tr key={row.key} role="row">
-            {row.cells.map((cell, place) => (
-              <td key={columns[place]} role="cell" data-column={columns[place]}>
-                {cell}
-              </td>
-            ))}
+            {row.cells.map(
+              (cell, place) =>
+                columns[place] !== false && (
+                  <td key={columns[place]} role="cell" data-column={columns[place]}>
+                    {cell}
+                  </td>
+                ),
+            )}
           </tr>
         ))}
       </tbody>

@@ -1,15 +1,19 @@
-/** Where the reader enters a token of this node. */
+/** Where the reader enters a token, sees whose it is and what it lacks, and gives it up. */
 import type { JSX } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 
-import { token } from "../api";
+import { call } from "../api";
+import { holderOf, ROLES, type Right } from "../session";
+import { SESSION_ENDED, token } from "../token";
 import { useToken } from "../use";
+import { Foreign, When } from "./basics";
+import { Dialog } from "./dialog";
 
 export function TokenForm({ done }: { done?: () => void }): JSX.Element {
   const [text, setText] = useState("");
   const enter = (event: Event): void => {
     event.preventDefault();
-    token.set(text.trim());
+    token.paste(text.trim());
     setText("");
     done?.();
   };
@@ -21,6 +25,7 @@ export function TokenForm({ done }: { done?: () => void }): JSX.Element {
           type="password"
           autocomplete="off"
           required
+          autofocus={done !== undefined}
           value={text}
           onInput={(event) => setText(event.currentTarget.value)}
         />
@@ -41,25 +46,113 @@ export function TokenForm({ done }: { done?: () => void }): JSX.Element {
   );
 }
 
-/** A button in the page's header, and the dialog that it opens. */
-export function TokenButton(): JSX.Element {
-  const entered = useToken() !== "";
-  const dialog = useRef<HTMLDialogElement>(null);
-  const [open, setOpen] = useState(false);
-  useEffect(() => {
-    if (open) dialog.current?.showModal();
-    else dialog.current?.close();
-  }, [open]);
+const DOING: Record<Right, string> = {
+  write: "Writing",
+  vote: "Voting",
+  govern: "Changing members and rules",
+  peers: "Seeing the peers",
+  metrics: "Seeing the metrics",
+};
+
+interface NeedsProps {
+  right: Right;
+  /** Whether the form for a token is unfolded. */
+  open?: boolean;
+  cancel?: (() => void) | undefined;
+}
+
+/** Stands in for what the reader may not do. */
+export function Needs({ right, open = false, cancel }: NeedsProps): JSX.Element {
+  const holder = holderOf(useToken());
+  // A `monitor` token does not open the dashboard.
+  const role = <code>{ROLES[right].find((one) => one !== "monitor")}</code>;
   return (
     <>
-      <button type="button" class="quiet token" onClick={() => (entered ? token.set("") : setOpen(true))}>
-        {entered ? "Forget token" : "Enter token"}
+      {holder ? (
+        <p class="note">
+          {DOING[right]} needs the role {role}. Yours is{" "}
+          <code>
+            <Foreign>{holder.role}</Foreign>
+          </code>
+          {ROLES[right].includes(holder.role) && ", for other groups"}. The node's operator can give you
+          another.
+        </p>
+      ) : (
+        <details open={open}>
+          <summary>{DOING[right]} needs a token</summary>
+          <p class="note">
+            Ask the node's operator for a sign-in link with the role {role}, or paste a token.
+          </p>
+          <TokenForm />
+        </details>
+      )}
+      {cancel && (
+        <button type="button" class="quiet" onClick={cancel}>
+          Cancel
+        </button>
+      )}
+    </>
+  );
+}
+
+/** Whose token the page has, and until when. */
+export function Who(): JSX.Element | null {
+  const holder = holderOf(useToken());
+  if (!holder) return null;
+  return (
+    <p class="who">
+      <span>
+        <strong>
+          <Foreign>{holder.name}</Foreign>
+        </strong>{" "}
+        · <Foreign>{holder.role}</Foreign>
+      </span>
+      <span>
+        until <When at={holder.until} brief />
+      </span>
+    </p>
+  );
+}
+
+/** How long signing out waits for the node, in milliseconds. The person may be about to leave the computer. */
+const SIGN_OUT_MS = 15_000;
+
+function signOut(): void {
+  const ending = token.get();
+  call("api/v1/token/sign-out", {
+    method: "POST",
+    body: "{}",
+    signal: AbortSignal.timeout(SIGN_OUT_MS),
+  }).then(
+    () => token.end(ending, SESSION_ENDED),
+    () =>
+      token.end(
+        ending,
+        "This browser has forgotten your session, but the node has not confirmed its end. Its operator can revoke it.",
+      ),
+  );
+}
+
+/** A button in the page's header, and the dialog that it opens. Programs may share a pasted token, so it stays valid. */
+export function TokenButton(): JSX.Element {
+  const entered = useToken() !== "";
+  const [open, setOpen] = useState(false);
+  const [words, act] = token.isSession()
+    ? ["Sign out", signOut]
+    : entered
+      ? ["Forget token", () => token.paste("")]
+      : ["Enter token", () => setOpen(true)];
+  return (
+    <>
+      <button type="button" class="quiet token" onClick={act}>
+        {words}
       </button>
-      <dialog ref={dialog} aria-labelledby="token-title" onClose={() => setOpen(false)}>
-        <h2 id="token-title">Token of this node</h2>
-        <p>You need a token to write, and to read from another machine.</p>
-        {open && <TokenForm done={() => setOpen(false)} />}
-      </dialog>
+      {open && (
+        <Dialog title="Token of this node" close={() => setOpen(false)}>
+          <p>You need a sign-in link or a token to vote, to write, and to read from another machine.</p>
+          <TokenForm done={() => setOpen(false)} />
+        </Dialog>
+      )}
     </>
   );
 }

@@ -26,10 +26,14 @@ function askWorker(question: Question, tell: (told: Told) => void): void {
   asked.postMessage(question);
 }
 
+/** Whether the page came from a file, or has the worker's script inside as the auditor's file does. */
+export const checksInPage = (): boolean => location.protocol === "file:" || "quorateAnswer" in globalThis;
+
 /** A page that was opened from a file may start no worker, so it runs the worker's script itself. */
 function askInPage(question: Question, tell: (told: Told) => void): void {
   loading ??= new Promise((resolve) => {
     const end = (): void => resolve();
+    if ("quorateAnswer" in globalThis) return end();
     document.head.append(
       Object.assign(document.createElement("script"), { src: "verifier.js", onload: end, onerror: end }),
     );
@@ -50,7 +54,7 @@ export function verify(
 ): Promise<Report> {
   last += 1;
   return new Promise((resolve, reject) => {
-    (location.protocol === "file:" ? askInPage : askWorker)({ id: last, bytes, trusted, given }, (told) => {
+    (checksInPage() ? askInPage : askWorker)({ id: last, bytes, trusted, given }, (told) => {
       if ("progress" in told) progress?.(...told.progress);
       else if ("report" in told) resolve(told.report);
       else reject("refused" in told ? new Refused(told.refused) : new Error(told.failed));

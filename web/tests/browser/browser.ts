@@ -46,7 +46,7 @@ export interface Look {
   close: () => Promise<void>;
 }
 
-/** Opens the page that a server has, or a folder. */
+/** Opens the page that a server has, a folder, or one HTML file. */
 export async function look(
   browser: Browser,
   api: string,
@@ -77,7 +77,8 @@ export async function look(
       faults.push(`calls ${request.url()}`);
   });
   const open = async (route: string): Promise<void> => {
-    await page.goto(`${api}/${api.startsWith("file:") ? "index.html" : ""}#/${route}`);
+    const start = api.endsWith(".html") ? api : `${api}/${api.startsWith("file:") ? "index.html" : ""}`;
+    await page.goto(`${start}#/${route}`);
     await page.locator("h1").first().waitFor();
   };
   await open("");

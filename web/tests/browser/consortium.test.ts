@@ -60,7 +60,7 @@ afterAll(async () => {
   await endAll();
 });
 
-test("a partner sees that a proposal waits, and only an operator's token outside a frame approves it", async () => {
+test("a partner sees that a proposal waits, and only a token that may vote outside a frame approves it", async () => {
   const { invitation, proposal_id: id } = await invite(CAROL, "writer", HOSTILE.written);
   await ask(carol.api, "api/v2/group/join", { seed: invitation });
   const waiting = await look(browser, carol.api);
@@ -75,13 +75,12 @@ test("a partner sees that a proposal waits, and only an operator's token outside
   );
   await checkSizes(view);
   await card(CAROL).getByRole("button", { name: "Approve" }).click();
-  await text("Writing needs a token");
+  await text("Voting needs a token");
   await checkPage(view);
   await view.page.keyboard.press("Escape");
   await enter(view, "--role", "post", "--for-group", group);
-  await vote(CAROL, "Approve");
-  await view.page.getByRole("dialog").getByRole("alert").waitFor();
-  await view.page.keyboard.press("Escape");
+  await text("Voting needs the role vote. Yours is post.");
+  expect(await card(CAROL).getByRole("button", { name: "Approve" }).count()).toBe(0);
   await enter(view);
 
   // A proxy that drops the node's policy lets the page into a frame, where it has the tab's token.
@@ -209,7 +208,6 @@ test("a node of a cft group accepts to become an owner", async () => {
     (await ask<{ user_pubkey: string }>(api, `api/v1/group/${group}`)).user_pubkey;
   await at(alice, "owners", { owners: [await keyOf(alice), await keyOf(bob)] });
   await view.open(`group/${group}`);
-  await view.page.getByRole("link", { name: "1 proposal waits for your vote" }).click();
   await enter(view, "--role", "chain");
   await vote("Make the owners", "Accept ownership");
   await text("2 of 2 must approve");

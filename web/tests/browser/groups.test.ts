@@ -42,6 +42,8 @@ const text = ({ page }: Look, wanted: string | RegExp): Promise<void> =>
 test("the home page lists the groups, and leads to their blocks", async () => {
   await visit("", async (view) => {
     await view.page.getByRole("link", { name: "quorate dev" }).click();
+    await view.page.getByRole("heading", { name: "Latest posts" }).waitFor();
+    await view.page.getByText("Technical details").click();
     await view.page.getByRole("link", { name: "1", exact: true }).click();
     await view.page.getByRole("heading", { name: "Block 1" }).waitFor();
     await text(view, "ANNOUNCE");
@@ -56,10 +58,11 @@ test("a genuine proof of another block does not vouch for the page", async () =>
       .getByRole("link", { name: /^transaction / })
       .first()
       .waitFor();
-    const json = await ask<object>(api, `api/v1/group/${network.group}/proof?block_id=1`);
-    await view.page.route(/proof\?parties=true&block_id=2$/, (route) => route.fulfill({ json }), {
-      times: 1,
-    });
+    await view.page.route(
+      /proof\?parties=true&block_id=2&/,
+      (route) => route.continue({ url: route.request().url().replace("block_id=2", "block_id=1") }),
+      { times: 1 },
+    );
     await view.page.getByRole("button", { name: "Check its proof" }).click();
     await text(view, "it does not cover the block on this page");
   });
@@ -67,6 +70,7 @@ test("a genuine proof of another block does not vouch for the page", async () =>
 
 test("a block that is made meanwhile appears by itself", async () => {
   await visit(`group/${network.group}`, async (view) => {
+    await view.page.getByText("Technical details").click();
     await text(view, "Latest of");
     const { trx_id: trx } = await ask<{ trx_id: string }>(api, `api/v1/group/${network.group}/content`, {
       data: { a: 1 },

@@ -26,7 +26,7 @@ test("bft: who leads, the keys of the demonstration, and a producer that was rep
   await view.page.getByText("leads", { exact: true }).waitFor();
   await view.page.getByRole("heading", { name: "Regencies" }).waitFor();
   await view.open(`group/${network.group}/maps`);
-  await view.page.getByText("coffee 12.50").waitFor();
+  await view.page.getByRole("row", { name: "coffee 12.50" }).waitFor();
 
   const dead = network.node("p4");
   const { user_pubkey: key } = await ask<{ user_pubkey: string }>(dead.api, `api/v1/group/${network.group}`);
@@ -100,6 +100,8 @@ test("cft: terms, matches, a finished change, and keys", async () => {
   expect(await view.page.getByText("under way").count()).toBe(0);
   await view.page.getByText("2 of 2 nodes").waitFor();
   await checkSizes(view);
+  await view.open(`group/${network.group}`);
+  await view.page.getByRole("list", { name: "Recent changes" }).getByText("public:test / key").waitFor();
   await view.open("search/public%3Atest%2Fkey");
   await view.page.getByText("public:test/key = value").waitFor();
   await view.close();

@@ -155,7 +155,7 @@ test("the past of a cft group is marked as the node's word", async () => {
   const { transaction_id: first } = await write(group, { op: "put", value: "100" });
   await write(group, { op: "delete" });
   await view.open(`group/${group}/past/${first.split(".")[1] ?? ""}/${MAP}`);
-  await view.page.getByRole("link", { name: "bolts 100" }).click();
+  await view.page.getByRole("link", { name: "bolts" }).click();
   await shows("100");
   await text("This is the node's word");
   await checkPage(view);

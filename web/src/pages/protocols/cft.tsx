@@ -2,13 +2,13 @@
 import type { JSX } from "preact";
 import { useContext } from "preact/hooks";
 
-import type { Peers, ServiceMembers } from "../../answers";
+import type { ServiceMembers } from "../../answers";
 import { path } from "../../api";
 import { GroupOwners } from "../../consortium";
 import { Asking, Facts, Foreign, Key, Kind, Part, State, Table, type Mood } from "../../parts/basics";
 import { votersOf } from "../../parts/health";
 import { OwnersFact } from "../../parts/owners";
-import { Reach } from "../../parts/reach";
+import { Reach, usePeers } from "../../parts/reach";
 import { number, plural } from "../../format";
 import { useApi, type Polled } from "../../use";
 import type { GroupProps } from "../group";
@@ -50,7 +50,7 @@ function Change({
 }
 
 function Nodes({ members, own }: { members: ServiceMembers; own: string }): JSX.Element {
-  const peers = useApi<Peers>("api/v1/peers", 3000).data?.members;
+  const peers = usePeers().data?.members;
   const leads = members.nodes.some((node) => node.leader && node.node_id === own);
   return (
     <>

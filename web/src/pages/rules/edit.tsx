@@ -67,6 +67,7 @@ export function RemoveRule({
   };
   return (
     <Writing
+      right="govern"
       send={send}
       button={useNeedsOthers() ? "Propose the removal" : "Remove the rule"}
       cancel={() => close()}
@@ -154,6 +155,7 @@ export function RuleForm({ group, from }: { group: string; from: Rule | undefine
   const trial = { button: "Try it on the stored values", send: marking(() => tryOnEntries(group, draft)) };
   return (
     <Writing
+      right="govern"
       send={send}
       button={useNeedsOthers() ? "Propose the rule" : "Set the rule"}
       other={typed.map.split("/").at(-1) === ALL_MAPS ? undefined : trial}

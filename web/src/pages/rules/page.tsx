@@ -9,6 +9,7 @@ import { Asking, Part, Prose, Trouble } from "../../parts/basics";
 import { usePage } from "../../parts/payload";
 import { Expression } from "../../parts/rule";
 import { canHaveRules, covers, useRules, type Rule } from "../../rules";
+import { useLacks } from "../../session";
 import type { GroupProps } from "../group";
 import { Proposed, RemoveRule, RuleForm } from "./edit";
 
@@ -19,6 +20,7 @@ export function RulesPage({ group, status }: GroupProps): JSX.Element {
   const { data: rules, problem } = useRules(status);
   const [shown, pager] = usePage(rules ?? [], "rules");
   const owners = useContext(GroupOwners)?.owners.map(({ key }) => key) ?? [group.owner_pubkey];
+  const lacks = useLacks("govern");
   const [edited, setEdited] = useState<Rule>();
   const [removed, setRemoved] = useState<Rule>();
   const [removal, setRemoval] = useState<string>();
@@ -49,7 +51,7 @@ export function RulesPage({ group, status }: GroupProps): JSX.Element {
           {shown.map((rule) => (
             <li key={idOf(rule)}>
               <Expression rule={rule}>
-                {isOwner && (
+                {isOwner && !lacks && (
                   <span class="row">
                     <button type="button" class="quiet" onClick={() => setEdited({ ...rule })}>
                       Edit

@@ -1,0 +1,60 @@
+/** Where a link of `quorate token create --link` leads. Mail scanners open links, so only a button spends its code. */
+import type { JSX } from "preact";
+import { useLayoutEffect, useState } from "preact/hooks";
+
+import { path, problemOf, write, type Problem } from "../api";
+import { Foreign, Trouble } from "../parts/basics";
+import { holderOf } from "../session";
+import { token } from "../token";
+import { useTitle, useToken } from "../use";
+
+export function SignInPage({ inAddress }: { inAddress: string }): JSX.Element {
+  useTitle("Sign in");
+  const holder = holderOf(useToken());
+  const [code, setCode] = useState(inAddress);
+  const [busy, setBusy] = useState(false);
+  const [problem, setProblem] = useState<Problem>();
+  useLayoutEffect(() => {
+    if (inAddress === "") return;
+    setCode(inAddress);
+    setProblem(undefined);
+    // Bookmarks, shared screens and the Back button must not have the code.
+    location.replace("#/sign-in");
+  }, [inAddress]);
+  const signIn = (): void => {
+    setBusy(true);
+    write<{ token: string; groups: string[] }>("api/v1/token/sign-in", JSON.stringify({ code }), {
+      authorization: "",
+    })
+      .then(({ token: given, groups: [only, other] }) => {
+        token.begin(given);
+        location.replace(only && !other ? path`#/group/${only}` : "#/");
+      })
+      .catch((error: unknown) => setProblem(problemOf(error)))
+      .finally(() => setBusy(false));
+  };
+  const canTry = code !== "" && problem?.status !== 401;
+  return (
+    <section class="part gate">
+      <h1>Sign in</h1>
+      {code === "" && <p>Open your link again. This page forgets it when it is reloaded.</p>}
+      {problem && <Trouble problem={problem} />}
+      {holder && (
+        <p>
+          You are signed in as <Foreign>{holder.name}</Foreign>. <a href="#/">Go on with that</a>
+        </p>
+      )}
+      {canTry && (
+        <>
+          <p>
+            Your link works once. It signs in all tabs of this browser at <strong>{location.host}</strong>,
+            until its time ends or you sign out.
+          </p>
+          <button type="button" disabled={busy} onClick={signIn}>
+            Sign in
+          </button>
+        </>
+      )}
+    </section>
+  );
+}
