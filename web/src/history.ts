@@ -1,9 +1,9 @@
 /** Reads the history of a key from its proofs, page by page. */
-import type { Group } from "./answers";
-import { get, path, Problem } from "./api";
+import { anchorFor, checkAgainst, fetchProof, type Remembered } from "./anchors";
+import type { Group, Status } from "./answers";
+import { path, Problem } from "./api";
 import { HISTORY_PAGE, type Change, type Place } from "./maps";
-import { verify } from "./verify/ask";
-import { fromHex, toBase64, toHex, utf8ToBytes } from "./verify/bytes";
+import { toBase64, toHex } from "./verify/bytes";
 import { requireCovered } from "./verify/covered";
 import type { Report } from "./verify/file";
 import { Refused } from "./verify/refused";
@@ -27,6 +27,7 @@ export interface ProvedPage extends Omit<PageStart, "version"> {
   /** Whether the key had a value before the first block of format 5. */
   isUpgraded: boolean;
   report: Report;
+  anchor: Remembered | undefined;
 }
 
 export const historyClaim = ({ map, key }: Place, limit: number): string =>
@@ -36,38 +37,32 @@ async function checked(
   group: Group,
   place: Place,
   from: PageStart | undefined,
-  file: object,
+  anchor: string,
+  signal: AbortSignal,
 ): Promise<Report> {
+  const claim = historyClaim(place, HISTORY_PAGE + 1) + (from ? path`&version=${from.version}` : "");
   try {
-    const cipher = group.cipher_key ? fromHex(group.cipher_key, "the cipher key") : undefined;
-    const report = await verify(utf8ToBytes(JSON.stringify(file)), "", { cipher, allowTakeover: true });
-    const subject = {
-      group: place.group,
-      owner: group.owner_pubkey,
-      map: place.map,
-      key: toBase64(place.key),
-    };
+    const file = await fetchProof(place.group, claim, anchor, signal);
+    const report = await checkAgainst(group, file, { anchor, isPresent: !from });
+    const subject = { map: place.map, key: toBase64(place.key) };
     requireCovered(report.covered, { ...subject, ...(from ? { version: from.version } : { latest: true }) });
     return report;
   } catch (error) {
-    throw error instanceof Refused ? new Problem(0, FALSE_PROOF, error.message) : error;
+    const isFalse = error instanceof Refused || (error instanceof Problem && error.code === "other_history");
+    throw isFalse ? new Problem(0, FALSE_PROOF, error.message) : error;
   }
 }
 
 /** One page, newest first. It asks for one more write than it shows, whose value is the one before the last shown. */
 export async function readProvedHistory(
   group: Group,
+  status: Status,
   place: Place,
   from: PageStart | undefined,
   signal: AbortSignal,
 ): Promise<ProvedPage> {
-  const claim = historyClaim(place, HISTORY_PAGE + 1) + (from ? path`&version=${from.version}` : "");
-  const report = await checked(
-    group,
-    place,
-    from,
-    await get(path`api/v1/group/${place.group}/proof?` + claim, signal),
-  );
+  const anchor = await anchorFor(place.group, status);
+  const report = await checked(group, place, from, anchor?.anchor ?? "", signal);
   if (!report.history) throw new Problem(0, FALSE_PROOF, "it is no proof of a history");
   const { changes: writes, next: before } = report.history;
   const isFirstEver = before.block === 0 && before.place === 0;
@@ -75,12 +70,13 @@ export async function readProvedHistory(
     0,
     Math.min(HISTORY_PAGE, before.block === 0 ? Infinity : Math.max(1, writes.length - 1)),
   );
-  const changes = shown.map(({ version, value, trxId, time }, at) => ({
+  const changes = shown.map(({ version, value, trxId, time, writer }, at) => ({
     ...{
       offset: versionText(version),
       block: version.block,
       trx_id: trxId,
       sender: null,
+      writer,
       at: time,
       after: value,
     },
@@ -89,5 +85,5 @@ export async function readProvedHistory(
   const proved = { count: (from?.count ?? 0) + shown.length, upTo: from?.upTo ?? report.covered.block ?? 0 };
   const version = writes[shown.length]?.version ?? before;
   const next = version.block > 0 ? { ...proved, version: versionText(version) } : null;
-  return { ...proved, changes, next, isUpgraded: before.block === 0 && !isFirstEver, report };
+  return { ...proved, changes, next, isUpgraded: before.block === 0 && !isFirstEver, report, anchor };
 }

@@ -4,13 +4,16 @@ import { get, getBytes, getHeader, path, Problem } from "./api";
 import { milliseconds } from "./format";
 import { concatBytes, fromBase64, same, utf8ToBytes } from "./verify/bytes";
 import type { Value } from "./verify/content";
+import type { WrittenBy } from "./verify/parties";
 
 /** Keys and folders on one page of a folder, maps on one page of the tree, and changes on one page of a history. */
 const FOLDER_PAGE = 50;
 const MAPS_PAGE = 100;
 export const HISTORY_PAGE = 10;
-/** Bytes of each value that the tree asks for. */
-const PREVIEW = 96;
+/** Bytes of each value that the tree and a table ask for. They show the fields only of a whole value. */
+const [PREVIEW, ROW_BYTES] = [1024, 64 * 1024];
+/** Rows on a page of a table, and the most requests for them. A scan can find nothing in many answers. */
+const [TABLE_PAGE, TABLE_REQUESTS] = [50, 10];
 const SLASH = 0x2f;
 
 export interface Place {
@@ -80,17 +83,44 @@ export interface Entry {
 /** A key, or `next` of a list. */
 export type Cursor = Uint8Array | string;
 
-/** Lists the keys that begin with the key of `prefix`. */
+/** The entries whose keys begin with `key`, and that meet each `FIELD=VALUE`. */
+export interface Selection extends Place {
+  where?: string[];
+}
+
+export interface Listed {
+  entries: Entry[];
+  next: string | null;
+  /** The block of the answer, if it is about the past or has conditions. */
+  at: number | undefined;
+  foundBy: "index" | "scan" | undefined;
+}
+
+/** One answer of the node. Without `bytes` it has whole values. */
 export async function readEntries(
-  prefix: Place,
-  { from, limit, bytes }: { from: Cursor; limit: number; bytes: number },
+  selection: Selection,
+  { from, limit, bytes }: { from: Cursor; limit: number; bytes?: number },
   signal: AbortSignal,
-): Promise<{ entries: Entry[]; next: string | null }> {
-  const { entries, next } = await get<{
+): Promise<Listed> {
+  const query = [
+    path`&prefix=${selection.key}&from=${from}&limit=${limit}`,
+    bytes === undefined ? "" : path`&value_bytes=${bytes}`,
+    ...(selection.where ?? []).map((condition) => path`&where=${condition}`),
+  ];
+  const {
+    entries,
+    next,
+    at,
+    found_by: foundBy,
+  } = await get<{
     entries: { key: string; value: string | null; size?: number }[];
     next: string | null;
-  }>(mapPath(prefix) + path`&prefix=${prefix.key}&from=${from}&limit=${limit}&value_bytes=${bytes}`, signal);
+    at?: number | null;
+    found_by?: Listed["foundBy"];
+  }>(mapPath(selection) + query.join(""), signal);
   return {
+    at: at ?? undefined,
+    foundBy,
     entries: entries.map(({ key, value, size = 0 }) => ({
       key: fromBase64(key, "a key"),
       value: value === null ? "unreadable" : fromBase64(value, "a value"),
@@ -98,6 +128,22 @@ export async function readEntries(
     })),
     next,
   };
+}
+
+/** One page of a table. */
+export async function readRows(selection: Selection, start: string, signal: AbortSignal): Promise<Listed> {
+  const entries: Entry[] = [];
+  for (let from = start, asked = 1; ; asked += 1) {
+    const page = await readEntries(
+      selection,
+      { from, limit: TABLE_PAGE - entries.length, bytes: ROW_BYTES },
+      signal,
+    );
+    entries.push(...page.entries);
+    if (page.next === null || entries.length >= TABLE_PAGE || asked === TABLE_REQUESTS)
+      return { ...page, entries };
+    from = page.next;
+  }
 }
 
 /** A key with its value, or a folder: the common beginning of keys, up to a slash. */
@@ -131,7 +177,7 @@ export async function readFolder(
 }
 
 /** The data of a `write` event. */
-interface WriteEvent {
+export interface WriteEvent {
   offset: string;
   block: number;
   value?: string;
@@ -153,6 +199,8 @@ export interface Change extends Pick<WriteEvent, "offset" | "block" | "trx_id" |
   /** `undefined`: this node does not know it. */
   before: Value | undefined;
   after: Value;
+  /** Only if a proof shows it. */
+  writer?: WrittenBy | undefined;
 }
 
 interface History<T> {
@@ -167,6 +215,15 @@ function valueOf(text?: string | null, base64?: string, unreadable?: boolean): V
   return typeof text === "string" ? utf8ToBytes(text) : null;
 }
 
+export const changeOf = (event: WriteEvent): Change => ({
+  ...event,
+  at: event.time === null ? undefined : milliseconds(event.time),
+  before: event.before_unknown
+    ? undefined
+    : valueOf(event.before, event.before_base64, event.before_unreadable),
+  after: valueOf(event.value, event.value_base64, event.unreadable),
+});
+
 /** One page of the changes of a key, newest first. */
 export async function readHistory(
   { group, map, key }: Place,
@@ -179,15 +236,7 @@ export async function readHistory(
       (from && path`&from=${from}`),
     signal,
   );
-  const changes = page.changes.map((event) => ({
-    ...event,
-    at: event.time === null ? undefined : milliseconds(event.time),
-    before: event.before_unknown
-      ? undefined
-      : valueOf(event.before, event.before_base64, event.before_unreadable),
-    after: valueOf(event.value, event.value_base64, event.unreadable),
-  }));
-  return { ...page, changes };
+  return { ...page, changes: page.changes.map(changeOf) };
 }
 
 /** The rule that decides who may write a key: that of its map with the longest prefix, else that of all maps. */

@@ -8,7 +8,7 @@ import { Facts, Foreign, Keys, When } from "./basics";
 import { AllNamed, Named, Owners, Writer } from "./parties";
 
 const LEVELS = {
-  fixed: "hashes lead from the anchor to the block, so no party could have forged it",
+  fixed: "hashes lead from the anchor to the block, so it is as certain as the anchor",
   extends: "the signers vouch for a ledger that passes through the anchor",
   signed: "the signers follow from the anchor's committee; nothing ties their ledger to the anchor's block",
   owner: "the signers follow from the owner's key",
@@ -42,7 +42,7 @@ export function Basis({
         [
           "Signed by",
           signers.length === 0 ? (
-            "the check needs no signature"
+            "no signature is needed, because the anchor covers this block"
           ) : (
             <>
               {signers.length} of {plural(producers, "producer")}:{" "}

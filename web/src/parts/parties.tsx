@@ -1,11 +1,21 @@
 /** The writers, signers and owners that a checked file proves. */
-import type { JSX } from "preact";
+import { createContext, type JSX } from "preact";
+import { useContext } from "preact/hooks";
 
 import { plural } from "../format";
 import type { Parties, Party, WrittenBy } from "../verify/parties";
 import { Foreign, Short } from "./basics";
 
+/** A stranger compares the keys with those that it knows. Members know each other by name. */
+export const ShowsKeys = createContext(true);
+
 export function Named({ party: { key, name } }: { party: Party }): JSX.Element {
+  if (!useContext(ShowsKeys) && name !== null)
+    return (
+      <span title={key}>
+        <Foreign>{name}</Foreign>
+      </span>
+    );
   return (
     <span>
       {name !== null && <Foreign>{name}</Foreign>} <Short value={key} />
@@ -15,7 +25,7 @@ export function Named({ party: { key, name } }: { party: Party }): JSX.Element {
 
 export function AllNamed({ parties }: { parties: readonly Party[] }): JSX.Element {
   return (
-    <span class="keys">
+    <span class="keys parties">
       {parties.map((party) => (
         <Named key={party.key} party={party} />
       ))}

@@ -2,18 +2,31 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 
+import {
+  anchorFor,
+  anchorIn,
+  checkAgainst,
+  fetchProof,
+  provesPast,
+  useAnchor,
+  type Remembered,
+} from "../anchors";
 import type { Group, Status } from "../answers";
-import { get, path, problemOf, type Problem } from "../api";
+import { get, path } from "../api";
+import { readSalt } from "../detached";
+import { save } from "../files";
 import { historyClaim } from "../history";
+import { useJob } from "../job";
 import { keyPath, sameValue, type Place } from "../maps";
+import { hasDetached } from "../shape";
 import { useApi } from "../use";
-import { verify } from "../verify/ask";
-import { fromHex, toBase64, toHex, utf8ToBytes } from "../verify/bytes";
+import { toBase64, toHex } from "../verify/bytes";
 import type { Value } from "../verify/content";
 import { requireCovered, type Shown } from "../verify/covered";
+import { referenceIn } from "../verify/detached";
 import type { Report } from "../verify/file";
-import { provesHistory } from "../verify/formats";
 import { refuse } from "../verify/refused";
+import { AnchorPanel } from "./anchor";
 import { Trouble } from "./basics";
 import { Proved, Says } from "./report";
 
@@ -22,8 +35,6 @@ type Past = { map: string; at: number } | { history: Place };
 
 /** The most writes in one proof of a history. */
 const HISTORY_FILE = 1000;
-
-export const provesPast = (status: Status | undefined): boolean => provesHistory(status?.block_format ?? 0);
 
 /** `value` is the one that the page shows. */
 type What = { block: number } | { trx: string } | { place: Place; value: Value } | Past | "views";
@@ -45,17 +56,14 @@ function claimOf(what: Exclude<What, "views">): [name: string, query: string] {
     : [`receipt-${what.trx}`, path`trx_id=${what.trx}`];
 }
 
-/** The proof of block format 5 for somebody with this anchor. Without one it begins at the first view. */
 async function anchored(
   group: string,
   what: Exclude<What, "views">,
   anchor: string,
+  signal: AbortSignal,
 ): Promise<[name: string, file: object]> {
   const [name, claim] = claimOf(what);
-  return [
-    `${name}.json`,
-    await get(path`api/v1/group/${group}/proof?parties=true&` + claim + (anchor && path`&anchor=${anchor}`)),
-  ];
+  return [`${name}.json`, await fetchProof(group, claim, anchor, signal)];
 }
 
 /** The file that the command line writes for the same thing in the other formats. */
@@ -68,7 +76,7 @@ async function bundle(
     return { ...file, group_id: group, views };
   };
   if (what === "views") return ["views.json", await withViews({ kind: "quorate.views.v1" })];
-  if ("history" in what || "map" in what) return anchored(group, what, "");
+  if ("history" in what || "map" in what) return refuse("Only groups of block format 5 prove their past.");
   if ("place" in what)
     return ["value.json", (await get<{ proof: object }>(`${keyPath(what.place)}&prove=true`)).proof];
   if ("block" in what) {
@@ -89,27 +97,18 @@ async function certificateOf(group: Group): Promise<string> {
   return network.service_certificate;
 }
 
-/** Lets the browser download a text, or an object as JSON. */
-export function save(name: string, file: object | string): void {
-  const link = document.createElement("a");
-  const text = typeof file === "string" ? file : JSON.stringify(file);
-  link.href = URL.createObjectURL(new Blob([text], { type: "application/octet-stream" }));
-  link.download = name;
-  link.click();
-  setTimeout(() => URL.revokeObjectURL(link.href), 10_000);
+/** What every proof of this subject must cover. */
+function subjectOf(what: What): Shown {
+  if (what === "views") return {};
+  if ("place" in what) return { map: what.place.map, key: toBase64(what.place.key), at: what.place.at };
+  if ("history" in what) return { map: what.history.map, key: toBase64(what.history.key), latest: true };
+  if ("map" in what) return { ...what, whole: true };
+  return "block" in what ? { block: what.block } : { transaction: what.trx };
 }
 
-/** What every proof of this subject must cover. */
-function subjectOf({ group_id: group, owner_pubkey: owner, consensus_type: kind }: Group, what: What): Shown {
-  const ofGroup = kind === "CFT" ? {} : { group, owner };
-  if (what === "views") return ofGroup;
-  if ("place" in what)
-    return { ...ofGroup, map: what.place.map, key: toBase64(what.place.key), at: what.place.at };
-  if ("history" in what)
-    return { ...ofGroup, map: what.history.map, key: toBase64(what.history.key), latest: true };
-  if ("map" in what) return { ...ofGroup, ...what, whole: true };
-  return { ...ofGroup, ...("block" in what ? { block: what.block } : { transaction: what.trx }) };
-}
+/** Whether the check rests on a single producer only because the anchor is from before the others. */
+const isOutgrown = ({ warnings, basis }: Report): boolean =>
+  (basis?.producers ?? 0) > 1 && warnings.some((warning) => warning.includes("committee of one producer"));
 
 interface Props {
   group: Group;
@@ -119,44 +118,46 @@ interface Props {
 }
 
 export function Prove({ group, what, fields }: Props): JSX.Element {
-  const [busy, setBusy] = useState(false);
-  const [report, setReport] = useState<Report>();
-  const [problem, setProblem] = useState<Problem>();
-  const service = group.consensus_type === "CFT";
-  const [typed, setTyped] = useState("");
-  const anchor = typed.replace(/\s/g, "");
-  const { data: status } = useApi<Status>(path`api/v1/group/${group.group_id}/status`, 5000);
+  const [id, service] = [group.group_id, group.consensus_type === "CFT"];
+  const { data: status } = useApi<Status>(path`api/v1/group/${id}/status`, 5000);
+  const known = useAnchor(group, status);
+  const [checking, saving] = [useJob<{ report: Report; anchor: Remembered | undefined }>(), useJob()];
+  const busy = checking.busy || saving.busy;
+  const [ofAuditor, setOfAuditor] = useState("");
   const hasHistory = what !== "views" && provesPast(status);
-  const fetched = (): Promise<[name: string, file: object]> =>
-    hasHistory ? anchored(group.group_id, what, anchor) : bundle(group, what);
+  const fetched = (anchor: string, signal: AbortSignal): Promise<[name: string, file: object]> =>
+    hasHistory ? anchored(id, what, anchor, signal) : bundle(group, what);
   const shown = what !== "views" && "place" in what ? what : undefined;
-  const run = (job: () => Promise<void>) => (): void => {
-    setBusy(true);
-    setProblem(undefined);
-    job()
-      .catch((error: unknown) => setProblem(problemOf(error)))
-      .finally(() => setBusy(false));
-  };
-  const check = run(async () => {
-    setReport(undefined);
-    const [, file] = await fetched();
-    const cipher = group.cipher_key ? fromHex(group.cipher_key, "the cipher key") : undefined;
-    const given = { anchor, cipher, allowTakeover: anchor === "" };
-    const found = await verify(
-      utf8ToBytes(JSON.stringify(file)),
-      service ? await certificateOf(group) : "",
-      given,
-    );
-    // An anchor does not name the owner. A later block's signers prove an earlier block of format 5.
-    const unproved = {
-      ...(anchor && { owner: undefined }),
-      ...(hasHistory && !found.covered.signers && { signers: undefined }),
-    };
-    requireCovered(found.covered, { ...subjectOf(group, what), ...fields, ...unproved });
-    if (shown && (found.kind === "history" || found.at?.block !== shown.place.at))
-      refuse("The node has sent a proof of the past in place of that of the value.");
-    setReport(found);
-  });
+  const reference =
+    status && hasDetached(group, status) && shown?.value !== "unreadable"
+      ? referenceIn(shown?.value)
+      : undefined;
+  const check = (): void =>
+    checking.run(async (signal) => {
+      const [remembered, subject] = [await anchorFor(id, status), subjectOf(what)];
+      const anchor = remembered?.anchor ?? "";
+      const [, file] = await fetched(anchor, signal);
+      const found = await checkAgainst(group, file, {
+        anchor,
+        isPresent: subject.key !== undefined && subject.at === undefined,
+        certificate: service ? await certificateOf(group) : "",
+      });
+      // A later block's signers prove an earlier block of format 5.
+      const unproved = hasHistory && !found.covered.signers && { signers: undefined };
+      requireCovered(found.covered, { ...subject, ...fields, ...unproved });
+      if (shown && (found.kind === "history" || found.at?.block !== shown.place.at))
+        refuse("The node has sent a proof of the past in place of that of the value.");
+      return { report: found, anchor: remembered };
+    });
+  // A file for this browser's anchor would not hold for an auditor who has an earlier one.
+  const saveProof = (): void =>
+    saving.run(async (signal) => {
+      const [name, file] = await fetched(ofAuditor.trim() && anchorIn(ofAuditor, id), signal);
+      save(name, { ...file, ...(shown && reference && { salt: await readSalt(shown.place, reference) }) });
+    });
+  // A verdict ends with the anchor on which it rests.
+  const { report, anchor } =
+    (JSON.stringify(checking.result?.anchor) === JSON.stringify(known) ? checking.result : undefined) ?? {};
   const proved = report?.values?.[0]?.value;
   const differs = shown && proved !== undefined && !sameValue(proved, shown.value);
   return (
@@ -167,12 +168,7 @@ export function Prove({ group, what, fields }: Props): JSX.Element {
             Check its proof
           </button>
         )}
-        <button
-          type="button"
-          class="quiet"
-          disabled={busy || !status}
-          onClick={run(async () => save(...(await fetched())))}
-        >
+        <button type="button" class="quiet" disabled={busy || !status} onClick={saveProof}>
           {what === "views" ? "Save the proof of all views" : "Save its proof"}
         </button>
         {service && (
@@ -180,7 +176,7 @@ export function Prove({ group, what, fields }: Props): JSX.Element {
             type="button"
             class="quiet"
             disabled={busy}
-            onClick={run(async () => save("service.pem", await certificateOf(group)))}
+            onClick={() => saving.run(async () => save("service.pem", await certificateOf(group)))}
           >
             Save the service certificate
           </button>
@@ -188,30 +184,17 @@ export function Prove({ group, what, fields }: Props): JSX.Element {
         {!service && status && (
           <span class="small">
             {hasHistory ? "The file opens this item and no other." : "The file contains the group's key."}
+            {reference && " A reader's file also lets its holder check, or guess, the attachment."}
           </span>
         )}
         {busy && <span role="status">Working…</span>}
       </div>
-      {what !== "views" && (
-        <details>
-          <summary>With an anchor</summary>
-          <div class="stack">
-            <label>
-              An anchor from another member, or that of the auditor who gets the file
-              <input
-                spellcheck={false}
-                placeholder="qa1_…"
-                value={typed}
-                onInput={(event) => {
-                  setTyped(event.currentTarget.value);
-                  setReport(undefined);
-                }}
-              />
-            </label>
-          </div>
-        </details>
+      {checking.problem && (
+        <Trouble problem={checking.problem}>
+          <p class="strong">Nothing is proved. If that lasts, compare with the node of another member.</p>
+        </Trouble>
       )}
-      {problem && <Trouble problem={problem} />}
+      {saving.problem && <Trouble problem={saving.problem} />}
       {differs && (
         <p class="banner warn" role="alert">
           {proved === "unreadable"
@@ -220,9 +203,32 @@ export function Prove({ group, what, fields }: Props): JSX.Element {
         </p>
       )}
       {report && (
-        <Says report={report} fromNode>
+        <Says report={report} fromNode anchor={anchor}>
+          {anchor && isOutgrown(report) && (
+            <p>
+              The group has more producers now. Replace the anchor below with a present one, best from another
+              member.
+            </p>
+          )}
           {(differs || (what !== "views" && "map" in what)) && <Proved report={report} />}
         </Says>
+      )}
+      {what !== "views" && <AnchorPanel group={group} known={known} />}
+      {hasHistory && (
+        <details>
+          <summary>Saving it for an auditor</summary>
+          <div class="stack">
+            <label>
+              The auditor's anchor, to which the saved file is then tied
+              <input
+                spellcheck={false}
+                placeholder="qa1_…"
+                value={ofAuditor}
+                onInput={(event) => setOfAuditor(event.currentTarget.value)}
+              />
+            </label>
+          </div>
+        </details>
       )}
     </div>
   );

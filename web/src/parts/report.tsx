@@ -1,13 +1,15 @@
 /** What a checked file says. */
 import type { ComponentChildren, JSX } from "preact";
 
+import type { Remembered } from "../anchors";
 import type { Report, ViewReport } from "../verify/file";
 import { number, plural } from "../format";
 import { describeResult } from "../verify/block";
 import type { KeyFact } from "../verify/part";
+import { Origin, worthOf } from "./anchor";
 import { Facts, Foreign, Kind, Short, Table, When, Whole } from "./basics";
 import { Basis } from "./basis";
-import { Writer } from "./parties";
+import { ShowsKeys, Writer } from "./parties";
 import { Trxs, usePage, WholeContent } from "./payload";
 import { KeyName, MapName, WholeValue } from "./value";
 
@@ -42,16 +44,27 @@ export function Views({ views }: { views: readonly ViewReport[] }): JSX.Element 
 }
 
 /** What the check went back to, and so what the reader trusts. */
-export function trustText({ trusted, basis }: Report, fromNode: boolean): string {
+export function Trusted({ report: { trusted, basis }, fromNode, anchor }: SaysProps): JSX.Element {
+  if (anchor && basis?.level !== "owner")
+    return (
+      <>
+        Checked in this browser, against the anchor <Origin of={anchor} />. {worthOf(anchor)}
+      </>
+    );
   const root = {
-    anchor: fromNode ? "the anchor that you gave" : "the anchor that you gave, alone or in a seed",
+    anchor: "the anchor that you gave, alone or in a seed",
     seed: "the owner's key in the seed that you gave",
     certificate: `the service certificate that ${fromNode ? "this node sent" : "you gave"}`,
     nothing: fromNode
       ? "the signature of the owner that this node names"
       : "the owner's signature. You gave no anchor and no seed, and anybody can be the owner in a file: check that the group and the owner are those that you expect",
   };
-  return `Checked in this browser, down to ${root[trusted === "anchor" && basis?.level === "owner" ? "seed" : trusted]}.`;
+  return (
+    <>
+      Checked in this browser, down to{" "}
+      {root[trusted === "anchor" && basis?.level === "owner" ? "seed" : trusted]}.
+    </>
+  );
 }
 
 function Values({ values }: { values: readonly KeyFact[] }): JSX.Element {
@@ -146,12 +159,14 @@ export function Proved({
 
 interface SaysProps {
   report: Report;
-  /** Whether the page has fetched the file itself. The reader has then given at most an anchor. */
+  /** Whether the page has fetched the file itself. */
   fromNode?: boolean;
+  /** The anchor against which it has then checked the file. */
+  anchor?: Remembered | undefined;
   children?: ComponentChildren;
 }
 
-export function Says({ report, fromNode = false, children }: SaysProps): JSX.Element {
+export function Says({ report, fromNode = false, anchor, children }: SaysProps): JSX.Element {
   const { result, refusal } = (report.kind === "receipt" ? report.trxs?.[0] : undefined) ?? {};
   const { facts, warnings, basis } = report;
   const failed = result && result.status !== "done";
@@ -166,9 +181,13 @@ export function Says({ report, fromNode = false, children }: SaysProps): JSX.Ele
           <Foreign>{warning}</Foreign>
         </p>
       ))}
-      <p>{trustText(report, fromNode)}</p>
-      {children}
-      {basis && <Basis basis={basis} report={report} />}
+      <p>
+        <Trusted report={report} fromNode={fromNode} anchor={anchor} />
+      </p>
+      <ShowsKeys.Provider value={!fromNode}>
+        {children}
+        {basis && <Basis basis={basis} report={report} />}
+      </ShowsKeys.Provider>
       <details open={!fromNode}>
         <summary>Details</summary>
         <Facts

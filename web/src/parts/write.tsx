@@ -3,9 +3,9 @@ import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
 
 import { path, problemOf, write, type Problem } from "../api";
-import { useToken } from "../use";
+import { useMay, type Right } from "../session";
 import { Trouble } from "./basics";
-import { TokenForm } from "./token";
+import { Needs } from "./token";
 
 /** A form whose `send` resolves with the outcome to show. */
 export function Writing({
@@ -14,6 +14,7 @@ export function Writing({
   cancel,
   other,
   explain,
+  right = "write",
   children,
 }: {
   send: () => Promise<JSX.Element | undefined>;
@@ -22,21 +23,16 @@ export function Writing({
   other?: { button: string; send: () => Promise<JSX.Element> } | undefined;
   /** Adds to an error of `send`. */
   explain?: (problem: Problem) => ComponentChildren;
+  /** What the token must allow. */
+  right?: Right;
   button: string;
   children: ComponentChildren;
 }): JSX.Element {
-  const entered = useToken() !== "";
+  const may = useMay(right);
   const [busy, setBusy] = useState(false);
   const [done, setDone] = useState<JSX.Element>();
   const [problem, setProblem] = useState<Problem>();
-  if (!entered) {
-    return (
-      <details open={cancel !== undefined}>
-        <summary>Writing needs a token</summary>
-        <TokenForm />
-      </details>
-    );
-  }
+  if (!may) return <Needs right={right} open={cancel !== undefined} cancel={cancel} />;
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
     setBusy(true);

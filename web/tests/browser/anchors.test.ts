@@ -41,8 +41,10 @@ test("a member saves a proof for an auditor, who checks it in a page without a n
   const member = await look(browser, node.api);
   const { page } = member;
   await member.open(`group/${group}`);
+  await page.getByText("Technical details").click();
   const anchor = await page.getByText(/^qa1_/).innerText();
   const { head } = await ask<{ head: number }>(node.api, `api/v1/group/${group}/anchor`);
+  await page.waitForFunction((name) => localStorage.getItem(name), `quorate.anchor.${group}`);
   await checkSizes(member);
   await run("kv", "put", "orders", "1001", "paid", "--group", group);
   await member.open(`group/${group}/changes`);
@@ -59,13 +61,11 @@ test("a member saves a proof for an auditor, who checks it in a page without a n
     await page.getByText(shows).first().waitFor();
     await page.getByRole("button", { name: "Check its proof" }).click();
     const banner = await page.locator(".prove .banner, .prove .trouble").innerText();
-    expect(banner.split(/\n+/, 2)).toEqual([
-      expect.stringContaining(says),
-      expect.stringContaining("owner's key alone"),
-    ]);
+    expect(banner).toContain(says);
+    expect(banner).toContain("against the anchor first seen at this node");
   }
-  await page.getByText("With an anchor").click();
-  await page.getByLabel(/^An anchor from another member/).fill(anchor);
+  await page.getByText("Saving it for an auditor").click();
+  await page.getByLabel(/^The auditor's anchor/).fill(anchor);
   await page.getByRole("button", { name: "Check its proof" }).click();
   await page.getByText("extends", { exact: true }).waitFor();
   await checkPage(member);

@@ -46,6 +46,7 @@ test("the page lists the items of a batch, finds one, and proves it", async () =
   const text = (wanted: string): Promise<void> => page.getByText(wanted).first().waitFor();
   const listed = page.getByRole("link", { name: /^transaction / });
   await view.open(`group/${group}`);
+  await page.getByText("Technical details").click();
   await text("3,000 POST");
   await view.open(`group/${group}/block/${block}`);
   await text("1, with 3,000 items");

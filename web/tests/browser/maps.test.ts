@@ -90,7 +90,7 @@ describe.each(["poa", "bft", "cft"])("a %s group", (kind) => {
   });
 
   test("the tree has folders, pages and a filter, follows writes, and the search finds values", async () => {
-    await view.open(`group/${group}/maps`);
+    await view.open(`group/${group}/maps/${MAP}/key/items0`);
     await text(`items0 after the ${kind} folder`);
     await button("items/").click();
     await text("1049 item 49");
@@ -109,14 +109,15 @@ describe.each(["poa", "bft", "cft"])("a %s group", (kind) => {
 
   test("writes tell their outcome, a stale edit changes nothing, and the history has each step", async () => {
     await view.open(`group/${group}/maps/orders`);
+    await view.page.getByRole("link", { name: "New key" }).click();
     await view.page.getByLabel("Key", { exact: true }).fill("a/1");
     await view.page.getByLabel("New value").fill("ordered");
     await button("Write").click();
     await text("Written and final");
     await button("Write").click();
     await text("nothing was written: the key has a value already");
-    await button("a/").click();
-    await tree().getByRole("link", { name: "1 ordered" }).click();
+    await view.page.getByRole("link", { name: "Whole map" }).click();
+    await view.page.getByRole("row", { name: "a/1 ordered" }).getByRole("link").click();
     await edit("paid");
     await put(group, [["a/1", "shipped"]], "orders");
     await shows("shipped");
@@ -151,6 +152,8 @@ describe.each(["poa", "bft", "cft"])("a %s group", (kind) => {
   test("a proof holds in the browser, as a file on the command line, and on the verify page", async () => {
     await view.open(`group/${group}/maps/${MAP}/key/items/1007`);
     await shows("item 7");
+    const ofValue = /\/proof\?.*key_hex=\w+&anchor/;
+    const checked = kind === "bft" ? view.page.waitForResponse(ofValue) : undefined;
     await button("Check its proof").click();
     await text("Checked in this browser");
     expect(await view.page.getByRole("alert").count()).toBe(0);
@@ -171,8 +174,10 @@ describe.each(["poa", "bft", "cft"])("a %s group", (kind) => {
     );
 
     // A node that answers with this proof whatever it is asked.
-    const proof = JSON.parse(readFileSync(file, "utf8")) as object;
-    const [path, json] = kind === "bft" ? [/\/proof\?.*key_hex=\w+$/, proof] : [/prove=true/, { proof }];
+    const proof = (
+      kind === "bft" ? await (await checked)?.json() : JSON.parse(readFileSync(file, "utf8"))
+    ) as object;
+    const [path, json] = kind === "bft" ? [ofValue, proof] : [/prove=true/, { proof }];
     await view.page.route(path, (route) => route.fulfill({ json }), { times: 1 });
     await put(group, [["items/1007", "sold"]]);
     await text("This proof is not of the value above");
@@ -196,7 +201,8 @@ describe.each(["poa", "bft", "cft"])("a %s group", (kind) => {
       map,
     );
     await view.open(`group/${group}/maps/${encodeURIComponent(map)}`);
-    await tree().getByRole("link", { name: "2 B of binary data" }).click();
+    await view.page.getByRole("row", { name: "2 B of binary data" }).getByRole("link").click();
+    await view.page.getByRole("region", { name: "Value" }).getByText("Its bytes").click();
     await shows("hexadecimal 00 fe");
     await button("Edit").click();
     expect(await view.page.getByLabel("New value").inputValue()).toBe("AP4=");

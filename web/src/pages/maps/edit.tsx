@@ -1,6 +1,6 @@
 /** Forms that put and delete keys, with or without a condition, and what became of the write. */
 import type { JSX } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useContext, useEffect, useRef, useState } from "preact/hooks";
 
 import type { TxStatus } from "../../answers";
 import { path, Problem, write } from "../../api";
@@ -8,14 +8,16 @@ import { number, short } from "../../format";
 import { keyLink, rulesLink, trxLink } from "../../links";
 import { sameValue, type Place } from "../../maps";
 import { Foreign, Prose } from "../../parts/basics";
+import { Reading } from "../../parts/record";
 import { Writing } from "../../parts/write";
+import { shapeOf } from "../../shape";
 import { keyOf, textOf } from "../../text";
 import { useApi } from "../../use";
 import { fromBase64, toBase64, toHex, utf8ToBytes } from "../../verify/bytes";
 import type { Value } from "../../verify/content";
 
 /** The node waits so many milliseconds for the outcome. After that the page shows that the write waits. */
-const WAIT_MS = 3000;
+export const WAIT_MS = 3000;
 
 /** Writes `value`, or deletes the key if it is `null`; with `expected`, only if the key has that. */
 type Send = (place: Place, value: Uint8Array | null, expected?: Uint8Array | null) => Promise<TxStatus>;
@@ -65,7 +67,7 @@ const REASONS: Readonly<Record<string, string>> = {
 };
 
 /** Where to look after a rule has refused a write. */
-const refusalLinks =
+export const refusalLinks =
   (group: string) =>
   ({ cause, details: { transaction_id: transaction } }: Problem): JSX.Element | false =>
     cause === "refused_by_rule" && (
@@ -80,7 +82,7 @@ const refusalLinks =
     );
 
 /** Follows a write until it is final. */
-function Outcome({ group, sent, verb }: { group: string; sent: TxStatus; verb: string }): JSX.Element {
+export function Outcome({ group, sent, verb }: { group: string; sent: TxStatus; verb: string }): JSX.Element {
   const [{ status, block, reason }, setKnown] = useState(sent);
   const id = sent.transaction_id;
   const final = status === "Committed" || status === "Invalid";
@@ -234,7 +236,7 @@ function ChangeForm({ place, value, deletes, close }: ChangeProps): JSX.Element 
         explain={refusalLinks(place.group)}
       >
         {deletes ? (
-          <p>The key loses its value. Its history stays on the ledger.</p>
+          <p>The key loses its value. Its history stays on the ledger: deleting erases nothing.</p>
         ) : (
           <ValueField draft={draft} set={setDraft} />
         )}
@@ -267,6 +269,8 @@ export function EditKey({
 }): JSX.Element {
   const [action, setAction] = useState<"put" | "delete">();
   const [outcome, setOutcome] = useState<JSX.Element>();
+  // The form writes into a block, where all members would read the value for ever.
+  const isDetached = ["detached", "erased"].includes(shapeOf(value, useContext(Reading).detaches).kind);
   const close = (shown?: JSX.Element): void => {
     setAction(undefined);
     setOutcome(shown);
@@ -278,9 +282,11 @@ export function EditKey({
         <ChangeForm place={place} value={value} deletes={action === "delete"} close={close} />
       ) : (
         <div class="row">
-          <button type="button" class="quiet" onClick={() => setAction("put")}>
-            Edit
-          </button>
+          {!isDetached && (
+            <button type="button" class="quiet" onClick={() => setAction("put")}>
+              Edit
+            </button>
+          )}
           {value !== null && (
             <button type="button" class="quiet" onClick={() => setAction("delete")}>
               Delete

@@ -1,7 +1,8 @@
 /** The writes to a key: from proofs that this browser has checked, or else as the node lists them. */
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useContext, useState } from "preact/hooks";
 
+import { provesPast, useAnchor } from "../../anchors";
 import type { Group, Trx } from "../../answers";
 import { path, type Problem } from "../../api";
 import { number, plural } from "../../format";
@@ -9,10 +10,13 @@ import { FALSE_PROOF, readProvedHistory, type PageStart } from "../../history";
 import { blockLink, keyLink, trxLink } from "../../links";
 import { isSystem, readHistory, type Change, type Place } from "../../maps";
 import { Asking, Foreign, Key, Said, State, Trouble, When } from "../../parts/basics";
+import { WholeChange } from "../../parts/change";
 import { Pager, usePages } from "../../parts/pager";
-import { Prove, provesPast } from "../../parts/prove";
-import { trustText } from "../../parts/report";
-import { WholeValue } from "../../parts/value";
+import { Prove } from "../../parts/prove";
+import { Reading } from "../../parts/record";
+import { Trusted } from "../../parts/report";
+import { Folded } from "../../parts/stored";
+import { shapeOf } from "../../shape";
 import { useApi, useLive } from "../../use";
 import type { GroupProps } from "../group";
 
@@ -46,11 +50,14 @@ function Entry({
 }: { change: Change; sender?: JSX.Element } & Pick<Props, "group" | "place">): JSX.Element {
   const { before, after, at, block, trx_id: trx } = change;
   const [id, service] = [group.group_id, group.consensus_type === "CFT"];
+  const { detaches } = useContext(Reading);
   return (
     <li>
       <p class="byline">
         {after === null ? (
           <State mood="bad">deleted</State>
+        ) : shapeOf(after, detaches).kind === "erased" ? (
+          <State mood="bad">erased</State>
         ) : before === null ? (
           <State mood="good">created</State>
         ) : (
@@ -64,24 +71,7 @@ function Entry({
           {trx && <a href={trxLink(id, trx)}>transaction{service && ` ${trx}`}</a>}
         </span>
       </p>
-      <dl class="change">
-        {before !== null && (
-          <div class="before">
-            <dt>Before</dt>
-            <dd>
-              {before === undefined ? <em>this node does not know</em> : <WholeValue value={before} raw />}
-            </dd>
-          </div>
-        )}
-        {after !== null && (
-          <div class="after">
-            <dt>After</dt>
-            <dd>
-              <WholeValue value={after} raw />
-            </dd>
-          </div>
-        )}
-      </dl>
+      <WholeChange place={place} before={before} after={after} />
     </li>
   );
 }
@@ -116,10 +106,18 @@ function Listed({ group, place, version }: Props): JSX.Element {
   );
 }
 
-/** A write record names only its transaction. The page of that has the proof of its sender. */
-function SenderOf({ group, trx }: { group: Group; trx: string | null }): JSX.Element {
-  const { data } = useApi<Trx>(trx ? path`api/v1/trx/${group.group_id}/${trx}` : undefined);
-  return data ? <Key value={data.SenderPubkey} own={data.SenderPubkey === group.user_pubkey} /> : <></>;
+/** The writer that the proof shows, or else the one that the node names for the transaction. */
+function WriterOf({ group, change: { writer, trx_id: trx } }: { group: Group; change: Change }): JSX.Element {
+  const { data } = useApi<Trx>(trx && !writer ? path`api/v1/trx/${group.group_id}/${trx}` : undefined);
+  const key = writer?.key ?? data?.SenderPubkey;
+  if (key === undefined) return <></>;
+  return (
+    <span>
+      {writer?.signed === false && "the account of "}
+      <Key value={key} name={writer?.name ?? null} own={key === group.user_pubkey} />
+      {!writer && " by the node's word"}
+    </span>
+  );
 }
 
 function NotProved({ problem }: { problem: Problem }): JSX.Element {
@@ -134,16 +132,16 @@ function NotProved({ problem }: { problem: Problem }): JSX.Element {
 }
 
 function Proved(props: Props & { showListed: () => void }): JSX.Element {
-  const { group, place, version, showListed } = props;
+  const { group, status, place, version, showListed } = props;
   const pages = usePages<PageStart>();
   const { from } = pages;
-  const [wasOpened, setOpened] = useState(false);
+  const known = useAnchor(group, status);
   // The node's list is cheap, and tells when a new proof is due.
   const { data: newest } = useLive("newest", version, (signal) => readHistory(place, "", signal));
   const { data, problem } = useLive(
     from?.version ?? "",
-    from ? "" : (newest?.changes[0]?.offset ?? ""),
-    (signal) => readProvedHistory(group, place, from, signal),
+    JSON.stringify([known, from ?? newest?.changes[0]?.offset]),
+    (signal) => readProvedHistory(group, status, place, from, signal),
   );
   const { data: oldest } = useLive("oldest", "", (signal) => readHistory(place, "", signal, "oldest"));
   if (problem) {
@@ -155,7 +153,7 @@ function Proved(props: Props & { showListed: () => void }): JSX.Element {
     );
   }
   if (!data) return <Asking problem={undefined} />;
-  const { changes, next, count, upTo, report, isUpgraded } = data;
+  const { changes, next, count, upTo, report, anchor, isUpgraded } = data;
   const hasOlder = isUpgraded || (oldest?.changes[0]?.block ?? Infinity) < (changes.at(-1)?.block ?? upTo);
   return (
     <>
@@ -163,7 +161,7 @@ function Proved(props: Props & { showListed: () => void }): JSX.Element {
         <State mood="good">{next ? "proved so far" : "proved complete"}</State>{" "}
         {next
           ? `None of the last ${plural(count, "write")} up to block ${number(upTo)} is missing.`
-          : `${hasOlder ? "Since the upgrade to block format 5" : "In blocks of format 5"}, the key has ${count === 0 ? "no write" : plural(count, "write")} up to block ${number(upTo)}.`}
+          : `${hasOlder ? "Since the upgrade to block format 5, the" : "The"} key has ${count === 0 ? "no write" : plural(count, "write")} up to block ${number(upTo)}.`}
       </p>
       <ul class="feed" aria-label="History">
         {changes.map((change) => (
@@ -172,7 +170,7 @@ function Proved(props: Props & { showListed: () => void }): JSX.Element {
             change={change}
             group={group}
             place={place}
-            sender={<SenderOf group={group} trx={change.trx_id} />}
+            sender={<WriterOf group={group} change={change} />}
           />
         ))}
       </ul>
@@ -185,13 +183,11 @@ function Proved(props: Props & { showListed: () => void }): JSX.Element {
         </p>
       )}
       <p class="small">
-        {trustText(report, true)} <Foreign>{report.warnings.join(" ")}</Foreign> The senders are the node's
-        word.
+        <Trusted report={report} fromNode anchor={anchor} /> <Said>{report.warnings.join(" ")}</Said>
       </p>
-      <details onToggle={() => setOpened(true)}>
-        <summary>The proof of this history</summary>
-        {wasOpened && <Prove group={group} what={{ history: place }} />}
-      </details>
+      <Folded title="The proof of this history">
+        <Prove group={group} what={{ history: place }} />
+      </Folded>
     </>
   );
 }

@@ -1,16 +1,21 @@
 /** One key: its value, its proof, its history, and who may write it. */
 import type { JSX } from "preact";
-import { useEffect, useRef } from "preact/hooks";
+import { useContext, useEffect, useRef } from "preact/hooks";
 
-import { bytes } from "../../format";
+import { provesPast } from "../../anchors";
 import { mapLink } from "../../links";
 import { isSystem, readValue, versionOf, type Place } from "../../maps";
 import { Asking, Part, Prose, Trouble } from "../../parts/basics";
-import { Prove, provesPast } from "../../parts/prove";
-import { KeyName, MapName, WholeValue } from "../../parts/value";
+import { Prove } from "../../parts/prove";
+import { Reading } from "../../parts/record";
+import { Stored } from "../../parts/stored";
+import { Needs } from "../../parts/token";
+import { KeyName, MapName } from "../../parts/value";
+import { useLacks } from "../../session";
 import { useLive } from "../../use";
 import type { GroupProps } from "../group";
 import { KeyRules } from "../rules/page";
+import { KeyCopies, useCopies } from "./copies";
 import { EditKey } from "./edit";
 import { History } from "./history";
 import { NO_PROOF } from "./past";
@@ -28,15 +33,20 @@ export function KeyPage(props: Props): JSX.Element {
   const heading = useRef<HTMLHeadingElement>(null);
   useEffect(() => heading.current?.focus(), []);
   const service = group.consensus_type === "CFT";
+  const [reading, onlyReads] = [useContext(Reading), useLacks("write")];
+  const copies = useCopies(place, value);
+  const written = (): void => {
+    again();
+    copies.again();
+  };
   return (
-    <>
+    <Reading.Provider value={{ ...reading, copies: copies.data }}>
       <section class="part" aria-label="Value">
         <p class="byline">
           <a href={mapLink(place.group, place.map, place.at)}>
             <span aria-hidden="true">‹ </span>
             <MapName name={place.map} />
           </a>
-          {value instanceof Uint8Array && <span class="end">{bytes(value.length)}</span>}
         </p>
         <h2 class="title" tabIndex={-1} ref={heading}>
           <KeyName name={place.key} />
@@ -46,11 +56,23 @@ export function KeyPage(props: Props): JSX.Element {
         ) : (
           <>
             {problem && <Trouble problem={problem} />}
-            <WholeValue value={value} />
-            {isPresent && !isSystem(place.map) && <EditKey place={place} value={value} written={again} />}
+            <Stored place={place} value={value} />
+            {isPresent &&
+              !isSystem(place.map) &&
+              (onlyReads ? (
+                <Needs right="write" />
+              ) : (
+                <EditKey place={place} value={value} written={written} />
+              ))}
           </>
         )}
       </section>
+      {copies.problem && !problem && (
+        <Trouble problem={copies.problem}>
+          <p>So the page cannot tell who holds attachments of this key.</p>
+        </Trouble>
+      )}
+      {copies.data?.versions[0] && <KeyCopies place={place} copies={copies.data} erased={written} />}
       {value !== undefined && (
         <Part title="Proof">
           {!isPresent && !provesPast(status) ? (
@@ -73,6 +95,6 @@ export function KeyPage(props: Props): JSX.Element {
           <KeyWriters {...props} />
         </Part>
       )}
-    </>
+    </Reading.Provider>
   );
 }

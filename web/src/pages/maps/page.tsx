@@ -1,16 +1,23 @@
-/** The maps of a group: the tree of keys, and beside it the chosen key, or a form for a new one. */
+/** The maps of a group: one of them as a table, or one key beside the tree of keys, or a form for a new key. */
 import type { JSX } from "preact";
+import { useRef, useState } from "preact/hooks";
 
+import type { MapInfo } from "../../answers";
 import { keyLink, mapLink } from "../../links";
-import { isSystem, readMaps, versionOf } from "../../maps";
+import { readMaps, versionOf } from "../../maps";
 import { Asking, Part } from "../../parts/basics";
+import { Pager, usePages } from "../../parts/pager";
+import { Reading } from "../../parts/record";
+import { hasDetached } from "../../shape";
 import { keyOf } from "../../text";
 import { useLive } from "../../use";
 import type { GroupProps } from "../group";
 import { NewKeyForm } from "./edit";
+import { tableLink } from "./filter";
 import { KeyPage } from "./key";
 import { Moment, PastMap } from "./past";
-import { MapLabel, Tree } from "./tree";
+import { MapTable } from "./table";
+import { MapLabel, Tree, type ListedMap } from "./tree";
 import { AllWriters } from "./writers";
 
 /** Maps on the group's overview. */
@@ -34,54 +41,115 @@ export function FirstMaps({ group: { group_id: id }, status }: GroupProps): JSX.
   );
 }
 
+/** A node lists only the maps that have keys now, with their present counts, and keeps no past of the system's. */
+function listed(
+  present: MapInfo[],
+  named: string | undefined,
+  isPast: boolean,
+  withSystem: boolean,
+): ListedMap[] {
+  const maps = present
+    .filter(({ system, name }) => !system || (withSystem && !isPast) || name === named)
+    .map((map) => (isPast ? { name: map.name } : map));
+  return named === undefined || maps.some(({ name }) => name === named) ? maps : [{ name: named }, ...maps];
+}
+
+const largest = (maps: MapInfo[]): string | undefined =>
+  maps.filter(({ system }) => !system).sort((one, other) => other.keys - one.keys)[0]?.name;
+
 /** With `at` it shows the maps after that block. */
 export function MapsPage({
-  group,
-  status,
   route,
   at,
+  ...props
 }: GroupProps & { route: string[]; at?: number }): JSX.Element {
+  const { group, status } = props;
   const [id, version] = [group.group_id, at === undefined ? versionOf(status) : ""];
-  const [map, what, ...key] = route;
-  const place = map && what === "key" ? { group: id, map, key: keyOf(key.join("/")), at } : undefined;
+  const [withSystem, setWithSystem] = useState(false);
+  const pages = usePages<string>();
+  const from = pages.from ?? "";
+  const { data, problem } = useLive(from, version, (signal) => readMaps(id, from, signal));
+  // The table stays when another map outgrows it.
+  const first = useRef<string | undefined>(undefined);
+  first.current ??= largest(data?.maps ?? []);
+  const [map = first.current, what, ...rest] = route;
+  const maps = listed(data?.maps ?? [], map, at !== undefined, withSystem);
+  const place = map && what === "key" ? { group: id, map, key: keyOf(rest.join("/")), at } : undefined;
+  const filters = what === "where" ? rest : [];
   const linkAt = (block?: number): string =>
-    place ? keyLink(id, place.map, place.key, block) : mapLink(id, map, block);
+    place
+      ? keyLink(id, place.map, place.key, block)
+      : tableLink({ group: id, map: map ?? "", at: block }, filters);
+  const pager = <Pager pages={pages} next={data?.next} labels={["Previous maps", "Next maps"]} />;
+  const address = JSON.stringify([at, map, what, rest]);
   return (
-    <>
+    <Reading.Provider value={{ detaches: hasDetached(group, status), member: status.membership?.name }}>
       <Moment group={group} at={at} linkAt={linkAt} />
-      <div key={at} class={place ? "columns maps chosen" : "columns maps"}>
-        <Part
-          title="Maps"
-          action={place && <a href={mapLink(id, map, at)}>{at === undefined ? "New key" : "Whole map"}</a>}
-        >
-          <Tree group={id} version={version} map={map} chosen={place?.key} at={at} />
-        </Part>
-        <div key={JSON.stringify(route)}>
-          {place ? (
-            <KeyPage group={group} status={status} place={place} version={version} />
-          ) : at !== undefined ? (
-            <PastMap group={group} status={status} map={map} at={at} />
-          ) : (
-            <>
-              <Part title="New key">
-                <NewKeyForm
-                  group={id}
-                  suggested={
-                    map && !isSystem(map)
-                      ? map
-                      : group.encryption_type === "PRIVATE"
-                        ? "notes"
-                        : "public:notes"
-                  }
-                />
+      {place ? (
+        <div key={at} class="columns maps">
+          <Part title="Maps" action={<a href={mapLink(id, map, at)}>Whole map</a>}>
+            <Tree maps={maps} chosen={place} version={version} />
+            {pager}
+          </Part>
+          <div key={address}>
+            <KeyPage {...props} place={place} version={version} />
+          </div>
+        </div>
+      ) : (
+        <>
+          <nav class="map-list" aria-label="Maps">
+            {maps.map((one) => (
+              <a
+                key={one.name}
+                class="chip"
+                href={mapLink(id, one.name, at)}
+                aria-current={one.name === map ? "page" : undefined}
+              >
+                <MapLabel map={one} />
+              </a>
+            ))}
+          </nav>
+          {pager}
+          <div key={address}>
+            {map === undefined ? (
+              data ? (
+                <p class="empty">
+                  No keys yet. The first write to a map creates it.{" "}
+                  <a
+                    href={`${mapLink(id, group.encryption_type === "PRIVATE" ? "notes" : "public:notes")}/new`}
+                  >
+                    New key
+                  </a>
+                </p>
+              ) : (
+                <Asking problem={problem} />
+              )
+            ) : what === "new" && at === undefined ? (
+              <Part title="New key" action={<a href={mapLink(id, map)}>Whole map</a>}>
+                <NewKeyForm group={id} suggested={map} />
               </Part>
+            ) : (
+              <MapTable {...props} map={map} filters={filters} at={at} version={version} />
+            )}
+            {at !== undefined && <PastMap {...props} map={map} at={at} />}
+          </div>
+          {at === undefined && (
+            <>
               <Part title="Who may write">
                 <AllWriters group={group} version={version} />
               </Part>
+              <label class="check small">
+                <input
+                  type="checkbox"
+                  checked={withSystem}
+                  onChange={(event) => setWithSystem(event.currentTarget.checked)}
+                />
+                Show system maps
+              </label>
             </>
           )}
-        </div>
-      </div>
-    </>
+        </>
+      )}
+    </Reading.Provider>
   );
 }

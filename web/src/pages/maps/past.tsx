@@ -2,13 +2,14 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 
+import { provesPast } from "../../anchors";
 import type { Group } from "../../answers";
 import { problemOf, type Problem } from "../../api";
 import { number } from "../../format";
 import { blockLink, mapLink } from "../../links";
 import { blockAt } from "../../maps";
 import { Part, Trouble } from "../../parts/basics";
-import { provesPast, Prove } from "../../parts/prove";
+import { Prove } from "../../parts/prove";
 import { MapName } from "../../parts/value";
 import type { GroupProps } from "../group";
 
@@ -81,7 +82,7 @@ export function Moment({
   );
   if (at === undefined) {
     return (
-      <details>
+      <details class="past">
         <summary>Look at the past</summary>
         {fields}
       </details>
@@ -127,7 +128,7 @@ export function PastMap({
         map && <Prove group={group} what={{ map, at }} />
       )}
       <p class="note">
-        The tree has the maps that have keys now. Name a map to see one that has been emptied since
+        The page lists the maps that have keys now. Name a map to see one that has been emptied since
         {provesPast(status) && ", or to prove all its keys"}.
       </p>
       <GoTo label="Map" button="Show the map" input={{}} to={(name) => mapLink(group.group_id, name, at)} />

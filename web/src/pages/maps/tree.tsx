@@ -1,20 +1,20 @@
 /** The maps of a group as a tree. Slashes in keys make its folders; only open folders are read. */
 import type { ComponentChildren, JSX } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useContext, useEffect, useState } from "preact/hooks";
 
 import type { MapInfo } from "../../answers";
 import { plural } from "../../format";
 import { keyLink } from "../../links";
-import { readFolder, readMaps, startsWith, type Cursor, type Place } from "../../maps";
+import { readFolder, startsWith, type Cursor, type Place } from "../../maps";
 import { Asking, Trouble } from "../../parts/basics";
 import { Pager, usePages } from "../../parts/pager";
-import { BriefValue, KeyName, MapName } from "../../parts/value";
+import { Reading, Summary } from "../../parts/record";
+import { KeyName, MapName } from "../../parts/value";
+import { shapeOf } from "../../shape";
 import { keyOf, spell } from "../../text";
 import { useLive, useSettled } from "../../use";
 import { same } from "../../verify/bytes";
 
-/** So many maps are open at first. */
-const OPEN_MAPS = 3;
 /** Levels of folders that open by themselves on the way to the chosen key. A key can have a thousand slashes. */
 const OPEN_LEVELS = 8;
 
@@ -51,6 +51,7 @@ interface FolderProps {
 }
 
 function Folder({ prefix, level, version, chosen }: FolderProps): JSX.Element {
+  const { detaches } = useContext(Reading);
   const pages = usePages<Cursor>();
   const { data, problem } = useLive(String(pages.number), version, (signal) =>
     readFolder(prefix, pages.from ?? "", signal),
@@ -75,7 +76,7 @@ function Folder({ prefix, level, version, chosen }: FolderProps): JSX.Element {
               >
                 {name(child.key)}{" "}
                 <span class="preview">
-                  <BriefValue value={child.value} size={child.size} />
+                  <Summary shape={shapeOf(child.value, detaches, child.size)} />
                 </span>
               </a>
             </li>
@@ -100,49 +101,34 @@ function Folder({ prefix, level, version, chosen }: FolderProps): JSX.Element {
   );
 }
 
-export function MapLabel({ map }: { map: Pick<MapInfo, "name"> & Partial<MapInfo> }): JSX.Element {
+export type ListedMap = Pick<MapInfo, "name"> & Partial<MapInfo>;
+
+export function MapLabel({ map }: { map: ListedMap }): JSX.Element {
   return (
     <>
       <span class="name strong">
         <MapName name={map.name} />
       </span>{" "}
       <span class="count">
-        {map.encrypted && "encrypted · "}
+        {map.encrypted && <span class="encrypted">encrypted · </span>}
         {map.keys !== undefined && plural(map.keys, "key")}
       </span>
     </>
   );
 }
 
-interface TreeProps {
-  group: string;
+export function Tree({
+  maps,
+  chosen,
+  version,
+}: {
+  maps: ListedMap[];
+  chosen: Place;
   version: string;
-  /** The map and the key that the address names. */
-  map: string | undefined;
-  chosen: Uint8Array | undefined;
-  at: number | undefined;
-}
-
-/** A node lists only the maps that have keys now, with their present counts, and keeps no past of the system's. */
-function pastMaps(
-  present: MapInfo[],
-  named: string | undefined,
-): (Pick<MapInfo, "name"> & Partial<MapInfo>)[] {
-  const names = present.filter(({ system }) => !system).map(({ name }) => name);
-  return (named === undefined || names.includes(named) ? names : [named, ...names]).map((name) => ({ name }));
-}
-
-export function Tree({ group, version, map, chosen, at }: TreeProps): JSX.Element {
+}): JSX.Element {
+  const { group, map, at } = chosen;
   const [typed, setTyped] = useState("");
   const prefix = useSettled(typed);
-  const [system, setSystem] = useState(false);
-  const pages = usePages<string>();
-  const from = pages.from ?? "";
-  const { data, problem } = useLive(from, version, (signal) => readMaps(group, from, signal));
-  const maps =
-    data && at !== undefined
-      ? pastMaps(data.maps, map)
-      : data?.maps.filter((one) => system || !one.system || one.name === map);
   return (
     <>
       <div class="toolbar">
@@ -153,36 +139,19 @@ export function Tree({ group, version, map, chosen, at }: TreeProps): JSX.Elemen
           onInput={(event) => setTyped(event.currentTarget.value)}
         />
       </div>
-      {data ? problem && <Trouble problem={problem} /> : <Asking problem={problem} />}
-      {maps?.length === 0 && <p class="empty">No keys yet. The first write to a map creates it.</p>}
       <ul class="tree" aria-label="Maps and keys">
-        {maps?.map((one, place) => (
-          <Branch
-            key={one.name}
-            label={<MapLabel map={one} />}
-            wanted={map === undefined ? place < OPEN_MAPS && !one.system : one.name === map}
-          >
+        {maps.map((one) => (
+          <Branch key={one.name} label={<MapLabel map={one} />} wanted={one.name === map}>
             <Folder
               key={prefix}
               prefix={{ group, map: one.name, key: keyOf(prefix), at }}
               level={0}
               version={version}
-              chosen={one.name === map ? chosen : undefined}
+              chosen={one.name === map ? chosen.key : undefined}
             />
           </Branch>
         ))}
       </ul>
-      <Pager pages={pages} next={data?.next} labels={["Previous maps", "Next maps"]} />
-      {at === undefined && (
-        <label class="check small">
-          <input
-            type="checkbox"
-            checked={system}
-            onChange={(event) => setSystem(event.currentTarget.checked)}
-          />
-          Show system maps
-        </label>
-      )}
     </>
   );
 }

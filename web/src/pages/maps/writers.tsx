@@ -18,7 +18,7 @@ interface Props {
 
 const OF_SERVICE =
   "Every node of the group, for programs on its machine and for callers with a `post` or `chain` token.";
-const EVERY_MEMBER = "Every member with the permission MAP_WRITE";
+const EVERY_MEMBER = "Every member with write permission";
 
 function useWriters({ group, version }: Props): Polled<Writers> {
   const from = path`api/v1/group/${group.group_id}/writers`;
