@@ -204,6 +204,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorateBackupOutdated",group="g",instance="a"}', value: 1}
 
+  - name: QuorateDetachedMissing
+    interval: 1m
+    input_series:
+      - {series: 'quorate_detached_missing{instance="a",group="g"}', values: 2x70}
+      - {series: 'quorate_detached_missing{instance="fetches",group="g"}', values: 5x30 0x40}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 55m, exp_samples: []}
+      - expr: *firing
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{alertname="QuorateDetachedMissing",instance="a",group="g"}', value: 1}
+
   - name: QuorateSourceLags
     interval: 1m
     input_series:
