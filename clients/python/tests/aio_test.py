@@ -15,7 +15,14 @@ from quorate import aio
 from servers import NODE, Case, M
 from together import patient
 
-SHORT = ("liar_test.", "test_a_dripping_answer", "test_closing_ends", "test_tls_", "test_only_requests_for_other")
+SHORT = (
+    "liar_test.",
+    "test_clients_that_share_a_file",
+    "test_a_dripping_answer",
+    "test_closing_ends",
+    "test_tls_",
+    "test_only_requests_for_other",
+)
 """The tests of the blocking client that CI runs a second time. The long form runs all but `BLOCKING_ONLY`."""
 BLOCKING_ONLY = ("test_forked_processes", "outbox_test.")
 """The one forks the thread of `awaited` away, and the other starts a program with its own client."""

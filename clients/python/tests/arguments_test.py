@@ -39,6 +39,7 @@ class Arguments(Case):
             group.governance,
             group.rules,
             group.writers,
+            group.indexes,
             group.submit({}),
             trade.get_detached("files", "key"),
             quorate.Signer.generate(),

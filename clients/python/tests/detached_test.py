@@ -89,7 +89,7 @@ class DetachedValues(Case):
         group, huge = self.through(lambda _: None, self.found()), self.folder / "huge"
         with huge.open("wb") as file:
             file.truncate(2**30 + 1)
-        for source, readers in [(huge, None), (io.StringIO("x"), None), (1, None), (b"x", BOB)]:
+        for source, readers in [(huge, None), (io.StringIO("x"), None), ({1}, None), (b"x", BOB)]:
             self.assertRaises(quorate.InvalidInput, group.put_detached, "files", "key", source, readers=readers)
         self.assertEqual(self.server.requests, [])
         with self.assertRaisesRegex(quorate.QuorateError, "--detached"):

@@ -1,11 +1,10 @@
 """Lists by a field, from an honest node and from one that lies. `vectors/queries.json` has further lies."""
 
-import json
 import re
 
 import quorate
 from quorate import Write
-from servers import Case, M, command, for_each, verify_offline
+from servers import Case, M, for_each, verify_offline
 
 OPEN = {"state": "open"}
 
@@ -13,7 +12,7 @@ OPEN = {"state": "open"}
 def orders(map):
     states = ("open", "paid", "open", "open", "open", "open")
     values = ({"state": state, "customer": {"id": n % 2}, "late": n == 3} for n, state in enumerate(states))
-    return [Write(map, f"{'eu' if n < 3 else 'us'}/{n}", json.dumps(value)) for n, value in enumerate(values)]
+    return [Write(map, f"{'eu' if n < 3 else 'us'}/{n}", value) for n, value in enumerate(values)]
 
 
 def keys(found):
@@ -24,8 +23,8 @@ class Queries(Case):
     def indexed(self):
         group = self.client().create_consortium("trade", "Alice GmbH")
         group.write(orders("orders"))
-        for field in ("state", "--prefix"):
-            command("kv", "index", "add", "orders", field, "--group", group.id)
+        for field in ("state", None):
+            self.assertEqual(group.indexes.add("orders", field).status, "done")
         return group
 
     def rewriting(self, group, *changes):
@@ -54,6 +53,19 @@ class Queries(Case):
         self.assertEqual(len(verify_offline("value", file, group.seed)["entries"]), 1)
         self.assertEqual(len(quorate.check_proof(group.export_proof(map="orders", prefix="us/"), group.seed).values), 3)
         self.assertRaises(quorate.InvalidInput, group.export_proof, map="orders", prefix="us/3")
+
+    def test_indexes_are_listed_and_removed_and_a_node_cannot_propose_another(self):
+        group = self.indexed()
+        group.indexes.remove("orders", None)
+        self.assertEqual(group.indexes.list(), [quorate.Index("orders", "state", True)])
+        for field in ("", "a..b", 1):
+            self.assertRaises(quorate.InvalidInput, group.indexes.add, "orders", field)
+
+        def swap(request):
+            request.body = request.body.replace(b"late", b"wage")
+
+        with self.refuses("something else"):
+            self.through(swap, group).indexes.add("orders", "late")
 
     def test_pages_are_of_one_block_and_lack_nothing(self):
         group, small = self.indexed(), (r"page=\d+", "page=2")

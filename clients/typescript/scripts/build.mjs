@@ -39,6 +39,8 @@ for (const name of [
   "governance",
   "group",
   "errors",
+  "indexes",
+  "json",
   "offline",
   "rules",
   "signer",

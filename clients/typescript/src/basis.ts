@@ -63,7 +63,8 @@ export const ageFromNow = (seconds: number | undefined): MaxAge | undefined =>
 /** Reads a seed or an anchor, and the options that say what else a check demands. */
 export function givenTrust(text: string | undefined, options: TrustOptions): Trust {
   const { anchor, maxAge, allowTakeover, witnesses, minCosignatures } = options;
-  const hint = "pass the whole text that `quorate group seed GROUP` or `quorate group anchor GROUP` prints";
+  const hint =
+    "pass the whole text that `quorate group seed GROUP` or `quorate group anchor GROUP` prints; openGroup takes a name";
   const trust = understanding(() => readTrust(text ?? "", anchor), hint);
   if (!trust.seed && !trust.anchor) throw new InvalidInput("this is neither a seed nor an anchor", hint);
   if (anchor?.trim() === "") throw new InvalidInput("the anchor is empty", hint);

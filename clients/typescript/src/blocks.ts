@@ -363,6 +363,7 @@ export class BlockLedger extends Ledger {
     if (!this.hasHistory && !header.commitments)
       return { ...block, ...(await this.#legacy.block(call, block, certificate)) };
     const known = proved.get(toHex(header.hash)) ?? this.prover.follows(header, certificate);
+    await this.prover.keep?.(call);
     if (known) return { ...block, ...known };
     // The proof of a later block also holds for those that it names by `previous`. But producers can make these
     // differ from its `history`, which is all that witnesses and the tie to the application's anchor see.

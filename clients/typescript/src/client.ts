@@ -12,10 +12,11 @@ import { InvalidInput, NodeError, NotAdmitted } from "./errors.js";
 import { Group } from "./group.js";
 import { Http } from "./http.js";
 import type { Ledger } from "./ledger.js";
+import { opened } from "./opening.js";
 import { ServiceLedger } from "./service.js";
 import { usePlatform } from "./platform.js";
 import { CLIENT, NEW_CLIENT } from "./signatures.js";
-import type { ClientOptions, ConsortiumOptions, CreateOptions, GroupOptions } from "./types.js";
+import type { ClientOptions, ConsortiumOptions, CreateOptions, GroupOptions, OpenOptions } from "./types.js";
 
 function requireNoSigner({ signer }: GroupOptions): void {
   if (signer) throw new InvalidInput("a cft group takes no signed writes", "pass no signer, or use a poa or bft group");
@@ -52,6 +53,15 @@ export class Client {
   /** Opens a group that the node has, without a request. Take the seed or anchor from a source that you trust. */
   group(seedOrAnchor: string, options: GroupOptions = {}): Group {
     return new Group(this.#ledger(seedOrAnchor, options), seedOrAnchor);
+  }
+
+  /**
+   * Opens a group of block format 5 by its name or id, and verifies the node's last block. Without an anchor, as an
+   * option or in the file, it trusts the node for the first one, and `basis.warnings` says so.
+   */
+  async openGroup(name: string, options: OpenOptions = {}): Promise<Group> {
+    const [ledger, shown] = await opened(new Call(this.#http), name, options);
+    return new Group(ledger, "", shown);
   }
 
   /** Creates a group that the node owns, by default with block format 5. Store its `seed`. */

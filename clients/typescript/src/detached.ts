@@ -8,7 +8,8 @@ import { Call } from "./call.js";
 import { checkCalls } from "./checked.js";
 import { Erased, InvalidInput, NotDetached, Unreachable } from "./errors.js";
 import type { Headers, Query } from "./http.js";
-import { bytesOf } from "./input.js";
+import { bytesOf, valueOf } from "./input.js";
+import { json } from "./json.js";
 import type { Ledger } from "./ledger.js";
 import { exportedProof } from "./reads.js";
 import { DETACHED } from "./signatures.js";
@@ -52,7 +53,7 @@ function requireWithinLimit(size: number): void {
 /** @internal */
 export function sourceOf(given: Source): Blob | AsyncIterable<unknown> {
   if (given instanceof Blob || (given instanceof Object && Symbol.asyncIterator in given)) return given;
-  return new Blob([bytesOf(given) as Uint8Array<ArrayBuffer>]);
+  return new Blob([valueOf(given) as Uint8Array<ArrayBuffer>]);
 }
 
 /** Adds each piece to `hashes` before it gives it. */
@@ -185,6 +186,11 @@ export class Detached {
     const pieces = [];
     for await (const piece of this.pieces()) pieces.push(piece);
     return concatBytes(...pieces);
+  }
+
+  /** Parses all bytes, as `json` does. */
+  async json(): Promise<unknown> {
+    return json(await this.read());
   }
 
   /** As `Group.exportProof`, with the salt: a stranger can check the bytes with it, or test a guess of them. */

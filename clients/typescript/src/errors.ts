@@ -185,3 +185,37 @@ export class Erased extends NotDetached {
     );
   }
 }
+
+/** A stored value is no JSON, or is encrypted to other keys. */
+export class NotJson extends QuorateError {
+  constructor(
+    message: string,
+    hint = "any writer can store any bytes unless a rule forbids it: read the bytes, or skip this entry",
+  ) {
+    super(message, hint);
+  }
+}
+
+/** The node shows no group of this name. */
+export class UnknownGroup extends QuorateError {
+  constructor(message: string) {
+    super(message, "check the name, that the node has joined the group, and that the token is for it");
+  }
+}
+
+/** The node has several groups of this name. */
+export class AmbiguousGroup extends QuorateError {
+  constructor(message: string) {
+    super(message, "pass the group's id in place of its name, or pass its anchor");
+  }
+}
+
+/** The anchor file is damaged or cannot be written. A write may have taken effect nevertheless. */
+export class AnchorFileError extends QuorateError {
+  constructor(
+    message: string,
+    hint = "restore the file, or fill it with what `quorate group anchor GROUP` prints on a node that you trust",
+  ) {
+    super(message, hint);
+  }
+}

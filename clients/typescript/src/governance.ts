@@ -71,6 +71,13 @@ export class Governance {
     throw new VerificationFailed("the node's list lacks members that the ledger has");
   }
 
+  /** The name of the node's member, if it has one. Which member that is, is the node's word. */
+  async ownName(): Promise<string | null> {
+    const call = new Call(this.#ledger.http);
+    const { members, nodeMember } = await this.#withMembers(call);
+    return (await members.get(call, addressBytes(await nodeMember.key(call))))?.name ?? null;
+  }
+
   /** The proposals until their expiry, open ones first, as the node describes them. */
   async proposals(): Promise<Proposal[]> {
     return (await this.#ledger.read(new Call(this.#ledger.http), "proposals")).list("proposals").map(proposalIn);

@@ -1,5 +1,4 @@
 /** The operations on one group. */
-import { toHex } from "#verify/bytes";
 import { POST } from "#verify/content";
 import { ERASED } from "#verify/detached";
 
@@ -11,12 +10,12 @@ import { copiesOf, Detached, upload } from "./detached.js";
 import { InvalidInput, MissingHistory, StaleAnswer } from "./errors.js";
 import { requireWrites, steps } from "./follow.js";
 import { Governance } from "./governance.js";
-import { askedWrite, bytesOf, shareIn } from "./input.js";
+import { Indexes } from "./indexes.js";
+import { askedWrite, bytesOf, shareIn, valueOf } from "./input.js";
 import { SYSTEM_MAP, type Ledger, type Step } from "./ledger.js";
 import { postMany } from "./many.js";
 import { momentIn, valueAt } from "./past.js";
 import { placed, textOf } from "./position.js";
-import { randomBytes } from "./random.js";
 import { entriesOf, exportedProof, historyOf, mapsOf, startsWith } from "./reads.js";
 import { recorded } from "./rows.js";
 import { Rules } from "./rules.js";
@@ -28,9 +27,11 @@ import type {
   Change,
   Condition,
   Copies,
+  DetachedWrite,
   EntriesOptions,
   FollowOptions,
   HistoryOptions,
+  Json,
   MapSummary,
   PendingPost,
   Post,
@@ -49,7 +50,7 @@ import type {
   WriteOptions,
 } from "./types.js";
 import { Writers } from "./writers.js";
-import { naming, write, type Submitted } from "./writes.js";
+import { keyOf, naming, write, type Submitted } from "./writes.js";
 
 /**
  * One group on one node; `Client` makes it. Every method can throw `VerificationFailed`, `Unverifiable`, `NodeError`,
@@ -63,7 +64,7 @@ export class Group {
   readonly id: string;
   /** Empty if an anchor alone has opened the group. */
   readonly name: string;
-  /** The seed URL, which contains the group's cipher key. Empty if an anchor alone has opened the group. */
+  /** The seed URL, which contains the group's cipher key. Empty if an anchor or a name has opened the group. */
   readonly seed: string;
   /** Its owners, their proposals, and its members. */
   readonly governance: Governance;
@@ -71,18 +72,21 @@ export class Group {
   readonly rules: Rules;
   /** Who may write to its maps. */
   readonly writers: Writers;
+  /** The indexes of its maps. */
+  readonly indexes: Indexes;
   readonly #ledger: Ledger;
   #together: Together | undefined;
 
   /** @internal */
-  constructor(ledger: Ledger, seed: string) {
+  constructor(ledger: Ledger, seed: string, name = ledger.seed?.groupName ?? "") {
     this.id = ledger.id;
-    this.name = ledger.seed?.groupName ?? "";
+    this.name = name;
     // An invitation is a seed with a further secret.
     this.seed = ledger.seed ? seed.replace(/&\s*invitation=[^&]*/, "") : "";
     this.governance = new Governance(ledger, (map, options) => this.watch(map, options));
     this.rules = new Rules(ledger);
     this.writers = new Writers(ledger);
+    this.indexes = new Indexes(ledger);
     this.#ledger = ledger;
   }
 
@@ -187,9 +191,9 @@ export class Group {
   }
 
   /** Writes one key, as `write` does. */
-  async put(map: string, key: Bytes, value: Bytes, options: Condition & WriteOptions = {}): Promise<Receipt> {
+  async put(map: string, key: Bytes, value: Bytes | Json, options: Condition & WriteOptions = {}): Promise<Receipt> {
     const { idempotencyKey, share, ...condition } = options;
-    return this.write([{ map, key, value: bytesOf(value), ...condition }], { idempotencyKey, share });
+    return this.write([{ map, key, value: valueOf(value), ...condition }], { idempotencyKey, share });
   }
 
   /** Deletes one key, as `write` does. */
@@ -220,10 +224,25 @@ export class Group {
    * Does all writes or none, and waits until that is final. Throws `Rejected` or a subclass if nothing was
    * written, and `NotFinal` after the client's timeout.
    */
-  async write(writes: readonly Write[] | readonly (Write | Add)[], options: WriteOptions = {}): Promise<Receipt> {
+  async write(
+    writes: readonly Write[] | readonly (Write | DetachedWrite | Add)[],
+    options: WriteOptions = {},
+  ): Promise<Receipt> {
     if (writes.length === 0) throw new InvalidInput("the list of writes is empty", "pass at least one write");
     const [ledger, call, asked] = [this.#ledger, this.#persistent(), writes.map(askedWrite)];
-    const [key, shares] = [options.idempotencyKey, shareIn(options)];
+    const shares = shareIn(options);
+    let key = options.idempotencyKey;
+    for (const [at, one] of [...writes].entries()) {
+      if (!("detached" in one)) continue;
+      // A repetition with the key of an error must get the same references.
+      const chosen = await keyOf(key);
+      await ledger.requireKeys(call, "writes");
+      key = ledger.sentKey(chosen);
+      const { detached, readers, ...plain } = one;
+      const value = await this.upload(one.map, one.key, detached, { ...(readers && { readers }), idempotencyKey: key });
+      asked[at] = askedWrite({ ...plain, value });
+      call.renew();
+    }
     return ledger instanceof BlockLedger
       ? this.#sender(ledger).write(call, asked, key)
       : write(ledger, call, asked, key, shares);
@@ -237,18 +256,15 @@ export class Group {
     return upload(this.#ledger, { map, key: bytesOf(key) }, source, options);
   }
 
-  /** `upload`, and `put` of the reference. */
+  /** Writes one detached value, as `write` does. */
   async putDetached(
     map: string,
     key: Bytes,
     source: Source,
     options: UploadOptions & Pick<Condition, "expectedVersion"> = {},
   ): Promise<Receipt> {
-    // A repetition with the key of an error must get the same reference.
-    const { readers, idempotencyKey = toHex(await randomBytes(16)), ...condition } = options;
-    askedWrite({ map, key, value: "", ...condition });
-    const reference = await this.upload(map, key, source, { ...(readers && { readers }), idempotencyKey });
-    return this.put(map, key, reference, { ...condition, idempotencyKey });
+    const { idempotencyKey, ...terms } = options;
+    return this.write([{ map, key, detached: source, ...terms }], { idempotencyKey });
   }
 
   /** Reads a key's reference as `get` does. The result reads the bytes. Throws `NotDetached` or `Erased`. */

@@ -4,6 +4,8 @@ export { ERASED, referenceIn, type Detached } from "./detached.js";
 export * from "./errors.js";
 export type { Governance } from "./governance.js";
 export type { Group } from "./group.js";
+export type { Indexes } from "./indexes.js";
+export { Decimal, json, toJson } from "./json.js";
 export { checkDetached, checkProof } from "./offline.js";
 export { APPEND_ONLY, WRITE_ONCE, type Rules } from "./rules.js";
 export { Signer } from "./signer.js";

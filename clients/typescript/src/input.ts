@@ -2,14 +2,23 @@
 import { utf8ToBytes } from "#verify/bytes";
 
 import { InvalidInput } from "./errors.js";
+import { toJson } from "./json.js";
 import type { AskedWrite } from "./ledger.js";
-import type { Add, Write, WriteOptions } from "./types.js";
+import type { Add, Bytes, DetachedWrite, Json, Write, WriteOptions } from "./types.js";
 
 /** A copy, so that the caller cannot change what the client compares an answer with. */
 export function bytesOf(data: unknown): Uint8Array {
   if (typeof data === "string") return utf8ToBytes(data);
   if (data instanceof Uint8Array) return new Uint8Array(data);
   throw new InvalidInput(`a key or value is of type ${typeof data}`, "pass a string or a Uint8Array");
+}
+
+const isBytes = (data: unknown): data is Bytes => typeof data === "string" || data instanceof Uint8Array;
+
+export function valueOf(value: Bytes | Json | null): Uint8Array {
+  if (value === null)
+    throw new InvalidInput("the value is null", "delete() deletes a key, and toJson(null) is JSON's null");
+  return bytesOf(isBytes(value) ? value : toJson(value));
 }
 
 /** For the paths that take only texts. */
@@ -33,16 +42,27 @@ export function amountOf(given: unknown): bigint {
   throw new InvalidInput("the number to add is not valid", "pass a safe integer, or a bigint of 64 bits");
 }
 
-export function askedWrite(write: Write | Add): AskedWrite {
+/** The value of a detached write stays empty until its upload has given the reference. */
+export function askedWrite(write: Write | Add | DetachedWrite): AskedWrite {
   if (typeof write.map !== "string") throw new InvalidInput("a write names no map", "pass its name as `map`");
   const name = { map: write.map, key: bytesOf(write.key) };
+  if ("detached" in write && ("value" in write || "add" in write))
+    throw new InvalidInput("a write has two values", "pass one of value, add and detached");
+  if ("readers" in write && !("detached" in write))
+    throw new InvalidInput("all members read a value that is not detached", "pass it as `detached` beside `readers`");
   if ("add" in write) {
     if (["value", "expected", "expectedVersion"].some((other) => other in write))
       throw new InvalidInput("a write that adds takes no value and no condition", "let a rule bound the sum");
     return { ...name, value: new Uint8Array(), amount: amountOf(write.add) };
   }
-  const { value, expected, expectedVersion } = write;
-  const plain = { ...name, value: value === null ? null : bytesOf(value) };
+  const [{ expected, expectedVersion }, value] = [write, "detached" in write ? "" : write.value];
+  if (!isBytes(expected ?? "")) {
+    throw new InvalidInput(
+      "`expected` compares bytes, and another writer may have spelled the same JSON differently",
+      "pass the `version` of a read as expectedVersion, or its `value` as expected",
+    );
+  }
+  const plain = { ...name, value: value === null ? null : valueOf(value) };
   if (expectedVersion === undefined)
     return { ...plain, expected: expected === null || expected === undefined ? expected : bytesOf(expected) };
   if (expected !== undefined) throw new InvalidInput("a write has two conditions", "pass expected or expectedVersion");

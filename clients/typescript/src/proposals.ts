@@ -53,6 +53,7 @@ export async function act(
   body: object,
   check?: (item: Item, answer: Answer) => void,
 ): Promise<Answer> {
+  const floor = ledger.newest.block;
   const answer = await call.post(`${ledger.path}/${path}`, body);
   // A node of a `cft` group answers after the commit.
   if (!(ledger instanceof BlockLedger)) return answer;
@@ -61,6 +62,8 @@ export async function act(
     const { receipt, item } = await accepted(trxId, ledger.final(call, trxId));
     requireEffect(receipt);
     check?.(item, answer);
+    // An earlier proposal of this act is done, too, although a later one may have undone it.
+    ensure(!check || receipt.block > floor, "the receipt is of a proposal that was final before the request");
   });
   return answer;
 }

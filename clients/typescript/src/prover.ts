@@ -60,6 +60,10 @@ export class Prover {
 
   /** Whether reads ask for their writers, signers and owners. */
   wantsParties = false;
+  /** What all answers warn of. */
+  readonly warnings: string[] = [];
+  /** Brings the anchor and the application's anchor file to the later of the two. */
+  keep: ((call: Call) => Promise<void>) | undefined;
 
   /** `pins` are blocks that the application trusts beside the anchor. The ledger must have them, too. */
   constructor(
@@ -99,7 +103,8 @@ export class Prover {
   #verified(header: Header, standing: Standing, from: Anchor | undefined): Verified {
     const at = { view: Number(header.view), block: Number(header.id), hash: toHex(header.hash), anchor: this.#anchor };
     const isGiven = header.id <= this.#given && standing.level === "fixed";
-    return verified(header, at, basisOf(isGiven ? standing : this.#withInherited(standing), from));
+    const basis = basisOf(isGiven ? standing : this.#withInherited(standing), from);
+    return verified(header, at, { ...basis, warnings: [...this.warnings, ...basis.warnings] });
   }
 
   #hashAt(block: number): string | undefined {
@@ -196,6 +201,23 @@ export class Prover {
     if (other.head > (this.#vouched?.head ?? 0n)) this.#vouched = other;
   }
 
+  /** Moves to a block that continues both anchors. It takes the node's head, which no node can call pruned. */
+  async join(call: Call, other: Anchor): Promise<void> {
+    if (this.#hashAt(Number(other.head)) === toHex(other.headHash)) return;
+    let checked = await this.#check(call, other, {});
+    while (checked.answer.has("more")) checked = await this.#check(call, checked.proven.anchor, {});
+    const { id, hash } = checked.proven.block;
+    if (id < other.head)
+      throw new StaleAnswer(`the answer is of block ${id}, but block ${other.head} was verified before`);
+    await this.#contain(call, { block: Number(id), hash: toHex(hash) });
+  }
+
+  /** The block that no answer about the present may precede, also by what other processes have seen. */
+  async floor(call: Call): Promise<number> {
+    if (this.keep) await this.keep(call);
+    return Number(this.#anchor?.head ?? 0);
+  }
+
   /** Refuses a header that contradicts the head of the application's anchor. */
   requireBeside(header: Header): void {
     verifying(() => checkBeside(this.#vouched, header));
@@ -230,6 +252,7 @@ export class Prover {
       const { block, standing } = proven;
       if (!isAdopted && standing.level !== "fixed")
         await this.#contain(call, { block: Number(block.id), hash: toHex(block.hash) });
+      if (this.keep) await this.keep(call);
       const file = Object.fromEntries(
         Object.entries(answer.json).filter(([name]) => name !== "heads" && name !== "more"),
       );
@@ -241,6 +264,7 @@ export class Prover {
   /** A proof about the latest block. It is not before `floor`, and as recent as the application demands. */
   async latest(call: Call, claim: Query, floor: number): Promise<Proved> {
     const maxAge = ageFromNow(this.maxAge);
+    if (this.keep) floor = Math.max(floor, await this.floor(call));
     // With an age of 0 no clock has a say.
     let proved = this.maxAge === 0 ? undefined : await this.ask(call, claim);
     if (!proved || !isRecent(proved.block.timestamp, maxAge))
@@ -250,7 +274,7 @@ export class Prover {
 
   /** A proof about the anchor's head or a later block, of any age. */
   async present(call: Call, claim: Query): Promise<Proved> {
-    const floor = Number(this.#anchor?.head ?? 0);
+    const floor = await this.floor(call);
     return notBelow(await this.ask(call, claim), floor);
   }
 

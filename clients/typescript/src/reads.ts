@@ -9,7 +9,7 @@ import { checkProof } from "#verify/proof";
 import { ensure, understanding } from "./answer.js";
 import { BlockLedger, UPGRADE_TO_HISTORY, valueIn } from "./blocks.js";
 import { Call } from "./call.js";
-import { InvalidInput, MissingHistory, NodeError, Unverifiable } from "./errors.js";
+import { InvalidInput, MissingHistory, NodeError, StaleAnswer, Unverifiable } from "./errors.js";
 import { changesOf } from "./follow.js";
 import type { Query } from "./http.js";
 import { bytesOf } from "./input.js";
@@ -195,6 +195,7 @@ export async function exportedProof(
     throw new InvalidInput("a cft group has no such proofs", "take `proof` of a result");
   const { prover, trust, keys } = ledger;
   const [call, [claim, isAsked]] = [new Call(ledger.http), questionOf(subject)];
+  const floor = "trxId" in subject ? 0 : await prover.floor(call);
   const { json } = await prover.fetch(call, anchor, {
     ...claim,
     parties: "true",
@@ -204,6 +205,8 @@ export async function exportedProof(
     checkProof(json, { ...trust, anchor: anchor ?? trust.anchor, keys: keys.ring }),
   );
   ensure(isAsked(found, block), "the proof is of something else");
+  if (block.id < floor)
+    throw new StaleAnswer(`the proof is of block ${block.id}, but block ${floor} was verified before`);
   const own = await prover.ask(call, { block_id: String(block.id) });
   ensure(same(own.block.hash, block.hash), "the proof is of another history than the client's anchor");
   return json;

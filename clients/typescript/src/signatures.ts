@@ -8,6 +8,7 @@ import type { Client } from "./client.js";
 import type { Detached } from "./detached.js";
 import type { Governance } from "./governance.js";
 import type { Group } from "./group.js";
+import type { Indexes } from "./indexes.js";
 import type { Rules } from "./rules.js";
 import type * as types from "./types.js";
 import type { Writers } from "./writers.js";
@@ -37,6 +38,17 @@ export const PENDING_WAIT: Signature = { timeoutMs: timeout };
 
 export const CLIENT: Signatures<Client> = {
   group: { seedOrAnchor: definite, options: opening },
+  openGroup: {
+    name: definite,
+    options: optionsOf<types.OpenOptions>({
+      ...demands,
+      anchor: definite,
+      anchorFile: definite,
+      signer: optional,
+      collect: optional,
+      parties: optional,
+    }),
+  },
   createGroup: {
     name: definite,
     options: optionsOf<types.CreateOptions>({
@@ -56,7 +68,14 @@ const condition = { expected: definite, expectedVersion: definite };
 const sending = { idempotencyKey: optional, share: optional };
 const writing = optionsOf<types.WriteOptions>(sending);
 const writingOne = optionsOf<types.Condition & types.WriteOptions>({ ...condition, ...sending });
-const write = objectOf<types.Write & types.Add>({ ...place, ...condition, value: definite, add: definite });
+const write = objectOf<types.Write & types.Add & types.DetachedWrite>({
+  ...place,
+  ...condition,
+  value: definite,
+  add: definite,
+  detached: definite,
+  readers: names,
+});
 const uploading = { readers: names, idempotencyKey: optional };
 const stream = { after: optional, live: optional, signal: optional };
 const events = { ...stream, overwritten: optional, progress: optional };
@@ -112,6 +131,7 @@ export const GROUP: Signatures<Group> = {
 export const DETACHED: Signatures<Detached> = {
   pieces: {},
   read: {},
+  json: {},
   exportProof: { options: optionsOf({ anchor: optional }) },
 };
 
@@ -121,6 +141,7 @@ const id = { id: definite };
 export const GOVERNANCE: Signatures<Governance> = {
   owners: {},
   members: {},
+  ownName: {},
   proposals: {},
   proposal: id,
   wait: { ...id, timeoutMs: timeout },
@@ -153,6 +174,10 @@ export const RULES: Signatures<Rules> = {
   },
   check: { map: definite, expression: definite, options: optionsOf<types.PrefixOption>({ prefix: optional }) },
 };
+
+const index = { map: definite, field: definite, options: optionsOf(proposal) };
+
+export const INDEXES: Signatures<Indexes> = { list: {}, add: index, remove: index };
 
 export const WRITERS: Signatures<Writers> = {
   list: {},

@@ -8,6 +8,9 @@ import type { Signer } from "./signer.js";
 /** A key or value. Texts are written as UTF-8. */
 export type Bytes = string | Uint8Array;
 
+/** What the client writes as JSON. A string is written as it is, and `null` deletes a key. */
+export type Json = object | number | bigint | boolean;
+
 export interface ClientOptions {
   token?: string | undefined;
   /** Bounds each call as a whole, and in a stream the wait for the next block or connection. Default: 30,000. */
@@ -16,7 +19,7 @@ export interface ClientOptions {
 
 /** What a verifier demands. */
 export interface TrustOptions {
-  /** An anchor beside the seed. */
+  /** An anchor beside the seed or the name. */
   anchor?: string | undefined;
   /** Seconds. `get`, `entries`, `history` and `head` accept no older answer. With 0 no clock has a say. */
   maxAge?: number | undefined;
@@ -51,6 +54,14 @@ export interface GroupOptions extends CheckOptions {
   collect?: boolean | undefined;
   /** Reads also prove their `writer` and `basis.parties`, and take longer. */
   parties?: boolean | undefined;
+}
+
+export interface OpenOptions extends Omit<GroupOptions, "seen" | "serviceCertificate" | "allowUnverified"> {
+  /**
+   * The path of a file that keeps the anchor and the newest verified block, also for other processes. The client then
+   * refuses another group of this name, and an older or another history.
+   */
+  anchorFile?: string;
 }
 
 /** A group that does not exist yet has no anchor, position or certificate. */
@@ -197,7 +208,7 @@ export interface ProvedHistory {
 }
 
 export interface Condition {
-  /** The value that the key must have. `null`: it must have none. `undefined` is refused. */
+  /** The exact bytes that the key must have. `null`: it must have none. `undefined` is refused. */
   expected?: Bytes | null | undefined;
   /** The `version` of a read, in place of the value. `undefined` is refused, because groups without versions give that. */
   expectedVersion?: string | null | undefined;
@@ -208,7 +219,14 @@ export interface Write extends Condition {
   map: string;
   key: Bytes;
   /** `null` deletes the key. */
-  value: Bytes | null;
+  value: Bytes | Json | null;
+}
+
+/** The write of a detached value. The client uploads it first, as `Group.upload` does. */
+export interface DetachedWrite extends Condition, Pick<UploadOptions, "readers"> {
+  map: string;
+  key: Bytes;
+  detached: Source;
 }
 
 /** Adds to the number that a key has, or to 0. The value is its decimal text, and has 64 bits at most. */
@@ -506,6 +524,14 @@ export interface WriterRule extends Coverage {
   writers: NamedKey[] | "everyone";
 }
 
+/** The node's word on an index. */
+export interface Index {
+  map: string;
+  field: string | null;
+  /** It has counted all keys, and so proves lists. */
+  ready: boolean;
+}
+
 /** The node's word on a map that has keys. */
 export interface MapSummary {
   name: string;
@@ -528,7 +554,7 @@ export interface RefusedEntry {
 }
 
 /** The bytes of a detached value: the value itself, a file, or a stream. */
-export type Source = Bytes | Blob | AsyncIterable<Uint8Array>;
+export type Source = Bytes | Json | Blob | AsyncIterable<Uint8Array>;
 
 /** What the ledger has of a detached value. */
 export interface Reference {

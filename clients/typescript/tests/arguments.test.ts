@@ -19,7 +19,10 @@ const [ID, TRX] = ["0".repeat(64), "aaaaaaaa-aaaa-4aaa-8aaa-aaaaaaaaaaaa"];
 /** Valid arguments of each call, up to its options. */
 // prettier-ignore
 const VALID: Record<string, Record<string, unknown[]>> = {
-  Client: { group: [seed], createGroup: ["a test"], createConsortium: ["trade", "Alice"], joinGroup: [seed], close: [] },
+  Client: {
+    group: [seed], createGroup: ["a test"], createConsortium: ["trade", "Alice"], joinGroup: [seed], close: [],
+    openGroup: ["trade"],
+  },
   Group: {
     head: [], post: [{}], postMany: [[{}]], submit: [{}], getPost: [TRX], wait: [TRX, 0], get: [M, "k"], maps: [],
     entries: [M, ""], history: [M, "k"], exportProof: [{ map: M, key: "k" }], put: [M, "k", "v"], delete: [M, "k"],
@@ -29,9 +32,10 @@ const VALID: Record<string, Record<string, unknown[]>> = {
   Governance: {
     owners: [], members: [], proposals: [], proposal: [ID], wait: [ID, 0], approve: [ID], reject: [ID], withdraw: [ID],
     accept: [ID], invite: ["Bob", "writer"], remove: ["Bob"], setRole: ["Bob", "reader"], setQuota: [1],
-    setOwners: [["Bob"]], register: [await Signer.generate(), "shop"], unregister: ["shop"], watch: [],
+    setOwners: [["Bob"]], register: [await Signer.generate(), "shop"], unregister: ["shop"], watch: [], ownName: [],
   },
   Rules: { list: [], set: [M, "true"], remove: [M], test: [M, "k", { add: 1 }], check: [M, "true"] },
+  Indexes: { list: [], add: [M, "state"], remove: [M, "state"] },
   Writers: { list: [], set: [M, ["Bob"]], remove: [M] },
 };
 

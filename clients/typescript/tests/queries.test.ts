@@ -4,15 +4,15 @@ import { test } from "node:test";
 
 import { checkProof, Client, InvalidInput, text, Unverifiable, type Group, type Value } from "quorate";
 
-import { all, command, forEach, M, node } from "./servers.js";
-import { proxy } from "./stand-ins.js";
+import { all, forEach, M, node } from "./servers.js";
+import { json, proxy } from "./stand-ins.js";
 
 const OPEN = { where: { state: "open" } };
 
 const orders = (map: string) =>
   ["open", "paid", "open", "open", "open", "open"].map((state, n) => ({
     ...{ map, key: `${n < 3 ? "eu" : "us"}/${n}` },
-    value: JSON.stringify({ state, customer: { id: n % 2 }, late: n === 3 }),
+    value: { state, customer: { id: n % 2 }, late: n === 3 },
   }));
 
 const keys = async (found: AsyncIterable<Value>): Promise<string> =>
@@ -21,12 +21,28 @@ const keys = async (found: AsyncIterable<Value>): Promise<string> =>
 async function indexed(): Promise<Group> {
   const group = await node.createConsortium("trade", "Alice GmbH");
   await group.write(orders("orders"));
-  for (const field of ["state", "--prefix"]) command("kv", "index", "add", "orders", field, "--group", group.id);
+  for (const field of ["state", null]) equal((await group.indexes.add("orders", field)).status, "done");
   return group;
 }
 
 const rewriting = async ({ seed }: Group, change: (path: string) => string | Promise<string>): Promise<Group> =>
   new Client(await proxy(async ({ path }, pass) => pass({ path: await change(path) }))).group(seed);
+
+test("indexes are listed and removed, and a node cannot propose another", async () => {
+  const { indexes, seed } = await indexed();
+  await indexes.remove("orders", null);
+  deepEqual(await indexes.list(), [{ map: "orders", field: "state", ready: true }]);
+  for (const field of ["", "a..b", 1]) await rejects(indexes.add("orders", field as string), InvalidInput);
+  const swapping = new Client(await proxy(({ body }, pass) => pass({ body: body.replace("late", "wage") })));
+  await rejects(swapping.group(seed).indexes.add("orders", "late"), /something else/);
+  let first: unknown;
+  const replaying = await proxy(async ({ body }, pass) =>
+    body ? json((first ??= await (await pass()).json())) : pass(),
+  );
+  const victim = new Client(replaying).group(seed).indexes;
+  await victim.add("orders", "late");
+  await rejects(victim.add("orders", "late"), /final before the request/);
+});
 
 test("an index proves a list complete", async () => {
   const group = await indexed();

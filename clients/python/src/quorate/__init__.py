@@ -1,9 +1,12 @@
 """A client for quorate that verifies a node's answers down to the group's seed or an anchor."""
 
+from ._json import Json, to_json
 from ._posts import PendingPost
 from .client import Client
 from .detached import Copies, Detached, Erasure, Holder, VersionCopies
 from .errors import (
+    AmbiguousGroup,
+    AnchorFileError,
     Cancelled,
     ClientClosed,
     ConditionFailed,
@@ -15,17 +18,20 @@ from .errors import (
     NotANumber,
     NotDetached,
     NotFinal,
+    NotJson,
     QuorateError,
     QuotaExceeded,
     RefusedByRule,
     Rejected,
     StaleAnswer,
+    UnknownGroup,
     Unreachable,
     Unverifiable,
     VerificationFailed,
 )
 from .governance import Governance
 from .group import Group
+from .indexes import Index, Indexes
 from .offline import check_proof
 from .results import (
     ANY,
@@ -65,6 +71,8 @@ __all__ = [
     "APPEND_ONLY",
     "ERASED",
     "WRITE_ONCE",
+    "AmbiguousGroup",
+    "AnchorFileError",
     "Basis",
     "Cancelled",
     "Change",
@@ -79,8 +87,11 @@ __all__ = [
     "Governance",
     "Group",
     "Holder",
+    "Index",
+    "Indexes",
     "InvalidInput",
     "Invitation",
+    "Json",
     "MapSummary",
     "Member",
     "MissingHistory",
@@ -90,6 +101,7 @@ __all__ = [
     "NotAdmitted",
     "NotDetached",
     "NotFinal",
+    "NotJson",
     "Owners",
     "Parties",
     "PendingPost",
@@ -116,6 +128,7 @@ __all__ = [
     "Rules",
     "Signer",
     "StaleAnswer",
+    "UnknownGroup",
     "Unreachable",
     "Unverifiable",
     "Value",
@@ -127,4 +140,5 @@ __all__ = [
     "Writers",
     "WrittenBy",
     "check_proof",
+    "to_json",
 ]

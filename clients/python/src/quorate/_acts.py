@@ -9,6 +9,8 @@ from .errors import QuorateError
 from .results import Receipt
 from .verify.codec import member, require
 from .verify.items import Item
+from .verify.rules import proposal_of_act
+from .verify.trx import GOVERN
 
 
 def act(ledger: Ledger, path: str, **fields: object) -> tuple[Any, tuple[Receipt, Item] | None]:
@@ -27,3 +29,16 @@ def act(ledger: Ledger, path: str, **fields: object) -> tuple[Any, tuple[Receipt
         error.trx_id = trx_id
         raise
     return answer, (receipt, item)
+
+
+def propose_only(ledger: Ledger, path: str, wanted: bytes, **fields: object) -> str:
+    """As `act`. Returns the id of the proposal, which must have one act with these bytes."""
+    floor = ledger.floor()
+    answer, final = act(ledger, path, **fields)
+    if not final:
+        return member(answer, "proposal_id", str)
+    receipt, item = final
+    # An earlier proposal of this act is done, too, although a later one may have undone it.
+    require(receipt.block > floor, "the receipt is of a proposal that was final before the request")
+    require(item.trx.type == GOVERN, "the transaction is no proposal")
+    return proposal_of_act(item.content or b"", wanted)

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Sequence
 
+from ._json import Json, to_json
 from .errors import InvalidInput
 from .results import ANY, Write
 from .verify.maps import MapWrite
@@ -12,6 +13,12 @@ def given_bytes(data: str | bytes) -> bytes:
     if not isinstance(data, str | bytes):
         raise InvalidInput(f"a key or value is of type {type(data).__name__}", "pass str or bytes")
     return data.encode() if isinstance(data, str) else data
+
+
+def given_value(value: str | bytes | Json) -> bytes:
+    if value is None:
+        raise InvalidInput("the value is None", "delete() deletes a key, and to_json(None) is JSON's null")
+    return given_bytes(value if isinstance(value, str | bytes) else to_json(value))
 
 
 def given_text(text: str, what: str) -> str:
@@ -38,6 +45,11 @@ def given_amount(amount: int) -> int:
 
 def _condition(write: Write) -> tuple[bool, bytes | None, str | None]:
     expected, version = write.expected, write.expected_version
+    if expected is not ANY and not isinstance(expected, str | bytes | None):
+        raise InvalidInput(
+            "`expected` compares bytes, and another writer may have spelled the same JSON differently",
+            "pass the `version` of a read as expected_version, or its `value` as expected",
+        )
     if version is ANY:
         return expected is not ANY, None if expected is None or expected is ANY else given_bytes(expected), None
     if expected is not ANY:
@@ -48,13 +60,20 @@ def _condition(write: Write) -> tuple[bool, bytes | None, str | None]:
 
 
 def given_write(write: Write) -> MapWrite:
+    """The value of a detached write stays empty until its upload has given the reference."""
     if not isinstance(write, Write):
         raise InvalidInput(f"a write is of type {type(write).__name__}", "pass Write(map, key, value)")
     map, key, value = given_map(write.map), given_bytes(write.key), write.value
+    if write.detached is not None:
+        if value is not ANY or write.add is not None:
+            raise InvalidInput("a write has two values", "pass one of value, add and detached")
+        value = b""
+    elif write.readers is not None:
+        raise InvalidInput("all members read a value that is not detached", "pass it as `detached` beside `readers`")
     if write.add is None:
         if value is ANY:
             raise InvalidInput("a write has no value", "pass a value, None to delete the key, or a number as add")
-        return MapWrite(map, key, None if value is None else given_bytes(value), *_condition(write))
+        return MapWrite(map, key, None if value is None else given_value(value), *_condition(write))
     if (value, write.expected, write.expected_version) != (ANY, ANY, ANY):
         raise InvalidInput("a write that adds takes no value and no condition", "let a rule bound the sum")
     return MapWrite(map, key, None, amount=given_amount(write.add))

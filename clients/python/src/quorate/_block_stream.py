@@ -73,6 +73,7 @@ class BlockStream:
 
     def place(self, header: Header, frame: Frame) -> tuple[Position, Basis]:
         basis = self._proved.get(header.hash) or self._certified(header, frame) or self._prove(header, frame)
+        self._prover.keep()
         return self._prover.position(header), basis
 
     def _certified(self, header: Header, frame: Frame) -> Basis | None:

@@ -238,6 +238,7 @@ class BlockLedger(Ledger):
         file = prover.fetch({**query, **demands, "parties": "true"}, anchor)
         proof = self.keys.opening(lambda: read_proof(file, replace(self.trust, anchor=checked)))
         prover.require_block(proof.block.id, proof.block.hash)
+        prover.keep()
         return proof
 
     def latest(self, query: Query) -> tuple[Proof, Position]:

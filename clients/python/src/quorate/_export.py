@@ -55,6 +55,8 @@ def exported(
         proof = ledger.export({"trx_id": subject}, anchor)
         require(proof.claim.item and proof.claim.item.trx.id == subject, "the receipt is of another transaction")
         return proof.file
+    if prover := ledger.prover():
+        prover.keep()
     floor = ledger.floor()
     if isinstance(subject, Filter):
         proof = ledger.export(subject.query(), anchor)

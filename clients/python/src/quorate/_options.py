@@ -28,7 +28,7 @@ def _seed(url: str) -> Seed:
     try:
         return read_seed(url if isinstance(url, str) else "")
     except VerificationFailed as error:
-        hint = "pass all that `quorate group seed GROUP` or `quorate group anchor GROUP` prints"
+        hint = "pass what `quorate group seed GROUP` or `quorate group anchor GROUP` prints; open_group takes a name"
         raise InvalidInput(error.message, hint) from None
 
 

@@ -61,6 +61,8 @@ class Prover:
         self.view: View | None = None
         """The anchor's view, or an earlier one."""
         self.is_used = False
+        self.keep: Callable[[], None] = lambda: None
+        """Brings `anchor` and the caller's anchor file to the later of the two."""
         self._inherited = inherited or Basis("fixed")
         self._lock = PerProcess(threading.Lock)
 
@@ -76,6 +78,10 @@ class Prover:
             warnings=tuple(dict.fromkeys(before.warnings + basis.warnings)),
             takeover_by=tuple(dict.fromkeys(before.takeover_by + basis.takeover_by)),
         )
+
+    def warn(self, warning: str) -> None:
+        """Adds a warning to all later answers."""
+        self._inherited = self.resting(Basis("fixed", warnings=(warning,)))
 
     def move(self, start: Anchor, later: Anchor, view: View | None, basis: Basis) -> None:
         """Takes an anchor that continues `start`, unless another thread has moved on meanwhile."""
@@ -109,6 +115,13 @@ class Prover:
 
     def prove(self, query: Query, nonce: bytes | None = None, *, is_present: bool = False) -> Proof:
         """`is_present`: the claim must be about the latest block that the client knows."""
+        if is_present:
+            self.keep()
+        proof = self._prove(query, nonce, is_present)
+        self.keep()
+        return proof
+
+    def _prove(self, query: Query, nonce: bytes | None = None, is_present: bool = False) -> Proof:
         self.is_used, has_more = True, True
         while has_more:
             start = self.anchor
@@ -159,7 +172,21 @@ class Prover:
         return proof
 
     def require_block(self, number: int, block_hash: bytes) -> None:
-        require(self.block(number).block.hash == block_hash, f"block {number} is of another history than the anchor")
+        block = self._prove({"block_id": number}).block
+        require(block.id == number, f"the proof is not of block {number}")
+        require(block.hash == block_hash, f"block {number} is of another history than the anchor")
+
+    def join(self, other: Anchor) -> None:
+        """Moves to a block that continues both anchors. It takes the node's head, which no node can call pruned."""
+        if other == self.anchor:
+            return
+        has_more = True
+        while has_more:
+            proof, has_more = self._step({}, other, None)
+            other = proof.later or other
+        if proof.block.id < other.head:
+            raise StaleAnswer(f"the answer is of block {proof.block.id}, but block {other.head} is verified")
+        self.require_block(proof.block.id, proof.block.hash)
 
     def _compare(self, number: int, block_hash: bytes, anchor: Anchor) -> None:
         """As `require_block`, from any anchor, and the client's stays."""

@@ -2,25 +2,31 @@
 
 import io
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext
+from decimal import Decimal
 from pathlib import Path
 from typing import BinaryIO
 
+from ._json import Json, to_json
 from .errors import InvalidInput
 from .verify.detached import LARGEST, PIECE, Hashes
 
-Source = str | bytes | os.PathLike[str] | BinaryIO
+Source = str | bytes | Json | os.PathLike[str] | BinaryIO
 """The value itself, the `Path` of a file, or a file that is open for reading bytes."""
 
 
 def opened(source: Source) -> AbstractContextManager[BinaryIO]:
     if isinstance(source, os.PathLike):
         return Path(source).open("rb")
+    if isinstance(source, Mapping | list | tuple | int | float | Decimal):
+        source = to_json(source)
     if isinstance(source, str | bytes):
         return io.BytesIO(source.encode() if isinstance(source, str) else source)
     if isinstance(source, io.TextIOBase) or not hasattr(source, "read"):
-        raise InvalidInput(f"the value is of type {type(source).__name__}", 'pass bytes, a Path, or open(NAME, "rb")')
+        raise InvalidInput(
+            f"the value is of type {type(source).__name__}", 'pass bytes, a dict, a Path, or open(NAME, "rb")'
+        )
     return nullcontext(source)
 
 

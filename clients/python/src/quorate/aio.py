@@ -6,14 +6,25 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Itera
 from itertools import islice
 from typing import Any, Concatenate, Generic, Literal, ParamSpec, Self, TypeVar, overload
 
-from . import _posts, client, detached, governance, group, rules, writers
+from . import _posts, client, detached, governance, group, indexes, rules, writers
 from ._checked import checked
 from ._fiber_network import FiberNetwork
 from ._worker import Worker
 from .errors import Cancelled, InvalidInput
 from .results import Change, Post, Progress
 
-__all__ = ["Client", "Detached", "Governance", "Group", "PendingPost", "Rules", "Stream", "Writers", "cancelled"]
+__all__ = [
+    "Client",
+    "Detached",
+    "Governance",
+    "Group",
+    "Indexes",
+    "PendingPost",
+    "Rules",
+    "Stream",
+    "Writers",
+    "cancelled",
+]
 
 P = ParamSpec("P")
 C = TypeVar("C")
@@ -130,6 +141,7 @@ class Detached(_Face[detached.Detached]):
 
     pieces = _stream(detached.Detached.pieces)
     read = _call(detached.Detached.read)
+    json = _call(detached.Detached.json)
     save = _call(detached.Detached.save)
     export_proof = _call(detached.Detached.export_proof)
 
@@ -137,6 +149,7 @@ class Detached(_Face[detached.Detached]):
 class Governance(_Face[governance.Governance]):
     owners = _call(governance.Governance.owners)
     members = _call(governance.Governance.members)
+    own_name = _call(governance.Governance.own_name)
     proposals = _call(governance.Governance.proposals)
     proposal = _call(governance.Governance.proposal)
     wait = _call(governance.Governance.wait)
@@ -168,6 +181,12 @@ class Writers(_Face[writers.Writers]):
     remove = _call(writers.Writers.remove)
 
 
+class Indexes(_Face[indexes.Indexes]):
+    list = _call(indexes.Indexes.list)
+    add = _call(indexes.Indexes.add)
+    remove = _call(indexes.Indexes.remove)
+
+
 class Group(_Face[group.Group]):
     """One group on one node; `Client` makes it. Tasks may share it."""
 
@@ -177,6 +196,7 @@ class Group(_Face[group.Group]):
         self.governance = Governance(worker, core.governance)
         self.rules = Rules(worker, core.rules)
         self.writers = Writers(worker, core.writers)
+        self.indexes = Indexes(worker, core.indexes)
 
     @property
     def seen(self) -> str:
@@ -300,6 +320,7 @@ class Client(_Face[client.Client]):
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
+    open_group = _making(Group, client.Client.open_group)
     create_group = _making(Group, client.Client.create_group)
     create_consortium = _making(Group, client.Client.create_consortium)
     join_group = _making(Group, client.Client.join_group)

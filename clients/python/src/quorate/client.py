@@ -1,22 +1,26 @@
 """The connection to one node."""
 
+import os
 import ssl
 from dataclasses import replace
 from typing import Literal, Self, Unpack
 
+from ._anchor_file import AnchorFile, Kept
+from ._arguments import given_text
 from ._blocks import BlockLedger
 from ._checked import checked_calls
 from ._http import Http
 from ._ledger import Ledger
+from ._opening import opened
 from ._options import Demands, demanding, is_service, trust_in
-from ._position import Position
+from ._position import Position, given_anchor
 from ._posts import PostKeys
 from ._service import ServiceLedger
 from ._transport import Network, ThreadNetwork
 from .errors import InvalidInput, NodeError, NotAdmitted
 from .group import Group
 from .signer import Signer
-from .verify.anchor import Kind
+from .verify.anchor import PREFIX, Kind
 from .verify.codec import member, require
 from .verify.formats import NEWEST
 from .verify.seed import read_seed
@@ -94,6 +98,39 @@ class Client:
         position = Position.parse(seen) if seen else None
         ledger = self._ledger(trust, allow_unverified, signer, position, service_certificate)
         return Group(ledger, seed, self._post_keys)
+
+    def open_group(
+        self,
+        name: str,
+        *,
+        anchor: str | None = None,
+        anchor_file: str | os.PathLike[str] | None = None,
+        signer: Signer | None = None,
+        parties: bool = False,
+        **demands: Unpack[Demands],
+    ) -> Group:
+        """Opens a group of block format 5 by its name or id, and verifies the node's last block.
+
+        Without an anchor, here or in the file, it trusts the node for the first one, and `basis.warnings` says so.
+        `anchor_file` keeps the anchor and the newest verified block, also for other processes. The client then
+        refuses another group of this name, and an older or another history. The other options are those of `group`.
+        """
+        if given_text(name, "the name of a group").lstrip().startswith((PREFIX, "rum://")):
+            raise InvalidInput("this is a seed or an anchor, and no name", "pass it to `group`")
+        given = None if anchor is None else given_anchor(anchor)
+        file = None if anchor_file is None else AnchorFile(anchor_file)
+        demanded = demanding(Trust(""), **demands)
+        _check_signer(signer, False)
+
+        def begin(kept: Kept) -> BlockLedger:
+            trust = replace(demanded, group=kept.anchor.group, anchor=kept.anchor, wants_parties=parties)
+            return BlockLedger(self._http, trust, False, Position.of(kept.seen), signer)
+
+        with self._http.call():
+            ledger, shown = opened(self._http, name, given, file, begin)
+        group = Group(ledger, "", self._post_keys)
+        group.name = shown
+        return group
 
     def create_group(
         self,

@@ -13,6 +13,7 @@ from typing import Any
 from ._arguments import given_names
 from ._checked import checked_calls
 from ._http import Query
+from ._json import from_json
 from ._ledger import Ledger
 from ._source import Source, opened, pieces_of, size_of
 from .errors import Erased, InvalidInput, NotDetached, VerificationFailed
@@ -103,6 +104,10 @@ class Detached:
     def read(self) -> bytes:
         """All bytes, in memory."""
         return b"".join(self.pieces())
+
+    def json(self) -> Any:
+        """Parses all bytes, as `Value.json` does."""
+        return from_json(self.read())
 
     def save(self, path: str | os.PathLike[str]) -> None:
         """Writes a file that only this user can read. It appears when all bytes are verified."""

@@ -165,3 +165,27 @@ class NotAdmitted(QuorateError):
         self.state = state
         """As `admission.state` in the group's status, for example `waits_for_approval`."""
         self.failed = failed
+
+
+class NotJson(QuorateError, ValueError):
+    """A stored value is no JSON, or is encrypted to other keys."""
+
+    hint = "any writer can store any bytes unless a rule forbids it: read the bytes, or skip this entry"
+
+
+class UnknownGroup(QuorateError):
+    """The node shows no group of this name."""
+
+    hint = "check the name, that the node has joined the group, and that the token is for it"
+
+
+class AmbiguousGroup(QuorateError):
+    """The node has several groups of this name."""
+
+    hint = "pass the group's id in place of its name, or pass its anchor"
+
+
+class AnchorFileError(QuorateError):
+    """The anchor file is damaged or cannot be written. A write may have taken effect nevertheless."""
+
+    hint = "restore the file, or fill it with what `quorate group anchor GROUP` prints on a node that you trust"

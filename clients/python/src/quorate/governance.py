@@ -117,6 +117,13 @@ class Governance:
                     return sorted(found.values(), key=lambda one: one.name)
         raise VerificationFailed("the node's list lacks members that the ledger has")
 
+    def own_name(self) -> str | None:
+        """The name of the node's member, if it has one. Which member that is, is the node's word."""
+        with self._ledger.http.call():
+            ledger = self._with_members()
+            found = ledger.members.get(member(ledger.http.get(ledger.path), "user_pubkey", str))
+            return found.name if found else None
+
     def proposals(self) -> list[Proposal]:
         """The proposals until their expiry, open ones first, as the node describes them."""
         with self._ledger.http.call():

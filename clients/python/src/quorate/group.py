@@ -4,18 +4,20 @@ import json
 import re
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
+from dataclasses import replace
 from datetime import datetime
 from secrets import token_hex
 from typing import Any, Literal, overload
 
 from . import _posts, _writes, detached
-from ._arguments import given_bytes, given_map, given_write
+from ._arguments import given_bytes, given_map, given_value, given_write
 from ._blocks import BlockLedger
 from ._checked import checked_calls
 from ._collector import Collector
 from ._export import Subject, exported
 from ._follow import steps
 from ._history import changes_of
+from ._json import Json
 from ._ledger import Ledger, Step
 from ._listing import Keys, listed, maps_of
 from ._many import ManyPosts
@@ -28,6 +30,7 @@ from ._source import Source
 from .detached import Copies, Detached
 from .errors import InvalidInput, StaleAnswer, Unverifiable
 from .governance import Governance
+from .indexes import Indexes
 from .results import ANY, Anything, Change, MapSummary, Post, Progress, Receipt, Value, Write
 from .rows import RowChange, RowGap, recorded
 from .rules import Rules
@@ -62,13 +65,15 @@ class Group:
         self.name = ledger.trust.seed.name if ledger.trust.seed else ""
         # An invitation is a seed with a further secret.
         self.seed = re.sub(r"&\s*invitation=[^&]*", "", seed) if ledger.trust.seed else ""
-        """The seed URL. It contains the group's cipher key. Empty, like `name`, if an anchor has opened the group."""
+        """The seed URL. It contains the group's cipher key. Empty if an anchor or a name has opened the group."""
         self.governance = Governance(ledger, lambda map, after, live: self.watch(map, after=after, live=live))
         """Its owners, their proposals, and its members."""
         self.rules = Rules(ledger, self.governance)
         """The rules for the values of its maps."""
         self.writers = Writers(ledger, self.governance)
         """Who may write to its maps."""
+        self.indexes = Indexes(ledger, self.governance)
+        """The indexes of its maps."""
 
     @property
     def seen(self) -> str:
@@ -243,7 +248,7 @@ class Group:
         self,
         map: str,
         key: str | bytes,
-        value: str | bytes,
+        value: str | bytes | Json,
         *,
         expected: str | bytes | None | Anything = ANY,
         expected_version: str | None | Anything = ANY,
@@ -251,7 +256,7 @@ class Group:
         share: bool = False,
     ) -> Receipt:
         """Writes one key, as `write` does. With None as either condition the key must be absent."""
-        write = Write(map, key, given_bytes(value), expected, expected_version=expected_version)
+        write = Write(map, key, given_value(value), expected, expected_version=expected_version)
         return self.write([write], idempotency_key=idempotency_key, share=share)
 
     def delete(
@@ -281,9 +286,17 @@ class Group:
         `cft` group may put others' writes into the same entry; a repetition with your own key needs `share`, too.
         """
         given = list(writes)
-        asked, request = [given_write(write) for write in given], Request(self._ledger, idempotency_key, share)
+        asked = [given_write(write) for write in given]
+        if idempotency_key is None and any(write.detached is not None for write in given):
+            # A batch would rename the request, and a repetition with the key of an error must get the same references.
+            idempotency_key = token_hex(16)
+        request = Request(self._ledger, idempotency_key, share)
         if not asked:
             raise InvalidInput("the list of writes is empty", "pass at least one Write")
+        for at, one in enumerate(given):
+            if one.detached is not None:
+                text = self.upload(one.map, one.key, one.detached, readers=one.readers, idempotency_key=request.key)
+                asked[at] = given_write(replace(one, value=text, detached=None, readers=None))
         with request.call():
             names_versions = any(write.expected_version is not ANY for write in given)
             return _writes.write(request, asked, names_versions, self._collectors.get(MAP_WRITE))
@@ -314,12 +327,9 @@ class Group:
         expected_version: str | None | Anything = ANY,
         idempotency_key: str | None = None,
     ) -> Receipt:
-        """`upload`, and `put` of the reference."""
-        given_write(Write(map, key, b"", expected_version=expected_version))
-        # A repetition with the key of an error must get the same reference.
-        request = token_hex(16) if idempotency_key is None else idempotency_key
-        reference = self.upload(map, key, source, readers=readers, idempotency_key=request)
-        return self.put(map, key, reference, expected_version=expected_version, idempotency_key=request)
+        """Writes one detached value, as `write` does."""
+        write = Write(map, key, detached=source, readers=readers, expected_version=expected_version)
+        return self.write([write], idempotency_key=idempotency_key)
 
     def get_detached(self, map: str, key: str | bytes, *, at: int | datetime | None = None) -> Detached:
         """Reads a key's reference as `get` does. The result reads the bytes. Raises NotDetached or Erased."""

@@ -7,12 +7,15 @@ through a node that ignores idempotency keys. `basis` says who could have forged
 
 import enum
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final, Literal
 
 from ._checked import checked_calls
+from ._json import Json, from_json
+from ._source import Source
+from .errors import NotJson
 from .verify.basis import Basis
 from .verify.block import Breach, Status
 from .verify.members import NamedKey as NamedKey
@@ -32,18 +35,28 @@ ANY: Final = Anything.ANY
 @checked_calls
 @dataclass(frozen=True)
 class Write:
-    """One write of a transaction. Texts are written as UTF-8."""
+    """One write of a transaction. Texts are written as UTF-8, and dicts, lists, numbers and booleans as JSON."""
 
     map: str
     key: str | bytes
-    value: str | bytes | None | Anything = ANY
-    """None deletes the key. It is left out only beside `add`."""
+    value: str | bytes | Json | None | Anything = ANY
+    """None deletes the key. It is left out only beside `add` or `detached`."""
     expected: str | bytes | None | Anything = ANY
-    """The value that the key must have. None: it must have none."""
+    """The exact bytes that the key must have. None: it must have none."""
     expected_version: str | None | Anything = field(default=ANY, kw_only=True)
     """The `version` that the key's value must have, in place of `expected`. None: it must have no value."""
     add: int | None = field(default=None, kw_only=True)
     """Adds this to the key's number, in place of a value and a condition. A key without a value counts as 0."""
+    detached: Source | None = field(default=None, kw_only=True)
+    """A detached value in place of `value`. The client uploads it first, as `Group.upload` does."""
+    readers: Sequence[str] | None = field(default=None, kw_only=True)
+    """The members that get `detached` beside this node's. With None all do."""
+
+
+def _parsed(value: bytes | None, unreadable: bool) -> Any:
+    if unreadable:
+        raise NotJson("the value is encrypted to other keys", "ask the node of a reader")
+    return None if value is None else from_json(value)
 
 
 @dataclass(frozen=True)
@@ -108,6 +121,10 @@ class Value:
     writer: WrittenBy | None = field(default=None, compare=False)
     """Who has written or deleted it, if the proof has `basis.parties`."""
 
+    def json(self) -> Any:
+        """Parses `value`; None without one. A number with a fraction or an exponent is a Decimal. Raises NotJson."""
+        return _parsed(self.value, self.unreadable)
+
 
 @dataclass(frozen=True)
 class Post:
@@ -154,6 +171,10 @@ class Change:
     """As in `Value`."""
     writer: WrittenBy | None = field(default=None, compare=False)
     """As in `Value`."""
+
+    def json(self) -> Any:
+        """As in `Value`."""
+        return _parsed(self.value, self.unreadable)
 
 
 @dataclass(frozen=True)

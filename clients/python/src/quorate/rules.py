@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any, Final
 
-from ._acts import act
+from ._acts import propose_only
 from ._arguments import given_amount, given_map, given_text
 from ._blocks import BlockLedger
 from ._checked import checked_calls
@@ -11,10 +11,9 @@ from ._ledger import Ledger
 from .errors import InvalidInput, VerificationFailed
 from .governance import Governance
 from .results import ANY, Anything, Proposal, RefusedEntry, Rule, RuleTest
-from .verify.codec import member, require
-from .verify.rules import RULES, Coverage, proposal_of_rule, read_expression, row_of
+from .verify.codec import member
+from .verify.rules import RULES, Coverage, act_of_rule, read_expression, row_of
 from .verify.state import COUNTS, count_in
-from .verify.trx import GOVERN
 
 APPEND_ONLY: Final = "old == null && new != null"
 """As an expression: a key is written once, and never changed or deleted."""
@@ -108,18 +107,9 @@ class Rules:
         if len(rule.map.encode()) > 255:
             raise InvalidInput("the name of the map has more than 255 bytes", "pass the name of a map, or *")
         with self._ledger.http.call():
-            action, fields = "remove" if expression is None else "set", rule._asdict()
-            floor = self._ledger.floor()
-            answer, final = act(
-                self._ledger, "rules", action=action, expression=expression, memo=memo, expires_in=expires_in, **fields
-            )
-            if not final:
-                return self._governance.proposal(member(answer, "proposal_id", str))
-            receipt, item = final
-            # An earlier proposal of this rule is done, too, although a later one may have replaced the rule.
-            require(receipt.block > floor, "the receipt is of a proposal that was final before the request")
-            require(item.trx.type == GOVERN, "the transaction is no proposal")
-            return self._governance.proposal(proposal_of_rule(item.content or b"", rule, expression))
+            terms = {"expression": expression, "memo": memo, "expires_in": expires_in, **rule._asdict()}
+            action, wanted = "remove" if expression is None else "set", act_of_rule(rule, expression)
+            return self._governance.proposal(propose_only(self._ledger, "rules", wanted, action=action, **terms))
 
     def _listed(self) -> list[Rule]:
         said = member(self._ledger.read("rules"), "rules", list)

@@ -71,16 +71,20 @@ def read_expression(value: bytes) -> str:
     return to_text(value[1:], "the expression of a rule")
 
 
-def proposal_of_rule(payload: bytes, rule: Coverage, expression: str | None) -> str:
-    """The id of the proposal in a GOVERN transaction, which must set or remove this rule and do nothing else."""
+def act_of_rule(rule: Coverage, expression: str | None) -> bytes:
+    value = b"\0" if expression is None else b"\1" + with_length(_NO_FLAGS + expression.encode())
+    return _RULE_ACT + with_length(row_of(rule)) + value
+
+
+def proposal_of_act(payload: bytes, act: bytes) -> str:
+    """The id of the proposal in a GOVERN transaction, which must have this act and no other."""
     reader = reader_with_history(payload, "the proposal")
     is_proposal, start = reader.number(1) == 0, reader.at
     require(is_proposal, "the transaction is no proposal")
     _group, _nonce, _proposer, _expiry = reader.raw(16), reader.raw(16), reader.raw(_KEY), reader.raw(8)
     _threshold, _owners = reader.number(2), reader.many(lambda: reader.raw(_KEY))
     _listed = reader.many(lambda: (reader.string(), reader.string(), reader.optional(reader.digest)))
-    value = b"\0" if expression is None else b"\1" + with_length(_NO_FLAGS + expression.encode())
-    acts = (1).to_bytes(4) + _RULE_ACT + with_length(row_of(rule)) + value
-    require(reader.raw(min(len(acts), reader.left)) == acts, "the node has proposed something else than this rule")
+    acts = (1).to_bytes(4) + act
+    require(reader.raw(min(len(acts), reader.left)) == acts, "the node has proposed something else than this act")
     _memo = reader.string()
     return hash_in("proposal", reader.since(start)).hex()
