@@ -16,6 +16,8 @@ TS_MODULES := clients/typescript/node_modules/.package-lock.json
 PACKAGES := target/packages
 PY_APP := target/python-app
 TS_APP := target/typescript-app
+# The environment of examples/purchasing.
+EXAMPLE := target/purchasing
 
 # Where `install` puts everything. Packagers set DESTDIR, too: a folder that stands for the root.
 PREFIX := /usr/local
@@ -54,18 +56,30 @@ TESTED := $(CURDIR)/target/debug/quorate
 # A link to the program of tests/tests, which so runs while another cargo command holds the build directory.
 SUITE := $(CURDIR)/target/debug/suite
 
-.PHONY: help demo install deb lab wheel npm-package program test-build test test-slow check-long test-compat test-clients test-python test-typescript test-web test-network test-conformance test-services test-stories test-consortia stories test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
+.PHONY: help demo demo-build example example-client test-example install deb lab wheel npm-package program test-build test test-slow check-long test-compat test-clients test-python test-typescript test-web test-network test-conformance test-services test-stories test-consortia stories test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
 
 help: ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
 
 # The tests use the same compiled dependencies. They replace target/debug/quorate by a program with deliberate bugs,
 # so the demo keeps its own link.
-demo: ## Build quickly, and run a whole network on this machine (Ctrl-C ends it). DEMO has flags of `quorate dev`.
+demo-build:
 	.ci/setup build
 	cargo build --locked --bin quorate --config .config/demo.toml
 	mkdir -p target/demo && ln -f target/debug/quorate target/demo/quorate
-	./target/demo/quorate dev $(DEMO)
+
+demo: demo-build ## Build quickly, and run four firms on this machine (Ctrl-C ends it). DEMO has flags of `quorate dev`.
+	./target/demo/quorate dev $(if $(filter --protocol% --consortium,$(DEMO)),,--consortium) $(DEMO)
+
+example: demo-build example-client ## Run examples/purchasing: a web application at each of four firms.
+	PATH="$(CURDIR)/target/demo:$$PATH" $(EXAMPLE)/bin/python examples/purchasing/start.py
+
+# pip builds its own wheel, because `make wheel` may be replacing the one in target/packages.
+example-client:
+	.ci/setup python
+	[ -x $(EXAMPLE)/bin/pip ] || python3 -m venv $(EXAMPLE)
+	$(EXAMPLE)/bin/pip install --quiet --disable-pip-version-check --no-compile ./clients/python \
+	    --requirement examples/purchasing/requirements.txt
 
 install: program ## Install the program, shell completions, man pages and the manual in PREFIX (/usr/local).
 	packaging/install "$(PROGRAM)" "$(DESTDIR)$(PREFIX)"
@@ -147,6 +161,13 @@ test-python: test-build wheel $(LINTERS)/.installed ## The installed Python clie
 	QUORATE_BIN=$(TESTED) python3 clients/testbed/run.py $(PY_APP)/bin/python -m unittest discover \
 	    --start-directory clients/python/tests --pattern '*_test.py' --verbose
 
+test-example: test-build example-client $(LINTERS)/.installed ## examples/purchasing: types, and a browser on four firms.
+	.ci/setup web
+	$(EXAMPLE)/bin/pip install --quiet --disable-pip-version-check --no-compile -r tests/purchasing/requirements.txt
+	$(LINTERS)/bin/mypy --strict --cache-dir $(EXAMPLE)/mypy --python-executable $(EXAMPLE)/bin/python \
+	    examples/purchasing tests/purchasing/browser_test.py
+	QUORATE_BIN=$(TESTED) PYTHONPATH=tests $(EXAMPLE)/bin/python -m unittest discover -s tests/purchasing -p '*_test.py' -v
+
 npm-package: $(WEB_MODULES) $(TS_MODULES) ## Make the TypeScript client's package, in target/packages.
 	mkdir -p $(PACKAGES) && rm -f $(PACKAGES)/*.tgz
 	cd clients/typescript && npm pack --loglevel warn --pack-destination $(CURDIR)/$(PACKAGES)
@@ -161,11 +182,11 @@ test-typescript: test-build npm-package ## The installed TypeScript client: lint
 	clients/typescript/scripts/install-tests $(CURDIR)/$(PACKAGES)/*.tgz $(TS_APP)
 	QUORATE_BIN=$(TESTED) python3 clients/testbed/run.py node --test --test-reporter spec $(TS_APP)/tests/*.test.js
 
-# The short form opens the pages of maps and their proofs, and tries other origins.
+# The short form opens the pages of maps, their proofs and a manager's vote, and tries other origins.
 test-web: test-build $(WEB_MODULES) ## The dashboard: lints, its checks of proofs, and a browser on real networks.
 	.ci/setup build web postgres
 	cd web && npm run lint && npm run check-build && \
-	    QUORATE_BIN=$(TESTED) npm run test-all -- $(call if_short,tests/unit browser/maps browser/origins)
+	    QUORATE_BIN=$(TESTED) npm run test-all -- $(call if_short,tests/unit browser/maps browser/data browser/manager browser/origins)
 
 # The folder with other projects' test files. docs/develop/testing.md has its layout.
 CONFORMANCE ?=
