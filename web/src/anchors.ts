@@ -69,6 +69,11 @@ export function remember(group: string, anchor: string, source: Remembered["sour
   dispatchEvent(new Event("storage"));
 }
 
+export function forget(group: string): void {
+  if (!unstored.delete(group)) localStorage.removeItem(nameOf(group));
+  dispatchEvent(new Event("storage"));
+}
+
 export const anchorOfNode = async (group: string): Promise<string> =>
   anchorIn((await get<GroupAnchor>(path`api/v1/group/${group}/anchor`)).anchor, group);
 

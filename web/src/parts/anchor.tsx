@@ -5,6 +5,7 @@ import { useState } from "preact/hooks";
 import {
   anchorIn,
   anchorOfNode,
+  forget,
   isStored,
   remember,
   requireOneHistory,
@@ -35,7 +36,14 @@ export const worthOf = ({ source }: Remembered): string =>
     ? "It is as good as whoever gave it to you."
     : "The ledger up to that moment is this node's word, until you paste an anchor from another member.";
 
-export function AnchorPanel({ group, known }: { group: Group; known: Known }): JSX.Element {
+interface Props {
+  group: Group;
+  known: Known;
+  /** Before block format 5, only a check without an anchor reaches the blocks of earlier views. */
+  isOptional: boolean;
+}
+
+export function AnchorPanel({ group, known, isOptional }: Props): JSX.Element {
   const [id, old] = [group.group_id, known === "damaged" ? undefined : known];
   const [typed, setTyped] = useState("");
   const { busy, result, problem, run, cancel } = useJob<
@@ -102,9 +110,14 @@ export function AnchorPanel({ group, known }: { group: Group; known: Known }): J
           <button type="button" class="quiet" disabled={busy} onClick={() => offer("taken")}>
             Take this node's present anchor
           </button>
+          {known && isOptional && (
+            <button type="button" class="quiet" onClick={() => forget(id)}>
+              Forget the anchor
+            </button>
+          )}
         </div>
         {problem && <Trouble problem={problem} />}
-        {result === "replaced" && <p role="status">This browser now checks against the new anchor.</p>}
+        {old && result === "replaced" && <p role="status">This browser now checks against the new anchor.</p>}
         {typeof result === "object" && (
           <div class="trouble stack" role="alert">
             <p>

@@ -213,7 +213,7 @@ export function Prove({ group, what, fields }: Props): JSX.Element {
           {(differs || (what !== "views" && "map" in what)) && <Proved report={report} />}
         </Says>
       )}
-      {what !== "views" && <AnchorPanel group={group} known={known} />}
+      {what !== "views" && status && <AnchorPanel group={group} known={known} isOptional={!hasHistory} />}
       {hasHistory && (
         <details>
           <summary>Saving it for an auditor</summary>

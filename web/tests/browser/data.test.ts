@@ -136,7 +136,7 @@ afterAll(async () => {
 });
 
 test("a map is a table with pages, whose filters tell an index from a scan", async () => {
-  await visit(bob, "read");
+  await visit(bob, "vote");
   const { page } = view;
   await open("orders");
   await row("eu/1001 paid 1 1.50");
@@ -219,7 +219,7 @@ test("writers' text stays text in the table and in the file", async () => {
 test("the history has the changed fields and their writers", async () => {
   await put(alice, "deals", [["1", '{"item":"bolts","state":"open","count":17,"note":"urgent"}']]);
   await put(bob, "deals", [["1", '{"item":"bolts","state":"shipped","count":"17","by":{"truck":4}}']]);
-  await visit(bob, "read");
+  await visit(bob, "vote");
   await Promise.all([view.page.waitForResponse(/app\/copies/), open("deals/key/1")]);
   await text("proved complete");
   expect(await history().locator(".key .name").allInnerTexts()).toEqual([BOB, ALICE]);
@@ -236,7 +236,7 @@ test("the history has the changed fields and their writers", async () => {
 test("a reader downloads an attachment and its proof, but no other bytes and no page", async () => {
   await attach(alice, "1001", PDF, BOB);
   await attach(alice, "page.html", HOSTILE.written, BOB);
-  await visit(bob, "read");
+  await visit(bob, "vote");
   await open("invoices/key/1001");
   for (const name of [ALICE, BOB]) await text(`${name} holds a copy`);
   expect(await button("Erase…").count()).toBe(0);
@@ -308,7 +308,7 @@ test("only readers see a small value, and only its writer erases it, after a que
 });
 
 test("a check names the firms and the origin of its anchor, which all tabs share", async () => {
-  await visit(bob, "read");
+  await visit(bob, "vote");
   await open("terms/key/days");
   await proof("Anchor first seen at this node on");
   const first = await remembered();

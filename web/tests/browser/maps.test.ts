@@ -157,6 +157,16 @@ describe.each(["poa", "bft", "cft"])("a %s group", (kind) => {
     await button("Check its proof").click();
     await text("Checked in this browser");
     expect(await view.page.getByRole("alert").count()).toBe(0);
+    if (kind !== "bft") {
+      await view.page.getByText("No anchor yet").click();
+      await button("Take this node's present anchor").click();
+      await text("now checks against the new anchor");
+      await button("Check its proof").click();
+      await text("against the anchor that you took from this node");
+      await button("Forget the anchor").click();
+      await button("Check its proof").click();
+      await text("Checked in this browser, down to");
+    }
     const file = await download("Save its proof");
     const anchor = service ? await download("Save the service certificate") : seed;
     await quorate(
