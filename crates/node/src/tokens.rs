@@ -6,6 +6,7 @@
 
 mod claims;
 mod ending;
+mod links;
 mod register;
 
 use std::io;
@@ -21,6 +22,7 @@ use time::format_description::well_known::Rfc3339;
 
 pub use claims::{Claims, Role};
 pub use ending::{EndingTokens, ending_in};
+pub use links::Link;
 use register::{Content, Register, Restore};
 pub use register::{Holder, Membership, TokenEntry};
 
@@ -76,6 +78,9 @@ pub enum TokenError {
     /// It was revoked.
     #[error("revoked jwt: this token was revoked on this node")]
     Revoked,
+    /// No link waits for this code.
+    #[error("this link was used already, has ended, or is not of this node")]
+    SpentLink,
     /// The node was restored from a backup, which cannot tell whether the token was revoked later.
     #[error(
         "suspended jwt: this node was restored from a backup, and its operator has not resumed this token"
@@ -157,6 +162,7 @@ fn listed(id: &str, entry: &TokenEntry) -> ListedToken {
         expires_at: text_of(entry.expires_at),
         revoked_at: entry.revoked_at.and_then(text_of),
         suspended: entry.suspended,
+        unused_link: matches!(entry.link, Some(Link::Unused(_))),
         made_by: entry.made_by.clone(),
         member: entry.holder.as_ref().map(|holder| holder.member.clone()),
         member_of: entry.holder.as_ref().map(|holder| holder.group.to_string()),
@@ -192,6 +198,8 @@ pub struct Tokens {
     /// `None` if `api.jwt_key` is the key.
     keystore: Option<Arc<Keystore>>,
     register: Register,
+    /// `api.public_url` without a last slash; empty if that is not set.
+    public_url: String,
 }
 
 impl Tokens {
@@ -211,7 +219,9 @@ impl Tokens {
             Some(key) => (MacKey::new(key), None),
             None => (MacKey::new(&keystore.token_key()?), Some(keystore)),
         };
-        Ok(Self { key: ArcSwap::from_pointee((rotations, key)), keystore, register })
+        let public_url = config.api.public_url.as_deref().unwrap_or_default();
+        let public_url = public_url.trim_end_matches('/').to_owned();
+        Ok(Self { key: ArcSwap::from_pointee((rotations, key)), keystore, register, public_url })
     }
 
     /// The signing key. Reads it again if the list shows that another process has replaced it.
@@ -267,6 +277,15 @@ impl Tokens {
     /// Makes a token for a caller with the token `by`, and returns it with its entry. It ends with `by` at the latest.
     /// The list is durable when this returns. Waits for the disk.
     pub fn create(&self, new: NewToken, by: Option<&Grant>) -> Result<CreatedToken, TokenError> {
+        self.enter(new, by, None)
+    }
+
+    fn enter(
+        &self,
+        new: NewToken,
+        by: Option<&Grant>,
+        link: Option<Link>,
+    ) -> Result<CreatedToken, TokenError> {
         check_new(&new, now())?;
         let NewToken { name, role, groups, expires_at, holder } = new;
         let own = by.and_then(|by| by.holder.as_ref());
@@ -276,13 +295,19 @@ impl Tokens {
         {
             return Err(TokenError::OtherMember);
         }
+        let holder = own.cloned().or(holder);
+        if holder.is_some() && matches!(role, Role::Vote | Role::Govern) {
+            let why = "this role casts the vote of the node's own member, so its token cannot belong to a member";
+            return Err(TokenError::Invalid(why.to_owned()));
+        }
         let exp = by.map_or(expires_at, |by| by.end.min(expires_at));
         let id = hex::encode(rand::random::<[u8; 8]>());
         let claims = Claims { jti: id.clone(), ..Claims::new(name, role, groups, exp) };
         let entry = TokenEntry {
             created_at: now(),
             made_by: by.map(|by| by.id.clone()),
-            holder: own.cloned().or(holder),
+            holder,
+            link,
             ..TokenEntry::of(&claims)
         };
         self.register.change(now(), |content| {
@@ -297,6 +322,7 @@ impl Tokens {
             content.tokens.insert(id.clone(), entry.clone());
             Ok(CreatedToken {
                 token: claims.sign(&self.key(content)?.1),
+                link: None,
                 listed: listed(&id, &entry),
             })
         })
@@ -432,6 +458,8 @@ pub(crate) fn note_restore(dir: &Path, suspend: bool) -> Result<(), TokenError> 
     Register::open(dir)?.change(now(), |content| {
         for entry in content.tokens.values_mut().filter(|entry| entry.revoked_at.is_none()) {
             entry.suspended |= suspend;
+            // Somebody may have used the link after the backup.
+            entry.link = entry.link.and(Some(Link::Spent));
         }
         // Each revocation of seeds can move the end of the next one by a second. A minute covers that, and a small
         // difference between the clocks of the lost machine and this one.

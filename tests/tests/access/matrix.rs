@@ -179,6 +179,7 @@ fn callers(cluster: &Net, poa: &Group, cft: &str) -> Vec<Caller> {
     let mut all = Vec::from(sources.map(|source| Caller { source, token: None, rights: None }));
     let mut add = |source, token, rights| all.push(Caller { source, token: Some(token), rights });
     let both = ["--for-group", &poa.id, "--for-group", cft];
+    let other = ["--for-group", "bbbbbbbb-bbbb-4bbb-8bbb-bbbbbbbbbbbb"];
     let member = [&both[..], &["--member", &poa.owner().key, "--member-of", &poa.id]].concat();
     for (source, role, scope, flags) in [
         (Proxy, "chain", Scope::Both, &[][..]),
@@ -191,8 +192,11 @@ fn callers(cluster: &Net, poa: &Group, cft: &str) -> Vec<Caller> {
         (Proxy, "read", Scope::Both, &both),
         (Program, "read", Scope::Both, &both),
         (Proxy, "post", Scope::Both, &both),
+        (Proxy, "vote", Scope::Both, &both),
+        (Proxy, "govern", Scope::Both, &both),
+        (Proxy, "govern", Scope::Other, &other),
         (Proxy, "read", Scope::Member, &member),
-        (Proxy, "post", Scope::Other, &["--for-group", "bbbbbbbb-bbbb-4bbb-8bbb-bbbbbbbbbbbb"]),
+        (Proxy, "post", Scope::Other, &other),
     ] {
         add(
             source,

@@ -33,6 +33,8 @@ fn roles() -> impl TypedValueParser<Value = Role> {
     let roles = [
         (Role::Read, "read the named groups: posts, maps, blocks, streams, receipts"),
         (Role::Post, "as read, and post or write to them in the name of this node"),
+        (Role::Vote, "as read, and vote on their proposals in the name of this node"),
+        (Role::Govern, "as post and vote, and propose changes of members and rules"),
         (
             Role::Node,
             "light clients of the named groups, which sign their own posts; read cft groups",
@@ -55,10 +57,10 @@ pub struct CreateTokenArgs {
     /// A name that says who uses the token. `token revoke` accepts it.
     #[arg(long)]
     pub name: String,
-    /// The token's role. Default: `node` if groups are given, else `chain`.
+    /// The token's role. Default: `vote` for a link, `node` if groups are given, else `chain`.
     #[arg(long, value_parser = roles())]
     pub role: Option<Role>,
-    /// A group to which a token of the role read, post or node gives access (repeat for several).
+    /// A group to which a token of the role read, post, vote, govern or node gives access (repeat for several).
     #[arg(long = "for-group", value_name = "GROUP")]
     pub groups: Vec<String>,
     /// The member that owns the token: a name or key, or in a cft group a node's id. The token becomes
@@ -69,9 +71,17 @@ pub struct CreateTokenArgs {
     #[arg(long, value_name = "GROUP", requires = "member")]
     pub member_of: Option<String>,
     /// When the token expires: after a duration (`90d`, `12h`, `30min`), or at a time
-    /// (`2030-01-31T12:00:00Z`).
-    #[arg(long, value_name = "WHEN", default_value = "365d")]
+    /// (`2030-01-31T12:00:00Z`). That of a link expires after 24h by default.
+    #[arg(
+        long,
+        value_name = "WHEN",
+        default_value = "365d",
+        default_value_if("link", "true", "24h")
+    )]
     pub expires: String,
+    /// Print a link instead of the token. It signs one browser in to the dashboard, until the token expires.
+    #[arg(long)]
+    pub link: bool,
     /// The node that issues the token.
     #[command(flatten)]
     pub place: TokenPlace,

@@ -55,10 +55,14 @@ fn refused(error: TokenError) -> CliError {
 }
 
 async fn create(api: &Api, args: CreateTokenArgs) -> Result<Report> {
-    let role = args.role.unwrap_or(if args.groups.is_empty() { Role::Chain } else { Role::Node });
+    let role = args.role.unwrap_or(match (args.link, args.groups.is_empty()) {
+        (true, _) => Role::Vote,
+        (false, true) => Role::Chain,
+        (false, false) => Role::Node,
+    });
     if role.is_for_groups() == args.groups.is_empty() {
         return Err(CliError::usage(
-            "only the roles read, post and node are for groups, and they need one",
+            "only the roles read, post, vote, govern and node are for groups, and they need one",
         )
         .hint(
             "name groups with --for-group GROUP; `quorate token create --help` explains the roles",
@@ -67,11 +71,12 @@ async fn create(api: &Api, args: CreateTokenArgs) -> Result<Report> {
     let expires_at = input::time::end(&args.expires).map_err(|why| {
         CliError::usage(format!("--expires {} is no time", args.expires)).hint(why)
     })?;
-    let made = match open(&args.place)? {
+    let mut made = match open(&args.place)? {
         Some((dir, tokens)) => {
             let (name, groups) = (args.name, args.groups);
             let new = NewToken { name, role, groups, expires_at, holder: None };
-            let answer = tokens.create(new, None).map_err(refused)?;
+            let create = if args.link { Tokens::create_link } else { Tokens::create };
+            let answer = create(&tokens, new, None).map_err(refused)?;
             let ListedToken { id, name, role, groups, expires_at, .. } = &answer.listed;
             let expires_at = expires_at.as_deref();
             keys::record(dir, &Act::CreateToken { id, name, role, groups, expires_at });
@@ -85,14 +90,23 @@ async fn create(api: &Api, args: CreateTokenArgs) -> Result<Report> {
                 expires_at: text_of(expires_at),
                 member: args.member.as_deref(),
                 member_of: args.member_of.as_deref(),
+                link: args.link,
             };
             api.create_token(&request).await?
         }
     };
+    if let Some(path) = made.answer.link.as_mut().filter(|link| link.starts_with('/')) {
+        path.insert_str(0, api.url());
+        made.json = to_json(&made.answer);
+    }
     let ListedToken { id, role, expires_at, made_by, member, .. } = &made.listed;
     if args.member.is_some() && member.is_none() {
         return Err(CliError::failed("the node's release cannot bind tokens to members")
             .hint(format!("update it, and revoke the unbound token {id}")));
+    }
+    if args.link && made.link.is_none() {
+        return Err(CliError::failed("the node's release makes no links")
+            .hint(format!("update it, and revoke the token {id}")));
     }
     // Standard output has the token alone, for `TOKEN=$(quorate token create ...)`.
     let end = or_blank(expires_at.as_ref());
@@ -102,7 +116,7 @@ async fn create(api: &Api, args: CreateTokenArgs) -> Result<Report> {
     if let Some(parent) = made_by {
         print_note(&format!("it ends at the latest with your token {parent}"));
     }
-    Ok(Report::of(&made, &made.token))
+    Ok(Report::of(&made, made.link.as_ref().unwrap_or(&made.token)))
 }
 
 async fn list(api: &Api, place: &TokenPlace) -> Result<Report> {
@@ -127,6 +141,7 @@ fn state(token: &ListedToken) -> String {
         return format!("revoked {}", minute(time));
     }
     let mut state = if token.suspended { "suspended" } else { "valid" }.to_owned();
+    state.extend(token.unused_link.then_some(", link not used yet"));
     state.extend(token.member.as_ref().map(|member| format!(", of member {member:.8}")));
     state.extend(token.made_by.as_ref().map(|id| format!(", made with {id}")));
     state

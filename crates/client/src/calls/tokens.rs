@@ -22,6 +22,8 @@ pub struct TokenRequest<'a> {
     pub member: Option<&'a str>,
     /// The group of that member.
     pub member_of: Option<&'a str>,
+    /// Whether the answer has a link in place of the token.
+    pub link: bool,
 }
 
 /// The tokens that a node is to refuse.

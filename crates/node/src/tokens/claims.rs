@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::TokenError;
 use crate::limits::MAX_TOKEN;
 
-/// What a token allows. `api/access/rules.rs` has the paths of each role.
+/// What a token allows. The server's `http/access/rules.rs` has the paths of each role.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
@@ -27,11 +27,16 @@ pub enum Role {
     Backup,
     /// Peers, groups and their producers, but neither their contents nor tokens.
     Operate,
+    /// Reading some groups, and voting on their proposals.
+    Vote,
+    /// As `Post` and `Vote`, and proposing changes of members and rules.
+    Govern,
 }
 
 impl Role {
     /// The names of all roles, in the order of the variants.
-    pub const NAMES: [&str; 7] = ["node", "chain", "read", "post", "monitor", "backup", "operate"];
+    pub const NAMES: [&str; 9] =
+        ["node", "chain", "read", "post", "monitor", "backup", "operate", "vote", "govern"];
 
     /// The name in the API.
     #[must_use]
@@ -48,7 +53,7 @@ impl Role {
     /// Whether a token of this role names the groups for which it is valid.
     #[must_use]
     pub const fn is_for_groups(self) -> bool {
-        matches!(self, Self::Node | Self::Read | Self::Post)
+        matches!(self, Self::Node | Self::Read | Self::Post | Self::Vote | Self::Govern)
     }
 }
 

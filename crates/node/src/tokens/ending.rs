@@ -44,12 +44,12 @@ impl EndingTokens {
     }
 }
 
-/// A token for up to a day serves one task, and is meant to end. Any other gets notice for a third of its life at most,
+/// The token of a link, or for up to a day, is meant to end. Any other gets notice for a third of its life at most,
 /// so that one which its user replaces every week does not warn all the time.
 fn ends_soon(token: &TokenEntry, now: i64) -> bool {
     let (life, left) = (token.expires_at - token.created_at, token.expires_at - now);
     let is_valid = token.revoked_at.is_none() && !token.suspended && left > 0;
-    is_valid && life > DAY && left <= NOTICE.min(life / 3)
+    is_valid && token.link.is_none() && life > DAY && left <= NOTICE.min(life / 3)
 }
 
 fn ending(content: &Content, group: Option<GroupId>, now: i64) -> Option<EndingTokens> {

@@ -16,7 +16,7 @@ use quorate_ledger::encoding::ids::GroupId;
 use quorate_storage::private_file;
 use serde::{Deserialize, Serialize};
 
-use super::{Claims, Grant, Role, SEED_SECONDS, TokenError};
+use super::{Claims, Grant, Link, Role, SEED_SECONDS, TokenError};
 
 /// The format that this release writes, and the newest that it reads.
 const VERSION: u32 = 1;
@@ -52,6 +52,9 @@ pub struct TokenEntry {
     /// The member to which it belongs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holder: Option<Holder>,
+    /// `None` if its caller has got the token itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub link: Option<Link>,
 }
 
 impl TokenEntry {
@@ -68,6 +71,7 @@ impl TokenEntry {
             suspended: false,
             made_by: None,
             holder: None,
+            link: None,
         }
     }
 }

@@ -241,3 +241,64 @@ fn a_short_key_signs_nothing() {
 fn a_configured_key_is_not_rotated() {
     assert!(matches!(tokens(&dir()).rotate_key(), Err(TokenError::Invalid(_))));
 }
+
+fn code_of_link(tokens: &Tokens, name: &str) -> String {
+    let made = tokens.create_link(new(name), None).expect("made");
+    assert!(made.token.is_empty() && made.listed.unused_link);
+    made.link.expect("a link").strip_prefix("/#/sign-in/").expect("its path").to_owned()
+}
+
+#[test]
+fn of_many_that_open_a_link_at_once_one_signs_in() {
+    let dir = dir();
+    let code = code_of_link(&tokens(&dir), "manager");
+    let list = std::fs::read_to_string(dir.path().join("tokens.json")).expect("the list");
+    assert!(!list.contains(&code) && tokens(&dir).check(&code).is_err());
+    let rivals = [(); 8].map(|()| tokens(&dir));
+    let signed_in = std::thread::scope(|scope| {
+        let tries = rivals.each_ref().map(|tokens| scope.spawn(|| tokens.sign_in(&code).ok()));
+        Vec::from_iter(tries.into_iter().filter_map(|it| it.join().expect("no panic")))
+    });
+    let ([only], tokens) = (&signed_in[..], tokens(&dir)) else { panic!("{signed_in:?}") };
+    let grant = tokens.check(&only.token).expect("good");
+    assert!(matches!(tokens.check_at(&only.token, grant.end), Err(TokenError::Expired)));
+    tokens.sign_out(grant).expect("it comes from a link");
+    assert!(matches!(tokens.check(&only.token), Err(TokenError::Revoked)));
+}
+
+#[test]
+fn a_link_ends_with_its_token_and_with_a_restore() {
+    let dir = dir();
+    let tokens = open(&dir, None).expect("a list");
+    let expire = |content: &mut Content| {
+        content.tokens.values_mut().for_each(|entry| entry.expires_at = now());
+        Ok(())
+    };
+    let ends: [&dyn Fn() -> Result<(), TokenError>; 4] = [
+        &|| tokens.revoke(&Revoke::Named("manager".to_owned()), false).map(drop),
+        &|| tokens.rotate_key().map(drop),
+        &|| note_restore(dir.path(), false),
+        &|| tokens.register.change(now(), expire),
+    ];
+    for end in ends {
+        let code = code_of_link(&tokens, "manager");
+        end().expect("done");
+        assert!(matches!(tokens.sign_in(&code), Err(TokenError::SpentLink)));
+    }
+}
+
+#[test]
+fn no_member_gets_a_token_that_votes_for_this_node() {
+    let dir = dir();
+    let tokens = tokens(&dir);
+    let holder =
+        Some(Holder { group: GROUP, member: "other".to_owned(), since: 0, memberships: [].into() });
+    let own = create(&tokens, NewToken { holder: holder.clone(), ..new("member") });
+    let own = tokens.check(&own).expect("good");
+    for role in [Role::Vote, Role::Govern] {
+        for (holder, by) in [(holder.clone(), None), (None, Some(&own))] {
+            let new = NewToken { role, holder, groups: vec![GROUP.to_string()], ..new("voter") };
+            assert!(matches!(tokens.create_link(new, by), Err(TokenError::Invalid(_))));
+        }
+    }
+}

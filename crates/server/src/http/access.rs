@@ -93,10 +93,12 @@ impl Authorization {
             || self.grant().is_none_or(|grant| permits(grant, Access::Post, &group.to_string()))
     }
 
-    /// Whether the caller may make this node's key propose and vote. The token of another member never may.
+    /// Whether the caller may make this node's key propose or vote, on a path that admits its role. The token of
+    /// another member never may.
     pub fn is_admin(&self) -> bool {
         self.grant().map_or(self.is_trusted, |grant| {
-            grant.claims.role == Role::Chain && grant.holder.is_none()
+            matches!(grant.claims.role, Role::Chain | Role::Vote | Role::Govern)
+                && grant.holder.is_none()
         })
     }
 
@@ -323,7 +325,7 @@ fn authorize(
     let access = if has_posts { Access::Read } else { access };
     if permits(&grant, access, &group) {
         Ok(grant)
-    } else if access == Access::Generations && grant.claims.role == Role::Post {
+    } else if access == Access::Generations && Access::Post.roles().contains(&grant.claims.role) {
         Err(ApiError::needs_no_keys())
     } else {
         Err(ApiError::not_allowed(&grant))

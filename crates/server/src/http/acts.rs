@@ -18,7 +18,7 @@ use crate::limits::{MAX_AUDIT_DETAIL, MAX_AUDIT_HEADER};
 use crate::{ApiError, Context};
 
 /// The fields of a request that a record repeats, if the endpoint declares them. None of them holds a secret.
-const OF_REQUEST: [&str; 43] = [
+const OF_REQUEST: [&str; 44] = [
     "action",
     "add",
     "addresses",
@@ -38,6 +38,7 @@ const OF_REQUEST: [&str; 43] = [
     "key",
     "keyalias",
     "keyname",
+    "link",
     "map",
     "member",
     "member_name",
@@ -165,8 +166,10 @@ mod tests {
         // These change nothing of the node or its groups.
         let exempt = ["/tools/", "/startsync", "/group/producer", "/members/plan", "/trx/ack"];
         for endpoint in &routes::endpoints(NodeKind::Full) {
-            let restricted =
-                matches!(endpoint.access, Access::Operate | Access::Archive | Access::Chain);
+            let restricted = matches!(
+                endpoint.access,
+                Access::Operate | Access::Archive | Access::Vote | Access::Propose | Access::Chain
+            );
             let changes = endpoint.access.is_local() || (restricted && endpoint.method != Get);
             if changes && !exempt.iter().any(|part| endpoint.path.contains(part)) {
                 assert!(Act::of(endpoint).is_some(), "{:?} {}", endpoint.method, endpoint.path);

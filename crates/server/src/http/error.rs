@@ -480,6 +480,9 @@ impl From<TokenError> for ApiError {
             | TokenError::Expired
             | TokenError::Revoked
             | TokenError::Removed => Self::unauthorized(message),
+            TokenError::SpentLink => Self::unauthorized(message).hint(
+                "ask the node's operator for a new link; if you have not used this one, say so",
+            ),
             TokenError::Closed(_) => Self::unauthorized(message)
                 .hint("ask the operator of a member's node for a token of your own"),
             TokenError::MemberUnknown => Self::unavailable("not_ready", message)

@@ -138,12 +138,20 @@ async fn propose_with_outlook(
     terms: Terms,
 ) -> Result<Json<OwnersAct>, ApiError> {
     let reply = govern::request(group, Request::Act(intent, terms)).await?;
-    let mut act = answer(group, &reply).await;
-    if let Reply::Drafted(file) = &reply {
+    Ok(Json(answer_with_outlook(node, group, &reply).await))
+}
+
+async fn answer_with_outlook(
+    node: &quorate_node::node::Node,
+    group: &Hosted,
+    reply: &Reply,
+) -> OwnersAct {
+    let mut act = answer(group, reply).await;
+    if let Reply::Drafted(file) = reply {
         let governance = Governance::of(group).seen_from(node, group);
         act.proposed.outlook = Some(governance.outlook(&file.record.proposal));
     }
-    Ok(Json(act))
+    act
 }
 
 /// The error for a list of writers that has something else than members.

@@ -12,13 +12,13 @@ use quorate_ledger::encoding::ids::GroupId;
 use quorate_node::audit;
 use quorate_node::govern::Governance;
 use quorate_node::tokens::{
-    Holder, NewToken, Resume, Revoke, Role, TokenError, Tokens, seconds_of,
+    Grant, Holder, NewToken, Resume, Revoke, Role, TokenError, Tokens, seconds_of,
 };
 
 use crate::http::access::{Authorization, members, token, valid};
 use crate::http::blocking;
 use crate::http::input::{JsonInput, Params, texts};
-use crate::http::route::Kind::{OneOf, Text, Texts};
+use crate::http::route::Kind::{Boolean, OneOf, Text, Texts};
 use crate::http::route::{Endpoint, Field, endpoint, may, must};
 use crate::{ApiError, Context};
 
@@ -33,6 +33,7 @@ const CREATE: &[Field] = &[
     must("expires_at", Text),
     may("member", Text),
     may("member_of", Text),
+    may("link", Boolean),
 ];
 const REVOKE: &[Field] = &[
     may("token", Text),
@@ -58,6 +59,12 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(POST "/app/api/v1/token/refresh", Everybody, refresh,
             "A token as the one of this request, valid for 30 days but not beyond its end";
             refusals(&[401, 403])),
+        endpoint!(POST "/api/v1/token/sign-in", Everybody, sign_in,
+            "Gives the token for the `code` of a link, once", [must("code", Text)];
+            act("sign in").refusals(&[401])),
+        endpoint!(POST "/api/v1/token/sign-out", Everybody, sign_out,
+            "Revokes the token of this request, which must come from a link";
+            act("sign out").refusals(&[401, 403])),
         endpoint!(GET "/app/api/v1/token/list", Chain, list,
             "Tokens that were made or revoked, until they end"),
         endpoint!(POST "/app/api/v1/token/resume", Chain, resume,
@@ -103,7 +110,30 @@ async fn create(
         .ok_or_else(|| ApiError::invalid("expires_at must be a time as 2030-01-31T12:00:00Z"))?;
     let holder = holder(&ctx, &input, &groups)?;
     let new = NewToken { name, role, groups, expires_at, holder };
-    with_tokens(ctx, move |tokens| tokens.create(new, pass.grant())).await.map(Json)
+    let create = if input.flag("link", false)? { Tokens::create_link } else { Tokens::create };
+    with_tokens(ctx, move |tokens| create(tokens, new, pass.grant())).await.map(Json)
+}
+
+async fn sign_in(
+    State(ctx): State<Context>,
+    input: JsonInput,
+) -> Result<Json<CreatedToken>, ApiError> {
+    let code = input.required_text("code")?;
+    with_tokens(ctx, move |tokens| tokens.sign_in(&code)).await.map(Json)
+}
+
+async fn sign_out(
+    State(ctx): State<Context>,
+    request: Request,
+) -> Result<Json<ChangedTokens>, ApiError> {
+    let grant = presented(&ctx, request)?;
+    let ids = with_tokens(ctx, move |tokens| tokens.sign_out(grant)).await?;
+    Ok(Json(ChangedTokens { success: true, ids }))
+}
+
+/// The valid token of a request, whatever it allows.
+fn presented(ctx: &Context, request: Request) -> Result<Grant, TokenError> {
+    valid(ctx, &token(&request.into_parts().0).ok_or(TokenError::Malformed)?)
 }
 
 /// The member for which a request asks a token, if it names one.
@@ -177,14 +207,11 @@ async fn end(
     Ok(Json(ChangedTokens { success: true, ids }))
 }
 
-/// Accepts any valid token, whatever it allows.
 async fn refresh(
     State(ctx): State<Context>,
     request: Request,
 ) -> Result<Json<RefreshedToken>, ApiError> {
-    let (parts, _) = request.into_parts();
-    let token = token(&parts).ok_or(TokenError::Malformed)?;
-    let token = ctx.node.tokens().refresh(valid(&ctx, &token)?)?;
+    let token = ctx.node.tokens().refresh(presented(&ctx, request)?)?;
     Ok(Json(RefreshedToken { token }))
 }
 

@@ -32,7 +32,7 @@ pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/group/{gid}/writers", Read, list, "Which members may write which maps";
             strict()),
-        endpoint!(POST "/api/v1/group/{gid}/writers", Chain, change,
+        endpoint!(POST "/api/v1/group/{gid}/writers", Propose, change,
             "Sets or removes the writers of a map or prefix, or votes for that. `set` needs `writers`, which may \
              be empty, or `everyone`",
             [must("action", OneOf(ACTIONS)), must("map", Text), may("prefix", Text),

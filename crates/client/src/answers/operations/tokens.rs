@@ -20,6 +20,9 @@ pub struct ListedToken {
     /// Whether the node refuses it after a restore, until its operator resumes it.
     #[serde(default)]
     pub suspended: bool,
+    /// Whether its link can still sign a browser in.
+    #[serde(default)]
+    pub unused_link: bool,
     /// The id of the token with which it was made.
     pub made_by: Option<String>,
     /// The member to which it belongs.
@@ -31,7 +34,11 @@ pub struct ListedToken {
 /// A new token. The node never shows it again.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct CreatedToken {
+    /// Empty if the answer has a link.
     pub token: String,
+    /// The address that signs a browser in once. Without `api.public_url` it begins with its path.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub link: Option<String>,
     #[serde(flatten)]
     pub listed: ListedToken,
 }

@@ -1,7 +1,7 @@
 //! Which role may use which class of paths. docs/reference/http.md#access has the same table, and a test compares it with
 //! the answers of a node.
 
-use quorate_node::tokens::Role::{self, Backup, Monitor, Node, Operate, Post, Read};
+use quorate_node::tokens::Role::{self, Backup, Govern, Monitor, Node, Operate, Post, Read, Vote};
 
 /// The class of a path: what it requires of its caller.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -34,6 +34,10 @@ pub enum Access {
     Generations,
     /// Posts or writes as this node's member.
     Post,
+    /// Votes on a proposal as this node's member.
+    Vote,
+    /// Proposes a change of a group's members or rules as this node's member.
+    Propose,
     /// Reads metrics.
     Monitor,
     /// Shows or runs the archive.
@@ -54,12 +58,16 @@ impl Access {
     /// The roles besides `chain` that may use paths of this class.
     pub const fn roles(self) -> &'static [Role] {
         match self {
-            Self::Join | Self::Light | Self::KvRead => &[Node, Read, Post],
-            Self::Trx | Self::KvStatus => &[Node, Read, Post, Operate],
-            Self::Forward | Self::Generations => &[Node, Post],
-            Self::Overview | Self::Status => &[Read, Post, Operate],
-            Self::Read | Self::GroupKey => &[Read, Post],
-            Self::Post => &[Post],
+            Self::Join | Self::Light | Self::KvRead => &[Node, Read, Post, Vote, Govern],
+            Self::Trx | Self::KvStatus => &[Node, Read, Post, Vote, Govern, Operate],
+            Self::Forward => &[Node, Post, Govern],
+            Self::Generations => &[Node, Post],
+            Self::Overview | Self::Status => &[Read, Post, Vote, Govern, Operate],
+            Self::Read => &[Read, Post, Vote, Govern],
+            Self::GroupKey => &[Read, Post],
+            Self::Post => &[Post, Govern],
+            Self::Vote => &[Vote, Govern],
+            Self::Propose => &[Govern],
             Self::Monitor => &[Monitor, Operate],
             Self::Archive => &[Backup, Operate],
             Self::Operate | Self::Stop => &[Operate],

@@ -19,7 +19,7 @@ const ACTIONS: &[&str] = &["add", "remove"];
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/group/{gid}/indexes", Read, list, "The indexes of the group's maps"),
-        endpoint!(POST "/api/v1/group/{gid}/indexes", Chain, change,
+        endpoint!(POST "/api/v1/group/{gid}/indexes", Propose, change,
             "Proposes to add or remove an index on a `field` of JSON values, or with `prefix` on the first part of keys",
             [must("action", OneOf(ACTIONS)), must("map", Text), may("field", Text), may("prefix", Boolean),
              MEMO, EXPIRES_IN, DRAFT]; act("change indexes")),

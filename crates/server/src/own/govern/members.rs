@@ -20,8 +20,8 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::{
-    DRAFT, Directory, EXPIRES_IN, MEMO, answer, check_admin, propose, propose_with_outlook, shown,
-    terms,
+    DRAFT, Directory, EXPIRES_IN, MEMO, answer_with_outlook, check_admin, propose,
+    propose_with_outlook, shown, terms,
 };
 use crate::http::access::Authorization;
 use crate::http::error::owners::refused;
@@ -41,7 +41,7 @@ const OF_APPLICATIONS: &[&str] = &["register", "remove", "replace"];
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/group/{gid}/owners", Status, owners, "The keys that own a group"),
-        endpoint!(POST "/api/v1/group/{gid}/owners", Chain, set_owners,
+        endpoint!(POST "/api/v1/group/{gid}/owners", Propose, set_owners,
             "Proposes other `owners`, by names or keys; `producers` adds all producers. Without `threshold`, more \
              than half must always approve, unless `keep_threshold` keeps the chosen one. `bound_invitations` \
              stands alone, and proposes whether each invitation must be bound to a key",
@@ -57,14 +57,14 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/applications", Status, applications,
             "A page of the applications of a `member`, or else of this node's. `after` is the `next` of the page before",
             [may("member", Text), may("after", Text)]),
-        endpoint!(POST "/api/v1/group/{gid}/members", Chain, change,
+        endpoint!(POST "/api/v1/group/{gid}/members", Propose, change,
             "Proposes to admit a key that has announced itself, to give a member another role, or to remove it. A \
              removal also makes a new group key, so no member can propose its own. In a closed group, partners \
              are the owners and producers. A removal takes one `member` or several `members`. `uninvite` ends the \
              invitation with this `name`",
             [must("action", OneOf(OF_MEMBERS)), may("member", Text), may("members", Texts), may("name", Text),
              may("role", OneOf(ROLES)), MEMO, EXPIRES_IN, DRAFT]; act("change members")),
-        endpoint!(POST "/api/v1/group/{gid}/invitations", Chain, invite,
+        endpoint!(POST "/api/v1/group/{gid}/invitations", Propose, invite,
             "Proposes an invitation, which expires with its proposal. With `key`, only that key can use it",
             [must("name", Text), must("role", OneOf(ROLES)), may("key", Text),
              MEMO, EXPIRES_IN, DRAFT]; act("invite member")),
@@ -73,7 +73,7 @@ pub fn endpoints() -> Vec<Endpoint> {
              must be a partner, and this node's member a member",
             [may("members", ListOf(schema::<NewMember>)), MEMO, EXPIRES_IN, DRAFT];
             act("close group")),
-        endpoint!(POST "/api/v1/group/{gid}/quotas", Chain, quota,
+        endpoint!(POST "/api/v1/group/{gid}/quotas", Propose, quota,
             "Proposes how many `bytes` of the state a member may use, or of `detached` values; without `member`, the default",
             [must("action", OneOf(OF_QUOTAS)), may("member", Text), may("bytes", Integer), may("detached", Boolean),
              MEMO, EXPIRES_IN, DRAFT]; act("change quota")),
@@ -304,7 +304,7 @@ pub(super) async fn invited(
     Ok(Json(Invited {
         invitation: ctx.node.invitation(group, secret, proposal, expiry).await?,
         expires_at: utc(expiry.unsigned_abs() / 1_000_000),
-        act: answer(group, &reply).await,
+        act: answer_with_outlook(&ctx.node, group, &reply).await,
     }))
 }
 

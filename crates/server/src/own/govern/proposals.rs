@@ -47,7 +47,7 @@ pub fn endpoints() -> Vec<Endpoint> {
              and all votes that this node knows. With `shown` a caller that may vote says that a person reads it",
             [may("until", OneOf(UNTIL)), may("timeout_ms", Integer), may("shown", Boolean)];
             obeys(&[Term::Session, Term::Consistency, Term::Wait])),
-        endpoint!(POST "/api/v1/group/{gid}/proposals/{proposal_id}", Chain, vote,
+        endpoint!(POST "/api/v1/group/{gid}/proposals/{proposal_id}", Vote, vote,
             "This node's member votes on a proposal. The id must have all its digits. An approval with `key` admits \
              only that key by the proposal's invitation or replacement",
             [must("action", OneOf(VERDICTS)), may("key", Text)];

@@ -38,10 +38,10 @@ const ACTIONS: &[&str] = &["set", "remove"];
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/group/{gid}/rules", Read, list, "The rules for the values of maps"),
-        endpoint!(POST "/api/v1/group/{gid}/rules", Chain, change, "Proposes to set or remove a rule for values",
+        endpoint!(POST "/api/v1/group/{gid}/rules", Propose, change, "Proposes to set or remove a rule for values",
             [must("action", OneOf(ACTIONS)), must("map", Text), may("prefix", Text), may("expression", Text),
              MEMO, EXPIRES_IN, DRAFT]; act("change rules")),
-        endpoint!(POST "/api/v1/group/{gid}/rules/changes", Chain, change_several,
+        endpoint!(POST "/api/v1/group/{gid}/rules/changes", Propose, change_several,
             "Proposes to set or remove several rules, lists of writers and indexes, which take effect together",
             [may("rules", ListOf(schema::<RuleChange>)), may("writers", ListOf(schema::<WritersEdit>)),
              may("indexes", ListOf(schema::<IndexChange>)), MEMO, EXPIRES_IN, DRAFT]; act("change rules")),
