@@ -254,6 +254,10 @@ pub const MIN_FREE_FOR_LEDGERS: u64 = 256 << 20;
 /// up to three pieces in memory. Further ones wait.
 pub const MAX_LARGE_STREAMS: usize = 16;
 
+/// Most uploads that one group takes from other readers at once. It fetches further ones after their writes. The value
+/// leaves most of [`MAX_TRANSFERS_OF_PEER`] to transfers for which a caller waits.
+pub const MAX_RELAYS: usize = 4;
+
 /// Most batches of small detached values that one group copies at once. Values that arrive meanwhile share the next one.
 pub const MAX_SMALL_COPIES: usize = 4;
 

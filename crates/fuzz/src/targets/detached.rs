@@ -122,6 +122,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
         Request::Fetch(vec![row]),
         Request::Pieces(row, vec![0, 3]),
         Request::Ask(vec![row, row]),
+        Request::Follow { parcel: large.clone(), readers: readers.clone(), source: [2; 20] },
+        Request::Relay { id: large.id(), readers: readers.clone(), pieces: vec![0, 3] },
     ];
     let (mut seeds, mut frames) = (Vec::new(), Vec::new());
     for message in requests.map(|request| request.encode(GROUP)) {

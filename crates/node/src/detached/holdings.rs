@@ -19,7 +19,7 @@ use tokio::time::{Instant, timeout};
 use super::shelf::{Shelf, Totals};
 use super::wire::{Parcel, Row};
 use super::{DetachedError, RESTORED};
-use crate::limits::{MAX_LARGE_STREAMS, MAX_SMALL_COPIES};
+use crate::limits::{MAX_LARGE_STREAMS, MAX_RELAYS, MAX_SMALL_COPIES};
 
 /// How long a caller waits for the keeper's first pass.
 const STARTING: Duration = Duration::from_secs(10);
@@ -65,6 +65,7 @@ pub struct Holdings {
     pub small_copies: Semaphore,
     pub uploads: Arc<Semaphore>,
     pub downloads: Arc<Semaphore>,
+    pub relays: Arc<Semaphore>,
 }
 
 impl Holdings {
@@ -88,6 +89,7 @@ impl Holdings {
             jobs: Mutex::default(),
             small_copies: Semaphore::new(MAX_SMALL_COPIES),
             uploads: Arc::new(Semaphore::new(MAX_LARGE_STREAMS)),
+            relays: Arc::new(Semaphore::new(MAX_RELAYS)),
             downloads: Arc::new(Semaphore::new(MAX_LARGE_STREAMS)),
         }
     }

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use quorate_crypto::cipher::{self, OVERHEAD, SymmetricKey};
+use quorate_crypto::cipher::{GcmKey, NONCE, OVERHEAD, SymmetricKey};
 
 use crate::data_dir::make_private;
 
@@ -52,7 +52,7 @@ struct SlotFile {
 /// The slot files of one directory.
 pub struct Slots {
     dir: PathBuf,
-    key: SymmetricKey,
+    key: GcmKey,
     files: [Mutex<SlotFile>; FILES as usize],
 }
 
@@ -78,8 +78,10 @@ impl Slots {
         key: SymmetricKey,
         mut found: impl FnMut(Place, &[u8]) -> bool,
     ) -> io::Result<Self> {
-        let (slots, mut unwanted) =
-            (Self { dir: dir.to_owned(), key, files: Default::default() }, Vec::new());
+        let (slots, mut unwanted) = (
+            Self { dir: dir.to_owned(), key: GcmKey::new(&key), files: Default::default() },
+            Vec::new(),
+        );
         for number in 0..FILES {
             let first = Place { file: number, index: 0 };
             let file = match open_file(&slots.path(first), false) {
@@ -110,7 +112,9 @@ impl Slots {
     }
 
     fn unseal(&self, slot: &[u8]) -> Option<Vec<u8>> {
-        let plain = cipher::open(&self.key, &[], slot).ok()?;
+        let (nonce, rest) = slot.split_first_chunk()?;
+        let (text, tag) = rest.split_last_chunk()?;
+        let plain = self.key.open(*nonce, &[], text, tag).ok()?;
         let (length, rest) = plain.split_first_chunk()?;
         rest.get(..u32::from_be_bytes(*length) as usize).map(<[u8]>::to_vec)
     }
@@ -136,17 +140,30 @@ impl Slots {
         files.into_iter().try_for_each(|file| self.file(file).sync_data())
     }
 
+    /// Seals each record into its slot. Neighbouring slots share a system call, which costs more than sealing one.
+    fn fill(&self, places: &[Place], records: &[Vec<u8>]) -> io::Result<()> {
+        let mut records = records.iter();
+        for run in places.chunk_by(|one, next| Place { index: one.index + 1, ..*one } == *next) {
+            let mut slots = vec![0; run.len() * run[0].length()];
+            for (slot, record) in slots.chunks_mut(run[0].length()).zip(&mut records) {
+                let (nonce, rest) = slot.split_first_chunk_mut().expect("a slot has a nonce");
+                let (text, tag) = rest.split_last_chunk_mut().expect("a slot has a tag");
+                text[..4].copy_from_slice(&(record.len() as u32).to_be_bytes());
+                text[4..][..record.len()].copy_from_slice(record);
+                *nonce = rand::random::<[u8; NONCE]>();
+                *tag = self.key.seal_in_place(*nonce, &[], text);
+            }
+            self.file(run[0].file).write_all_at(&slots, run[0].offset())?;
+        }
+        Ok(())
+    }
+
     /// Stores records durably.
     pub fn write(&self, records: &[Vec<u8>]) -> io::Result<Vec<Place>> {
-        let (mut places, mut rng) = (Vec::new(), rand::rng());
-        let written = records.iter().try_for_each(|record| {
-            let place = self.reserve(record)?;
-            places.push(place);
-            let mut plain = [&(record.len() as u32).to_be_bytes()[..], record].concat();
-            plain.resize(place.length() - OVERHEAD, 0);
-            let slot = cipher::seal(&self.key, &mut rng, &[], &plain);
-            self.file(place.file).write_all_at(&slot, place.offset())
-        });
+        let mut places = Vec::new();
+        let reserved =
+            records.iter().try_for_each(|record| self.reserve(record).map(|it| places.push(it)));
+        let written = reserved.and_then(|()| self.fill(&places, records));
         match written.and_then(|()| self.sync(&places)) {
             Ok(()) => Ok(places),
             Err(error) => {

@@ -4,6 +4,7 @@ use quorate_crypto::hash::{Digest, Hasher};
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::encoding::codec::{Canonical as _, CodecError, Reader, Writer};
 use quorate_ledger::encoding::ids::{Address, GroupId};
+use quorate_ledger::encoding::limits::MAX_GROUP_MEMBERS;
 use quorate_ledger::governance::detached::{Entry, MAX_DETACHED_VALUE, Manifest, PIECE, Series};
 
 use crate::limits::{MAX_PARCELS, MAX_SLOT_VALUE};
@@ -125,6 +126,10 @@ fn read_pieces(reader: &mut Reader<'_>) -> Result<Vec<u32>, CodecError> {
     if ascend { Ok(pieces) } else { Err(CodecError::Invalid("order of pieces")) }
 }
 
+fn read_readers(reader: &mut Reader<'_>) -> Result<Vec<Address>, CodecError> {
+    reader.list("readers", MAX_GROUP_MEMBERS, Reader::array)
+}
+
 /// What the opener of a transfer asks for. A piece is a message that has only its bytes.
 #[derive(PartialEq, Eq)]
 pub enum Request {
@@ -137,6 +142,25 @@ pub enum Request {
     Pieces(Row, Vec<u32>),
     /// Say which of these values the node has whole, as [`Reply::Holds`].
     Ask(Vec<Row>),
+    /// As [`Self::Keep`] for a large value, whose pieces another reader passes on. The answer comes at once, and
+    /// promises nothing.
+    Follow {
+        /// The value.
+        parcel: Parcel,
+        /// As in its entry.
+        readers: Vec<Address>,
+        /// The account whose node gets the pieces first.
+        source: Address,
+    },
+    /// As [`Self::Pieces`] for an upload, whose pieces may still be on their way.
+    Relay {
+        /// The value.
+        id: Id,
+        /// As in its entry.
+        readers: Vec<Address>,
+        /// Those that the opener lacks.
+        pieces: Vec<u32>,
+    },
 }
 
 impl Request {
@@ -153,6 +177,19 @@ impl Request {
             Self::Fetch(rows) | Self::Ask(rows) => {
                 writer.u8(if matches!(self, Self::Fetch(_)) { 1 } else { 3 });
                 writer.list(rows, write_row);
+            }
+            Self::Follow { parcel, readers, source } => {
+                writer.u8(4);
+                parcel.write(&mut writer);
+                writer.list(readers, |writer, reader| writer.raw(reader));
+                writer.raw(source);
+            }
+            Self::Relay { id, readers, pieces } => {
+                writer.u8(5);
+                id.series.write(&mut writer);
+                writer.raw(&id.name.0);
+                writer.list(readers, |writer, reader| writer.raw(reader));
+                writer.list(pieces, |writer, piece| writer.u32(*piece));
             }
             Self::Pieces(row, pieces) => {
                 writer.u8(2);
@@ -178,6 +215,16 @@ impl Request {
             1 => Self::Fetch(reader.list("entries", MAX_PARCELS, read_row)?),
             2 => Self::Pieces(read_row(&mut reader)?, read_pieces(&mut reader)?),
             3 => Self::Ask(reader.list("entries", MAX_PARCELS, read_row)?),
+            4 => Self::Follow {
+                parcel: Parcel::read(&mut reader)?,
+                readers: read_readers(&mut reader)?,
+                source: reader.array()?,
+            },
+            5 => Self::Relay {
+                id: Id { series: Series::read(&mut reader)?, name: Digest(reader.array()?) },
+                readers: read_readers(&mut reader)?,
+                pieces: read_pieces(&mut reader)?,
+            },
             _ => return Err(CodecError::Invalid("kind of request")),
         };
         reader.finish().map(|()| (group, request))

@@ -8,6 +8,7 @@
 //! | `upload`, `download` | take the bytes from a caller, and give them to one |
 //! | `copies` | tells who holds a key's values, and who has confirmed their erasure |
 //! | `keeper` | follows the ledger: names, erases and confirms, and lets uploads expire |
+//! | `relay` | passes a large upload on from reader to reader |
 //! | `repair` | fetches what this node lacks, and looks for damage |
 //! | `peers`, `serving` | the two sides of a transfer |
 //! | `scene` | what all of these know of the group |
@@ -16,6 +17,7 @@ mod copies;
 mod download;
 mod keeper;
 mod peers;
+mod relay;
 mod repair;
 mod scene;
 mod serving;

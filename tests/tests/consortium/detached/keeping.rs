@@ -78,6 +78,31 @@ async fn nodes_that_were_away_restored_or_damaged_fetch_what_they_lack() {
 }
 
 #[tokio::test]
+async fn readers_pass_an_upload_on_so_that_its_writer_sends_it_once() {
+    let mut firms = Consortium::found(4, 4).await;
+    firms.ordered_by("p1", &["p1", "p2", "p3", "p4"]).await;
+    let (large, both) = (random(6 * MIB), "--reader 'Bob Ltd' --reader 'Carol SA'");
+    firms.attach("p1", "plan", b"draft", both);
+    firms.settled("p1", "plan").await;
+    firms.fed("p1", &format!("kv upload files plan - {both}"), &large).succeeded();
+    // No write names the upload, so no reader would fetch it.
+    for node in ["p2", "p3"] {
+        let is_whole = |(path, bytes): (&PathBuf, &Vec<u8>)| {
+            bytes.len() > large.len() && path.extension().is_none()
+        };
+        let holds = async || files_in(&firms.shelf(node)).iter().any(is_whole);
+        wait_for("the upload at each reader", holds, |holds| *holds).await;
+    }
+    assert_eq!(firms.metric("p1", "sent_bytes_total").await, large.len());
+    assert!(firms.holds_nothing("p4"));
+
+    firms.at("p1", "kv erase files plan");
+    firms.settled("p1", "plan").await;
+    assert!(["p1", "p2", "p3"].iter().all(|node| firms.holds_nothing(node)));
+    firms.net.stop().await;
+}
+
+#[tokio::test]
 async fn a_loss_shows_in_health_and_a_backup_or_a_new_key_ends_it() {
     let mut firms = Consortium::found(2, 3).await;
     firms.ordered_by("p1", &["p1", "p2"]).await;

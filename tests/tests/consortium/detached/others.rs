@@ -6,11 +6,11 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::seed::Seed;
 use quorate_ledger::encoding::codec::Reader;
-use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::ids::{Address, GroupId};
 use quorate_ledger::governance::audience::Audience;
-use quorate_ledger::governance::detached::{MAX_DETACHED_VALUE, Manifest, Series};
+use quorate_ledger::governance::detached::{MAX_DETACHED_VALUE, Manifest, Reference, Series};
 use quorate_node::config::Secret;
-use quorate_node::detached::wire::{Parcel, Refusal, Reply, Request, Row};
+use quorate_node::detached::wire::{Id, Parcel, Refusal, Reply, Request, Row, readers_digest};
 use quorate_node::keystore::Keystore;
 use quorate_p2p::{Delivery, Network, Settings};
 use quorate_tests::prelude::*;
@@ -86,6 +86,23 @@ impl Own {
             + usize::from(piece.is_some_and(|piece| piece.len() == MIB))
     }
 
+    /// Whether Alice's node relays her value for `reader`, if the request claims these readers.
+    async fn is_relayed(
+        &self,
+        firms: &Consortium,
+        (key, reader): (&str, Address),
+        claimed: &[Address],
+    ) -> bool {
+        let found = firms.at("p1", &format!("kv get files {key} --reference"));
+        let reference = Reference::decode(field(&found, "value").as_bytes()).expect("a reference");
+        let (mut named, mut readers) = ([self.alice.address(), reader], claimed.to_vec());
+        named.sort_unstable();
+        readers.sort_unstable();
+        let id = Id::new(self.row(firms, key).0, &reference.commitment, &readers_digest(&named));
+        let piece = self.ask(&Request::Relay { id, readers, pieces: vec![0] }).await;
+        piece.is_some_and(|piece| piece.len() == MIB)
+    }
+
     /// The row of a value of Alice.
     fn row(&self, firms: &Consortium, key: &str) -> Row {
         let found = firms.at("p1", &format!("kv get files {key} --reference"));
@@ -138,6 +155,12 @@ async fn a_partner_that_is_no_reader_gets_nothing_and_a_removed_one_no_more() {
         assert_eq!(carol.gets(row).await, 0, "{key}");
         assert_eq!(carol.gets((Series { writer: carol.key.address(), ..row.0 }, row.1)).await, 0);
     }
+    let bob: MemberPublicKey = firms.key("p2").await.parse().expect("a key");
+    let [alice, bob, own] = [carol.alice, bob, carol.key].map(|key| key.address());
+    assert!(carol.is_relayed(&firms, ("terms", own), &[alice, own]).await);
+    for claimed in [&[alice, bob][..], &[alice, own], &[alice, bob, own], &[]] {
+        assert!(!carol.is_relayed(&firms, ("offer", bob), claimed).await, "{claimed:?}");
+    }
     let heard = carol.heard.lock().expect("not poisoned").clone();
     assert!(
         !heard.is_empty() && heard.len() < MIB && !heard.windows(16).any(|it| it == &secret[..16])
@@ -154,6 +177,7 @@ async fn a_partner_that_is_no_reader_gets_nothing_and_a_removed_one_no_more() {
         &format!("proposal show trade {} --wait {PATIENT}", field(&removal, "proposal_id")),
     );
     assert_eq!(carol.gets(terms).await, 0);
+    assert!(!carol.is_relayed(&firms, ("terms", own), &[alice, own]).await);
     assert_eq!(firms.at("p1", "kv copies files terms")["former"], 1);
     firms.net.stop().await;
 }

@@ -91,10 +91,11 @@ impl Large {
         if piece >= self.manifest.pieces() || !self.shelf.lists(&self.id) {
             return Ok(None);
         }
-        let large = Arc::clone(self);
+        // A piece that arrives during the read is no damage.
+        let (large, was_whole) = (Arc::clone(self), self.shelf.has(&self.id));
         let bytes =
             aside(move || Ok(large.file.read(piece, large.manifest.length_of(piece)))).await?;
-        if bytes.is_none() && self.shelf.has(&self.id) {
+        if bytes.is_none() && was_whole && self.shelf.has(&self.id) {
             tracing::warn!(group = %group.id(), piece, "a piece of a detached value is damaged");
             let large = Arc::clone(self);
             blocking(move || large.shelf.set_whole(&large.id, false)).await?;
@@ -114,7 +115,7 @@ impl Large {
         .await
     }
 
-    /// Sends pieces while `may_go_on` holds. An empty message stands for one that this node cannot give.
+    /// [`send_pieces`] for pieces that the file has now.
     pub async fn send(
         self: &Arc<Self>,
         (group, transfer): (&Group, &mut Transfer),
@@ -122,13 +123,7 @@ impl Large {
         may_go_on: impl Fn() -> bool,
     ) -> Result<(), Failure> {
         let reads = Vec::from_iter(pieces.iter().map(|piece| self.read(group, *piece)));
-        let mut reads = stream::iter(reads).buffered(AT_ONCE);
-        while let Some(bytes) = reads.try_next().await? {
-            let bytes = bytes.filter(|_| may_go_on()).unwrap_or_default();
-            transfer.send(&bytes).await?;
-            metrics::counter!("quorate_detached_sent_bytes_total").increment(bytes.len() as u64);
-        }
-        Ok(())
+        send_pieces(transfer, reads, may_go_on).await
     }
 
     /// Receives and checks the pieces that the file lacks. It keeps those that come, also if the peer lacks others.
@@ -169,6 +164,21 @@ impl Large {
     }
 }
 
+/// Sends pieces while `may_go_on` holds. An empty message stands for one that this node cannot give.
+pub async fn send_pieces(
+    transfer: &mut Transfer,
+    reads: Vec<impl Future<Output = Result<Option<Vec<u8>>, DetachedError>>>,
+    may_go_on: impl Fn() -> bool,
+) -> Result<(), Failure> {
+    let mut reads = stream::iter(reads).buffered(AT_ONCE);
+    while let Some(bytes) = reads.try_next().await? {
+        let bytes = bytes.filter(|_| may_go_on()).unwrap_or_default();
+        transfer.send(&bytes).await?;
+        metrics::counter!("quorate_detached_sent_bytes_total").increment(bytes.len() as u64);
+    }
+    Ok(())
+}
+
 /// How many of these parcels go into one message; at least one.
 pub fn fitting(parcels: &[Parcel]) -> usize {
     let mut length = 0;
@@ -202,9 +212,20 @@ impl<'a> Peer<'a> {
         }
     }
 
-    async fn ask(&mut self, request: &Request) -> Result<Reply, Failure> {
+    pub async fn ask(&mut self, request: &Request) -> Result<Reply, Failure> {
         self.transfer.send(&request.encode(self.group.id())).await?;
         self.reply().await
+    }
+
+    /// Sends a request for pieces, and stores them.
+    pub async fn pull(
+        &mut self,
+        large: &Arc<Large>,
+        request: &Request,
+        pieces: &[u32],
+    ) -> Result<(), Failure> {
+        self.transfer.send(&request.encode(self.group.id())).await?;
+        large.receive(&mut self.transfer, pieces).await
     }
 
     /// Which of these values the node has.
@@ -281,10 +302,7 @@ impl<'a> Peer<'a> {
                 let Some(_claim) = shelf.claim(id) else { continue };
                 let large = Large::open(shelf, id).await?.ok_or(DetachedError::Outdated)?;
                 let pieces = large.lacking().await?;
-                self.transfer
-                    .send(&Request::Pieces(row, pieces.clone()).encode(self.group.id()))
-                    .await?;
-                large.receive(&mut self.transfer, &pieces).await?;
+                self.pull(&large, &Request::Pieces(row, pieces.clone()), &pieces).await?;
             }
         }
         Ok(())

@@ -14,6 +14,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::peers::{Failure, Large, is_unerased};
+use super::relay;
 use super::scene::{Scene, blocking};
 use crate::detached::DetachedError;
 use crate::detached::shelf::{Record, Shelf};
@@ -91,27 +92,61 @@ async fn answer(groups: &Registry, peer: PeerId, transfer: &mut Transfer) -> Res
         Request::Keep(parcels) => asked.keep(parcels, transfer).await?,
         Request::Fetch(rows) => blocking(move || asked.parcels(&rows).map(Reply::Parcels)).await?,
         Request::Pieces(row, pieces) => return asked.pieces(row, &pieces, transfer).await,
+        Request::Follow { parcel, readers, source } => {
+            asked.follow(parcel, readers, source).await?
+        }
+        Request::Relay { id, readers, pieces } => {
+            let own = (&*asked.group, &asked.shelf);
+            return relay::pass_on(own, (&key, transfer), (id, &readers), &pieces).await;
+        }
         Request::Ask(rows) => blocking(move || Ok(asked.holds(&rows))).await?,
     };
     Ok(transfer.send(&reply.encode()).await?)
 }
 
 impl Asked {
-    async fn keep(self, parcels: Vec<Parcel>, transfer: &mut Transfer) -> Result<Reply, Failure> {
-        let Self { group, scene, shelf, key } = self;
-        let account = detached::account_of_node(scene.state(), &key);
+    /// Stores the parcels of an upload, which only its writer may send.
+    async fn store(&self, parcels: Vec<Parcel>) -> Result<(), Failure> {
+        let account = detached::account_of_node(self.scene.state(), &self.key);
         if parcels.iter().any(|parcel| Some(parcel.series.writer) != account) {
             return Err(Failure::Refused(Refusal::Stranger));
         }
-        let large = parcels.first().filter(|parcel| parcel.is_large()).map(Parcel::id);
-        let claim = large.map(|id| shelf.claim(id).ok_or(Failure::Refused(Refusal::NotNow)));
-        let (_claim, store) = (claim.transpose()?, Arc::clone(&shelf));
-        blocking(move || {
+        let (group, shelf) = (Arc::clone(&self.group), Arc::clone(&self.shelf));
+        let stored = blocking(move || {
             let records = parcels.into_iter().map(|parcel| (parcel.id(), Record::new(parcel, 0)));
-            store.add(records.collect(), false, |_, parcel| is_unerased(&group, parcel))
-        })
-        .await?;
+            shelf.add(records.collect(), false, |_, parcel| is_unerased(&group, parcel))
+        });
+        Ok(stored.await?)
+    }
+
+    async fn follow(
+        self,
+        parcel: Parcel,
+        readers: Vec<Address>,
+        source: Address,
+    ) -> Result<Reply, Failure> {
+        let place = Arc::clone(&self.group.detached.relays).try_acquire_owned().ok();
+        let Some((place, source)) = place.zip(self.scene.others().remove(&source)) else {
+            return Err(Failure::Refused(Refusal::NotNow));
+        };
+        let id = parcel.id();
+        self.store(vec![parcel]).await?;
+        let Self { group, shelf, .. } = self;
+        tokio::spawn(async move {
+            if let Err(error) = relay::follow(&group, &shelf, (id, readers), source).await {
+                tracing::debug!(group = %group.id(), %error, "the relay of an upload has failed");
+            }
+            drop(place);
+        });
+        Ok(Reply::Lacks(Vec::new()))
+    }
+
+    async fn keep(self, parcels: Vec<Parcel>, transfer: &mut Transfer) -> Result<Reply, Failure> {
+        let large = parcels.first().filter(|parcel| parcel.is_large()).map(Parcel::id);
+        self.store(parcels).await?;
+        let Self { shelf, .. } = self;
         if let Some(id) = large {
+            let _claim = shelf.claim(id).ok_or(Failure::Refused(Refusal::NotNow))?;
             let large = Large::open(&shelf, id).await?.ok_or(DetachedError::Outdated)?;
             let pieces = large.lacking().await?;
             if !pieces.is_empty() {

@@ -18,6 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::{Instant, sleep};
 
 use super::peers::{self, Failure, Peer, is_unerased};
+use super::relay;
 use super::scene::{Scene, aside, blocking, with_blocks};
 use crate::clock::now_ms;
 use crate::detached::DetachedError;
@@ -296,15 +297,22 @@ async fn hold_twice(
     let (parcels, mut until) = (parcels.await?, Instant::now() + PATIENCE);
     let mut resumptions =
         parcels.first().map_or(0, |parcel| parcel.manifest.pieces().saturating_sub(1));
+    // A value of one piece is at the other readers as soon without a relay.
+    let mut to_relay = parcels.first().filter(|parcel| parcel.manifest.pieces() > 1);
     loop {
         let (scene, mut reasons) = (Scene::of(group)?, Vec::new());
         let others =
             peers::candidates(group, &scene, |it| readers.is_empty() || readers.contains(it));
-        for &(account, key) in &others {
+        for (place, &(account, key)) in others.iter().enumerate() {
             let mut began = None;
             let push = async {
                 let mut peer = Peer::open(group, key).await?;
                 began = Some(Instant::now());
+                if let Some(parcel) = to_relay.take() {
+                    let (upload, rest) =
+                        ((parcel.clone(), readers.to_vec()), others[place + 1..].to_vec());
+                    tokio::spawn(relay::line_up(Arc::clone(group), upload, account, rest));
+                }
                 peer.push(shelf, &parcels).await
             };
             let ended = push.await;
