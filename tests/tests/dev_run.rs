@@ -76,6 +76,23 @@ fn with_a_parallel_chain() {
     assert!(!steps.is_empty() && steps.iter().all(|step| step["ok"] == true), "{value}");
 }
 
+#[test]
+fn four_firms_share_their_orders() {
+    let tmp = tempfile::tempdir().expect("a directory");
+    let mut command = dev(tmp.path(), &words("--consortium --exit --output json"));
+    // A user who has followed the README has such a variable.
+    command.env("QUORATE_GROUP", "another");
+    let value = json_of(&command.output().expect("quorate starts").succeeded());
+    let steps = value["steps"].as_array().expect("steps");
+    for name in
+        words("rule-refuses proved-query attach-invoice erase-contact kill-partner verify-offline")
+    {
+        assert!(steps.iter().any(|step| step["name"] == *name && step["ok"] == true), "{value}");
+    }
+    assert!(value["link"].as_str().is_some_and(|link| link.contains("/#/sign-in/")), "{value}");
+    assert_nothing_left(tmp.path());
+}
+
 /// Processes whose command line names a directory.
 fn processes_in(dir: &Path) -> Vec<u32> {
     let dir = dir.to_str().expect("a path");

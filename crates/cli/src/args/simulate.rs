@@ -9,6 +9,9 @@ use crate::input::time;
 /// `quorate dev`.
 #[derive(Args, Clone, Debug)]
 pub struct DevArgs {
+    /// Play four firms that share purchase orders, instead of the tour of a protocol.
+    #[arg(long, conflicts_with_all = ["protocol", "nodes", "no_consortium", "interval"])]
+    pub consortium: bool,
     /// The ordering protocol. `para` is a poa group with a parallel chain of four members, one of
     /// which is faulty.
     #[arg(long, default_value = "poa", value_parser = ["poa", "bft", "cft", "para"])]

@@ -4,6 +4,7 @@
 
 mod cft;
 mod consortium;
+mod desk;
 mod group;
 mod poster;
 mod process;
@@ -17,6 +18,7 @@ use crate::error::{CliError, Result};
 
 pub use cft::{CftGroup, CftMember};
 pub use consortium::Consortium;
+pub(crate) use desk::Desk;
 pub use group::{CompletedChange, Group, GroupNode, hash_of, same_blocks};
 pub use poster::{PostResults, Poster, note};
 pub use process::{Listen, NodeProcess, NodeSpec, ProcessError, Ready, Role};

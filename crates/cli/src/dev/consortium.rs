@@ -14,16 +14,15 @@ use crate::cluster::{Cluster, Consortium};
 use crate::error::{CliError, Result};
 
 /// The group's name.
-const GROUP: &str = "trade";
-/// The partners, on the first nodes. A network with one producer has room for two.
-const FIRMS: [&str; 3] = ["Alice GmbH", "Bob Ltd", "Carol SA"];
+pub const GROUP: &str = "trade";
+/// The partners, on the first nodes. This tour takes three, or two in a network with one producer.
+pub const FIRMS: [&str; 4] = ["Alice GmbH", "Bob Ltd", "Carol SA", "Dave Inc"];
 const LIMIT: Duration = Consortium::LIMIT;
 
 /// Runs the steps, and returns commands to try on the group.
 pub async fn run(cluster: &Cluster, steps: &mut Steps) -> Result<String> {
-    let nodes = Vec::from_iter(cluster.members().take(FIRMS.len()).map(|node| node.api()));
-    let mut firms = steps.run("found-consortium", found(&nodes[0])).await?;
-    steps.run("invite-partners", firms.invite(&nodes[1..])).await?;
+    let nodes = Vec::from_iter(cluster.members().take(3).map(|node| node.api()));
+    let firms = form(&nodes, steps).await?;
     let rule = steps.run("founder-alone", firms.propose_alone()).await?;
     steps.run("approve-proposal", firms.approve_rule(&rule)).await?;
     let open = steps.run("open-proposal", firms.leave_open()).await?;
@@ -36,6 +35,13 @@ pub async fn run(cluster: &Cluster, steps: &mut Steps) -> Result<String> {
          quorate kv history tracking 1001 --group {GROUP} --api {alice}",
         FIRMS[0]
     ))
+}
+
+/// Runs the steps that make a partner of each node.
+pub async fn form(nodes: &[Api], steps: &mut Steps) -> Result<Consortium> {
+    let mut firms = steps.run("found-consortium", found(&nodes[0])).await?;
+    steps.run("invite-partners", firms.invite(&nodes[1..])).await?;
+    Ok(firms)
 }
 
 async fn found(founder: &Api) -> Result<(Consortium, String)> {

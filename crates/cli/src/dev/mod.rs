@@ -5,11 +5,13 @@
 //! restarted. The command then compares the blocks of all nodes, and verifies a block and the proof
 //! of the change offline. [`scenario`] has these steps. Then the first nodes found a [`consortium`].
 //! [`cft`] has the steps of `--protocol cft`, and [`parallel`] those of `--protocol para`.
+//! [`purchasing`] is the scene of `--consortium`.
 
 mod cft;
 mod consortium;
 mod keys;
 mod parallel;
+mod purchasing;
 mod scenario;
 mod steps;
 
@@ -28,6 +30,9 @@ pub use steps::{StepReport, Steps};
 /// Runs the command.
 pub async fn run(args: &DevArgs, format: Format) -> Result<Option<Report>> {
     match args.protocol.as_str() {
+        _ if args.consortium => {
+            play(args, format, &[], purchasing::run, purchasing::Scene::next_commands).await
+        }
         "cft" => play(args, format, &cft::SETTINGS, cft::run, cft::next_commands).await,
         "para" => play(args, format, &[], parallel::run, parallel::next_commands).await,
         _ => play(args, format, &[], scenario::run, scenario::GroupResults::next_commands).await,
