@@ -213,8 +213,7 @@ fn human(event: &Event, map: Option<&str>) -> Option<String> {
             if write.deleted {
                 format!("{place}  {of}{key} deleted{more}")
             } else {
-                let value = shown(write.value, write.value_base64, write.unreadable);
-                let value = super::detached::words(value.as_bytes()).unwrap_or(value);
+                let value = value_shown(write.value, write.value_base64, write.unreadable);
                 format!("{place}  {of}{key} = {value}{more}")
             }
         }
@@ -248,13 +247,21 @@ fn shown(text: Option<String>, base64: Option<String>, unreadable: bool) -> Stri
     }
 }
 
+/// As [`shown`], with words for a reference or an erasure.
+fn value_shown(text: Option<String>, base64: Option<String>, unreadable: bool) -> String {
+    let value = shown(text, base64, unreadable);
+    super::detached::words(value.as_bytes()).unwrap_or(value)
+}
+
 /// What a key had before a write, and as much as is known of its time, sender and transaction. `None` if the
 /// event tells nothing of that.
 fn origin(write: &Write) -> Option<String> {
     let before = match (write.before.clone(), write.before_base64.clone()) {
         (Some(None), _) => "no value before".to_owned(),
         (None, None) => write.before_unknown.then(|| "value before unknown".to_owned())?,
-        (text, base64) => format!("was {}", shown(text.flatten(), base64, write.before_unreadable)),
+        (text, base64) => {
+            format!("was {}", value_shown(text.flatten(), base64, write.before_unreadable))
+        }
     };
     let Origin { trx_id, sender, sender_name, caller, time } =
         write.origin.clone().unwrap_or_default();

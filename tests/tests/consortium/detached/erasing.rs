@@ -85,7 +85,8 @@ async fn no_file_has_a_trace_also_on_nodes_that_were_down_or_restored() {
     let by_alice = |words| {
         history.lines().filter(|it| it.contains(words) && it.contains("Alice GmbH")).count()
     };
-    assert_eq!((by_alice("(detached"), by_alice("(erased)")), (2, 1), "{history}");
+    assert_eq!((by_alice("= (detached"), by_alice("= (erased)")), (2, 1), "{history}");
+    assert_eq!(by_alice("was (detached"), 2, "{history}");
     the_ledger_verifies(&firms).await;
 
     // A rule lets others erase, and the key takes values again.
