@@ -10,7 +10,7 @@ from pathlib import Path
 from cyclonedx.schema import SchemaVersion
 from cyclonedx.validation.json import JsonStrictValidator
 
-from dist.machine import DIST, ENVIRONMENT, PROVED, Trial, block, consortium_and_proof, file, isolated, run
+from dist.machine import DIST, ENVIRONMENT, PROVED, ROOT, Trial, block, consortium_and_proof, file, isolated, run
 
 
 class Files(Trial):
@@ -22,6 +22,23 @@ class Files(Trial):
         self.fetch("*-linux-*.tar.gz")
         self.assertIn(PROVED, isolated(block("README.md", "tar -xzf") + consortium_and_proof(), self.here))
         self.assertEqual(len(list(self.here.glob("quorate-*/share/doc/quorate/docs/reference/http.md"))), 1)
+
+    def test_archive_and_package_have_the_auditors_page_the_pictures_and_the_alert_rules(self) -> None:
+        run("tar", "-xf", file("*-linux-*.tar.gz"), "--strip-components=1", cwd=self.here)
+        run("dpkg-deb", "--extract", file("*.deb"), self.here)
+        for manual in [self.here / "share/doc/quorate", self.here / "usr/share/doc/quorate"]:
+            page = (manual / "verify.html").read_bytes()
+            for name in ["verifier.js", "dashboard.js", "dashboard.css"]:
+                self.assertTrue((ROOT / "crates/server/src/page" / name).read_bytes() in page, name)
+            alerts = "deploy/monitoring/alerts.yml"
+            self.assertEqual((manual / alerts).read_bytes(), (ROOT / alerts).read_bytes())
+            pictures = [
+                text.parent / link
+                for text in manual.rglob("*.md")
+                for link in re.findall(r"!\[[^]]*]\(([^):]+)\)", text.read_text())
+            ]
+            self.assertIn(manual / "docs/operate/dashboard.png", pictures)
+            self.assertEqual([picture for picture in pictures if not picture.is_file()], [])
 
     def test_the_readme_shows_why_a_node_does_not_start(self) -> None:
         start = block("README.md", "--consortium").partition("ALICE=")[0]
