@@ -157,7 +157,13 @@ export function Invite(act: Act): JSX.Element {
           becomes a {request.role}, and can read the group's earlier data, too.
         </Proposing>
       ) : (
-        <form class="stack" onSubmit={(event) => (event.preventDefault(), setComplete(true))}>
+        <form
+          class="stack"
+          onSubmit={(event) => {
+            event.preventDefault();
+            setComplete(true);
+          }}
+        >
           <label>
             Name, which never changes
             <input required autofocus maxLength={64} {...field("name")} />

@@ -33,10 +33,11 @@ export const checksInPage = (): boolean => location.protocol === "file:" || "quo
 function askInPage(question: Question, tell: (told: Told) => void): void {
   loading ??= new Promise((resolve) => {
     const end = (): void => resolve();
-    if ("quorateAnswer" in globalThis) return end();
-    document.head.append(
-      Object.assign(document.createElement("script"), { src: "verifier.js", onload: end, onerror: end }),
-    );
+    if ("quorateAnswer" in globalThis) end();
+    else
+      document.head.append(
+        Object.assign(document.createElement("script"), { src: "verifier.js", onload: end, onerror: end }),
+      );
   });
   void loading.then(() => {
     const { quorateAnswer: answer } = globalThis as InPage;

@@ -121,7 +121,7 @@ test("a partner rejects a proposal, and the members' page has roles, quotas and 
   await view.open(`group/${group}/members`);
   await view.page.getByRole("row", { name: /Erin reader whoever has its text/ }).waitFor();
   await view.page.getByRole("row", { name: /Bob Ltd this node partner, owner, producer/ }).waitFor();
-  expect(await view.page.locator("main").innerText()).toMatch(/2 of 2 must approve.*writer\s+0 B of 268 MB/s);
+  expect(await view.page.locator("main").innerText()).toMatch(/writer\s+0 B of 268 MB.*2 of 2 must approve/s);
   await checkSizes(view);
 });
 

@@ -42,7 +42,6 @@ const text = ({ page }: Look, wanted: string | RegExp): Promise<void> =>
 test("the home page lists the groups, and leads to their blocks", async () => {
   await visit("", async (view) => {
     await view.page.getByRole("link", { name: "quorate dev" }).click();
-    await view.page.getByRole("heading", { name: "Latest posts" }).waitFor();
     await view.page.getByText("Technical details").click();
     await view.page.getByRole("link", { name: "1", exact: true }).click();
     await view.page.getByRole("heading", { name: "Block 1" }).waitFor();
@@ -232,7 +231,13 @@ test("files of the page and of the command line hold down to the seed, changed o
     const bundle = JSON.parse(readFileSync(written, "utf8")) as { proof: string };
     const changed = join(files, "changed.json");
     const proof = Buffer.from(bundle.proof, "base64");
-    proof[60] = (proof[60] ?? 0) ^ 1;
+    // The change is in the block's header, because nothing rests on the part before the seed's anchor.
+    const { PrevHash: parent } = await ask<{ PrevHash: string }>(
+      api,
+      `api/v1/block/${network.group}/${head}`,
+    );
+    const at = proof.indexOf(Buffer.from(parent, "base64"));
+    proof.writeUInt8(proof.readUInt8(at) ^ 1, at);
     writeFileSync(changed, JSON.stringify({ ...bundle, proof: proof.toString("base64") }));
 
     await open("verify");

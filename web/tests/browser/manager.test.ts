@@ -304,7 +304,10 @@ test("the installed file checks proofs and their attachments, and cannot call a 
     await results.locator(`> .banner.${mood}`).getByText(says).waitFor();
     return results.locator(".state").allInnerTexts();
   };
-  expect(await choose([pdf, order, invoice], "good", "3 of 3 files hold")).toEqual(["holds", "holds"]);
+  // An attachment in JSON must not be taken for a proof that does not hold.
+  await alice.run("kv", "put", "prices", "1001", '{"net":100}', "--detached", "--group", group);
+  const bundle = [pdf, order, invoice, file("price.json", '{"net":100}'), await prove("prices")];
+  expect(await choose(bundle, "good", "5 of 5 files hold")).toEqual(["holds", "holds", "holds"]);
   await text("1001.pdf has exactly the bytes", auditor);
   const changed = file("changed.pdf", INVOICE.replace("100", "900"));
   expect(await choose([order, invoice, changed, forged], "bad", "2 of 4 files hold")).toEqual([

@@ -25,7 +25,7 @@ test("bft: who leads, the keys of the demonstration, and a producer that was rep
   await view.open(`group/${network.group}/ordering`);
   await view.page.getByText("leads", { exact: true }).waitFor();
   await view.page.getByRole("heading", { name: "Regencies" }).waitFor();
-  await view.open(`group/${network.group}/maps`);
+  await view.open(`group/${network.group}/maps/public:prices`);
   await view.page.getByRole("row", { name: "coffee 12.50" }).waitFor();
 
   const dead = network.node("p4");

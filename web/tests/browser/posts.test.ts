@@ -47,6 +47,15 @@ test("the page names the kind of a group with its protocol, and the node's relea
   expect(await view.page.getByRole("contentinfo").innerText()).toContain(release);
 });
 
+test("the overview of a group that has only posts begins with them", async () => {
+  await view.open(`group/${shared.group}`);
+  await text("the latest");
+  expect(await view.page.getByRole("heading", { level: 2 }).first().innerText()).toBe("Latest posts");
+  await checkSizes(view);
+  await view.open("");
+  await view.page.getByRole("heading", { name: "Groups" }).waitFor();
+});
+
 test("the feed has each post once, with time, sender and block, also after new ones have come", async () => {
   await view.page.getByRole("link", { name: "Posts" }).click();
   await text("the latest");
