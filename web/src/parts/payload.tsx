@@ -5,6 +5,7 @@
 import type { JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
 
+import { anchorFor, checkAgainst, fetchProof } from "../anchors";
 import type { Group, Trx } from "../answers";
 import { path } from "../api";
 import { bytes, number, plural, short } from "../format";
@@ -13,8 +14,9 @@ import { keyLink, proposalLink, trxLink } from "../links";
 import { useApi, usePoll, type Polled } from "../use";
 import type { LedgerTrx } from "../verify/batch";
 import { describeResult } from "../verify/block";
-import { fromBase64, fromHex } from "../verify/bytes";
-import { contentOf, type Content, type Write } from "../verify/content";
+import { fromBase64, fromHex, toBase64 } from "../verify/bytes";
+import { contentOf, MAP_WRITE, type Content, type Write } from "../verify/content";
+import { requireCovered } from "../verify/covered";
 import { refuse } from "../verify/refused";
 import { GOVERN, TRX_TYPES } from "../verify/trx";
 import { Asking, Foreign, Key, Prose, Short, State, Table, When } from "./basics";
@@ -236,6 +238,15 @@ function PostFromNode({ trx }: { trx: Trx }): JSX.Element {
   return <WholeValue value={fromBase64(post.Data ?? "", "the data")} />;
 }
 
+/** A receipt opens its transaction, also for a token that may not have the group's keys. */
+async function disclosed(group: Group, trx: LedgerTrx, signal: AbortSignal): Promise<Content | undefined> {
+  const anchor = (await anchorFor(group.group_id, undefined))?.anchor ?? "";
+  const file = await fetchProof(group.group_id, path`trx_id=${trx.trxId}`, anchor, signal);
+  const { covered, trxs } = await checkAgainst(group, file, { anchor });
+  requireCovered(covered, { transaction: trx.trxId, data: toBase64(trx.data) });
+  return trxs?.[0]?.content;
+}
+
 /** `block` is the one that has the transaction, if it has format 5. The content is then that of `stored`, which is in it. */
 export function useContent(
   trx: Trx | undefined,
@@ -253,7 +264,9 @@ export function useContent(
     const { open, stored } =
       (await openBlock(group, block, signal)).trxs.find(({ id }) => id === trx?.TrxId) ??
       refuse("The node has named a block that lacks the transaction.");
-    return { content: open().content, stored };
+    const { content } = open();
+    if (content.kind !== "unreadable" || stored.type !== MAP_WRITE) return { content, stored };
+    return { content: (await disclosed(group, stored, signal)) ?? content, stored };
   });
 }
 

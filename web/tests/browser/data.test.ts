@@ -231,6 +231,8 @@ test("the history has the changed fields and their writers", async () => {
   ]);
   await checkSizes(view);
   expect(await view.page.getByRole("alert").allInnerTexts()).toEqual([]);
+  await history().first().getByRole("link", { name: "transaction" }).click();
+  await row(/deals 1.*shipped/);
 });
 
 test("a reader downloads an attachment and its proof, but no other bytes and no page", async () => {
