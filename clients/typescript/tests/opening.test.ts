@@ -112,7 +112,10 @@ test("the only producer cannot go back, fork, or give the name away", () =>
 
       const isPruned = (path: string): boolean => path.includes(`block_id=${paid.block}&`);
       const fooled = new Client(
-        await proxy(({ path }, pass) => (isPruned(path) ? refusal(410, "no_history") : pass()), url),
+        await proxy(
+          ({ path }, pass) => (isPruned(path) ? refusal(404, "not_found", { cause: "pruned" }) : pass()),
+          url,
+        ),
       );
       await open({ anchorFile: `${file}.fooled` }, fooled);
       await rejects(open({ anchorFile: `${file}.fooled`, anchor }, fooled), /VerificationFailed.*another history/);

@@ -28,7 +28,7 @@ def _parsed(data: bytes) -> Kept:
     text = data.decode("utf-16" if data.startswith(b"\xff\xfe") else "utf-8-sig").strip()
     if text.startswith(PREFIX):
         return Kept(read_anchor(text), "application", read_anchor(text))
-    match json.loads(text):
+    match json.loads(text) if text.startswith("{") else None:
         case {"anchor": str(anchor), "source": "application" | "node" as source, "seen": str(seen)}:
             kept = Kept(read_anchor(anchor), source, read_anchor(seen))
             require(kept.anchor.group == kept.seen.group, "its anchors are of two groups")
