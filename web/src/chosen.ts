@@ -113,5 +113,9 @@ export async function lookAtAll(
       unproved.push({ name: file.name, failed: "the browser cannot read it; choose it again" });
     }
   }
+  // A changed attachment in JSON looks like a broken proof.
+  if (proved.some(({ attached, copies }) => attached && !copies))
+    for (const result of unproved.filter(({ refused }) => refused && refused !== STRAY))
+      result.refused = `no chosen proof names its bytes, and it does not hold as a proof: ${result.refused}`;
   return [...unproved, ...proved];
 }
