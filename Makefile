@@ -69,7 +69,7 @@ demo-build:
 	mkdir -p target/demo && ln -f target/debug/quorate target/demo/quorate
 
 demo: demo-build ## Build quickly, and run four firms on this machine (Ctrl-C ends it). DEMO has flags of `quorate dev`.
-	./target/demo/quorate dev $(if $(filter --protocol% --consortium,$(DEMO)),,--consortium) $(DEMO)
+	./target/demo/quorate dev $(if $(filter --protocol% --nodes% --interval% %-consortium,$(DEMO)),,--consortium) $(DEMO)
 
 example: demo-build example-client ## Run examples/purchasing: a web application at each of four firms.
 	PATH="$(CURDIR)/target/demo:$$PATH" $(EXAMPLE)/bin/python examples/purchasing/start.py

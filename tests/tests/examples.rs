@@ -38,8 +38,8 @@ fn a_program_contains_a_node() {
 fn the_manual_quotes_each_program() {
     let page = std::fs::read_to_string(root().join("docs/apps/clients.md")).expect("the page");
     for file in std::fs::read_dir(root().join("examples")).expect("the examples").flatten() {
-        let text = std::fs::read_to_string(file.path()).expect("a file");
-        if file.file_name() != "Cargo.toml" {
+        if file.path().extension().is_some_and(|ending| ending == "rs") {
+            let text = std::fs::read_to_string(file.path()).expect("a file");
             // The quote leaves out the head of the file.
             let (_, program) = text.split_once("\n\n").expect("a head");
             assert!(page.contains(&format!("```rust\n{program}```")), "{:?}", file.file_name());
