@@ -83,7 +83,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transfer<S> {
     /// A transfer on a stream.
     pub fn on(stream: S) -> Self {
         let opened = Instant::now();
-        Self { stream, window: Window::new(opened), opened, read: 0, _place: None }
+        Self { stream, window: Window::of_transfer(opened), opened, read: 0, _place: None }
     }
 
     async fn read<const N: usize>(&mut self) -> io::Result<[u8; N]> {
@@ -153,6 +153,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transfer<S> {
                 if kind > LAST || length > MAX_TRANSFER_PART.min(most - start) {
                     return Err(invalid("the peer sends an unknown or too long frame"));
                 }
+                // A message of several parts is nearly always a whole piece, which growing would copy again and again.
+                message.reserve_exact(if kind == PART { most - start } else { length });
                 message.resize(start + length, 0);
                 timeout(SILENCE, self.stream.read_exact(&mut message[start..])).await??;
                 self.acknowledge(length).await;

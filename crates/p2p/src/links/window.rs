@@ -13,6 +13,8 @@ use crate::limits::{MAX_WINDOW, MIN_WINDOW};
 
 /// The delay that a full window may add to the link, in milliseconds. An epoch needs four messages in a row.
 const TARGET_MS: i64 = 30;
+/// The same for a transfer, for which no block waits. Clocks count whole milliseconds, so much less cannot be measured.
+const TRANSFER_TARGET_MS: i64 = 4;
 /// A peer counts as silent after so many round trips without an acknowledgement.
 const SILENT_TRIPS: u32 = 4;
 /// Shortest and longest such time.
@@ -42,6 +44,7 @@ struct Round {
 /// See the module.
 pub(crate) struct Window {
     opened: Instant,
+    target_ms: i64,
     /// In bytes.
     size: usize,
     written: u64,
@@ -67,6 +70,7 @@ impl Window {
     pub fn new(now: Instant) -> Self {
         Self {
             opened: now,
+            target_ms: TARGET_MS,
             size: MIN_WINDOW,
             written: 0,
             acked: 0,
@@ -77,6 +81,10 @@ impl Window {
             heard: now,
             rate: 0,
         }
+    }
+
+    pub fn of_transfer(now: Instant) -> Self {
+        Self { target_ms: TRANSFER_TARGET_MS, ..Self::new(now) }
     }
 
     pub const fn size(&self) -> usize {
@@ -135,7 +143,7 @@ impl Window {
         let round = std::mem::replace(&mut self.round, Round::new(now, self.acked));
         let took_us = now.saturating_duration_since(round.began).as_micros().max(1) as u64;
         self.rate = ((self.acked - round.acked) * UNIT as u64).saturating_mul(1_000_000) / took_us;
-        let excess_ms = round.delay_ms - self.base_ms - TARGET_MS;
+        let excess_ms = round.delay_ms - self.base_ms - self.target_ms;
         if excess_ms > 0 && self.size == MIN_WINDOW {
             // No smaller window can remove this delay: the route has changed, or other traffic fills the link.
             self.base_ms = round.delay_ms;
@@ -143,7 +151,7 @@ impl Window {
             let (size, trip_ms) = (self.size as i64, self.trip.as_millis().max(1) as i64);
             // What the link carries in the excess time.
             let mut change = -size * excess_ms / trip_ms;
-            if last_delay_ms - self.base_ms < TARGET_MS / 3 {
+            if last_delay_ms - self.base_ms < (self.target_ms / 3).max(2) {
                 change = change.max(size / 2);
             }
             let size = size + change.clamp(-size / 2, size);
@@ -226,6 +234,16 @@ mod tests {
         {
             let (share, queue_ms) = Link::new().run(rate, there, back);
             assert!(share >= 95 && queue_ms <= 70, "{rate} bytes/ms: {share} %, {queue_ms} ms");
+        }
+    }
+
+    #[test]
+    fn a_transfer_fills_a_link_and_hardly_delays_votes() {
+        for (rate, delay) in [(2_500, 20), (12_500, 5), (12_500, 50), (62_500, 5), (62_500, 50)] {
+            let mut link = Link::new();
+            link.window = Window::of_transfer(link.start);
+            let (share, queue_ms) = link.run(rate, delay, delay);
+            assert!(share >= 95 && queue_ms <= 15, "{rate} bytes/ms: {share} %, {queue_ms} ms");
         }
     }
 
