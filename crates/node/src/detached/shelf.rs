@@ -120,7 +120,8 @@ struct Index {
 }
 
 impl Index {
-    fn insert(&mut self, id: Id, held: Held) {
+    /// Adds a value to the sums.
+    fn count(&mut self, id: Id, held: &Held) {
         if !held.is_named {
             self.unnamed.insert((held.until, id));
             *self.allowances.entry(id.series.writer).or_default() += weight(held.size);
@@ -129,11 +130,10 @@ impl Index {
             self.totals.values += 1;
             self.totals.bytes += held.size;
         }
-        self.values.insert(id, held);
     }
 
-    fn remove(&mut self, id: &Id) -> Option<Held> {
-        let held = self.values.remove(id)?;
+    /// Takes it out of them.
+    fn discount(&mut self, id: &Id, held: &Held) {
         if !held.is_named {
             self.unnamed.remove(&(held.until, *id));
             *self.allowances.entry(id.series.writer).or_default() -= weight(held.size);
@@ -142,14 +142,25 @@ impl Index {
             self.totals.values -= 1;
             self.totals.bytes -= held.size;
         }
-        Some(held)
+    }
+
+    fn insert(&mut self, id: Id, held: Held) {
+        self.count(id, &held);
+        self.values.insert(id, held);
+    }
+
+    fn remove(&mut self, id: &Id) -> Option<Held> {
+        self.values.remove(id).inspect(|held| self.discount(id, held))
     }
 
     fn change(&mut self, id: &Id, change: impl FnOnce(&mut Held)) -> Option<Held> {
-        let mut held = self.remove(id)?;
-        change(&mut held);
-        self.insert(*id, held);
-        Some(held)
+        let held = self.values.get_mut(id)?;
+        let before = *held;
+        change(held);
+        let after = *held;
+        self.discount(id, &before);
+        self.count(*id, &after);
+        Some(after)
     }
 
     fn of_series(&self, series: Series) -> impl Iterator<Item = (&Id, &Held)> {

@@ -203,7 +203,7 @@ async fn write(
 ) -> Result<Answer, Error> {
     values::check_supported(group, ops)?;
     let plain = Arc::new(values::entries(ops)?);
-    super::detached::admit(group, caller, &plain)?;
+    super::detached::admit(group, caller, plain.iter())?;
     let permitted = caller.may_send(group, TrxType::MapWrite, &plain);
     let mut sealed = values::seal(group, &plain).await?;
     // The expected value may be in a block that this node lacks.

@@ -23,6 +23,8 @@ mod scene;
 mod serving;
 mod upload;
 
+use std::collections::BTreeMap;
+
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::encoding::proto::MapWrite;
 use quorate_ledger::governance::detached::{self, ERASED, Readers, Reference, Series};
@@ -43,24 +45,29 @@ fn is_special(write: &MapWrite) -> bool {
 
 /// Checks the references and erasures among a caller's writes. The ledger would take a reference without bytes, which
 /// its readers would then miss for ever.
-pub(super) fn admit(
+pub(super) fn admit<'a>(
     group: &Group,
     caller: &dyn Caller,
-    writes: &[MapWrite],
+    writes: impl Iterator<Item = &'a MapWrite>,
 ) -> Result<(), DetachedError> {
     let changes = |write: &&MapWrite| write.expected_value() != Some(&write.value[..]);
-    let mut writes = writes.iter().filter(|write| is_special(write)).filter(changes).peekable();
+    let mut writes = writes.filter(|write| is_special(write)).filter(changes).peekable();
     let Some(Ok(scene)) = writes.peek().map(|_| Scene::of(group)) else { return Ok(()) };
     scene.require_own(caller)?;
+    // Each name takes several rows to find, and the writes of a request mostly have the same readers.
+    let mut digests = BTreeMap::new();
     for write in writes.filter(|write| write.value != ERASED) {
         let reference = Reference::decode(&write.value).ok_or(DetachedError::NoUpload)?;
-        let names = if let Readers::Named(names) = &reference.readers { &names[..] } else { &[] };
-        let readers = names.iter().map(|name| detached::account_named(scene.state(), name));
-        let mut readers: Vec<_> =
-            readers.collect::<Option<_>>().ok_or(DetachedError::ReaderRemoved)?;
-        readers.sort_unstable();
+        let names = if let Readers::Named(names) = reference.readers { names } else { Vec::new() };
+        let readers = digests.entry(names).or_insert_with_key(|names| {
+            let readers = names.iter().map(|name| detached::account_named(scene.state(), name));
+            let mut readers: Vec<_> = readers.collect::<Option<_>>()?;
+            readers.sort_unstable();
+            Some(readers_digest(&readers))
+        });
+        let readers = readers.ok_or(DetachedError::ReaderRemoved)?;
         let series = Series::new(&write.map, &write.key, scene.account);
-        let id = Id::new(series, &reference.commitment, &readers_digest(&readers));
+        let id = Id::new(series, &reference.commitment, &readers);
         if !group.detached.ready.get().ok_or(DetachedError::NotReady)?.has(&id) {
             return Err(DetachedError::NoUpload);
         }

@@ -149,7 +149,6 @@ impl Writes<'_> {
             values::check_supported(self.group, ops).ok()?;
             let plain = Arc::new(values::entries(ops).ok()?);
             self.caller.may_send(self.group, TrxType::MapWrite, &plain).ok()?;
-            crate::kv::detached::admit(self.group, self.caller, &plain).ok()?;
             if rules::foresee(self.group, &plain).is_some() {
                 return None;
             }
@@ -164,6 +163,8 @@ impl Writes<'_> {
             entries.push(plain);
             payloads.push(sealed.payload);
         }
+        let writes = entries.iter().flat_map(|plain| plain.iter());
+        crate::kv::detached::admit(self.group, self.caller, writes).ok()?;
         Some((entries, payloads))
     }
 

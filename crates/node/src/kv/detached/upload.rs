@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, OptionFuture};
 use quorate_client::answers::detached::Room;
-use quorate_crypto::hash::Hasher;
+use quorate_crypto::hash::{Digest, Hasher};
 use quorate_ledger::chain::map_write::check_write;
 use quorate_ledger::encoding::ids::Address;
 use quorate_ledger::encoding::proto::{MapWrite, TrxType};
@@ -59,13 +59,18 @@ pub struct Uploaded {
 #[derive(Clone)]
 struct Audience {
     accounts: Vec<Address>,
+    digest: Digest,
     names: Readers,
 }
 
 impl Audience {
     fn of(scene: &Scene, named: Option<&[String]>) -> Result<Self, DetachedError> {
         let Some(named) = named else {
-            return Ok(Self { accounts: Vec::new(), names: Readers::All });
+            return Ok(Self {
+                accounts: Vec::new(),
+                digest: readers_digest(&[]),
+                names: Readers::All,
+            });
         };
         let mut readers = BTreeMap::from([(scene.name(&scene.account), scene.account)]);
         for given in named {
@@ -82,7 +87,8 @@ impl Audience {
         }
         let mut accounts = Vec::from_iter(readers.values().copied());
         accounts.sort_unstable();
-        Ok(Self { accounts, names: Readers::Named(readers.into_keys().collect()) })
+        let digest = readers_digest(&accounts);
+        Ok(Self { accounts, digest, names: Readers::Named(readers.into_keys().collect()) })
     }
 }
 
@@ -151,7 +157,7 @@ impl Uploader {
         bytes: Vec<u8>,
     ) -> Parcel {
         let series = Series::new(&to.map, &to.key, self.scene.account);
-        let (readers, after) = (readers_digest(&audience.accounts), self.scene.known.head.0);
+        let (readers, after) = (audience.digest, self.scene.known.head.0);
         Parcel { series, readers, after, until: self.until(), manifest, bytes }
     }
 
