@@ -40,6 +40,8 @@ class Story:
     spare: list[Node]
     """Nodes that are not in the group, for steps that need one."""
     written: list[str] = field(default_factory=list)
+    files: list[str] = field(default_factory=list)
+    """What the keys of detached values have on the ledger."""
 
     def agree(self, *command: str) -> Any:
         """The first partner proposes, and a majority approves; what the command prints."""
@@ -96,6 +98,9 @@ def a_detached_value_is_written_and_erased(story: Story) -> None:
         story.partners[0].run("kv", "put", "files", key, "1200", "--detached", "--group", story.group)
     story.partners[0].run("kv", "erase", "files", "erased", "--group", story.group)
     until(lambda: not story.partners[0].run("kv", "copies", "files", "erased", "--group", story.group)["pending"])
+    listed = story.partners[0].run("kv", "list", "files", "--group", story.group)
+    story.files = [entry["value"] for entry in listed["entries"]]
+    assert [value.split('"')[1] for value in story.files] == ["quorate.erased", "quorate.detached"]
 
 
 STEPS: list[Callable[[Story], None]] = [
@@ -126,7 +131,7 @@ class OldClients:
         for client in (self._python, self._typescript, *([self._commands] if self.program else [])):
             story.written.append(key := f"{len(story.written):04}")
             wanted = {"value": key, "history": [key], "entries": story.written, "followed": story.written}
-            wanted |= {"members": members, "owners": owners}
+            wanted |= {"members": members, "owners": owners, "files": story.files}
             found = client(story, key)
             assert found == wanted, f"{client.__name__} reports {found}, and not {wanted}"
 
@@ -159,6 +164,7 @@ class OldClients:
             "history": [change["value"] for change in lines("kv", "history", MAP, key, *verified)[0]["changes"]],
             "entries": [entry["key"] for entry in lines("kv", "list", MAP, *verified)[0]["entries"]],
             "followed": [event["data"]["key"] for event in followed],
+            "files": [entry["value"] for entry in lines("kv", "list", "files", *verified)[0]["entries"]],
             "members": sorted(one["key"] for one in lines("group", "members", group)[0]["members"] if one["name"]),
             "owners": sorted(one["key"] for one in lines("group", "owners", "show", group)[0]["owners"]),
         }

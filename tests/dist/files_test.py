@@ -41,7 +41,7 @@ class Files(Trial):
             self.assertEqual([picture for picture in pictures if not picture.is_file()], [])
 
     def test_the_readme_shows_why_a_node_does_not_start(self) -> None:
-        start = block("README.md", "--consortium").partition("ALICE=")[0]
+        start = block("README.md", "group invite").partition("ALICE=")[0]
         script = f"quorate() {{ echo 'no such address'; return 2; }}\n{start}"
         self.assertEqual(isolated(script, self.here).count("no such address"), 3)
 

@@ -46,7 +46,7 @@ def block(page: str, containing: str) -> str:
 
 def consortium_and_proof() -> str:
     """The README's commands after the installation."""
-    return block("README.md", "--consortium") + block("README.md", "verify order.json")
+    return block("README.md", "group invite") + block("README.md", "verify order.json")
 
 
 class Trial(unittest.TestCase):

@@ -20,6 +20,7 @@ const report = {
   history: (await all(group.history(map, key))).map((change) => text(change.value)),
   entries: (await all(group.entries(map))).map((entry) => text(entry.key)),
   followed: changes.map((change) => text(change.key)),
+  files: (await all(group.entries("files"))).map((entry) => text(entry.value)),
   members: keys(await group.governance.members()),
   owners: keys((await group.governance.owners()).owners),
 };

@@ -17,6 +17,7 @@ with quorate.Client(url) as client:
         "history": [change.value.decode() for change in group.history(name, key)],
         "entries": [entry.key.decode() for entry in group.entries(name)],
         "followed": [change.key.decode() for change in changes if change.map == name],
+        "files": [entry.value.decode() for entry in group.entries("files")],
         "members": sorted(member.key for member in group.governance.members()),
         "owners": sorted(owner.key for owner in group.governance.owners().owners),
     }
