@@ -14,7 +14,7 @@ from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
 
-from harness.api import NO_ANSWER, Failure, NotYet, duration
+from harness.api import NO_ANSWER, Failure, NotYet, duration, need, until
 from harness.lab import Lab, isolate
 
 from . import audit
@@ -76,7 +76,7 @@ def torture(
     """Plays a seed and checks the outcome. Returns what has happened."""
     say("forming the groups")
     # So the seeds take turns in which protocol goes from block format 4 to 5.
-    cluster.form((3, 4) if seed % 2 else (4, 3))
+    cluster.form((3, 4) if seed % 2 else (4, 3), has_old_revision=seed % 4 == 0)
     clients, folder = Clients(cluster, seed, options.rate), cluster.lab.folder
     try:
         clients.start()
@@ -92,8 +92,12 @@ def torture(
             audit.check_logs(folder)
         say("checking histories and ledgers")
         audit.await_main_path(cluster)
+        if cluster.consortium.is_revised:
+            until("each kind of purchase", lambda: need(not clients.purchases.untried(), clients.purchases.done))
         clients.stop(readers=False)
         clients.progress()
+        if cluster.consortium.is_revised:
+            clients.purchases.check()
         audit.check_histories(cluster)
     finally:
         clients.stop(readers=True)
@@ -101,7 +105,7 @@ def torture(
         clients.check()
     audit.verify_offline(cluster, folder)
     audit.check_logs(folder)
-    operations: Counter[str] = Counter()
+    operations = Counter(clients.purchases.done)
     for ledger in cluster.ledgers:
         operations.update(sent.kind for sent in ledger.history.submissions)
         operations["read"] += len(ledger.history.reads)

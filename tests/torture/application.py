@@ -13,25 +13,31 @@ from .history import Submission
 from .ledger import MAP, Ledger
 
 
+class Verifier:
+    """Each call begins at what the last one has verified, so the client notices a node with another history."""
+
+    def __init__(self, ledger: Ledger, signer: quorate.Signer | None = None) -> None:
+        self._anchor, self._seen, self._signer = ledger.anchor, ledger.anchor, signer
+
+    @contextmanager
+    def group(self, machine: Machine, timeout: float) -> Iterator[quorate.Group]:
+        with machine.entered(), quorate.Client(machine.url, timeout=timeout) as client:
+            with _verifying(machine):
+                group = client.group(self._anchor, seen=self._seen, signer=self._signer)
+                yield group
+                self._seen = group.seen
+
+
 class Application:
     def __init__(self, ledger: Ledger, sponsor: Machine, timeout: float) -> None:
-        self._ledger, self._timeout, self._signer = ledger, timeout, quorate.Signer.generate()
-        self._seen = ledger.anchor
+        signer = quorate.Signer.generate()
+        self._group, self._timeout = Verifier(ledger, signer).group, timeout
 
         def register() -> None:
             with self._group(sponsor, PATIENCE) as group:
-                group.governance.register(self._signer, "shop")
+                group.governance.register(signer, "shop")
 
         until("the registration of the application", register)
-
-    @contextmanager
-    def _group(self, machine: Machine, timeout: float) -> Iterator[quorate.Group]:
-        """Each call begins at what the last one has verified, so the client notices a node with another history."""
-        with machine.entered(), quorate.Client(machine.url, timeout=timeout) as client:
-            with _verifying(machine):
-                group = client.group(self._ledger.anchor, seen=self._seen, signer=self._signer)
-                yield group
-                self._seen = group.seen
 
     def send(self, machine: Machine, submissions: list[Submission]) -> str:
         """Sends posts as one batch, or writes at the same time, which the client collects. Returns a summary."""

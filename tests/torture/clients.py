@@ -20,6 +20,7 @@ from .cluster import Cluster
 from .history import Outcome, Read, Refuser, Submission
 from .ledger import MAP, Ledger
 from .light import LightClient
+from .purchases import Purchases
 
 _KEYS = ("a", "b", "c")
 """The keys for which writers compete."""
@@ -28,7 +29,15 @@ _TIMEOUT = 6.0
 _WAIT = f"wait=committed&timeout_ms={int(_TIMEOUT * 800)}"
 _ON_THE_LEDGER = "trx is on the ledger already"
 _CLIENTS = {
-    "consortium": {"post": 1, "write": 1, "read": 1, "posts": 0.25, "writes": 0.25, "application": 0.25},
+    "consortium": {
+        "post": 1,
+        "write": 1,
+        "read": 1,
+        "posts": 0.25,
+        "writes": 0.25,
+        "application": 0.25,
+        "purchases": 1,
+    },
     "blocks": {"post": 0.25, "light": 0.25, "write": 0.5, "read": 0.5, "posts": 0.1, "writes": 0.1},
     "cft": {"write": 1, "read": 0.5, "writes": 0.25},
     "chain": {"chain": 0.5},
@@ -92,6 +101,7 @@ class Clients:
         self._machines = list(cluster.machines.values())
         self._light = {ledger.name: LightClient(ledger.seed) for ledger in cluster.of_kind("blocks")}
         self._application = Application(cluster.consortium.ledger, cluster.owner, _TIMEOUT)
+        self.purchases = Purchases(cluster.consortium.ledger, self._machines, _TIMEOUT)
         self._numbers = itertools.count(1)
         self._last: dict[tuple[str, str], str | None] = {}
         self._threads: dict[threading.Event, list[threading.Thread]] = {}
@@ -144,6 +154,9 @@ class Clients:
                 self._submit_many(ledger, kind, machines[0], rng.randint(2, 12), key, repeat)
             elif kind == "application":
                 self._let_application_send(ledger, machines[0], rng.randint(3, 8), key if turn % 2 else None)
+            elif kind == "purchases":
+                if self._cluster.consortium.is_revised:
+                    self.answers[f"purchases {self.purchases.act(rng)}"] += 1
             elif kind == "write":
                 self.write(ledger, machines, key, conditional, repeat, _breach(ledger, turn))
             else:

@@ -14,7 +14,8 @@ from .plan import NODES, OWNER
 
 CACHE = 32 << 10
 """Bytes of `memory.cache`: less than the states have, so that they lie in files."""
-_DISK = 512 << 20
+_DISK = 768 << 20
+"""Bytes of a disk, of which detached values leave 256 MiB free."""
 _SETTINGS = {
     "QUORATE_KEYSTORE_PASSWORD": "torture",
     # Small enough that a run of minutes closes ledger files and writes snapshots.
@@ -44,18 +45,20 @@ class Cluster:
     def of_kind(self, *kinds: str) -> list[Ledger]:
         return [ledger for ledger in self.ledgers if ledger.kind in kinds]
 
-    def form(self, formats: tuple[int, int]) -> None:
+    def form(self, formats: tuple[int, int], has_old_revision: bool) -> None:
         """`formats` are the block formats with which the `poa` and the `bft` group begin."""
         self.owner.start().ready()
         others = [machine for machine in self.machines.values() if machine is not self.owner]
         for machine in others:
             machine.flags = ["--peer", self.owner.address]
             machine.start()
-        self.consortium = Consortium(self.owner)
+        self.consortium = Consortium(self.owner, has_old_revision)
         self.ledgers = [self.consortium.ledger]
         for machine in others:
             self.consortium.admit(machine.ready(), "partner" if machine.name in self.producers else "writer")()
         self.consortium.set_rule()
+        if self.consortium.revision():
+            self.consortium.revise()
         # So the state is larger than the cache from the first fault on.
         stock = [{"op": "put", "map": "stock", "key": str(key), "value": "x" * 1024} for key in range(CACHE >> 10)]
         until(

@@ -60,7 +60,8 @@ class Faults:
                 for ledger in self._cluster.of_kind("blocks"):
                     ledger.block_format += 1
                 self._change()
-            case "join" | "removal":
+                self._repairs.append(self._consortium.revise)
+            case "join" | "replacement" | "removal":
                 self._host_guest(fault.kind)
             case _:
                 for machine in machines:
@@ -117,15 +118,20 @@ class Faults:
             time.sleep(0.25)
 
     def _host_guest(self, struck: str) -> None:
-        """A further firm joins the consortium and is removed. A second fault strikes during the named step."""
+        """A further firm joins, may replace its key, and is removed. A second fault strikes during the named step."""
         self._guests += 1
         guest = self._cluster.add_machine(f"guest{self._guests}", self._new).start().ready()
         joined = self._consortium.admit(guest, "partner" if self._guests % 3 else "writer")
         if struck == "join":
-            self._repairs += [joined, lambda: self._consortium.remove(guest)()]
+            self._repairs += [joined, lambda: self._consortium.remove(guest.name)()]
+        elif struck == "replacement" and self._consortium.is_revised:
+            joined()
+            heir = self._cluster.add_machine(f"heir{self._guests}", self._new).start().ready()
+            self._repairs += [self._consortium.replace(guest.name, heir), lambda: self._consortium.remove(guest.name)()]
+            self._repairs += [heir.stop, lambda: self._lab.remove(heir.name)]
         else:
             joined()
-            self._repairs.append(self._consortium.remove(guest))
+            self._repairs.append(self._consortium.remove(guest.name))
         self._repairs += [guest.stop, lambda: self._lab.remove(guest.name)]
 
     def _fill(self, machines: list[Machine]) -> None:

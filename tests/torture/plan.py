@@ -8,7 +8,7 @@ OWNER = NODES[0]
 """It founds all groups and never loses its disk, so one node can tell each ledger from the beginning."""
 
 DISTURBANCES = ("kill", "kill_all", "freeze", "full_disk", "cut", "cut_one_way", "slow", "clock")
-PROCEDURES = ("restore", "update", "producers", "protocol", "join", "removal")
+PROCEDURES = ("restore", "update", "producers", "protocol", "join", "replacement", "removal")
 KINDS = DISTURBANCES + PROCEDURES
 """What each pass has. A plan also has one `upgrade`, after which `restart` stands for `update`."""
 
@@ -34,7 +34,7 @@ class Round:
 
 
 def _fault(kind: str, rng: random.Random) -> Fault:
-    if kind in ("protocol", "upgrade", "join", "removal"):
+    if kind in ("protocol", "upgrade", "join", "replacement", "removal"):
         return Fault(kind)
     if kind == "kill_all":
         return Fault(kind, NODES)
@@ -51,7 +51,7 @@ def _fault(kind: str, rng: random.Random) -> Fault:
 def plan(seed: int, passes: int) -> list[Round]:
     """Each pass has every kind of fault once. From the second on, rounds are longer and have a second fault.
 
-    In the middle, `upgrade` updates all nodes and raises the block formats.
+    In the middle, `upgrade` updates all nodes and raises the block formats and the consortium's revision.
     """
     rng = random.Random(seed)
     kinds = [(n, kind) for n in range(passes) for kind in rng.sample(KINDS, len(KINDS))]
