@@ -7,11 +7,15 @@ says.
 import base64
 import json
 import zlib
+from contextlib import suppress
+from decimal import Decimal
 from functools import cache
 from pathlib import Path
 
 from quorate import VerificationFailed, check_proof
+from quorate._json import from_json, to_json
 from quorate._options import demanding, trust_in
+from quorate.errors import NotJson
 from quorate.verify._legacy.block import (
     Certificate,
     read_any_header,
@@ -26,6 +30,8 @@ from quorate.verify._legacy.views import Change, certify, read_chain
 from quorate.verify.anchor import read_anchor
 from quorate.verify.codec import Reader, binary
 from quorate.verify.cosignatures import cosigners, read_witness
+from quorate.verify.detached import Reference
+from quorate.verify.fields import term_of
 from quorate.verify.items import read_items, read_records
 from quorate.verify.keyring import Keyring
 from quorate.verify.maps import open_value, writes_of
@@ -131,12 +137,34 @@ def endorsement(der):
 
 @cache
 def proof_cases():
-    return [case for case in vectors("proofs-5")["cases"] if case["facts"] and case["file"]["kind"] == KIND][:256]
+    cases = [case for name in ("proofs-5", "queries") for case in vectors(name)["cases"]]
+    return [case for case in cases if case["facts"] and case["file"]["kind"] == KIND][:256]
 
 
 def trust_of(case):
     trust = trust_in(case["seed"], case["anchor"]) if case["seed"] else trust_in(case["anchor"])
     return demanding(trust, allow_takeover=case["allow_takeover"])
+
+
+@cache
+def case_with_parties():
+    return next(case for case in vectors("parties")["cases"] if case["facts"] and "parties" in case["file"])
+
+
+def parties(data):
+    case = case_with_parties()
+    read_proof(case["file"] | {"parties": base64.b64encode(data).decode()}, trust_of(case))
+
+
+def stored_value(data):
+    term_of("a.b", data, data)
+    Reference.of(data)
+    with suppress(NotJson):
+        value = from_json(data)
+        assert json.loads(to_json(value), parse_float=Decimal) == value
+
+
+REFERENCE = b'{"quorate.detached":"%064d","size":1,"writer":"a","readers":["a"],"after":1,"until":2}' % 0
 
 
 def proof(data):
@@ -147,7 +175,7 @@ def proof(data):
     facts, past, history = case["facts"], found.claim.past, found.claim.history
     if found.block.hash.hex() != facts["block_hash"]:
         return
-    if facts["claim"] in ("values", "map"):
+    if facts["claim"] in ("values", "map", "query"):
         agree(found.claim.values, facts["entries"])
     if (item := found.claim.item) and item.trx.id == facts.get("trx_id"):
         assert (item.trx.sender, item.status) == (facts["sender"], facts["result"] and facts["result"]["status"])
@@ -264,6 +292,8 @@ CASES = [
     (dealer_log, [first_dealer_log()]),
     (block_with_batches, [binary(vectors("batches")["block"]["file"], "block")]),
     (member_receipt, [bytes.fromhex(item["receipt"]) for item in vectors("batches")["block"]["items"]]),
+    (parties, [binary(case_with_parties()["file"], "parties")]),
+    (stored_value, [REFERENCE, rb'{"x":[1.5e3,null],"a":{"b":"\u00e9"}}']),
 ]
 
 

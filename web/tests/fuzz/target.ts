@@ -6,9 +6,12 @@ import { deepStrictEqual, ok } from "node:assert";
 import { readFileSync } from "node:fs";
 import { inflateRawSync } from "node:zlib";
 
+import { fieldsOf } from "../../src/record";
 import { concatBytes, fromBase64, toBase64, toHex, utf8ToBytes } from "../../src/verify/bytes";
 import { Reader } from "../../src/verify/codec";
+import { referenceIn } from "../../src/verify/detached";
 import { readEntry } from "../../src/verify/entry";
+import { termOf } from "../../src/verify/fields";
 import { checkFile } from "../../src/verify/file";
 import { jointKey } from "../../src/verify/legacy/keygen";
 import { checkProof, PROOF_KIND } from "../../src/verify/proof";
@@ -109,15 +112,18 @@ function value(): Case {
 }
 
 /** Proofs of format 5. The first byte selects the anchor. A changed proof may claim less, but only about a genuine block. */
-function anchored(): Case {
+function anchored(vectors: string, field = "proof"): Case {
   type Vector = { file: Json; anchor: string | null; facts: { block_hash: string } | null };
-  const { cases } = JSON.parse(bytesOf("../vectors/proofs-5.json").toString()) as { cases: Vector[] };
-  const valid = cases.filter(({ file, anchor, facts }) => facts && anchor && file["kind"] === PROOF_KIND);
+  const { cases } = JSON.parse(bytesOf(`../vectors/${vectors}.json`).toString()) as { cases: Vector[] };
+  const valid = cases.filter(
+    ({ file, anchor, facts }) => facts && anchor && file["kind"] === PROOF_KIND && file[field],
+  );
   return {
-    seeds: valid.map(({ file }, at) => concatBytes(Uint8Array.of(at), part(file, "proof"))),
+    seeds: valid.map(({ file }, at) => concatBytes(Uint8Array.of(at), part(file, field))),
     check(bytes) {
-      const { anchor } = valid[(bytes[0] ?? 0) % valid.length] ?? fail();
-      const file = { kind: PROOF_KIND, proof: toBase64(bytes.subarray(1)) };
+      const { anchor, file: golden } = valid[(bytes[0] ?? 0) % valid.length] ?? fail();
+      const { proof, query } = golden;
+      const file = { kind: PROOF_KIND, proof, query, [field]: toBase64(bytes.subarray(1)) };
       const { block, claim } = checkProof(file, { ...readTrust(anchor ?? ""), allowTakeover: true });
       ok(claim.kind === "block" || valid.some(({ facts }) => facts?.block_hash === toHex(block.hash)));
     },
@@ -163,7 +169,20 @@ const CASES: Case[] = [
     seeds: [utf8ToBytes(seed)],
     check: (bytes) => deepStrictEqual(readSeed(text(bytes)).genesis, readSeed(seed).genesis),
   },
-  anchored(),
+  anchored("proofs-5"),
+  anchored("queries"),
+  anchored("parties", "parties"),
+  {
+    seeds: [
+      '{"x":[1.5e3,null],"a":{"b":"\\u00e9"}}',
+      `{"quorate.detached":"${"0".repeat(64)}","size":1,"writer":"a","readers":["a"],"after":1,"until":2}`,
+    ].map(utf8ToBytes),
+    check(bytes) {
+      termOf("a.b", bytes, bytes);
+      referenceIn(bytes);
+      fieldsOf(bytes);
+    },
+  },
 ];
 
 /** Runs one input, and throws if the verifier crashes or accepts a changed file. */

@@ -8,7 +8,7 @@ mod header;
 pub mod import;
 pub mod posts;
 mod repeats;
-mod rows;
+pub(super) mod rows;
 mod spool;
 
 use std::time::Duration;

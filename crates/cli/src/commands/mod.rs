@@ -7,6 +7,7 @@ mod archive;
 mod audit;
 mod backup;
 pub(crate) mod block;
+#[doc(hidden)]
 mod bulk;
 pub mod cft_ledger;
 mod changes;
@@ -37,6 +38,7 @@ mod peer;
 mod proof_file;
 mod proposal;
 mod recover;
+#[doc(hidden)]
 mod rules;
 mod sealed_block;
 pub mod seed;
@@ -58,6 +60,9 @@ mod writers;
 use quorate_client::Api;
 use quorate_node::NodeKind;
 
+// For the fuzzer.
+#[doc(hidden)]
+pub use self::{bulk::rows::read as read_rows, rules::file::RulesFile};
 use crate::args::{Cli, Command, LedgerCommand, Verify};
 use crate::error::Result;
 use crate::output::Report;

@@ -2,7 +2,7 @@
 
 mod apply;
 mod examples;
-mod file;
+pub(super) mod file;
 
 use quorate_cel::{Budget, Edition, Error, Rule, Scope, Sender, Transaction, Write};
 use quorate_client::answers::rules::{RefusedEntry, RuleCheck, ValueRule};

@@ -1,4 +1,4 @@
-//! Proofs of block format 5, checked from the anchors and seeds of `vectors/proofs-5.json` and `parties.json`.
+//! Proofs of block format 5, checked from the anchors and seeds of `vectors/proofs-5.json`, `parties.json` and `queries.json`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -57,13 +57,15 @@ pub(super) fn cases() -> Vec<Value> {
 
 static GOLDEN: LazyLock<Golden> = LazyLock::new(|| {
     let (mut found, mut places) = (Golden::default(), BTreeMap::new());
-    let named = golden::json("vectors/parties.json")["cases"].as_array().cloned().expect("a list");
-    for case in cases().into_iter().chain(named) {
+    let named = ["vectors/parties.json", "vectors/queries.json"]
+        .map(|file| golden::json(file)["cases"].as_array().cloned().expect("a list"));
+    for case in cases().into_iter().chain(named.concat()) {
         let seed = case["seed"].as_str().map(|seed| Seed::parse(seed).expect("a seed"));
         let seeded = seed.as_ref().map_or(Trust::NOTHING, Trust::seed);
         let anchor = case["anchor"].as_str().map(|text| text.parse().expect("an anchor"));
         let trust = Trust { anchor: anchor.or(seeded.anchor), allow_takeover: true, ..seeded };
-        let file: ProofFile = serde_json::from_value(case["file"].clone()).expect("a file");
+        // Some forged files of queries are malformed on purpose.
+        let Ok(file) = serde_json::from_value::<ProofFile>(case["file"].clone()) else { continue };
         if let (Ok(proved), Some(anchor)) = (file.check(&trust), trust.anchor) {
             found.values.extend(values(&proved).map(|(place, content)| (place, content.clone())));
             if let Facts::Item(item) = &proved.facts {
@@ -83,13 +85,14 @@ static GOLDEN: LazyLock<Golden> = LazyLock::new(|| {
             });
         let fields =
             ["proof", "heads", "parties"].map(|name| case["file"].get(name).map(golden::decoded));
-        found.cases.push((place, join(&Vec::from_iter(fields.into_iter().flatten()))));
+        let query = case["file"].get("query").map(|query| query.to_string().into_bytes());
+        found.cases.push((place, join(&Vec::from_iter(fields.into_iter().flatten().chain(query)))));
     }
     found
 });
 
-/// The input names a trust, and has a proof and perhaps signed heads or parties. No hash leads from an anchor to another block
-/// than the true one, and none from a block to another value.
+/// The input names a trust, and has a proof and perhaps signed heads, parties or a query. No hash leads from an anchor
+/// to another block than the true one, and none from a block to another value.
 pub fn check(input: &[u8]) {
     let Some((&place, rest)) = input.split_first() else { return };
     let (Some(trust), parts) = (GOLDEN.trusts.get(usize::from(place)), parts(rest)) else { return };
@@ -101,6 +104,7 @@ pub fn check(input: &[u8]) {
         parts.get(1).and_then(|heads| Heads::from_bytes(heads).ok()).as_ref().map(Encoded::new);
     let parties = parts.get(1).and_then(|parties| PartiesProof::from_bytes(parties).ok());
     file.parties = parties.as_ref().map(Encoded::new);
+    file.query = parts.last().and_then(|query| serde_json::from_slice(query).ok());
     let trust = Trust { nonce: file.heads.as_ref().map(|_| [5; 32]), ..trust.clone() };
     let Ok(proved) = file.check(&trust) else { return };
     if let (Level::Fixed, Some(anchor)) = (proved.standing.level, trust.anchor) {

@@ -11,8 +11,8 @@
 //! | `transactions` | payloads of all types, encrypted and signed after the change, then executed in each block format; in format 5 also batches, sums, versions and rules | a follower accepts the producer's block |
 //! | `proofs` | receipts, blocks, write sets, proofs of values, seeds, batch signatures; requests for a change, signed after the change | what verifies says what the golden file says |
 //! | `views` | links of the chain of views | the same |
-//! | `anchored` | proofs of block format 5, also of the past and of histories, and signed heads, for the anchors and seeds of `vectors/proofs-5.json` | one encoding; no other block is fixed, no key gets another value, no place another item, and no proof shows a fork |
-//! | `salted` | blocks, states, write records, certificates, links, charters, frontiers and tiles of block format 5 | as `codec` |
+//! | `anchored` | proofs of block format 5, also of the past, of histories and of queries, and signed heads, for the anchors and seeds of `vectors/proofs-5.json` | one encoding; no other block is fixed, no key gets another value, no place another item, and no proof shows a fork |
+//! | `salted` | blocks, states, write records, certificates, links, charters, frontiers, tiles, drafts of takeovers and motions of block format 5 | as `codec` |
 //! | `batches` | envelopes of batches, their items, and blocks and receipts with them, from `vectors/batches.json` | as `codec`; no other envelope is valid, and no other receipt holds |
 //! | `govern` | GOVERN payloads, stored proposals and their files; proposals that the owner signs after the change | as `codec`; the words are printable ASCII and describe each act that takes effect; no proposal writes more than it reserves |
 //! | `detached` | frames and messages of transfers; references, entries and erasures of detached values | one encoding; no message exceeds its limit; the bytes of a small value are those of its hash |
@@ -28,6 +28,7 @@
 //! | `backup` | backup files; items that are sealed after the change and then restored | a restore writes nothing outside its directory, and leaves nothing if it fails |
 //! | `archive` | lines of the manifest and parts, with the hash computed again | every walk over the manifest ends |
 //! | `text` | keys, ids, anchors, file names, seeds, JSON of posts, scenario files, network conditions, quorum's flags, PostgreSQL URLs, stream events, positions of sinks | what a value prints is read as that value |
+//! | `typed` | tables of `kv import`, files of rules, invitations, times, conditions, indexed values | exported rules are read again; an index reads a field as `serde_json` does |
 //! | `source` | PostgreSQL's replication messages; events, gaps, tables and positions of a source | names and keys fit the ledger's limits; no row gets the key of a truncation |
 //! | `node-files` | settings, variables, tokens (signed after the change), their register, the address book, descriptors | a token with another key is refused |
 //! | `verify-files` | the files of `quorate verify` | |
@@ -73,6 +74,7 @@ mod store;
 mod text;
 mod tlog;
 mod transactions;
+mod typed;
 mod witness;
 
 use crate::Target;
@@ -110,6 +112,7 @@ targets! {
     "backup": backup::restore, backup::seeds;
     "archive": archive::manifest, archive::seeds;
     "text": text::parse, text::seeds;
+    "typed": typed::check, typed::seeds;
     "source": source::check, source::seeds;
     "node-files": files::of_node, files::node_seeds;
     "verify-files": files::of_verify, files::verify_seeds;

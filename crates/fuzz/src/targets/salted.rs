@@ -3,7 +3,7 @@
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberSignature;
 use quorate_ledger::chain::block::{Block, BlockSecret, Draft, Salting};
-use quorate_ledger::chain::certificate::{BareCertificate, Certificate};
+use quorate_ledger::chain::certificate::{BareCertificate, Certificate, TakeoverDraft};
 use quorate_ledger::chain::group::Charter;
 use quorate_ledger::chain::header::BlockHeader;
 use quorate_ledger::chain::heads::Heads;
@@ -12,10 +12,12 @@ use quorate_ledger::chain::receipt::Receipt;
 use quorate_ledger::chain::result::TrxResult;
 use quorate_ledger::encoding::codec::{Canonical, VERSION_WITH_HISTORY, Writer};
 use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::encoding::proto::ChangeConsensusReq;
 use quorate_ledger::governance::billing::Recorder;
 use quorate_ledger::proofs::anchored::{Basis, Claim, Proof, Start};
 use quorate_ledger::proofs::link::Link;
 use quorate_ledger::state::{State, StateTree, WriteSet};
+use quorate_replica::blocks::change::motion::Motion;
 use quorate_replica::blocks::history::{Edge, Tile};
 
 use super::anchored::cases;
@@ -35,6 +37,8 @@ const VALUES: &[Case] = &[
     frontier,
     canonical::<Tile>,
     edge,
+    canonical::<TakeoverDraft>,
+    canonical::<Motion>,
 ];
 
 pub fn values(input: &[u8]) {
@@ -108,7 +112,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     else {
         panic!("the golden cases have these parts");
     };
-    let Link::Summary { header: ending, certificate: takeover, .. } = &links[0] else {
+    let Link::Summary { header: ending, certificate: takeover, summary } = &links[0] else {
         panic!("the link is of format 5");
     };
     let (zeros, cipher, secret) =
@@ -147,6 +151,15 @@ pub fn seeds() -> Vec<Vec<u8>> {
     write.record.write(&mut records);
     write.shown.write(&mut records);
 
+    let signed = *takeover.takeover.clone().expect("the owners have signed the link");
+    let unfinished = TakeoverDraft::new(signed.clone(), (**ending).clone(), Some(summary.clone()));
+    let motion = Motion {
+        request: ChangeConsensusReq::default(),
+        block: block.clone().into(),
+        takeover: signed,
+        consents: [].into(),
+    };
+
     let seeds = [
         block.to_bytes(),
         Recorder::new(BlockId(1), &secret, &cipher, false).convert(&state).to_bytes(),
@@ -159,6 +172,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
         Frontier::from_iter([zeros; 5]).to_bytes(),
         tile().to_bytes(),
         Edge::new(zeros, 0).to_bytes(),
+        unfinished.expect("a draft").to_bytes(),
+        motion.to_bytes(),
     ];
     assert_eq!(seeds.len(), VALUES.len(), "each decoder has a seed");
     seeds.iter().enumerate().map(|(case, seed)| tagged(case, seed)).collect()

@@ -88,7 +88,7 @@ impl RulesFile {
         Self::parse(input::name(path), &input::text(path)?)
     }
 
-    pub(super) fn parse(name: String, text: &str) -> Result<Self> {
+    pub fn parse(name: String, text: &str) -> Result<Self> {
         let mut file = Self { name, text: text.replace("\r\n", "\n"), ..Self::default() };
         let Toml { map: maps, example } = toml::from_str(&file.text).map_err(|error| {
             file.mistake(error.span().map_or(0, |it| it.start), error.message())
