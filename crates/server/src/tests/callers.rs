@@ -155,7 +155,7 @@ async fn tokens_are_made_listed_refreshed_and_revoked_as_in_quorum() {
         (json!({}), "name is a required field"),
         (
             json!({ "name": "a", "role": "x" }),
-            "role must be one of [node chain read post monitor backup operate]",
+            "role must be one of [node chain read post monitor backup operate vote govern]",
         ),
         (json!({ "name": "a", "role": "node" }), "expires_at is a required field"),
         (
