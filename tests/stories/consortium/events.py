@@ -228,8 +228,12 @@ class Events:
                     raise Broken("no partner sets a block's time alone", f"it is {stamp - began:.0f} s off")
 
         def is_named() -> None:
-            findings = self.machines.status(others[0].node)[1]["health"]["findings"]
-            need(any(it["code"] == "wrong_clock" and firm.name in it["message"] for it in findings), findings)
+            members = self.machines.look(others[0].node, "group", "members", GROUP)["members"]
+            # A fifth partner orders nothing, so only its own node reports its clock.
+            orders = any(it["name"] == firm.name and it["producer"] for it in members)
+            findings = self.machines.status((others[0] if orders else firm).node)[1]["health"]["findings"]
+            messages = [it["message"] for it in findings if it["code"] == "wrong_clock"]
+            need(any(firm.name in message or not orders for message in messages), findings)
 
         soon("the status names the partner with a wrong clock", is_named)
         self.machines.set_clock(firm.node, 0)
