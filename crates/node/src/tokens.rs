@@ -458,7 +458,7 @@ pub(crate) fn note_restore(dir: &Path, suspend: bool) -> Result<(), TokenError> 
     Register::open(dir)?.change(now(), |content| {
         for entry in content.tokens.values_mut().filter(|entry| entry.revoked_at.is_none()) {
             entry.suspended |= suspend;
-            // Somebody may have used the link after the backup.
+            // A browser may have used the link after the backup.
             entry.link = entry.link.and(Some(Link::Spent));
         }
         // Each revocation of seeds can move the end of the next one by a second. A minute covers that, and a small
