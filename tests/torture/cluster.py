@@ -38,6 +38,8 @@ class Cluster:
         self.ledgers: list[Ledger] = []
         self.producers = list(NODES[:4])
         self._keys: dict[tuple[str, str], str] = {}
+        self._failed_before: dict[str, int] = {}
+        """How many changes of each group had failed before its latest request."""
 
     def add_machine(self, name: str, program: str) -> Machine:
         return self.lab.add(name, Program(program, _SETTINGS), disk=_DISK)
@@ -99,7 +101,7 @@ class Cluster:
             until(f"{chain.name} on {machine.name}", lambda: need(machine.api.get(chain.path)["here"], "no follower"))
         return chain
 
-    def request_change(self, ledger: Ledger) -> str:
+    def request_change(self, ledger: Ledger, seconds: int = 30) -> str:
         """Asks for the wanted producers, protocol and format. The transaction exists if the change succeeds."""
         request: dict[str, Any] = {
             "group_id": ledger.group,
@@ -108,10 +110,17 @@ class Cluster:
             "block_format": ledger.block_format,
             "start_from_epoch": 1,
             "trx_epoch_tick": 1000,
-            "agreement_tick_length": 3000,
+            "agreement_tick_length": 100 * seconds,
             "agreement_tick_count": 10,
         }
-        return str(self.owner.api.post("/api/v1/group/updconsensus", request)["trx_id"])
+        failed = self._failed_changes(ledger)
+        trx = str(self.owner.api.post("/api/v1/group/updconsensus", request)["trx_id"])
+        self._failed_before[ledger.group] = failed
+        return trx
+
+    def _failed_changes(self, ledger: Ledger) -> int:
+        proofs = self.owner.api.get(f"{ledger.path}/consensus/proof/history")["proofs"]
+        return sum(proof["result"] != "SUCCESS" for proof in proofs)
 
     def change_consensus(self, requested: dict[str, str] | None = None) -> None:
         """Ends when both groups have made the change. It asks again for one that a fault has made fail."""
@@ -122,8 +131,8 @@ class Cluster:
         for ledger in self.of_kind("blocks"):
 
             def look() -> None:
-                history = self.owner.api.get(f"{ledger.path}/consensus/proof/history")["proofs"]
-                if any(proof.get("trx_id") == trxs[ledger.group] for proof in history):
+                # The transaction of a failed change has another id than the one that its request was given.
+                if self._failed_changes(ledger) > self._failed_before[ledger.group]:
                     trxs[ledger.group] = self.request_change(ledger)
                 self.owner.api.get(f"/api/v1/trx/{ledger.group}/{trxs[ledger.group]}")
                 status = self.owner.api.get(f"{ledger.path}/status")

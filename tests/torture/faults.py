@@ -161,10 +161,10 @@ class Faults:
         self._repairs += [self._cluster.caught_up, self._consortium.renew]
 
     def _change(self) -> None:
-        """Asks for a change now, so that a second fault strikes while it is under way."""
+        """Asks for a change now, so that a second fault strikes while it is under way. A long one makes it fail."""
         cluster = self._cluster
         requested = {
-            ledger.group: until(f"a request to change {ledger.name}", lambda: cluster.request_change(ledger))
+            ledger.group: until(f"a request to change {ledger.name}", lambda: cluster.request_change(ledger, 10))
             for ledger in cluster.of_kind("blocks")
         }
         self._repairs.append(lambda: cluster.change_consensus(requested))
