@@ -15,6 +15,8 @@ mod slots;
 pub mod wire;
 
 pub use self::error::DetachedError;
+#[doc(hidden)]
+pub use self::shelf::Record;
 
 /// A file among a group's detached values that a restore has left. While it exists, the node gives out none of them,
 /// because the group may have erased some since the backup.

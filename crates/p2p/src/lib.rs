@@ -57,7 +57,8 @@ mod relays;
 mod reports;
 mod score;
 mod seed;
-mod spread;
+#[doc(hidden)]
+pub mod spread;
 mod swarm;
 pub mod threads;
 mod traffic;

@@ -70,7 +70,7 @@ impl Seen {
 
 /// A message on its way.
 #[derive(Debug)]
-pub(crate) struct Message<C> {
+pub struct Message<C> {
     group: GroupId,
     audience: [u8; 8],
     reached: BTreeSet<Mark>,
@@ -103,7 +103,7 @@ impl<'a> Message<&'a [u8]> {
 
 impl<C: AsRef<[u8]>> Message<C> {
     /// Sends the message to the admitted peers that it has not reached. Returns its length, if there are any.
-    pub fn send(&self, shared: &Shared, links: &Links) -> Option<usize> {
+    pub(crate) fn send(&self, shared: &Shared, links: &Links) -> Option<usize> {
         self.send_to(&self.unreached(shared), shared, links)
     }
 
@@ -154,14 +154,14 @@ impl<C: AsRef<[u8]>> Message<C> {
     }
 
     /// Whether this node has not had the content lately.
-    pub fn is_new(&self, shared: &Shared) -> bool {
+    pub(crate) fn is_new(&self, shared: &Shared) -> bool {
         let digest = local_digest(self.content.as_ref());
         let mut groups = shared.groups.write();
         groups.get_mut(&self.group).is_some_and(|member| member.seen.note(digest, Instant::now()))
     }
 
     /// A copy to pass on, if there is a peer that needs it.
-    pub fn onward(&self, shared: &Shared) -> Option<Onward> {
+    pub(crate) fn onward(&self, shared: &Shared) -> Option<Onward> {
         let (group, audience, kind) = (self.group, self.audience, self.kind);
         (!self.unreached(shared).is_empty()).then(|| {
             let (reached, content) = (self.reached.clone(), self.content.as_ref().to_vec());

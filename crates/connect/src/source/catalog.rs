@@ -111,7 +111,8 @@ struct Attribute {
 }
 
 impl Described {
-    fn parse(json: &str) -> serde_json::Result<Self> {
+    /// Reads a row of the catalog's query.
+    pub fn parse(json: &str) -> serde_json::Result<Self> {
         let mut table: Self = serde_json::from_str(json)?;
         for Attribute { column, generated, missing_text } in
             serde_json::from_str::<Attributes>(json)?.attrs

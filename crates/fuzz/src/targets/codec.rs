@@ -110,7 +110,7 @@ fn writes(bytes: &[u8]) {
     assert_eq!(BlockWrites::from_bytes(&record.to_bytes()), Ok(record));
 }
 
-fn proposal(bytes: &[u8]) {
+pub(super) fn proposal(bytes: &[u8]) {
     let Ok(proposal) = Proposal::decode(bytes) else { return };
     let again = proposal.encode();
     let again = Proposal::decode(&again).expect("an encoded proposal decodes");

@@ -1,4 +1,4 @@
-//! What a node reads of detached values: transfers from peers, and references and rows of the ledger.
+//! What a node reads of detached values: transfers from peers, its own slots, and references and rows of the ledger.
 
 use std::io;
 use std::pin::Pin;
@@ -8,6 +8,7 @@ use futures::{AsyncRead, AsyncWrite};
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::governance::detached::{Entry, Erasure, Manifest, Readers, Reference, Series};
+use quorate_node::detached::Record;
 use quorate_node::detached::wire::{Parcel, Refusal, Reply, Request, readers_digest};
 use quorate_p2p::Transfer;
 
@@ -18,7 +19,7 @@ use crate::input::{choose, tagged};
 const MOST: usize = 4096;
 
 pub fn check(input: &[u8]) {
-    choose(&[transfer, request, reply, reference, rows], input);
+    choose(&[transfer, request, reply, reference, rows, slot], input);
 }
 
 /// A peer that sends these bytes, and takes all.
@@ -106,6 +107,10 @@ fn rows(bytes: &[u8]) {
     }
 }
 
+fn slot(bytes: &[u8]) {
+    assert!(Record::decode(bytes).is_none_or(|record| bytes.starts_with(&record.encode())));
+}
+
 pub fn seeds() -> Vec<Vec<u8>> {
     let (series, readers) = (Series::new("files", b"key", [1; 20]), vec![[1; 20], [2; 20]]);
     let (version, digest) = (Version { block: BlockId(9), place: 1 }, readers_digest(&readers));
@@ -133,6 +138,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         frames.extend([2, 0, 0, 0, 1, 0, 0, 0, 5]);
         seeds.extend([tagged(0, &frames), tagged(1, message)]);
     }
+    seeds.extend([&small, &large].map(|it| tagged(5, Record::new(it.clone(), 1).encode())));
     let commitment = small.manifest.commitment();
     let replies = [
         Reply::Lacks(vec![1, 2]),

@@ -5,7 +5,7 @@
 //! |---|---|---|
 //! | `codec` | blocks, certificates, receipts, views, states, checkpoints, proposals, records of parallel chains | the encoder gives the same bytes; the quick readers of stored blocks agree with the decoder |
 //! | `messages` | messages of HoneyBadgerBFT, Mod-SMaRt, Raft and the consensus change | the encoder gives the same bytes |
-//! | `packets` | packets of all protocols, signed after the change; frames of streams; presence items | a signed packet with a changed bit is refused |
+//! | `packets` | packets of all protocols, signed after the change; frames of streams; presence items, gossip, marks; batches of producers | a signed packet with a changed bit is refused |
 //! | `group` | signed packets of one faulty member among four running replicas: epochs, a change of the leader, a consensus change, late joins | no two members commit different blocks |
 //! | `notes` | one note or secret in the journal from which a replica starts | |
 //! | `transactions` | payloads of all types, encrypted and signed after the change, then executed in each block format; in format 5 also batches, sums, versions and rules | a follower accepts the producer's block |
@@ -15,7 +15,7 @@
 //! | `salted` | blocks, states, write records, certificates, links, charters, frontiers, tiles, drafts of takeovers and motions of block format 5 | as `codec` |
 //! | `batches` | envelopes of batches, their items, and blocks and receipts with them, from `vectors/batches.json` | as `codec`; no other envelope is valid, and no other receipt holds |
 //! | `govern` | GOVERN payloads, stored proposals and their files; proposals that the owner signs after the change | as `codec`; the words are printable ASCII and describe each act that takes effect; no proposal writes more than it reserves |
-//! | `detached` | frames and messages of transfers; references, entries and erasures of detached values | one encoding; no message exceeds its limit; the bytes of a small value are those of its hash |
+//! | `detached` | frames and messages of transfers; slots, references, entries and erasures of detached values | one encoding; no message exceeds its limit; the bytes of a small value are those of its hash |
 //! | `cel` | expressions of rules, and stored values | a value reads as `serde_json` reads it; the units spent are exactly those needed, and nothing absorbs an exhausted budget |
 //! | `tlog` | signed notes, checkpoints, keys of witnesses, and their requests | what a value prints is read as that value; no other block is cosigned |
 //! | `service` | a stranger's packets and clients' commands for the leader of a `cft` group | an auditor accepts the ledger |
@@ -25,11 +25,12 @@
 //! | `threshold` | threshold keys, dealings, dealers' logs, shares, sealed proposals | shares combine only to the one signature |
 //! | `store` | any one file of a `poa` or `bft` group, with checksums computed again | after a repair the store opens |
 //! | `signed-log` | the same for a `cft` group, also for ledger files without a journal | only whole entries are read |
+//! | `kept` | summaries, rows and pages in the file of a state; positions of downloads; stored writes; shared pieces; single `cft` entries | a state reads its file or refutes it; readers in parts and quick readers agree with the decoders |
 //! | `backup` | backup files; items that are sealed after the change and then restored | a restore writes nothing outside its directory, and leaves nothing if it fails |
 //! | `archive` | lines of the manifest and parts, with the hash computed again | every walk over the manifest ends |
 //! | `text` | keys, ids, anchors, file names, seeds, JSON of posts, scenario files, network conditions, quorum's flags, PostgreSQL URLs, stream events, positions of sinks | what a value prints is read as that value |
 //! | `typed` | tables of `kv import`, files of rules, invitations, times, conditions, indexed values | exported rules are read again; an index reads a field as `serde_json` does |
-//! | `source` | PostgreSQL's replication messages; events, gaps, tables and positions of a source | names and keys fit the ledger's limits; no row gets the key of a truncation |
+//! | `source` | PostgreSQL's replication messages, catalog and URLs; events, gaps, tables and positions of a source | names and keys fit the ledger's limits; no row gets the key of a truncation |
 //! | `node-files` | settings, variables, tokens (signed after the change), their register, the address book, descriptors | a token with another key is refused |
 //! | `verify-files` | the files of `quorate verify` | |
 //! | `witness` | witness records and proofs of forks, with the heads of correct groups | no proof accuses them; a head that verifies is genuine |
@@ -65,6 +66,7 @@ mod govern;
 mod group;
 mod http;
 mod incident;
+mod kept;
 mod peer;
 mod proofs;
 mod salted;
@@ -109,6 +111,7 @@ targets! {
     "threshold": crypto::threshold, crypto::threshold_seeds;
     "store": store::blocks, store::block_seeds;
     "signed-log": store::signed_log, store::signed_log_seeds;
+    "kept": kept::check, kept::seeds;
     "backup": backup::restore, backup::seeds;
     "archive": archive::manifest, archive::seeds;
     "text": text::parse, text::seeds;

@@ -3,21 +3,30 @@
 use futures::executor::block_on;
 use quorate_consensus::core::TileId;
 use quorate_consensus::ordering::OrderingMessage;
+use quorate_crypto::hash::Digest;
+use quorate_crypto::recipient::EncryptKey;
 use quorate_ledger::chain::generation::Generation;
+use quorate_ledger::encoding::codec::{Reader, Writer};
 use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
+use quorate_ledger::governance::Join;
 use quorate_p2p::frame::{self, Frame, FrameKind};
 use quorate_p2p::presence::{self, Presence};
+use quorate_p2p::spread;
 use quorate_replica::blocks::admission::Admission;
+use quorate_replica::blocks::rest::Mark;
 use quorate_replica::blocks::wire::{self, Inbound, VerifyContext};
 use quorate_replica::cft::wire::Packet as CftPacket;
 use quorate_testbed::signatures;
 
-use crate::fixtures::START_MS;
 use crate::fixtures::group::{self, GROUP};
+use crate::fixtures::{START_MS, rng};
 use crate::input::{choose, tagged};
 
 pub fn packets(input: &[u8]) {
-    choose(&[group_packet, cft_packet, frames, presence], input);
+    choose(
+        &[group_packet, cft_packet, frames, presence, gossip, mark, super::codec::proposal],
+        input,
+    );
 }
 
 /// The fuzzer writes the packet, and a producer signs it. With one more changed bit it is refused.
@@ -82,6 +91,18 @@ fn presence(bytes: &[u8]) {
     }
 }
 
+fn gossip(bytes: &[u8]) {
+    assert!(spread::Message::read(GROUP, bytes).is_none_or(|it| bytes.ends_with(it.content)));
+}
+
+fn mark(bytes: &[u8]) {
+    let (Ok(mark), mut writer) = (Mark::read(&mut Reader::new(bytes)), Writer::new()) else {
+        return;
+    };
+    mark.write(&mut writer);
+    assert_eq!(Mark::read(&mut Reader::new(&writer.finish())), Ok(mark));
+}
+
 pub fn packet_seeds() -> Vec<Vec<u8>> {
     let mut seeds = vec![tagged(3, presence::with_clock(&signed_presence(), START_MS))];
     seeds.extend(super::service::packets().iter().map(|packet| tagged(1, packet)));
@@ -89,11 +110,15 @@ pub fn packet_seeds() -> Vec<Vec<u8>> {
     for kind in [FrameKind::Packet, FrameKind::Presence, FrameKind::Ask] {
         Frame { kind, group: GROUP, payload: [1, 2, 3].into() }.encode(&mut stream);
     }
-    seeds.push(tagged(2, stream));
+    seeds.extend([tagged(2, stream), tagged(4, [0; 20]), tagged(5, [1; 32])]);
+    seeds.extend((0..6).map(|kind| tagged(6, [&[1, kind][..], &[0; 12]].concat())));
+    let (key, encrypt_key) = (group::member_key(5), EncryptKey::generate(&mut rng(0)).public());
+    let join = Join::sign(GROUP, &key, &key, encrypt_key);
     let (id, tile) = (TileId { level: 0, index: 1 }, super::salted::tile().into());
     let question = wire::HeadQuestion { view: ViewNumber(0), nonce: [5; 32] };
     let (member, generations) = (group::descriptor().owner, vec![Generation(1)]);
     let packets = [
+        wire::encode_knock(&GROUP, &wire::Knock { join, proposal: Digest::default() }),
         wire::encode_fetch_keys(&GROUP, &wire::KeyQuestion { member, generations }),
         wire::encode_keys(&GROUP, &[(Generation(1), [5; _])]),
         wire::encode_fetch_tiles(&GROUP, &[id]),

@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 
+use quorate_connect::source::catalog::Described;
 use quorate_connect::source::charset::Charset;
 use quorate_connect::source::event::{self, Event, TRUNCATE_KEY, row_key};
 use quorate_connect::source::pgoutput::{self, Cell, Message};
@@ -13,10 +14,13 @@ use serde::de::DeserializeOwned;
 use crate::input::{choose, tagged};
 
 pub fn check(input: &[u8]) {
-    choose(&[message, value], input);
+    choose(&[message, value, catalog, super::text::postgres_url], input);
 }
 
 fn message(bytes: &[u8]) {
+    for charset in [Charset::Unchecked, Charset::Table(vec!['é'; 128])] {
+        drop(pgoutput::decode(bytes, &charset));
+    }
     match pgoutput::decode(bytes, &Charset::Utf8) {
         Ok(Message::Relation { relation, .. }) => {
             assert_eq!(relation.columns.len(), relation.identity.len());
@@ -58,6 +62,10 @@ fn value(bytes: &[u8]) {
     }
 }
 
+fn catalog(bytes: &[u8]) {
+    drop(Described::parse(&String::from_utf8_lossy(bytes)));
+}
+
 pub fn seeds() -> Vec<Vec<u8>> {
     let changes: [&[u8]; 8] = [
         b"B\0\0\0\0\0\0\0\x07\0\0\0\0\0\0\0\x01\0\0\0\x09",
@@ -81,5 +89,18 @@ pub fn seeds() -> Vec<Vec<u8>> {
         r#"{"schema":"s","table":"t","key":["id"],"columns":[{"name":"id","type":23}],"since":1,"state":"left","membership":""}"#,
         r#"{"version":1,"system":"7","timeline":1,"db":"d","slot":"s","publication":"p","owns_publication":true,"hashes":false}"#,
     ];
-    messages.map(|message| tagged(0, message)).chain(values.map(|value| tagged(1, value))).collect()
+    let table = r#"{"oid":1,"name":{"schema":"s","table":"t"},"is_partitioned":true,"is_full":true,"is_readable":true,
+        "is_root_readable":false,"estimated_rows":0,"file":1,"attributes":2,"root":null,"key":["id"],"defaults":[1],
+        "parts":[{"oid":2,"file":2,"attached":3,"born":true}],
+        "attrs":[{"name":"id","type":23,"generated":"","missing_text":"7"},{"name":"g","type":16,"generated":"v"}]}"#;
+    Described::parse(table).expect("a table");
+    let urls = [
+        "postgresql://u%40:p@a.invalid:1,[::1]:2/d?sslmode=disable&connect_timeout=3",
+        r"host=a.invalid,b.invalid port=1,2 password='a \'b' target_session_attrs=any",
+    ];
+    let mut seeds = vec![tagged(2, table)];
+    seeds.extend(messages.map(|message| tagged(0, message)));
+    seeds.extend(values.map(|value| tagged(1, value)));
+    seeds.extend(urls.map(|url| tagged(3, url)));
+    seeds
 }

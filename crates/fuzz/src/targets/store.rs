@@ -7,11 +7,12 @@ mod checksums;
 
 use std::sync::{Arc, LazyLock};
 
-use quorate_consensus::core::{Durable as _, Journal as _, Record, Topic};
+use quorate_consensus::core::{Durable as _, Journal as _, Record, TileId, Topic};
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::state::{State, WriteSet};
 use quorate_simulator::disk::FaultyDisk;
+use quorate_storage::blocks::BlockFiles;
 use quorate_storage::cft::{self, CftLog};
 use quorate_storage::check::{self, StoredStates};
 use quorate_storage::disk::Disk as _;
@@ -28,6 +29,8 @@ const DIRS: [&str; 5] = ["", "vault/", "key_index/", "ledger/", "snapshots/"];
 
 /// The number of genuine blocks. They fill several files.
 const BLOCKS: u64 = 9;
+
+const TILE: TileId = TileId { level: 0, index: 0 };
 
 /// A copy of `genuine` with the file of the input.
 fn changed(genuine: &FaultyDisk, input: &[u8]) -> Option<FaultyDisk> {
@@ -109,7 +112,8 @@ static STORE: LazyLock<FaultyDisk> = LazyLock::new(|| {
     writes.put("map", b"key", b"value".as_slice()).expect("a small write");
     state.apply(&writes);
     let secret = Record::Secret { name: "view-1".to_owned(), bytes: Some(vec![1; 32]) };
-    let last = vec![secret, Record::Snapshot { id: BlockId(BLOCKS), state }];
+    let tile = Record::Tile { id: TILE, bytes: [7; 40].into() };
+    let last = vec![secret, tile, Record::Snapshot { id: BlockId(BLOCKS), state }];
     for records in (1..=BLOCKS).map(BlockId).map(block).chain([last]) {
         store.append(&records).expect("a healthy disk");
     }
@@ -131,7 +135,7 @@ fn use_store(disk: &FaultyDisk) -> Result<(), OpenError> {
     for (id, _) in store.checkpoints().unwrap_or_default() {
         let _ = store.segment(id, 0);
     }
-    let _ = (store.stats(), store.missing_ids());
+    let _ = (store.stats(), store.missing_ids(), store.tile(TILE));
     search_posts(disk, recovered.last_certificate);
     if recovered.last_block == recovered.last_certificate && recovered.last_block.0 <= BLOCKS {
         let _ = store.append(&block(recovered.last_block.next()));
@@ -143,6 +147,8 @@ fn use_store(disk: &FaultyDisk) -> Result<(), OpenError> {
 pub fn blocks(input: &[u8]) {
     let Some(mut disk) = changed(&STORE, input) else { return };
     let _ = check::check(&disk);
+    let mut files = BlockFiles::new(disk.clone());
+    (0..=BLOCKS + 1).for_each(|id| drop(files.get(id)));
     if let Ok(states) = StoredStates::read(&disk) {
         states.blocks.iter().for_each(|id| drop((states.state(*id, None), states.certified(*id))));
     }
@@ -183,6 +189,15 @@ pub fn signed_log(input: &[u8]) {
         found.snapshots.iter().for_each(|name| drop(log.read_snapshot(*name, 0, 1 << 20)));
         let _ = log.stats();
     }
+}
+
+/// Single entries of such a log, as a replay reads them while the node runs.
+pub(super) fn lookup(input: &[u8]) {
+    let disk = changed(&HISTORY.disk, input);
+    let Some(mut lookup) = disk.and_then(|disk| cft::Lookup::open(disk, Vec::new())) else {
+        return;
+    };
+    assert!((0..40).step_by(3).filter_map(|seqno| lookup.get(seqno)).all(|it| cft::is_framed(&it)));
 }
 
 pub fn signed_log_seeds() -> Vec<Vec<u8>> {

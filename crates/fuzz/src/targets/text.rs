@@ -127,7 +127,7 @@ fn quorum_arguments(bytes: &[u8]) {
 }
 
 /// This only reads the URL. It connects to nothing.
-fn postgres_url(bytes: &[u8]) {
+pub(super) fn postgres_url(bytes: &[u8]) {
     let _ = url::parse(&String::from_utf8_lossy(bytes)).map(|given| Servers::new(&given, None));
 }
 

@@ -40,7 +40,10 @@ fn rules(bytes: &[u8]) {
     let read = |text: &str| RulesFile::parse("rules.toml".to_owned(), text);
     let Ok(file) = read(&String::from_utf8_lossy(bytes)) else { return };
     let exported = file.wanted.to_toml();
-    assert_eq!(read(&exported).expect("an export can be read").wanted.to_toml(), exported);
+    // Empty tables leave nothing to export, and a file without a map is refused on purpose.
+    if !exported.is_empty() {
+        assert_eq!(read(&exported).expect("an export can be read").wanted, file.wanted);
+    }
 }
 
 fn invitation(bytes: &[u8]) {

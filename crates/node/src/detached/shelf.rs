@@ -39,12 +39,15 @@ pub struct Record {
 
 impl Record {
     /// The record of a value. A large one gets a new file without pieces.
+    #[must_use]
     pub fn new(parcel: Parcel, request: u64) -> Self {
         let file = parcel.is_large().then(|| SymmetricKey::generate(&mut rand::rng()));
         Self { parcel, request, file }
     }
 
-    fn encode(&self) -> Vec<u8> {
+    /// The plaintext of its slot.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
         let mut writer = Writer::with_capacity(self.parcel.length() + 40);
         self.parcel.write(&mut writer);
         writer.u64(self.request);
@@ -52,7 +55,9 @@ impl Record {
         writer.finish()
     }
 
-    fn decode(bytes: &[u8]) -> Option<Self> {
+    /// Reads what [`Self::encode`] wrote.
+    #[must_use]
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
         let mut reader = Reader::new(bytes);
         let (parcel, request) = (Parcel::read(&mut reader).ok()?, reader.u64().ok()?);
         let file = if parcel.is_large() { Some(SymmetricKey(reader.array().ok()?)) } else { None };

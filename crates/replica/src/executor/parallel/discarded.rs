@@ -18,8 +18,8 @@ use crate::limits::MAX_PENDING_TRXS;
 const DISCARDED: &str = "quorate.parallel.discarded";
 
 /// Those of one height.
-#[derive(Default)]
-pub(super) struct Discarded(pub Vec<(TrxId, TrxResult)>);
+#[derive(Debug, Default)]
+pub struct Discarded(pub Vec<(TrxId, TrxResult)>);
 
 impl Canonical for Discarded {
     const MAX_BYTES: usize = 1 + 4 + MAX_PENDING_TRXS * (16 + TrxResult::MAX_BYTES);
