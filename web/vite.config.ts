@@ -8,6 +8,8 @@ const proxy = { "^/(api|app|node|metrics)([/?]|$)": { target: api } };
 const LIMIT_MS = 300_000;
 
 const project = (name: string): TestProjectConfiguration => ({
+  // The fuzz target imports the TypeScript client, which names the verifier so.
+  resolve: { alias: { "#verify": "/src/verify" } },
   test: {
     name,
     include: [`tests/${name}/**/*.test.ts`],

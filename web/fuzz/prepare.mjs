@@ -11,6 +11,7 @@ const path = (relative) => fileURLToPath(new URL(relative, import.meta.url));
 await build({
   configFile: false,
   root: path(".."),
+  resolve: { alias: { "#verify": "/src/verify" } },
   logLevel: "error",
   build: { ssr: path("../tests/fuzz/target.ts"), outDir: path("build"), target: "es2022" },
 });

@@ -13,9 +13,11 @@ from functools import cache
 from pathlib import Path
 
 from quorate import VerificationFailed, check_proof
+from quorate._anchor_file import _parsed
 from quorate._json import from_json, to_json
 from quorate._options import demanding, trust_in
-from quorate.errors import NotJson
+from quorate._position import Position
+from quorate.errors import InvalidInput, NotJson
 from quorate.verify._legacy.block import (
     Certificate,
     read_any_header,
@@ -243,6 +245,21 @@ def anchor(data):
     assert str(read_anchor(text)) == text.strip()
 
 
+def kept_by_application(data):
+    # `AnchorFile.read` turns these into its own error.
+    with suppress(ValueError, RecursionError, VerificationFailed):
+        _parsed(data)
+    with suppress(InvalidInput):
+        position = Position.parse(data.decode(errors="replace"))
+        assert not position.hash or position.block >= 10**15 or Position.parse(str(position)) == position
+
+
+def kept_texts():
+    anchor = proof_cases()[0]["anchor"]
+    file = json.dumps({"anchor": anchor, "source": "node", "seen": anchor})
+    return [file.encode(), anchor.encode("utf-16"), f"1.2:3-4@{0:064}~{anchor}".encode()]
+
+
 def checkpoint(data):
     case = vectors("cosignatures")["cases"][0]
     file, witnesses = case | {"checkpoint": data.decode(errors="replace")}, list(map(read_witness, case["witnesses"]))
@@ -294,6 +311,7 @@ CASES = [
     (member_receipt, [bytes.fromhex(item["receipt"]) for item in vectors("batches")["block"]["items"]]),
     (parties, [binary(case_with_parties()["file"], "parties")]),
     (stored_value, [REFERENCE, rb'{"x":[1.5e3,null],"a":{"b":"\u00e9"}}']),
+    (kept_by_application, kept_texts()),
 ]
 
 

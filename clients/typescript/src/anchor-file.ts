@@ -25,7 +25,7 @@ const contentOf = ({ anchor, source, seen }: Kept): string =>
 export const isSame = (one: Kept | undefined, other: Kept | undefined): boolean =>
   (one && contentOf(one)) === (other && contentOf(other));
 
-function parsed(data: Uint8Array): Kept {
+export function parsed(data: Uint8Array): Kept {
   // PowerShell redirects a command's output as UTF-16.
   const text = new TextDecoder(data[0] === 0xff ? "utf-16le" : "utf-8", { fatal: true }).decode(data).trim();
   if (looksLikeAnchor(text)) return { anchor: readAnchor(text), source: "application", seen: readAnchor(text) };

@@ -1,21 +1,30 @@
 /**
- * The fuzz target of the verifier; see docs/develop/testing.md#fuzzing. The verifier may only throw `Refused`. The fuzzer has
+ * The fuzz target of the verifier and the client's parsers; see docs/develop/testing.md#fuzzing. The verifier may only throw `Refused`. The fuzzer has
  * no key, so whatever holds must say what the golden file says.
  */
-import { deepStrictEqual, ok } from "node:assert";
+import { deepStrictEqual, doesNotThrow, ok } from "node:assert";
 import { readFileSync } from "node:fs";
 import { inflateRawSync } from "node:zlib";
 
+import { parsed } from "../../../clients/typescript/src/anchor-file";
+import { InvalidInput, NotJson } from "../../../clients/typescript/src/errors";
+import { json, toJson } from "../../../clients/typescript/src/json";
+import { parsePosition } from "../../../clients/typescript/src/position";
 import { fieldsOf } from "../../src/record";
-import { concatBytes, fromBase64, toBase64, toHex, utf8ToBytes } from "../../src/verify/bytes";
+import { anchorText, readAnchor } from "../../src/verify/anchor";
+import { plaintextAt, readBlock } from "../../src/verify/body";
+import { concatBytes, fromBase64, fromHex, toBase64, toHex, utf8ToBytes } from "../../src/verify/bytes";
 import { Reader } from "../../src/verify/codec";
 import { referenceIn } from "../../src/verify/detached";
 import { readEntry } from "../../src/verify/entry";
 import { termOf } from "../../src/verify/fields";
 import { checkFile } from "../../src/verify/file";
+import { Keyring } from "../../src/verify/keyring";
 import { jointKey } from "../../src/verify/legacy/keygen";
+import { checkCosigned, readPolicy } from "../../src/verify/note";
 import { checkProof, PROOF_KIND } from "../../src/verify/proof";
 import { BUNDLE, decode, decodePayload, encode, MAP_WRITES, PARALLEL_WRITES } from "../../src/verify/proto";
+import { readWholeRecords } from "../../src/verify/records";
 import { Refused } from "../../src/verify/refused";
 import { openValue } from "../../src/verify/sealed";
 import { readSeed } from "../../src/verify/seed";
@@ -30,6 +39,7 @@ type Json = Record<string, unknown>;
 const bytesOf = (path: string): Buffer => readFileSync(new URL(`../../${path}`, import.meta.url));
 const textOf = (name: string): string => bytesOf(`tests/files/${name}`).toString();
 const fileOf = (name: string): Json => JSON.parse(textOf(`${name}.json`)) as Json;
+const vectorsOf = (name: string): Json => JSON.parse(bytesOf(`../vectors/${name}.json`).toString()) as Json;
 const part = (file: Json, name: string): Uint8Array => fromBase64(file[name] as string, name);
 const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 
@@ -42,6 +52,8 @@ function once<T>(make: () => T): () => T {
 interface Case {
   check: (bytes: Uint8Array) => void;
   seeds: Uint8Array[];
+  /** The seed is read whole, and then refused because it needs others beside it. */
+  isPartial?: true;
 }
 
 /** A golden file in which the input replaces something. */
@@ -90,7 +102,7 @@ function written(): Case {
 }
 
 function value(): Case {
-  const file = JSON.parse(bytesOf("../vectors/value-proofs.json").toString()) as Json;
+  const file = vectorsOf("value-proofs");
   const seeds = (file["valid"] as Json[]).map((one) => part(one, "proof"));
   const [genuine, views] = [
     seeds.map(readValueProof),
@@ -114,7 +126,7 @@ function value(): Case {
 /** Proofs of format 5. The first byte selects the anchor. A changed proof may claim less, but only about a genuine block. */
 function anchored(vectors: string, field = "proof"): Case {
   type Vector = { file: Json; anchor: string | null; facts: { block_hash: string } | null };
-  const { cases } = JSON.parse(bytesOf(`../vectors/${vectors}.json`).toString()) as { cases: Vector[] };
+  const { cases } = vectorsOf(vectors) as { cases: Vector[] };
   const valid = cases.filter(
     ({ file, anchor, facts }) => facts && anchor && file["kind"] === PROOF_KIND && file[field],
   );
@@ -128,6 +140,74 @@ function anchored(vectors: string, field = "proof"): Case {
       ok(claim.kind === "block" || valid.some(({ facts }) => facts?.block_hash === toHex(block.hash)));
     },
   };
+}
+
+function blockWithBatches(): Case {
+  const golden = vectorsOf("batches") as { block: { file: Json }; cipher_key: string };
+  const [seed, keys] = [part(golden.block.file, "block"), new Keyring(fromHex(golden.cipher_key, "the key"))];
+  const hash = toHex(readBlock(seed).header.hash);
+  return {
+    seeds: [seed],
+    check(bytes) {
+      const block = readBlock(bytes);
+      block.trxs.forEach((_, place) => plaintextAt(block, place, keys));
+      if (toHex(block.header.hash) === hash) deepStrictEqual(toHex(bytes), toHex(seed));
+    },
+  };
+}
+
+function streamedWrites(): Case {
+  const event = JSON.parse(bytesOf("../clients/python/tests/streamed_block.json").toString()) as Json;
+  const [seed, { header }] = [part(event, "writes"), readBlock(part(event, "block"))];
+  const hashes = (bytes: Uint8Array) => readWholeRecords(bytes, header).map(({ hash }) => toHex(hash));
+  return { seeds: [seed], check: (bytes) => deepStrictEqual(hashes(bytes), hashes(seed)) };
+}
+
+function cosigned(): Case {
+  type Vector = Record<"group_id" | "block_id" | "block_hash" | "checkpoint", string> &
+    Record<"witnesses" | "cosigners", string[]>;
+  const golden = (vectorsOf("cosignatures")["cases"] as Vector[])[0] ?? fail();
+  const block = {
+    group: golden.group_id,
+    id: BigInt(golden.block_id),
+    hash: fromHex(golden.block_hash, "it"),
+  };
+  const policy = readPolicy(golden.witnesses, 1) ?? fail();
+  return {
+    seeds: [golden.checkpoint, ...golden.witnesses].map(utf8ToBytes),
+    check(bytes) {
+      if (!bytes.includes(0x0a)) return void readPolicy([text(bytes)]);
+      const names = checkCosigned({ ...golden, checkpoint: text(bytes) }, block, policy);
+      ok(names.every((name) => golden.cosigners.includes(name)));
+    },
+  };
+}
+
+/** The anchors, positions and anchor files that an application stores. */
+function keptByApplication(): Case {
+  const anchor = (vectorsOf("proofs-5")["cases"] as { anchor: string }[])[0]?.anchor ?? fail();
+  const { group } = readAnchor(anchor);
+  const file = JSON.stringify({ anchor, source: "node", seen: anchor });
+  return {
+    seeds: [anchor, file, `1.2:3-4@${"0".repeat(64)}~${anchor}`].map(utf8ToBytes),
+    check(bytes) {
+      let seen;
+      try {
+        ({ seen } = parsed(bytes));
+      } catch {
+        // `AnchorFile.read` turns every error into its own.
+        return void parsePosition(text(bytes), group);
+      }
+      deepStrictEqual(readAnchor(anchorText(seen)), seen);
+    },
+  };
+}
+
+/** What the client has read, it writes with the meaning that another reader of JSON sees. */
+function clientJson(bytes: Uint8Array): void {
+  const value = json(bytes) as Parameters<typeof toJson>[0];
+  const rounded = (source: string) => JSON.stringify(JSON.parse(source));
+  doesNotThrow(() => deepStrictEqual(rounded(toJson(value)), rounded(text(bytes))));
 }
 
 function fail(): never {
@@ -147,7 +227,7 @@ const write = {
 };
 
 /** The first byte of an input selects the case. New cases go to the end, so that stored inputs keep their meaning. */
-const CASES: Case[] = [
+export const CASES: Case[] = [
   field("poa/block", "block", "poa/seed.txt"),
   field("poa/block", "certificate", "poa/seed.txt"),
   field("poa/receipt", "receipt", "poa/seed.txt"),
@@ -159,7 +239,11 @@ const CASES: Case[] = [
   value(),
   { seeds: [chain], check: (bytes) => void readChain(bytes) },
   { seeds: [part(fileOf("cft/write"), "entry")], check: (bytes) => void readEntry(bytes) },
-  { seeds: [material.dealerLog], check: (log) => void jointKey(new Uint8Array(), [material.viewKey], [log]) },
+  {
+    seeds: [material.dealerLog],
+    isPartial: true,
+    check: (log) => void jointKey(new Uint8Array(), [material.viewKey], [log]),
+  },
   { seeds: [encode(BUNDLE, bundle)], check: (bytes) => void decode(BUNDLE, bytes, "the proof") },
   {
     seeds: [encode(MAP_WRITES, { entries: [write] })],
@@ -183,6 +267,11 @@ const CASES: Case[] = [
       fieldsOf(bytes);
     },
   },
+  blockWithBatches(),
+  streamedWrites(),
+  cosigned(),
+  keptByApplication(),
+  { seeds: [utf8ToBytes('{"__proto__":[9007199254740993,-0.10e+400,"1\\"2"],"1":null}')], check: clientJson },
 ];
 
 /** Runs one input, and throws if the verifier crashes or accepts a changed file. */
@@ -191,7 +280,7 @@ export function fuzz(input: Uint8Array): void {
     // A copy, because Node.js gives a Buffer, whose `slice` shares memory and which equals no Uint8Array.
     CASES[input[0] ?? 0]?.check(Uint8Array.from(input.subarray(1)));
   } catch (error) {
-    if (!(error instanceof Refused)) throw error;
+    if (![Refused, InvalidInput, NotJson].some((kind) => error instanceof kind)) throw error;
   }
 }
 
