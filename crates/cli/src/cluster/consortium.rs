@@ -51,7 +51,7 @@ impl Consortium {
         let joined = node.join_group(&made.invitation, false).await?;
         let key = names_key.then_some(joined.user_pubkey.as_str());
         self.approve(&Self::id_of(made.act.proposed)?, key).await?;
-        invited::wait(node, &joined, Some(4 * Self::LIMIT)).await.map(drop)
+        invited::wait(node, &joined, Some(4 * Self::LIMIT), |_| ()).await.map(drop)
     }
 
     /// The id of the proposal that an act of the founder has made.

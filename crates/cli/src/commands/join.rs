@@ -16,7 +16,7 @@ use serde::Serialize;
 use crate::commands::peer;
 use crate::error::{CliError, Result};
 use crate::input;
-use crate::output::{Report, inline, or_blank, print_line, spinner};
+use crate::output::{Report, inline, or_blank, print_line, print_note, spinner};
 use crate::wait::{Polled, until};
 
 /// How long the command waits for a peer of the group. The node goes on looking after that.
@@ -61,7 +61,7 @@ pub async fn run(
         print_line(&inline(&answer.user_pubkey));
     }
     if ticket.is_some() {
-        return invited::wait(api, &answer, timeout.map(Duration::from_secs)).await;
+        return invited::wait(api, &answer, timeout.map(Duration::from_secs), print_note).await;
     }
     let (group, name) = (answer.group_id.as_str(), inline(&answer.group_name));
     let mut human = format!("joined group {group} ({name}) as {}", answer.user_pubkey);

@@ -90,9 +90,9 @@ async fn play<O: Default + Serialize>(
 /// Keeps the network up until a signal arrives.
 async fn stay(cluster: &Cluster, steps: &Steps, next_commands: &str) {
     steps.say(&nodes_table(cluster));
+    steps.say(&dashboard(cluster));
     steps.say(next_commands);
-    steps.say(&format!("\n{}", dashboard(cluster)));
-    steps.say("The network is up. Ctrl-C ends it and removes everything.");
+    steps.say("\nThe network is up. Ctrl-C ends it and removes everything.");
     signals::stop().await;
     steps.say("\nending");
 }

@@ -135,7 +135,13 @@ async fn obstacle(api: &Api, status: &GroupStatus, waited: Duration) -> Result<O
         .then(|| "this node is admitted, and waits for its place among the producers".to_owned()))
 }
 
-pub async fn wait(api: &Api, joined: &JoinedGroup, limit: Option<Duration>) -> Result<Report> {
+/// `tell` gets each obstacle that lasts.
+pub async fn wait(
+    api: &Api,
+    joined: &JoinedGroup,
+    limit: Option<Duration>,
+    tell: fn(&str),
+) -> Result<Report> {
     let (group, began) = (&joined.group_id, Instant::now());
     let (mut said, mut since) = (String::new(), began);
     let mut last = String::new();
@@ -158,7 +164,7 @@ pub async fn wait(api: &Api, joined: &JoinedGroup, limit: Option<Duration>) -> R
         if obstacle != last {
             (last, since) = (obstacle, Instant::now());
         } else if last != said && since.elapsed() >= QUIET {
-            print_note(&last);
+            tell(&last);
             said.clone_from(&last);
         }
         sleep(INTERVAL).await;
