@@ -66,8 +66,8 @@ export function MetricsPage(): JSX.Element {
   const at = useMemo(() => all.map((one) => one.at), [all]);
   const name = (id: string): string =>
     data?.groups?.find((group) => group.group_id === id)?.group_name ?? short(id);
-  // Groups of all kinds have this metric.
-  const groups = groupsOf(all, "quorate_stalled");
+  // Groups of all kinds have this metric from their start.
+  const groups = groupsOf(all, "quorate_members_missing");
   const linesOf = (metric: string, values: (group: string) => Line["values"]): Line[] =>
     groupsOf(all, metric).map((group) => ({
       name: name(group),

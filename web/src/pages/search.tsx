@@ -1,14 +1,17 @@
 /** The results of a search in all groups of the node. */
 import type { JSX } from "preact";
 
-import type { Groups, Peers } from "../answers";
-import { get } from "../api";
+import type { Groups, Peers, Status } from "../answers";
+import { get, path } from "../api";
 import { plural } from "../format";
 import { keyLink } from "../links";
 import { Foreign, Part, Trouble } from "../parts/basics";
+import { Summary } from "../parts/record";
 import { BriefValue, KeyName, MapName } from "../parts/value";
 import { maybe, searchGroup, type Link, type Results } from "../search";
-import { usePoll, useTitle } from "../use";
+import { hasDetached, shapeOf } from "../shape";
+import { spell } from "../text";
+import { useApi, usePoll, useTitle } from "../use";
 import { PostList } from "./posts";
 
 async function search(text: string, signal: AbortSignal): Promise<Results[]> {
@@ -27,6 +30,29 @@ const item = ({ to, text }: Link): JSX.Element => (
   </li>
 );
 
+function FoundKeys({ found: { group, keys }, text }: { found: Results; text: string }): JSX.Element {
+  const { data: status } = useApi<Status>(path`api/v1/group/${group.group_id}/status`);
+  const detaches = status !== undefined && hasDetached(group, status);
+  return (
+    <>
+      {keys.map(({ map, key, value, size }, place) => (
+        <li key={place}>
+          <a href={keyLink(group.group_id, map, key)}>
+            <MapName name={map} />/<KeyName name={key} wanted={text} />
+          </a>
+          {" = "}
+          {/* A summary could leave out the place where a value has the text. */}
+          {`${map}/${spell(key)}`.toLowerCase().includes(text.toLowerCase()) ? (
+            <Summary shape={shapeOf(value, detaches, size)} />
+          ) : (
+            <BriefValue value={value} size={size} wanted={text} />
+          )}
+        </li>
+      ))}
+    </>
+  );
+}
+
 function InGroup({ found, text }: { found: Results; text: string }): JSX.Element | null {
   const { group, links, posts, keys, limits, problem } = found;
   if (countOf(found) + limits.length === 0 && !problem) return null;
@@ -35,15 +61,7 @@ function InGroup({ found, text }: { found: Results; text: string }): JSX.Element
       {problem && <Trouble problem={problem} />}
       <ul class="feed">
         {links.map(item)}
-        {keys.map(({ map, key, value, size }, place) => (
-          <li key={place}>
-            <a href={keyLink(group.group_id, map, key)}>
-              <MapName name={map} />/<KeyName name={key} wanted={text} />
-            </a>
-            {" = "}
-            <BriefValue value={value} size={size} wanted={text} />
-          </li>
-        ))}
+        {keys.length > 0 && <FoundKeys found={found} text={text} />}
       </ul>
       <PostList group={group} posts={posts} wanted={text} />
       <ul class="feed small">{limits.map(item)}</ul>

@@ -239,6 +239,8 @@ test("a reader downloads an attachment and its proof, but no other bytes and no 
   await attach(alice, "1001", PDF, BOB);
   await attach(alice, "page.html", HOSTILE.written, BOB);
   await visit(bob, "vote");
+  await view.open("search/invoices%2F1001");
+  await text("invoices/1001 = attachment of 1.2 MB");
   await open("invoices/key/1001");
   for (const name of [ALICE, BOB]) await text(`${name} holds a copy`);
   expect(await button("Erase…").count()).toBe(0);

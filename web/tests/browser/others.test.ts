@@ -136,18 +136,21 @@ test("a node warns of a disk that is nearly full, and plots its resources", asyn
   await node.stop();
 });
 
-test("a group has one colour in all plots", async () => {
+test("a group has its own colour in all plots", async () => {
   const node = await startNode();
   for (const kind of ["cft", "poa", "cft", "bft", "cft", "bft"].entries())
     await quorate("group", "create", "--name", kind.join(" "), "--consensus", kind[1], "--api", node.api);
   const view = await look(browser, node.api);
   await view.open("metrics");
   await view.page.getByRole("figure", { name: "Size of the ledger" }).getByText("5 bft").waitFor();
+  const used = new Set();
   for (const name of ["1 poa", "3 bft", "5 bft"]) {
     const marks = view.page.getByRole("listitem").filter({ hasText: name }).locator(".mark");
     const colours = await Promise.all((await marks.all()).map((mark) => mark.getAttribute("class")));
     expect([colours.length > 1, new Set(colours).size], name).toEqual([true, 1]);
+    used.add(colours[0]);
   }
+  expect(used.size).toBe(3);
   await view.close();
   await node.stop();
 });

@@ -68,6 +68,8 @@ test.each(["bft", "cft"])(
     await button("Set the rule").click();
     await text("The rule is in force.");
 
+    await view.open(`group/${group}/maps/${MAP}`);
+    await text("Each write must also satisfy the group's rules");
     await view.open(`group/${group}/maps/${MAP}/key/bolts`);
     await text("What a write must satisfy");
     await button("Edit").click();

@@ -3,11 +3,12 @@ import type { JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
 
 import type { MapInfo } from "../../answers";
-import { keyLink, mapLink } from "../../links";
+import { keyLink, mapLink, rulesLink } from "../../links";
 import { readMaps, versionOf } from "../../maps";
 import { Asking, Part } from "../../parts/basics";
 import { Pager, usePages } from "../../parts/pager";
 import { Reading } from "../../parts/record";
+import { useRules } from "../../rules";
 import { hasDetached } from "../../shape";
 import { keyOf } from "../../text";
 import { useLive } from "../../use";
@@ -66,6 +67,7 @@ export function MapsPage({
   const { group, status } = props;
   const [id, version] = [group.group_id, at === undefined ? versionOf(status) : ""];
   const [withSystem, setWithSystem] = useState(false);
+  const hasRules = Boolean(useRules(status).data?.length);
   const pages = usePages<string>();
   const from = pages.from ?? "";
   const { data, problem } = useLive(from, version, (signal) => readMaps(id, from, signal));
@@ -137,6 +139,11 @@ export function MapsPage({
             <>
               <Part title="Who may write">
                 <AllWriters group={group} version={version} />
+                {hasRules && (
+                  <p>
+                    Each write must also satisfy <a href={rulesLink(id)}>the group's rules</a>.
+                  </p>
+                )}
               </Part>
               <label class="check small">
                 <input
