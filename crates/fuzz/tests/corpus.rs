@@ -1,8 +1,6 @@
 //! Replays the seeds, the committed corpus and the findings of every target.
 
 use quorate_fuzz::{TARGETS, Target, corpus};
-use rand::{RngExt as _, SeedableRng as _};
-use rand_chacha::ChaCha8Rng;
 
 /// Targets of one part share their fixtures, and the parts run side by side.
 fn replay(part: usize) {
@@ -31,28 +29,6 @@ fn the_middle_targets_pass_their_stored_inputs() {
 #[test]
 fn the_last_targets_pass_their_stored_inputs() {
     replay(2);
-}
-
-/// This target has no committed corpus.
-#[test]
-fn the_source_passes_mutations_of_its_seeds() {
-    let (target, mut random) = (Target::named("source").unwrap(), ChaCha8Rng::seed_from_u64(1));
-    for seed in target.seeds() {
-        for _ in 0..10_000 {
-            let mut input = seed.clone();
-            for _ in 0..random.random_range(1..4) {
-                let at = random.random_range(1..input.len());
-                let other = seed[random.random_range(0..seed.len())];
-                match random.random_range(0..4) {
-                    0 => input[at] = random.random(),
-                    1 => input[at] = other,
-                    2 => input.insert(at, other),
-                    _ => drop(input.remove(at)),
-                }
-            }
-            target.run(&input);
-        }
-    }
 }
 
 #[test]

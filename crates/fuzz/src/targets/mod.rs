@@ -37,8 +37,8 @@
 //! | `incident` | incident files, with checksums computed again; images of members and of their inputs | what is loaded can be saved and loaded again |
 //! | `http` | parameters of paths, queries, headers and bodies, for a real node on loopback | the node answers, and never with 500 |
 //! | `websocket` | lines for `/app/stream` of that node | the socket still serves afterwards |
-//! | `web` | files and their parts for `web/src/verify` | it throws only `Refused`; what holds says what the golden file says |
-//! | `python` | the same for `quorate.verify` | it raises only `VerificationFailed`; the same |
+//! | `web` | files and their parts for `web/src/verify`; the client's JSON, positions and anchor files | it throws only its own errors; what holds says what the golden file says |
+//! | `python` | the same for the Python client | the same |
 //!
 //! The targets leave these out:
 //! * **A member's own votes in its journal.** If one has a good checksum and cannot be read, the node stops with an assertion
