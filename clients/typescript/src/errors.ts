@@ -98,7 +98,7 @@ export class MissingHistory extends QuorateError {
 /** The transaction `trxId` has not become final in time. It still may. */
 export class NotFinal extends QuorateError {
   constructor(
-    override readonly trxId: string,
+    readonly trxId: string,
     options?: ErrorOptions,
     message = `transaction ${trxId} is not final on this node`,
     hint = "call wait() with this error's trxId; `quorate group status` says what the group waits for",
