@@ -367,9 +367,10 @@ impl ChunkLog {
         Ok(())
     }
 
-    /// Closes the first full chunk, if there is one; returns its first and last id.
+    /// Closes the first open chunk if it takes no more entries; returns its first and last id.
     pub fn close_one(&mut self, disk: &mut impl Disk) -> Result<Option<(u64, u64)>, StoreError> {
-        let Some(chunk) = self.open.first().filter(|o| self.is_full(o.end)) else {
+        let has_ended = |o: &&OpenChunk| self.is_full(o.end) || self.head() != Some(o.next());
+        let Some(chunk) = self.open.first().filter(has_ended) else {
             return Ok(None);
         };
         let (first, last, table) = (chunk.first, chunk.next() - 1, chunk.end);
@@ -411,8 +412,9 @@ impl ChunkLog {
             orphans: Vec::new(),
         };
         let mut removed = false;
-        for name in list_chunks(disk, prefix)? {
-            let file = name.text(prefix);
+        let mut names = list_chunks(disk, prefix)?.into_iter().peekable();
+        while let Some(name) = names.next() {
+            let (file, successor) = (name.text(prefix), names.peek().map(|name| name.first));
             if name.last.is_none() && head.is_some_and(|head| name.first >= head) {
                 disk.remove(&file)?;
                 removed = true;
@@ -433,7 +435,7 @@ impl ChunkLog {
             }
             match name.last {
                 Some(last) => log.recover_closed(disk, &file, name.first, last, head)?,
-                None => log.recover_open(disk, &file, name.first, head)?,
+                None => log.recover_open(disk, &file, name.first, successor, head)?,
             }
         }
         if removed {
@@ -468,22 +470,26 @@ impl ChunkLog {
         Ok(())
     }
 
+    /// `successor` is the first id of the next chunk. A repair reopens chunks without knowing the store's chunk size, so
+    /// the size alone does not say where this one ends.
     fn recover_open(
         &mut self,
         disk: &mut impl Disk,
         file: &str,
         first: u64,
+        successor: Option<u64>,
         head: Option<u64>,
     ) -> Result<(), StoreError> {
         let bytes = read_chunk(disk, file)?;
-        let run = run(&bytes, first, |id, end| {
-            self.is_full(end as u64) || head.is_some_and(|head| id >= head)
+        let run = run(&bytes, first, |id, end| match head {
+            Some(head) => id >= head || (self.is_full(end as u64) && successor == Some(id)),
+            None => self.is_full(end as u64),
         });
         let next = first + run.positions.len() as u64;
         let tail = bytes.get(run.end..).unwrap_or_default();
         let torn = tail.iter().any(|b| *b != 0) && !self.is_full(run.end as u64);
         let lost = match head {
-            Some(head) => next < head && !self.is_full(run.end as u64),
+            Some(head) => next < head && successor != Some(next) && !self.is_full(run.end as u64),
             None => torn && entry::follows(&bytes, run.end, next),
         };
         if lost {

@@ -4,7 +4,7 @@ use quorate_ledger::encoding::ids::BlockId;
 use super::{DERIVED, check, repair};
 use crate::disk::Disk;
 use crate::error::OpenError;
-use crate::store::GroupStore;
+use crate::store::{GroupStore, Options};
 use crate::testing::{MemDisk, Model, block, certificate, note, options, secret};
 
 type Opened = Result<(GroupStore<MemDisk>, Recovered), OpenError>;
@@ -296,4 +296,23 @@ fn a_second_chunk_with_the_same_beginning_does_not_outlast_the_repair() {
     disk.write("ledger_4-5.committed", 0, &stray).expect("writes");
     repair(&mut disk).expect("repairs");
     heal(&disk, &model, "two chunks begin with block 4");
+}
+
+#[test]
+fn a_repaired_chunk_opens_although_the_store_would_end_it_elsewhere() {
+    // The damage is in the chunk's header, which loses no block, or in its last entry.
+    for (chunk_size, damaged, last) in [(100, 0, 12), (1000, 0, 12), (100, 300, 5)] {
+        let (mut disk, model) = group();
+        disk.tamper("ledger_4-6.committed", |bytes| bytes[damaged] ^= 1);
+        repair(&mut disk).expect("repairs");
+        let open = || GroupStore::open(disk.clone(), Options { chunk_size, ..options(5) });
+        let (mut store, recovered) = open().expect("opens after one repair");
+        assert_eq!(recovered.last_block, BlockId(last));
+        for id in last + 1..=12 {
+            store.append(&[block(id, 2, 60), certificate(id)]).expect("appends");
+        }
+        drop(store);
+        assert!(model.reads(&open().expect("opens again").0));
+        assert!(!disk.files().contains_key("ledger_4"), "the chunk is closed again");
+    }
 }
