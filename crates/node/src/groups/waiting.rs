@@ -16,17 +16,16 @@ fn names<M: Display>(waiting: &WaitingFor<M>) -> String {
 /// Sets the metrics of a group that has just been opened, so that they exist before anything is wrong.
 pub fn opened(group: GroupId) {
     metrics::gauge!("quorate_members_missing", "group" => group.to_string()).set(0.0);
+    metrics::gauge!("quorate_stalled", "group" => group.to_string()).set(0.0);
 }
 
 /// Sets a group's gauges to 0 when this node closes the group, so that alerts about it end. `last` is what the
 /// group waited for last.
 pub fn closed<M>(group: GroupId, last: Option<&WaitingFor<M>>) {
     opened(group);
-    let label = || group.to_string();
-    metrics::gauge!("quorate_stalled", "group" => label()).set(0.0);
     if let Some(waiting) = last {
         let what = waiting.what.name();
-        metrics::gauge!("quorate_waiting", "group" => label(), "what" => what).set(0.0);
+        metrics::gauge!("quorate_waiting", "group" => group.to_string(), "what" => what).set(0.0);
     }
 }
 
@@ -79,6 +78,14 @@ mod tests {
     use quorate_consensus::core::Time;
     use quorate_ledger::encoding::ids::GroupId;
     use quorate_replica::api::{Awaited, MissingMember, WaitingFor};
+
+    #[test]
+    fn a_group_without_a_block_says_that_it_is_not_stalled() {
+        let metrics = crate::telemetry::metrics().expect("there is no other recorder");
+        let group = GroupId(uuid::Uuid::new_v4());
+        super::opened(group);
+        assert!(metrics.render().contains(&format!("quorate_stalled{{group=\"{group}\"}} 0")));
+    }
 
     #[test]
     fn nobody_is_warned_of_a_group_that_was_left() {
