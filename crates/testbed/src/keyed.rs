@@ -367,7 +367,7 @@ impl<const STRICT: bool> KeyGeneration for Generation<STRICT> {
     fn decode_keys(bytes: &[u8]) -> Option<Self::Keys> {
         let (secret, rest) = bytes.split_at_checked(32)?;
         let (n, me) = rest.split_at_checked(2)?;
-        let n = u16::from_be_bytes(n.try_into().ok()?);
+        let n = n.try_into().ok().map(u16::from_be_bytes).filter(|n| *n > 0)?;
         let me = u16::from_be_bytes(me.try_into().ok()?);
         Some(KeyedKeys {
             secret: Digest::from_slice(secret)?,

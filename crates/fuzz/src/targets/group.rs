@@ -7,6 +7,7 @@ use quorate_replica::blocks::api::Input;
 use quorate_testbed::journal::MemoryJournal;
 use quorate_testbed::signatures;
 
+use crate::fixtures::START_MS;
 use crate::fixtures::group::{self, Member};
 use crate::input::parts;
 
@@ -71,7 +72,11 @@ fn is_vote(topic: Topic, key: &[u8]) -> bool {
     topic == Topic::Vote || (topic == Topic::Change && key.get(9) == Some(&8))
 }
 
-/// A member starts from a journal in which the fuzzer has replaced one note or secret.
+/// Notes that no scene leaves in a journal. An input numbers them downwards from 255.
+const RARE_NOTES: [&[u8]; 5] =
+    [b"rest", b"forgot", b"anew", b"accepted-after", b"named/\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x09"];
+
+/// A member starts from a journal in which the fuzzer has added or replaced one note or secret.
 ///
 /// The input has the journal, the number of the note, and its bytes.
 pub fn notes(input: &[u8]) {
@@ -80,7 +85,10 @@ pub fn notes(input: &[u8]) {
     MOMENTS.with(|moments| {
         let Some((index, now, journal)) = moments.get(usize::from(moment)) else { return };
         let (mut recovered, note) = (journal.recover(), usize::from(note));
-        if let Some((topic, key, stored)) = recovered.notes.get_mut(note) {
+        if let Some(key) = RARE_NOTES.get(255 - note) {
+            recovered.notes.retain(|(_, other, _)| other != key);
+            recovered.notes.push((Topic::Group, key.to_vec(), bytes.into()));
+        } else if let Some((topic, key, stored)) = recovered.notes.get_mut(note) {
             if is_vote(*topic, key) {
                 return;
             }
@@ -103,7 +111,9 @@ pub fn notes(input: &[u8]) {
 
 pub fn note_seeds() -> Vec<Vec<u8>> {
     let _signatures = signatures::stand_in();
-    let (mut seeds, mut kinds) = (Vec::new(), BTreeSet::new());
+    let numbers = [1, 9, START_MS, 9, START_MS, 0].map(u64::to_be_bytes).concat();
+    let rare = (0..RARE_NOTES.len() as u8).map(|note| [&[0, 255 - note], &numbers[..]].concat());
+    let (mut seeds, mut kinds) = (Vec::from_iter(rare), BTreeSet::new());
     MOMENTS.with(|moments| {
         for (moment, (_, _, journal)) in (0..).zip(moments) {
             let recovered = journal.recover();

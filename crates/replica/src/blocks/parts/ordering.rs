@@ -35,7 +35,7 @@ use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
 use quorate_ledger::chain::certificate::{BlockVote, Certificate};
 use quorate_ledger::chain::view::View;
-use quorate_ledger::encoding::codec::{Canonical as _, Reader, Writer};
+use quorate_ledger::encoding::codec::{Canonical as _, CodecError, Reader, Writer};
 use quorate_ledger::encoding::ids::{BlockId, Epoch, GroupId, ViewNumber};
 
 use super::Out;
@@ -88,16 +88,23 @@ pub(crate) struct Noted {
     begun: EpochHeads,
 }
 
+/// Reads the epoch of a note. No group gets to 2^63, and counting on from a higher number could overflow. Such a number
+/// is capped rather than ignored, because the note may be what keeps a producer out of epochs in which it has voted.
+fn read_epoch(reader: &mut Reader<'_>) -> Result<Epoch, CodecError> {
+    Ok(Epoch(reader.u64()?.min(u64::MAX / 2)))
+}
+
 impl Noted {
     /// Reads the note, if it is about this view.
     pub(crate) fn read(note: &[u8], view: ViewNumber) -> Option<Self> {
         let mut reader = Reader::new(note);
-        let (of, next, core) = (reader.u64().ok()?, reader.u64().ok()?, reader.u64().ok()?);
+        let of = reader.u64().ok()?;
+        let (next, core) = (read_epoch(&mut reader).ok()?, read_epoch(&mut reader).ok()?);
         let mut begun = EpochHeads::default();
         // Earlier releases did not note the head.
-        begun.note(Epoch(next), BlockId(reader.u64().unwrap_or(0)));
+        begun.note(next, BlockId(reader.u64().unwrap_or(0)));
         begun.read(&mut reader);
-        (of == view.0).then_some(Self { core: Epoch(core), begun })
+        (of == view.0).then_some(Self { core, begun })
     }
 }
 

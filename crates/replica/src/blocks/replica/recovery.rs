@@ -169,7 +169,7 @@ impl<C: Core> Replica<C> {
         else {
             return false;
         };
-        let keys = decode_secret::<C>(&unreached.secret);
+        let keys = decode_secret::<C>(view, &unreached.secret);
         let (Some(keys), true) = (keys, unreached.view == view.number) else { return false };
         let head = self.local.head_id();
         let epoch = self.ordering.restore(head, view, unreached.noted).max(unreached.floor);
@@ -371,7 +371,7 @@ impl<C: Core> Replica<C> {
         self.fill_history(env, journal, out);
         self.pool.judge_later(env.now, head.id, Scope::All);
         let keys = match sorted.secrets.get(&view_secret(view.number)) {
-            Some(bytes) => decode_secret::<C>(bytes),
+            Some(bytes) => decode_secret::<C>(&view, bytes),
             None => {
                 let taken = self.take_keys(&view, out);
                 if let Some(keys) = &taken {

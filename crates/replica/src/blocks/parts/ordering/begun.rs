@@ -46,8 +46,8 @@ impl EpochHeads {
 
     /// Reads what [`Self::write`] has written. Earlier releases have written nothing.
     pub(super) fn read(&mut self, reader: &mut Reader<'_>) {
-        if let (Ok(epoch), Ok(head)) = (reader.u64(), reader.u64()) {
-            self.note(Epoch(epoch), BlockId(head));
+        if let (Ok(epoch), Ok(head)) = (super::read_epoch(reader), reader.u64()) {
+            self.note(epoch, BlockId(head));
         }
     }
 }

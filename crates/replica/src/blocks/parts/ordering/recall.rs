@@ -32,7 +32,7 @@ use quorate_ledger::encoding::ids::{BlockId, Epoch, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
 use rand_core::Rng as _;
 
-use super::{Ordering, RecoveredProducer};
+use super::{Ordering, RecoveredProducer, read_epoch};
 use crate::blocks::api::{CommandError, Reply, Silence};
 use crate::blocks::block_maker::Head;
 use crate::blocks::parts::Out;
@@ -94,8 +94,8 @@ pub(crate) fn read_forgot(note: Option<&[u8]>, view: ViewNumber) -> Option<Optio
 /// The epoch in the note [`ANEW_NOTE`], if it is about this view.
 pub(crate) fn read_anew(note: Option<&[u8]>, view: ViewNumber) -> Option<Epoch> {
     let mut reader = Reader::new(note?);
-    let (of, epoch) = (reader.u64().ok()?, reader.u64().ok()?);
-    (of == view.0).then_some(Epoch(epoch))
+    let (of, epoch) = (reader.u64().ok()?, read_epoch(&mut reader).ok()?);
+    (of == view.0).then_some(epoch)
 }
 
 /// The binding statements that this node has heard from a producer, in the last epoch with any.

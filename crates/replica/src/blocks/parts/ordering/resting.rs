@@ -11,8 +11,8 @@ use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::encoding::codec::{CodecError, Reader, Writer};
 use quorate_ledger::encoding::ids::{BlockId, Epoch};
 
-use super::Ordering;
 use super::producer::Producing;
+use super::{Ordering, read_epoch};
 use crate::blocks::block_maker::Head;
 use crate::blocks::parts::Out;
 use crate::blocks::pool::Pool;
@@ -87,7 +87,7 @@ impl Rest {
             return Ok(None);
         }
         let mut count = || -> Result<_, CodecError> {
-            Ok(ClockCount { number: Epoch(reader.u64()?), since: Time(reader.u64()?) })
+            Ok(ClockCount { number: read_epoch(&mut reader)?, since: Time(reader.u64()?) })
         };
         let (count, ceiling) = (count()?, count()?);
         let (number, recorded) = match count.since {

@@ -3,7 +3,7 @@
 use quorate_consensus::core::{Core, Record};
 use quorate_crypto::keygen::KeyGeneration as _;
 use quorate_crypto::view::ViewKey;
-use quorate_ledger::chain::view::View;
+use quorate_ledger::chain::view::{Protocol, View};
 use quorate_ledger::encoding::ids::ViewNumber;
 
 use super::JointKey;
@@ -28,11 +28,12 @@ pub(crate) fn encode_secret<C: Core>((key, joint): &(ViewKey, JointKey<C>)) -> V
     bytes
 }
 
-pub(crate) fn decode_secret<C: Core>(bytes: &[u8]) -> Option<(ViewKey, JointKey<C>)> {
+/// `None` if the secret is damaged, or lacks the share without which HoneyBadgerBFT cannot order.
+pub(crate) fn decode_secret<C: Core>(view: &View, bytes: &[u8]) -> Option<(ViewKey, JointKey<C>)> {
     let (seed, joint) = bytes.split_first_chunk::<32>()?;
     let key = ViewKey::from_seed(seed);
     if joint.is_empty() {
-        return Some((key, None));
+        return (view.protocol != Protocol::Poa).then_some((key, None));
     }
     Some((key, Some(C::Generation::decode_keys(joint)?)))
 }
