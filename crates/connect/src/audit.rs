@@ -12,7 +12,8 @@ mod history;
 mod layouts;
 mod ledger;
 mod outcome;
-mod records;
+#[doc(hidden)]
+pub mod records;
 mod scan;
 mod snapshot;
 mod sorter;

@@ -27,7 +27,8 @@ mod publication;
 pub mod reader;
 pub mod record;
 mod recorder;
-mod replication;
+#[doc(hidden)]
+pub mod replication;
 mod session;
 mod setup;
 pub mod spelling;

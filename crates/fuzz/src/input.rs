@@ -38,6 +38,11 @@ pub fn choose(cases: &[Case], input: &[u8]) {
     }
 }
 
+/// Two bytes that select a route or a command by its text, also after others have been added.
+pub fn id_of(text: &str) -> [u8; 2] {
+    (crc32fast::hash(text.as_bytes()) as u16).to_be_bytes()
+}
+
 /// The input that gives `bytes` to the case with this number.
 pub fn tagged(case: usize, bytes: impl AsRef<[u8]>) -> Vec<u8> {
     [&[u8::try_from(case).expect("a case has one byte")], bytes.as_ref()].concat()

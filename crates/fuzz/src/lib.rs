@@ -9,6 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use cap::Cap;
 
 pub mod corpus;
+mod edit;
 mod fixtures;
 mod input;
 mod targets;

@@ -51,14 +51,15 @@ struct Last {
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Log {
+#[doc(hidden)]
+pub struct Log {
     /// Who may submit checkpoints. Without a key the log is not served.
     keys: Vec<VerifierKey>,
     last: Option<Last>,
 }
 
 impl Log {
-    fn shown(&self, origin: &str) -> WitnessedLog {
+    pub fn shown(&self, origin: &str) -> WitnessedLog {
         WitnessedLog {
             origin: origin.to_owned(),
             keys: self.keys.iter().map(ToString::to_string).collect(),

@@ -9,7 +9,8 @@
 //! <data>/detached/<gid>/           the bytes of its detached values
 //! ```
 
-pub(crate) mod list_file;
+#[doc(hidden)]
+pub mod list_file;
 mod record;
 mod seen;
 

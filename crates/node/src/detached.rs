@@ -16,7 +16,7 @@ pub mod wire;
 
 pub use self::error::DetachedError;
 #[doc(hidden)]
-pub use self::shelf::Record;
+pub use self::{shelf::Record, slots::Slots};
 
 /// A file among a group's detached values that a restore has left. While it exists, the node gives out none of them,
 /// because the group may have erased some since the backup.

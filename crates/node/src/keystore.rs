@@ -41,6 +41,8 @@ mod producer;
 
 pub use backup::open_backup_key;
 pub(crate) use members::KeyStanding;
+#[doc(hidden)]
+pub use members::KnownKeys;
 pub use producer::ProducerKeys;
 
 const MASTER: &str = "master.age";

@@ -35,6 +35,8 @@ use tokio::task::AbortHandle;
 
 use self::failure::{Failure, Reason};
 pub use self::forks::Forks;
+#[doc(hidden)]
+pub use self::servers::panel::Panel;
 pub use self::servers::{NotCosigned, Servers};
 use crate::clock::{seconds_since, utc};
 use crate::data_dir::DataDirError;

@@ -13,7 +13,7 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{AsyncReadExt as _, AsyncWriteExt as _, StreamExt as _};
+use futures::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, StreamExt as _};
 use libp2p::{PeerId, Stream, StreamProtocol};
 use libp2p_stream::{Control, IncomingStreams};
 use parking_lot::Mutex;
@@ -118,21 +118,27 @@ async fn read(
     loop {
         sleep(PAUSE).await;
         let exchange = async {
-            let mut length = [0; 4];
-            stream.read_exact(&mut length).await?;
-            let length = u32::from_be_bytes(length) as usize;
-            if length > MAX_HEARTBEAT {
-                return Err(io::Error::from(ErrorKind::InvalidData));
-            }
-            let mut payload = vec![0; length];
-            stream.read_exact(&mut payload).await?;
+            let payload = read_heartbeat(&mut stream).await?;
             stream.write_all(&[1]).await?;
             stream.flush().await?;
-            Ok(payload)
+            io::Result::Ok(payload)
         };
         let payload = timeout(TIMEOUT, exchange).await??;
         received.send((peer, payload)).await.map_err(|_| io::Error::from(ErrorKind::BrokenPipe))?;
     }
+}
+
+/// Reads the payload of one heartbeat.
+pub async fn read_heartbeat(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
+    let mut length = [0; 4];
+    stream.read_exact(&mut length).await?;
+    let length = u32::from_be_bytes(length) as usize;
+    if length > MAX_HEARTBEAT {
+        return Err(io::Error::from(ErrorKind::InvalidData));
+    }
+    let mut payload = vec![0; length];
+    stream.read_exact(&mut payload).await?;
+    Ok(payload)
 }
 
 impl Network {

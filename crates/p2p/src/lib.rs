@@ -95,6 +95,9 @@ pub use reports::{Report, Said};
 pub use seed::{Introduction, SeedLookup};
 use swarm::SwarmCommand;
 pub use transfers::Transfer;
+// For the fuzzer.
+#[doc(hidden)]
+pub use {heartbeats::read_heartbeat, links::acks::Arriving, refused::read as read_refused};
 
 use crate::budget::ByteBudget;
 use crate::limits::{MAX_COMMANDS, MAX_LOOKUPS};

@@ -26,7 +26,7 @@ pub(super) struct Refused {
 }
 
 /// Reads the list at a path. A missing file is an empty list.
-fn read(path: &Path) -> io::Result<BTreeSet<PeerId>> {
+pub fn read(path: &Path) -> io::Result<BTreeSet<PeerId>> {
     let bytes = match fs::read(path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeSet::new()),

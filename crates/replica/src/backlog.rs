@@ -13,7 +13,7 @@ const SMALL_STATE: u64 = 128 * 1024;
 
 /// The part of a ledger that follows its last stored state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Image)]
-pub(crate) struct Backlog {
+pub struct Backlog {
     /// Its size in bytes.
     bytes: u64,
     /// The size of that state in bytes.

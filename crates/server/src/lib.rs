@@ -36,6 +36,9 @@ mod shared;
 
 use crate::http::context::Context;
 use crate::http::error::ApiError;
+// For the fuzzer.
+#[doc(hidden)]
+pub use crate::http::certificate::Certificate;
 pub use crate::server::{Server, StartError};
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ use crate::postgres::session::{PASSWORD, SERVER, sort_refusal};
 /// Bytes for which the buffer has room before each read.
 const READ_BYTES: usize = 64 * 1024;
 
-trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
+pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Socket for T {}
 
@@ -149,6 +149,13 @@ impl Writer {
 }
 
 impl Replication {
+    /// A connection on which nothing has been sent.
+    pub fn on(socket: Box<dyn Socket>) -> Self {
+        let (socket, writer) = tokio::io::split(socket);
+        let reader = Reader { socket, buffer: BytesMut::new(), refusal: String::new() };
+        Self { reader, writer: Writer(writer) }
+    }
+
     /// Connects to the server of `database`, as the same user. The server sends texts as `charset` reads them.
     pub async fn open(database: &Database, charset: &Charset) -> Result<Self> {
         let names =
@@ -166,9 +173,7 @@ impl Replication {
         parameters.extend(config.get_application_name().map(|name| ("application_name", name)));
         let open = async {
             let (socket, binding) = connect(database).await.map_err(broken)?;
-            let (socket, writer) = tokio::io::split(socket);
-            let reader = Reader { socket, buffer: BytesMut::new(), refusal: String::new() };
-            let mut this = Self { reader, writer: Writer(writer) };
+            let mut this = Self::on(socket);
             this.writer.send(|out| frontend::startup_message(parameters, out)).await?;
             this.authenticate(config, user, binding).await?;
             this.ready().await?;
@@ -187,7 +192,7 @@ impl Replication {
     }
 
     /// `binding` is the hash of the server's certificate if the URL demands channel binding.
-    async fn authenticate(
+    pub async fn authenticate(
         &mut self,
         config: &Config,
         user: &str,

@@ -1,28 +1,48 @@
 //! Files that a node reads from its directory, and files that people give to `quorate verify`.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use quorate_cli::args::{TrustArgs, VerifyArgs, VerifyCommand, WrittenArgs};
 use quorate_cli::commands::verify;
+use quorate_crypto::ec::EcKey;
 use quorate_crypto::mac::MacKey;
+use quorate_crypto::x509::{self, Validity};
 use quorate_ledger::chain::seed::Seed;
 use quorate_ledger::service::ccf::files::{self, ChunkName};
+use quorate_node::backup::last::Inventory;
 use quorate_node::config::{NodeConfig, Overrides, Secret};
-use quorate_node::keystore::Keystore;
+use quorate_node::cosigner::Log;
+use quorate_node::data_dir::{StoredAnchor, list_file};
+use quorate_node::keystore::{Keystore, KnownKeys, ProducerKeys};
 use quorate_node::tokens::{Claims, NewToken, Revoke, Role, Tokens};
+use quorate_node::witness::Panel;
 use quorate_p2p::book::Book;
 use serde_json::{Value, json};
 
 use crate::fixtures::group::{self, GROUP};
 use crate::fixtures::node::{self, PASSWORD, TOKEN_KEY};
 use crate::fixtures::service::HISTORY;
-use crate::fixtures::{golden, scratch, write};
+use crate::fixtures::{golden, rng, scratch, write};
 use crate::input::{choose, join, parts, tagged};
 
 pub fn of_node(input: &[u8]) {
-    choose(&[settings, variables, token_register, token, address_book, descriptor], input);
+    choose(
+        &[
+            settings,
+            variables,
+            token_register,
+            token,
+            address_book,
+            descriptor,
+            list,
+            record,
+            certificate,
+        ],
+        input,
+    );
 }
 
 /// This only reads settings. No node starts with them.
@@ -100,6 +120,54 @@ fn descriptor(bytes: &[u8]) {
     assert!(quorate_node::data_dir::stored_groups(dir.path(), None).len() <= 1);
 }
 
+/// This asks none of the servers in the list.
+fn list(bytes: &[u8]) {
+    let dir = scratch();
+    write(&dir.path().join("list"), bytes);
+    drop(list_file::read::<Inventory>(dir.path(), "list"));
+    let logs: BTreeMap<String, Log> = list_file::read(dir.path(), "list").unwrap_or_default();
+    logs.iter().for_each(|(origin, log)| drop(log.shown(origin)));
+    let panels: BTreeMap<String, Panel> = list_file::read(dir.path(), "list").unwrap_or_default();
+    panels.values().flat_map(|panel| &panel.servers).for_each(|server| drop(server.shown(GROUP)));
+}
+
+/// The comparison of clocks, the refused peers, the last seen block, or what a file of the keystore seals.
+fn record(bytes: &[u8]) {
+    let dir = scratch();
+    let path = dir.path().join("clock.json");
+    write(&path, bytes);
+    drop(quorate_p2p::clocks::last_in(dir.path()).map(|found| found.to_string()));
+    drop(quorate_p2p::read_refused(&path));
+    drop(serde_json::from_slice::<StoredAnchor>(bytes));
+    drop(serde_json::from_slice::<Vec<KnownKeys>>(bytes));
+    drop(serde_json::from_slice::<ProducerKeys>(bytes));
+}
+
+/// The parts are text at the beginning of the file, and the DER of a certificate and its key.
+fn certificate(input: &[u8]) {
+    let [text, certificate, key] = parts(input)[..] else { return };
+    let pem = [("CERTIFICATE", certificate), ("PRIVATE KEY", key)].map(|(label, der)| {
+        format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", STANDARD.encode(der))
+    });
+    let (dir, mut api) = (scratch(), NodeConfig::default().api);
+    let path = dir.path().join("tls.pem");
+    api.tls_cert = Some(path.display().to_string());
+    write(&path, [text, pem.concat().as_bytes()].concat());
+    drop(quorate_server::Certificate::load(&api));
+}
+
+fn list_seeds() -> [Vec<u8>; 3] {
+    let (key, root) = (&super::tlog::CASE["witnesses"][0], "07".repeat(32));
+    let last = json!({ "size": 3, "root": root, "time_ms": u64::MAX });
+    let panel = json!({
+        "servers": [{ "key": key, "url": "http://witness.invalid", "every_ms": 1000, "last": last }],
+        "notes": [{ "size": 3, "root": root, "note": super::tlog::CASE["checkpoint"] }],
+    });
+    serde_json::from_value::<Panel>(panel.clone()).expect("a panel");
+    [panel, json!({ "keys": [key], "last": last }), json!({ "member": "key", "view": 1 })]
+        .map(|item| tagged(6, json!({ "version": 1, "list": { "name": item } }).to_string()))
+}
+
 /// One line for each setting that the manual names, with its value there.
 fn documented_settings() -> Vec<(String, String)> {
     let page = String::from_utf8(golden::bytes("docs/reference/configuration.md")).expect("a text");
@@ -131,6 +199,19 @@ pub fn node_seeds() -> Vec<Vec<u8>> {
         tagged(4, book.encode([(GROUP, vec![vec![1]])].into()).expect("a changed book").1),
         tagged(5, json!({ "seed": seed, "create": true, "joined": true, "place": 1 }).to_string()),
     ];
+    seeds.extend(list_seeds());
+    let records = [
+        json!({ "ahead_ms": i64::MIN, "peers": 2, "at_ms": 1 }),
+        json!([peer.to_string()]),
+        json!({ "anchor": super::anchored::cases()[0]["anchor"], "genesis": "07".repeat(32) }),
+        json!([{ "keys": "07", "standing": { "member": "key" } }]),
+    ];
+    seeds.extend(records.map(|record| tagged(7, record.to_string())));
+    let key = EcKey::generate(&mut rng(0));
+    let issued = x509::issue_service(&key, Validity { from: 0, to: 4_000_000_000 });
+    let pem = issued.expect("a certificate").pem();
+    let der = STANDARD.decode(String::from_iter(pem.lines().filter(|line| !line.starts_with('-'))));
+    seeds.push(tagged(8, join(&[&[][..], &der.expect("base64"), &key.to_pkcs8()])));
     let settings = documented_settings();
     assert!(settings.len() > 20, "the manual has a table of settings");
     for (name, value) in settings {

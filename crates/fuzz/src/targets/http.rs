@@ -9,13 +9,13 @@ use std::time::Duration;
 use futures::{SinkExt as _, StreamExt as _};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use reqwest::header::HeaderValue;
-use reqwest::{Method, StatusCode};
+use reqwest::{Method, RequestBuilder, StatusCode};
 use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite::Message;
 
 use crate::fixtures::node::{RUNTIME, Running};
 use crate::fixtures::{golden, group};
-use crate::input::{join, parts, tagged};
+use crate::input::{id_of, join, parts, tagged};
 
 /// The ends of the routes with side effects that the fuzzer may call. All routes with `GET` are
 /// allowed besides, except the one that stops the node.
@@ -93,11 +93,6 @@ thread_local! {
     };
 }
 
-/// Two bytes that name a route, also after other routes have been added.
-fn route_id(route: &str) -> [u8; 2] {
-    (crc32fast::hash(route.as_bytes()) as u16).to_be_bytes()
-}
-
 /// Puts the ids of this run where the input has `GID` and `TRX`.
 fn with_ids(node: &Running, group: &str, bytes: &[u8]) -> Vec<u8> {
     match str::from_utf8(bytes) {
@@ -114,8 +109,7 @@ pub fn request(input: &[u8]) {
     let Some((&[high, low, group, header], rest)) = input.split_first_chunk() else { return };
     let [query, body, value, parameters @ ..] = &parts(rest)[..] else { return };
     FIXTURE.with(|Fixture { node, routes, .. }| {
-        let Some((route, _)) = routes.iter().find(|(route, _)| route_id(route) == [high, low])
-        else {
+        let Some((route, _)) = routes.iter().find(|(route, _)| id_of(route) == [high, low]) else {
             return;
         };
         let (method, template) = route.split_once(' ').expect("a method and a path");
@@ -137,22 +131,26 @@ pub fn request(input: &[u8]) {
         {
             request = request.header(*name, value);
         }
-        let (client, request) =
-            request.body(with_ids(node, group, body)).timeout(PATIENCE).build_split();
-        // The client resolves segments of dots, which would lead to another route.
-        let Some(request) = request.ok().filter(|request| request.url().path() == path) else {
-            return;
-        };
-        RUNTIME.block_on(async {
-            match client.execute(request).await {
-                Ok(answer) => {
-                    let (status, body) =
-                        (answer.status(), tokio::time::timeout(READING, answer.bytes()).await);
-                    assert_ne!(status, StatusCode::INTERNAL_SERVER_ERROR, "{route}: {body:?}");
-                }
-                Err(error) => assert!(error.is_timeout(), "{route}: {error:?}"),
+        assert_answered(request.body(with_ids(node, group, body)), &path);
+    });
+}
+
+/// Sends a request for `path`. The node must not answer with 500, or close the connection.
+pub(super) fn assert_answered(request: RequestBuilder, path: &str) {
+    let (client, request) = request.timeout(PATIENCE).build_split();
+    // The client resolves segments of dots, which would lead to another route.
+    let Some(request) = request.ok().filter(|request| request.url().path() == path) else {
+        return;
+    };
+    RUNTIME.block_on(async {
+        match client.execute(request).await {
+            Ok(answer) => {
+                let (status, body) =
+                    (answer.status(), tokio::time::timeout(READING, answer.bytes()).await);
+                assert_ne!(status, StatusCode::INTERNAL_SERVER_ERROR, "{path}: {body:?}");
             }
-        });
+            Err(error) => assert!(error.is_timeout(), "{path}: {error:?}"),
+        }
     });
 }
 
@@ -218,7 +216,7 @@ pub fn request_seeds() -> Vec<Vec<u8>> {
                 let header = if with_optional { number % HEADERS.len() } else { HEADERS.len() };
                 parts[2] =
                     HEADERS.get(header).map(|(_, value)| (*value).into()).unwrap_or_default();
-                seeds.push([&route_id(route)[..], &[group, header as u8], &join(&parts)].concat());
+                seeds.push([&id_of(route)[..], &[group, header as u8], &join(&parts)].concat());
             }
         }
         seeds

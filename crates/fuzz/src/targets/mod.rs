@@ -26,29 +26,34 @@
 //! | `store` | any one file of a `poa` or `bft` group, with checksums computed again | after a repair the store opens |
 //! | `signed-log` | the same for a `cft` group, also for ledger files without a journal | only whole entries are read |
 //! | `kept` | summaries, rows and pages in the file of a state; positions of downloads; stored writes; shared pieces; single `cft` entries | a state reads its file or refutes it; readers in parts and quick readers agree with the decoders |
+//! | `short` | rows of system maps, batches that leap or name their trxs, frames from a known sender, heartbeats, sealed slots, notes of kept states | |
 //! | `backup` | backup files; items that are sealed after the change and then restored | a restore writes nothing outside its directory, and leaves nothing if it fails |
 //! | `archive` | lines of the manifest and parts, with the hash computed again | every walk over the manifest ends |
 //! | `text` | keys, ids, anchors, file names, seeds, JSON of posts, scenario files, network conditions, quorum's flags, PostgreSQL URLs, stream events, positions of sinks | what a value prints is read as that value |
 //! | `typed` | tables of `kv import`, files of rules, invitations, times, conditions, indexed values | exported rules are read again; an index reads a field as `serde_json` does |
-//! | `source` | PostgreSQL's replication messages, catalog and URLs; events, gaps, tables and positions of a source | names and keys fit the ledger's limits; no row gets the key of a truncation |
-//! | `node-files` | settings, variables, tokens (signed after the change), their register, the address book, descriptors | a token with another key is refused |
+//! | `source` | PostgreSQL's replication connection and messages, catalog and URLs; events, gaps, tables and positions of a source; spellings; records of an audit | names and keys fit the ledger's limits; no row gets the key of a truncation |
+//! | `node-files` | settings, variables, tokens (signed after the change), their register, the address book, descriptors, lists of witnesses and keys, certificates | a token with another key is refused |
 //! | `verify-files` | the files of `quorate verify` | |
 //! | `witness` | witness records and proofs of forks, with the heads of correct groups | no proof accuses them; a head that verifies is genuine |
 //! | `incident` | incident files, with checksums computed again; images of members and of their inputs | what is loaded can be saved and loaded again |
 //! | `http` | parameters of paths, queries, headers and bodies, for a real node on loopback | the node answers, and never with 500 |
 //! | `websocket` | lines for `/app/stream` of that node | the socket still serves afterwards |
+//! | `requests` | changes to the requests of `crates/fuzz/session.txt`, for a real node with a consortium | as `http` |
+//! | `answers` | changes to that node's answers, for the commands and the Rust client | what the client verifies is genuine |
+//! | `saved` | changes to the files that those commands read: proofs, states, proposals, takeovers, keys, anchors | |
 //! | `web` | files and their parts for `web/src/verify`; the client's JSON, positions and anchor files | it throws only its own errors; what holds says what the golden file says |
 //! | `python` | the same for the Python client | the same |
 //!
 //! The targets leave these out:
 //! * **A member's own votes in its journal.** If one has a good checksum and cannot be read, the node stops with an assertion
 //!   on purpose, because it might contradict that vote.
-//! * **Routes that change the node:** those that name a peer, join or make a group, or change members, permissions or
-//!   tokens. `crates/fuzz/src/targets/http.rs` lists the writes that the fuzzer may call. None makes the node dial an address.
+//! * **Routes that change the node:** those that name a peer or a server, join or make a group, or change producers or
+//!   tokens. `http.rs` and `session.rs` choose the writes that the fuzzer may call. None makes the node dial an address.
 //! * **Inner signatures** of Mod-SMaRt messages, votes and dealers' logs. The targets do not make them again, so a change
 //!   there reaches the decoder and the check, but not the code behind it.
 //! * **Turns on a changed image.** A replay checks no invariant of the memory in its file. It reports a panic as a wrong
 //!   file, but a forged image can make it run long or allocate much.
+//! * **The lengths in an audit's sorted runs.** These files have no name, and only the process that wrote them reads them.
 //! * **scrypt at high cost**, which files may ask for up to a gigabyte.
 //! * **Dependencies.** They run without counters, so their branches do not guide the fuzzer.
 
@@ -71,6 +76,8 @@ mod peer;
 mod proofs;
 mod salted;
 mod service;
+mod session;
+mod short;
 mod source;
 mod store;
 mod text;
@@ -112,6 +119,7 @@ targets! {
     "store": store::blocks, store::block_seeds;
     "signed-log": store::signed_log, store::signed_log_seeds;
     "kept": kept::check, kept::seeds;
+    "short": short::check, short::seeds;
     "backup": backup::restore, backup::seeds;
     "archive": archive::manifest, archive::seeds;
     "text": text::parse, text::seeds;
@@ -123,4 +131,7 @@ targets! {
     "incident": incident::check, incident::seeds;
     "http": http::request, http::request_seeds;
     "websocket": http::websocket, http::websocket_seeds;
+    "requests": session::request, session::request_seeds;
+    "answers": session::answer, session::answer_seeds;
+    "saved": session::saved, session::saved_seeds;
 }

@@ -56,7 +56,7 @@ fn group_packet(text: &[u8]) {
     });
 }
 
-fn cft_packet(bytes: &[u8]) {
+pub(super) fn cft_packet(bytes: &[u8]) {
     let Ok((group, packet)) = CftPacket::decode(bytes) else { return };
     assert_eq!(CftPacket::decode(&packet.encode(group)), Ok((group, packet)));
 }

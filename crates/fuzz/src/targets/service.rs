@@ -196,7 +196,7 @@ pub fn packets() -> Vec<Vec<u8>> {
 }
 
 /// The founder sets a rule, and clients add and expect a version under it.
-fn ruled() -> Vec<u8> {
+pub(super) fn ruled() -> Vec<u8> {
     let (founder, rule) = (group::member_key(0), super::govern::rule("map", "", Some("new >= 0")));
     let proposal = super::govern::draft(&State::new(), vec![rule]).expect("a proposal");
     let (payload, id) =

@@ -2,11 +2,14 @@
 
 use std::fmt::Debug;
 
+use quorate_connect::audit::records::Record;
 use quorate_connect::source::catalog::Described;
 use quorate_connect::source::charset::Charset;
 use quorate_connect::source::event::{self, Event, TRUNCATE_KEY, row_key};
 use quorate_connect::source::pgoutput::{self, Cell, Message};
 use quorate_connect::source::record::{About, Gap, Maps, Position, Table};
+use quorate_connect::source::replication::{Replication, parse_lsn};
+use quorate_connect::source::spelling;
 use quorate_ledger::state::{MAX_KEY, MAX_MAP_NAME};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -14,7 +17,10 @@ use serde::de::DeserializeOwned;
 use crate::input::{choose, tagged};
 
 pub fn check(input: &[u8]) {
-    choose(&[message, value, catalog, super::text::postgres_url], input);
+    choose(
+        &[message, value, catalog, super::text::postgres_url, connection, spelled, audit_record],
+        input,
+    );
 }
 
 fn message(bytes: &[u8]) {
@@ -66,6 +72,28 @@ fn catalog(bytes: &[u8]) {
     drop(Described::parse(&String::from_utf8_lossy(bytes)));
 }
 
+/// The input is all that the server sends: the authentication, the answer to a command, and the stream.
+fn connection(bytes: &[u8]) {
+    let socket = tokio::io::join(std::io::Cursor::new(bytes.to_vec()), tokio::io::sink());
+    let mut server = Replication::on(Box::new(socket));
+    futures::executor::block_on(async {
+        let config = "password=secret".parse().expect("settings");
+        drop(server.authenticate(&config, "user", None).await);
+        drop(server.row("IDENTIFY_SYSTEM").await.map(|[lsn]| parse_lsn(&lsn)));
+        while let Ok(Some(data)) = server.reader.data() {
+            message(&data);
+        }
+    });
+}
+
+fn spelled(bytes: &[u8]) {
+    drop(spelling::spellings(&String::from_utf8_lossy(bytes).into()));
+}
+
+fn audit_record(bytes: &[u8]) {
+    drop(Record::read(bytes).map(|it| (it.salt(), it.event(), it.formerly(), it.row())));
+}
+
 pub fn seeds() -> Vec<Vec<u8>> {
     let changes: [&[u8]; 8] = [
         b"B\0\0\0\0\0\0\0\x07\0\0\0\0\0\0\0\x01\0\0\0\x09",
@@ -102,5 +130,9 @@ pub fn seeds() -> Vec<Vec<u8>> {
     seeds.extend(messages.map(|message| tagged(0, message)));
     seeds.extend(values.map(|value| tagged(1, value)));
     seeds.extend(urls.map(|url| tagged(3, url)));
+    let begun = b"R\0\0\0\x08\0\0\0\0D\0\0\0\x0f\0\x01\0\0\0\x0516/B3W\0\0\0\x04";
+    seeds.push(tagged(4, [&begun[..], b"d\0\0\0\x05kE\0\0\0\x0eC55006\0Mx\0"].concat()));
+    seeds.extend(["-1.50", "2030-01-31 00:00:00+00", values[1]].map(|text| tagged(5, text)));
+    seeds.push(tagged(6, [&[0; 33], values[0].as_bytes()].concat()));
     seeds
 }

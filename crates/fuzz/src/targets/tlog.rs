@@ -17,7 +17,7 @@ use crate::fixtures::golden;
 use crate::input::{choose, join, parts, tagged};
 
 /// A case that holds.
-static CASE: LazyLock<Value> =
+pub(super) static CASE: LazyLock<Value> =
     LazyLock::new(|| golden::json("vectors/cosignatures.json")["cases"][0].take());
 
 fn field<T: serde::de::DeserializeOwned>(name: &str) -> T {

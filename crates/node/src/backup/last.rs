@@ -25,7 +25,8 @@ struct GroupKeys {
 
 /// The keys in a backup, by the ids of their groups.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Inventory(BTreeMap<String, GroupKeys>);
+#[doc(hidden)]
+pub struct Inventory(BTreeMap<String, GroupKeys>);
 
 impl Inventory {
     /// What a keystore has of these groups now. A backup reads the key files later, so it has at least that.

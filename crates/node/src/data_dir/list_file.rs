@@ -17,7 +17,7 @@ struct File<T> {
 }
 
 /// The list in a file; an empty one if there is no such file.
-pub(crate) fn read<T: DeserializeOwned + Default>(dir: &Path, name: &str) -> io::Result<T> {
+pub fn read<T: DeserializeOwned + Default>(dir: &Path, name: &str) -> io::Result<T> {
     let damaged = |error| io::Error::other(format!("the file is damaged ({error})"));
     let File { version, list }: File<Value> = match fs::read(dir.join(name)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(T::default()),

@@ -32,7 +32,8 @@ impl KeyStanding {
 }
 
 #[derive(Serialize, Deserialize)]
-struct KnownKeys {
+#[doc(hidden)]
+pub struct KnownKeys {
     /// As the file of a group's keys has them.
     #[serde(with = "hexadecimal")]
     keys: Vec<u8>,

@@ -8,7 +8,8 @@
 //! | `ask` | the requests to one server |
 
 mod ask;
-mod panel;
+#[doc(hidden)]
+pub mod panel;
 mod rounds;
 
 use std::collections::BTreeMap;

@@ -61,7 +61,8 @@ pub struct Arriving {
 }
 
 impl Arriving {
-    pub(super) const fn new(now: Instant) -> Self {
+    /// A stream on which nothing has arrived.
+    pub const fn new(now: Instant) -> Self {
         Self { queued: now, read: now, goes_on: false, announces: false }
     }
 
@@ -79,7 +80,7 @@ impl Arriving {
     }
 
     /// For how long the frame that arrives now has been on its way.
-    pub(super) fn age(&self, now: Instant) -> Duration {
+    pub fn age(&self, now: Instant) -> Duration {
         let quiet = now.saturating_duration_since(self.read);
         let until = match self.goes_on {
             true if quiet < SILENCE => now,

@@ -23,7 +23,8 @@
 //! it a [`Stance`] after each turn, and gets a [`Report`] before the packets and commands of the next.
 
 mod heartbeat;
-pub(crate) mod leap;
+#[doc(hidden)]
+pub mod leap;
 
 use std::sync::Arc;
 

@@ -80,6 +80,8 @@ use snapshots::Snapshots;
 
 pub(in crate::cft) use self::behind::Remains;
 pub(in crate::cft) use self::joiners::SEAL_CONTEXT;
+#[doc(hidden)]
+pub use self::log_state::keeping::read as read_kept;
 pub use self::log_state::recent::Recent;
 pub(in crate::cft) use self::stalled::cannot_write;
 

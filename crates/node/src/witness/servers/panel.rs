@@ -20,7 +20,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
 /// The last checkpoint that a server has cosigned for this node.
 #[derive(Clone, Copy, Serialize, Deserialize)]
-pub(super) struct Last {
+pub struct Last {
     #[serde(flatten)]
     pub head: TreeHead,
     /// By this node's clock, in milliseconds since the Unix epoch.
@@ -29,14 +29,14 @@ pub(super) struct Last {
 
 /// Why a server is not asked, and until when.
 #[derive(Clone)]
-pub(super) struct Rest {
+pub struct Rest {
     failure: Failure,
     pause: Duration,
     pub until: Instant,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Server {
+pub struct Server {
     pub key: VerifierKey,
     /// Without `/add-checkpoint`.
     pub url: String,
@@ -47,7 +47,7 @@ pub(super) struct Server {
 }
 
 impl Server {
-    pub fn failure(&self) -> Option<&Failure> {
+    pub(super) fn failure(&self) -> Option<&Failure> {
         self.rest.as_ref().map(|rest| &rest.failure)
     }
 
@@ -55,7 +55,7 @@ impl Server {
         self.last.map(|last| seconds_since(last.time_ms))
     }
 
-    pub fn fail(&mut self, failure: Failure, now: Instant) {
+    pub(super) fn fail(&mut self, failure: Failure, now: Instant) {
         let pause =
             self.rest.as_ref().map_or(FIRST_PAUSE, |rest| LONGEST_PAUSE.min(2 * rest.pause));
         self.rest = Some(Rest { failure, pause, until: now + pause });
@@ -81,7 +81,7 @@ impl Server {
 
 /// A checkpoint with this node's signature, and with verified cosignatures.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Kept {
+pub struct Kept {
     #[serde(flatten)]
     pub head: TreeHead,
     pub note: Note,
@@ -94,7 +94,7 @@ impl Kept {
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct Panel {
+pub struct Panel {
     pub servers: Vec<Server>,
     /// Oldest first. While a server fails, an older note with its cosignature still serves the blocks in it.
     notes: Vec<Kept>,

@@ -26,7 +26,7 @@ const PART: u8 = 0;
 pub(crate) const FURTHEST: u64 = u32::MAX as u64;
 
 /// Adds to a batch with this time that its block should have an epoch `distance` after the instance.
-pub(crate) fn wrap(time_ns: i64, distance: u64, batch: &[u8]) -> Vec<u8> {
+pub fn wrap(time_ns: i64, distance: u64, batch: &[u8]) -> Vec<u8> {
     let distance = u32::try_from(distance).unwrap_or(u32::MAX);
     let content = [&distance.to_be_bytes(), batch].concat();
     let trxs = content.chunks(MAX_TRX - 1).map(|part| [&[PART], part].concat()).collect();
@@ -49,7 +49,7 @@ fn unwrap(view: &View, batch: &[u8]) -> Option<Leap> {
 }
 
 /// A decision in which some producers have proposed an epoch.
-pub(crate) struct Settled {
+pub struct Settled {
     /// The ordinary batches, and the epoch that their block gets.
     pub(crate) decision: Decision,
     /// RST-7: the producers whose ordinary batches have made the others count as EMPTY.
@@ -57,7 +57,7 @@ pub(crate) struct Settled {
 }
 
 /// RST-6, RST-7. `None` if all batches of the decision are ordinary ones.
-pub(crate) fn settle(view: &View, decision: &Decision) -> Option<Settled> {
+pub fn settle(view: &View, decision: &Decision) -> Option<Settled> {
     let batches = decision.batches.iter().filter(|_| counts_epochs(view));
     let leaps: BTreeMap<NodeIndex, Leap> =
         batches.filter_map(|(proposer, batch)| Some((*proposer, unwrap(view, batch)?))).collect();

@@ -6,7 +6,7 @@
 //! error of one of these they may differ, and the member must stop.
 
 mod checks;
-mod keeping;
+pub(super) mod keeping;
 pub(super) mod recent;
 pub(super) mod replay;
 

@@ -41,7 +41,7 @@ impl LogState {
 }
 
 /// Reads what [`LogState::keep_state`] has kept.
-pub(super) fn read(kept: &KeptState) -> Option<(Snapshot, Backlog)> {
+pub fn read(kept: &KeptState) -> Option<(Snapshot, Backlog)> {
     let (backlog, views) = kept.note.split_first_chunk::<16>()?;
     let views = Vec::from_iter(views.as_chunks().0.iter().map(|first| u64::from_le_bytes(*first)));
     let ((seqno, leaf), state) = (kept.block, kept.state.clone());
