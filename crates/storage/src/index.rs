@@ -39,11 +39,11 @@ pub(crate) fn index_name(first: u64, last: u64) -> String {
     format!("index_{first}-{last}")
 }
 
-/// First and last block of an index file's name.
+/// First and last block of an index file's name. Block 0 has no trxs, so no index ends there.
 pub(crate) fn parse_name(text: &str) -> Option<(u64, u64)> {
     let (first, last) = text.strip_prefix("index_")?.split_once('-')?;
     let (first, last) = (first.parse().ok()?, last.parse().ok()?);
-    (index_name(first, last) == text && first <= last && last <= MAX_NUMBER)
+    (index_name(first, last) == text && first <= last && (1..=MAX_NUMBER).contains(&last))
         .then_some((first, last))
 }
 

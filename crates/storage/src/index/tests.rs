@@ -79,6 +79,7 @@ fn a_chunk_without_trxs_has_an_index() {
     index.adopt(ClosedIndex::load(&disk, 3, 9).expect("good"));
     assert_eq!((index.len(), find(&index, &disk, &[7; 16])), (0, None));
     assert_eq!(parse_name("index_3-9"), Some((3, 9)));
+    assert_eq!(parse_name("index_0-0"), None);
     assert_eq!(parse_name("index_3-9.tmp"), None);
 }
 
