@@ -33,7 +33,10 @@ pub(crate) fn decode_secret<C: Core>(view: &View, bytes: &[u8]) -> Option<(ViewK
     let (seed, joint) = bytes.split_first_chunk::<32>()?;
     let key = ViewKey::from_seed(seed);
     if joint.is_empty() {
-        return (view.protocol != Protocol::Poa).then_some((key, None));
+        return match view.protocol {
+            Protocol::Poa => None,
+            Protocol::Bft | Protocol::Cft | Protocol::Para => Some((key, None)),
+        };
     }
     Some((key, Some(C::Generation::decode_keys(joint)?)))
 }
