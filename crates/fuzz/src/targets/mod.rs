@@ -39,7 +39,7 @@
 //! | `http` | parameters of paths, queries, headers and bodies, for a real node on loopback | the node answers, and never with 500 |
 //! | `websocket` | lines for `/app/stream` of that node | the socket still serves afterwards |
 //! | `requests` | changes to the requests of `crates/fuzz/session.txt`, for a real node with a consortium | as `http` |
-//! | `answers` | changes to that node's answers, for the commands and the Rust client | what the client verifies is genuine |
+//! | `answers` | changes to that node's answers, for the commands and the Rust client | the values that the client verifies are genuine |
 //! | `saved` | changes to the files that those commands read: proofs, states, proposals, takeovers, keys, anchors | |
 //! | `web` | files and their parts for `web/src/verify`; the client's JSON, positions and anchor files | it throws only its own errors; what holds says what the golden file says |
 //! | `python` | the same for the Python client | the same |
