@@ -24,7 +24,7 @@ super::format::properties! {
     /// Revision 0: the execution of release 0.4.0, and of every group whose state names no revision.
     FIRST = 0 {}
 
-    /// Revision 1.
+    /// Revision 1: the execution of release 0.5.0.
     LASTING = 1 {
         /// Whether an elected member gets its seat only if it says that it knows the group's revision.
         checks_elected,
@@ -70,11 +70,14 @@ super::format::properties! {
         /// Whether a consortium has values whose bytes lie beside the ledger, and can be erased.
         has_detached_values,
     }
+
+    /// Revision 2.
+    EXACT = 2 {}
 }
 
 impl Revision {
     /// The newest one that this release executes, and that of a new group whose founder names none.
-    pub const NEWEST: Self = Self::LASTING;
+    pub const NEWEST: Self = Self::EXACT;
 
     /// Makes the [id of a response](Format::response_id) also say that its sender knows this revision and all before it.
     ///
