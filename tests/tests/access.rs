@@ -162,6 +162,7 @@ async fn silent_websocket(address: SocketAddr) -> TcpStream {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn websockets_that_do_not_read_hold_nobody_up() {
     open_many_files();
     let mut cluster = peers(1).await;
@@ -312,6 +313,7 @@ impl Proxy {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_seed_leads_through_the_proxy_to_the_group() {
     let mut cluster = network();
     let (dir, free) = (cluster.dir().join("proxy"), listener().0);

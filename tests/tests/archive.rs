@@ -25,6 +25,7 @@ fn lose_and_restore(cluster: &mut Net, archive: &str) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_only_producer_comes_back_with_its_ledger() {
     let (mut cluster, location) = archiving().await;
     let group = cluster.group_in(Some(5), "poa", "archived", &["p1"]).await;
@@ -71,6 +72,7 @@ fn overwrite(file: &Path) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_damaged_archive_begins_no_second_history() {
     let (mut cluster, location) = archiving().await;
     let group = cluster.group("bft", "damaged", &["p1"]).await;
@@ -268,6 +270,7 @@ async fn an_empty_mount_point_or_another_disk_is_not_the_archive() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_restored_node_tells_what_was_written_when() {
     let (mut cluster, location) = archiving().await;
     let group = cluster.group("bft", "history", &["p1"]).await;

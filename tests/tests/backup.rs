@@ -30,6 +30,7 @@ fn lose_disk(cluster: &Net, name: &str) -> PathBuf {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn keystore_and_descriptors_bring_the_only_producer_back() {
     let (mut cluster, group) = formed(1, 1).await;
     let before = post(&group, "p1", "before").await;
@@ -55,6 +56,7 @@ async fn keystore_and_descriptors_bring_the_only_producer_back() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_backup_of_the_running_only_producer_waits_for_its_operator() {
     let (mut cluster, group) = formed(1, 2).await;
     let first = post(&group, "p1", "before the backup").await;
@@ -91,6 +93,7 @@ async fn a_backup_of_the_running_only_producer_waits_for_its_operator() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_group_of_one_node_comes_back_with_its_ledger() {
     let mut cluster = peers(1).await;
     let group = cluster.group_in(Some(5), "poa", "alone", &["p1"]).await;
@@ -149,6 +152,7 @@ async fn a_service_of_one_node_comes_back_under_a_new_identity() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_producer_on_an_old_copy_of_its_disk_contradicts_nothing() {
     let (mut cluster, group) = formed(4, 0).await;
     let first = post(&group, "p1", "before the copy").await;

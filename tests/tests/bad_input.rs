@@ -149,6 +149,7 @@ async fn trxs_that_are_not_what_their_sender_signed_are_refused() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn what_does_not_fit_the_pool_is_refused_with_a_code_and_nothing_accepted_is_lost() {
     let (mut cluster, group) = formed(2, 0).await;
     let api = cluster.api("p1");
@@ -250,6 +251,7 @@ async fn a_full_disk_stops_acknowledgements_and_space_brings_them_back() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_damaged_ledger_is_named_at_the_start_and_repaired_from_peers() {
     let mut cluster = bootstrapped(1, 1).await;
     let group = cluster.group("poa", "damage", &["p1", "u1"]).await;

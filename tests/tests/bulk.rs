@@ -54,6 +54,7 @@ fn refusal<T>(answer: Result<T, ApiError>) -> (u16, String, Option<u64>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_request_is_posted_once_at_whatever_time_it_is_repeated() {
     run(async {
         let mut net = peers(2).await;

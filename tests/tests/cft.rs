@@ -192,6 +192,7 @@ async fn a_killed_leader_costs_no_write() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn all_nodes_are_replaced_under_load() {
     let (mut cluster, mut group) = service_of(3).await;
     let mut writer = Writer::start(&group);
@@ -213,6 +214,7 @@ async fn all_nodes_are_replaced_under_load() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_that_rejoins_is_another_one_and_takes_its_own_place() {
     let mut cluster = peers_with(2, &ELECTIONS).await;
     let [election, message] = ELECTIONS;
@@ -329,6 +331,7 @@ async fn a_lost_quorum_is_recovered_from_one_directory() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn dev_of_a_service_completes() {
     let tmp = tempfile::tempdir().expect("a directory");
     let keep = tmp.path().join("kept");

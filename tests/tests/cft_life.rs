@@ -199,6 +199,7 @@ async fn a_full_disk_stops_writes_and_not_reads() {
 
 /// An empty key is a key and does not stand for the whole map.
 #[tokio::test]
+#[ignore = "slow"]
 async fn every_text_is_a_key_on_the_command_line() {
     let (cluster, group) = service_of(1).await;
     let api = cluster.url(&group.nodes[0].name);

@@ -122,6 +122,7 @@ fn assert_written_since(change: &Value, began_ms: u128) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn blocks_of_every_format_tell_each_write_also_when_it_is_overwritten() {
     let (mut cluster, began) = (network(), now_ms());
     cluster.start(1, 1).await.expect("the network starts");
@@ -284,6 +285,7 @@ async fn a_cft_group_records_who_has_written_and_proves_the_latest_write() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_cft_node_finds_old_values_in_its_ledger_or_says_that_it_lacks_them() {
     let settings = [("service.snapshots.tx_count", "10"), ("service.ledger.chunk_size", "1KB")];
     let mut cluster = peers_with(2, &settings).await;

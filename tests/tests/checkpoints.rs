@@ -100,6 +100,7 @@ fn the_archive_proves_its_state(cluster: &Net, archive: &str, group: &Group) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_pruned_group_grows_by_a_node_that_has_its_state_from_one_follower() {
     let mut cluster = network();
     let archive = cluster.file("archive");

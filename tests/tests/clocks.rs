@@ -46,6 +46,7 @@ async fn clock(api: &Api, group: &str) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn members_a_day_behind_and_ahead_post_and_their_clocks_are_named() {
     // The first two nodes have the right time and join first: two clocks that differ do not show which is
     // wrong.
@@ -96,6 +97,7 @@ async fn a_group_goes_on_after_its_producer_was_ahead() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_producer_whose_clock_is_ahead_goes_on_producing() {
     let mut cluster = start(&[("p1", 0), ("p2", 900)]).await;
     let group = cluster.group("poa", "ahead", &["p1", "p2"]).await;

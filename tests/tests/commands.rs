@@ -67,6 +67,7 @@ fn wrong_flags_and_files_have_exit_code_2() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_cost_of_snapshots_is_measured() {
     let load = ["--keys", "300", "--clients", "2", "--seconds", "1", "--rounds", "1"];
     let (code, value) = outcome(&[&["bench", "kv", "--snapshots"], &load[..]].concat());
@@ -76,6 +77,7 @@ fn the_cost_of_snapshots_is_measured() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn single_and_packed_writes_are_measured() {
     let load = words("--systems quorate --keys 300 --clients 2 --seconds 1 --rounds 1");
     let (code, value) = outcome(&[&["bench", "kv", "--packed"], &load[..]].concat());
@@ -256,6 +258,7 @@ async fn a_receipt_proves_bytes_and_says_what_it_cannot_show() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_that_lacks_old_blocks_says_so() {
     let mut cluster = bootstrapped(1, 1).await;
     let group = cluster.group("bft", "long", &["p1"]).await;

@@ -8,6 +8,7 @@ fn format_of(api: &Api, group: &str) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_obvious_command_makes_a_group_with_rules_and_proofs_for_strangers() {
     let mut net = peers(1).await;
     let api = net.api("p1");

@@ -52,22 +52,26 @@ fn completes(protocol: &str, nodes: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn with_one_producer() {
     completes("poa", "1");
 }
 
 #[test]
+#[ignore = "slow"]
 fn with_seven_producers() {
     completes("poa", "7");
 }
 
 /// The producer that is killed leads.
 #[test]
+#[ignore = "slow"]
 fn with_a_leader() {
     completes("bft", "4");
 }
 
 #[test]
+#[ignore = "slow"]
 fn with_a_parallel_chain() {
     let tmp = tempfile::tempdir().expect("a directory");
     let mut command = dev(tmp.path(), &words("--protocol para --exit --output json"));

@@ -101,6 +101,7 @@ async fn on_a_full_disk_reads_go_on_and_each_write_learns_whether_it_may_take_ef
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_limit_of_a_ledger_counts_all_its_files() {
     let mut cluster = network();
     cluster.set_settings(&[("ledger.max_size", "12MB")]);

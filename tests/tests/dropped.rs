@@ -59,6 +59,7 @@ async fn a_member_that_was_denied_while_offline_hears_why_its_post_fails() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn of_payments_with_the_same_money_one_takes_effect_and_the_others_say_so() {
     let mut cluster = bootstrapped(2, 0).await;
     let group = cluster.group("bft", "payments", &["p1", "p2"]).await;

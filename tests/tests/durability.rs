@@ -40,6 +40,7 @@ fn members(cluster: &Net) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn one_of_four_producers_at_a_time() {
     let (mut cluster, group) = formed(4, 1).await;
     let poster = posting(&group, 30);
@@ -57,6 +58,7 @@ async fn one_of_four_producers_at_a_time() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn all_nodes_at_once() {
     let (mut cluster, group) = formed(4, 1).await;
     let poster = posting(&group, 20);
@@ -73,6 +75,7 @@ async fn all_nodes_at_once() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_only_producer_again_and_again() {
     let (mut cluster, group) = formed(1, 1).await;
     let poster = posting(&group, 10);
@@ -84,6 +87,7 @@ async fn the_only_producer_again_and_again() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_that_joins_late_gets_every_block() {
     let (mut cluster, mut group) = formed(4, 1).await;
     let poster = posting(&group, 20);

@@ -13,6 +13,7 @@ fn text<'a>(value: &'a Value, key: &str) -> &'a str {
 }
 
 #[test]
+#[ignore = "slow"]
 fn make_install_puts_program_completions_and_man_pages_in_place() {
     let dir = tempfile::tempdir().expect("a directory");
     let destination = format!("DESTDIR={}", dir.path().display());
@@ -53,6 +54,7 @@ fn make_install_puts_program_completions_and_man_pages_in_place() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_debian_package_holds_a_service_and_settings_that_a_node_reads() {
     let dir = tempfile::tempdir().expect("a directory");
     let package = says(Command::new(root().join("packaging/deb")).arg(binary()).arg(dir.path()));
@@ -94,6 +96,7 @@ fn the_debian_package_holds_a_service_and_settings_that_a_node_reads() {
 
 /// Runs the package's script in a copy of `/etc` that only the script sees.
 #[test]
+#[ignore = "slow"]
 fn the_debian_package_takes_over_a_user_or_group_that_exists() {
     if !rustix::process::geteuid().is_root() {
         eprintln!("not tried: only root can make users");

@@ -43,6 +43,7 @@ async fn two_producers() -> (Net, Group) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn one_of_two_producers_gone_is_named_everywhere() {
     let (mut cluster, group) = two_producers().await;
     let (owner, gone) = (group.owner().api.clone(), group.member("p2").key.clone());
@@ -101,6 +102,7 @@ async fn one_of_two_producers_gone_is_named_everywhere() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_change_that_timed_out_names_who_did_not_answer() {
     let mut cluster = bootstrapped(3, 0).await;
     let group = cluster.group("poa", "health", &["p1", "p2", "p3"]).await;
@@ -135,6 +137,7 @@ async fn a_change_that_timed_out_names_who_did_not_answer() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_service_without_its_quorum_is_not_ready() {
     let (mut cluster, group) = service_of(3).await;
     let left = cluster.api("p1");

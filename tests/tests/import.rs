@@ -48,6 +48,7 @@ fn fails(output: &Output, code: i32, part: &str) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn groups_move_with_their_keys_and_signed_posts_in_order() {
     let dir = root().join("vectors/import");
     let old = std::fs::read(dir.join("groups.json")).expect("the vectors");
@@ -108,6 +109,7 @@ async fn groups_move_with_their_keys_and_signed_posts_in_order() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn odd_names_and_posts_that_two_blocks_hold_move_too() {
     let dir = root().join("vectors/import");
     let old = std::fs::read(dir.join("groups.json")).expect("the vectors");

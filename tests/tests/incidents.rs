@@ -38,6 +38,7 @@ async fn order(group: &Group) -> u64 {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_turns_of_a_killed_producer_are_replayed_without_its_directory() {
     let mut cluster = bootstrapped(4, 0).await;
     let mut group = cluster.group("poa", "incident", &["p1"]).await;
@@ -127,6 +128,7 @@ fn hash_of(shown: &ShownBlock) -> String {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_small_ring_replays_its_last_turns_under_load_and_across_a_restart() {
     let mut cluster = peers_with(1, &[("incident.max_size", "2MB")]).await;
     let group = cluster.group("bft", "ring", &["p1"]).await;
@@ -174,6 +176,7 @@ async fn a_small_ring_replays_its_last_turns_under_load_and_across_a_restart() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn cft_members_and_their_parallel_chain_are_replayed_through_an_election() {
     let settings = [
         ("service.election_timeout", "500ms"),

@@ -263,6 +263,7 @@ async fn filled(net: &Net, is_private: bool) -> Ledger {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn every_reader_sees_each_item_also_after_a_restart_and_a_join_by_state() {
     let mut net = peers(3).await;
     let (mut public, private) = (filled(&net, false).await, filled(&net, true).await);

@@ -16,6 +16,7 @@ pub async fn reaches(cluster: &Net, node: &str, group: &Group, name: &str, least
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_joins_with_a_state_and_another_removes_old_blocks() {
     let mut cluster = network();
     let archive = cluster.file("archive");

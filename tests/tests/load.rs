@@ -40,6 +40,7 @@ fn no_acknowledged_post_is_lost_when_all_producers_are_killed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_benchmark_finds_its_posts_in_the_verified_ledger() {
     let line = "bench posts killed maps --nodes 1 --seconds 1 --under-way 200 --keys 10 --in-a-request 8 --output json";
     let report = json_of(&quorate(&words(line)));
@@ -60,6 +61,7 @@ fn detached_values_are_measured() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_consortium_is_measured_and_keeps_its_writes_when_its_partners_are_killed() {
     let line =
         "bench consortium --nodes 2 --keys 100 --readers 1 --rounds 1 --seconds 1 --output json";

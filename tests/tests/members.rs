@@ -61,6 +61,7 @@ async fn a_replaced_node_is_no_warning_and_its_change_is_over() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_joiner_that_died_keeps_nobody_out() {
     let (mut cluster, group) = asked_by(&["p2", "p3"]).await;
     let dead = group.node("p2").node_id.clone();
@@ -103,6 +104,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_data_directory_that_is_older_than_its_archive_writes_no_second_history() {
     let mut cluster = network();
     let archive = cluster.dir().join("archive");

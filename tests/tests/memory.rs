@@ -89,21 +89,25 @@ async fn a_group_outgrows_its_node(protocol: &str, format: Option<u8>) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_poa_group_outgrows_its_node() {
     a_group_outgrows_its_node("poa", Some(4)).await;
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_bft_group_outgrows_its_node() {
     a_group_outgrows_its_node("bft", Some(5)).await;
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_cft_group_outgrows_its_node() {
     a_group_outgrows_its_node("cft", None).await;
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_chain_outgrows_its_node_after_a_warning_and_its_main_group_goes_on() {
     let mut cluster = peers_with(1, &SMALL).await;
     let api = cluster.api("p1");

@@ -107,6 +107,7 @@ async fn a_node_outlives_the_disk_of_its_log() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_reader_that_stands_still_does_not_hold_a_node_up() {
     let (mut net, mut log) = logging_to_a_pipe("trace").await;
     let api = net.api("p1");

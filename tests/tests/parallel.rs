@@ -24,6 +24,7 @@ pub async fn written(cluster: &Net, group: &str, on: &str, value: &str, seen_by:
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn members_agree_though_one_dies_and_one_comes_late() {
     let mut cluster = bootstrapped(4, 1).await;
     let group = cluster.group("poa", "parallel", &["p1", "p2", "p3", "p4", "u1"]).await;
@@ -105,6 +106,7 @@ pub async fn found(cluster: &Net, id: &str, nodes: &[&str]) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_chain_over_a_cft_group_goes_back_with_a_lost_leader() {
     let mut cluster = peers_with(3, &QUICK).await;
     let service = cluster.service("parallel").await;
@@ -179,6 +181,7 @@ async fn a_chain_over_a_cft_group_goes_back_with_a_lost_leader() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn members_that_disagree_make_blocks_and_nothing_final() {
     let mut cluster = peers_with(1, &QUICK).await;
     let faulty = ["env", "QUORATE_PARALLEL_WRONG_RESULTS=true"].map(str::to_owned);

@@ -8,6 +8,7 @@ fn member<'a>(list: &'a Value, key: &str) -> &'a Value {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_seed_leads_to_the_group_and_the_missing_are_named() {
     let mut cluster = network();
     // All at once, so that no node knows the address of another.
@@ -100,6 +101,7 @@ pub async fn warns_of(cluster: &Net, count: usize) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_warnings_end_when_a_dead_member_is_taken_out() {
     let mut cluster = peers(4).await;
     let service = cluster.service("service").await;

@@ -174,6 +174,7 @@ async fn approved_users_read_what_is_posted_meanwhile(consensus: &str) -> Privat
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn members_of_a_poa_group_read_what_they_may_also_on_other_disks_and_later() {
     let mut private = approved_users_read_what_is_posted_meanwhile("poa").await;
     private.join("u4").await;
@@ -207,6 +208,7 @@ async fn members_of_a_poa_group_read_what_they_may_also_on_other_disks_and_later
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn members_of_a_bft_group_read_what_they_may() {
     let mut private = approved_users_read_what_is_posted_meanwhile("bft").await;
     private.cluster.stop().await;

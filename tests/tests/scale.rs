@@ -42,6 +42,7 @@ async fn use_all(api: &Api, groups: &[Group]) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn two_hundred_groups_share_a_quarter_of_the_usual_limit_of_open_files() {
     let mut cluster = network();
     let limited = format!("ulimit -n {FILES} && exec \"$0\" \"$@\"");

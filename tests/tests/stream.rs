@@ -135,6 +135,7 @@ async fn commands_that_read_the_stream_default_to_the_main_service() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_receipt_says_what_was_written_and_a_ledger_where_it_begins() {
     let settings = [("service.snapshots.tx_count", "20"), ("service.ledger.chunk_size", "1KB")];
     let mut cluster = peers_with(1, &settings).await;

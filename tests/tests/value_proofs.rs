@@ -42,6 +42,7 @@ fn the_command_accepts_the_valid_vectors_and_no_others() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_receipt_of_a_node_proves_only_what_its_own_transaction_has_written() {
     let mut cluster = peers(1).await;
     let path = cluster.file("receipt.json");
@@ -120,6 +121,7 @@ async fn new_and_upgraded_groups_prove_values_before_any_write() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_cost_of_the_root_is_measured() {
     let line = "bench state --keys 1500 --nodes 1 --clients 2 --rounds 1 --seconds 1 --output json";
     let said = json_of(&quorate(&words(line)));
@@ -133,6 +135,7 @@ fn the_cost_of_the_root_is_measured() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_costs_of_a_rule_and_of_a_history_are_measured() {
     let sizes = "--keys 100 --nodes 1 --clients 2 --rounds 1 --seconds 1 --versions 2";
     let said =

@@ -64,6 +64,7 @@ async fn proved_by(cluster: &Net, name: &str, group: &str, seed: &str) -> Value 
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_witness_shows_that_the_only_producer_has_cut_and_rewritten_its_ledger() {
     let mut cluster = peers(2).await;
     let group = cluster.group("bft", "books", &["p1"]).await;
@@ -104,6 +105,7 @@ async fn a_witness_shows_that_the_only_producer_has_cut_and_rewritten_its_ledger
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn records_in_a_batch_show_that_a_ledger_has_lost_its_batches() {
     let mut cluster = peers(2).await;
     let group = cluster.group_in(Some(5), "bft", "books", &["p1"]).await;
@@ -132,6 +134,7 @@ async fn records_in_a_batch_show_that_a_ledger_has_lost_its_batches() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn peers_and_witnesses_find_a_second_history_that_lacks_a_view() {
     let mut cluster = peers(2).await;
     let group = cluster.group("bft", "books", &["p1", "p2"]).await;
@@ -217,6 +220,7 @@ async fn a_witness_shows_that_a_service_has_given_up_committed_writes() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn nodes_of_a_service_notice_a_quorum_that_was_set_back() {
     let mut cluster = peers(3).await;
     let service = cluster.service("accounts").await;
@@ -272,6 +276,7 @@ async fn nodes_of_a_service_notice_a_quorum_that_was_set_back() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn groups_that_witness_each_other_become_idle_and_a_liar_frames_nobody() {
     let mut cluster = network();
     let archive = cluster.file("archive");

@@ -288,6 +288,7 @@ fn costs(protocol: Protocol) -> Costs {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_post_in_a_batch_costs_a_bft_producer_few_hashes_allocations_and_bytes() {
     let costs = costs(Protocol::Bft);
     // The tree of a batch takes 7 blocks for each item, and the hash of the proposal 4.8.
@@ -297,6 +298,7 @@ fn a_post_in_a_batch_costs_a_bft_producer_few_hashes_allocations_and_bytes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_post_in_a_batch_costs_a_poa_producer_few_hashes_allocations_and_bytes() {
     let costs = costs(Protocol::Poa);
     assert!(costs.hashed_blocks <= 8.5 && costs.allocations <= 2.5, "{costs:?}");

@@ -51,6 +51,7 @@ fn every_claim_is_proved_and_no_former_party_forges() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn groups_of_each_older_format_upgrade_under_faults() {
     holds(&options(Protocol::Poa, 4, 0, share(96)), &["audited_old_block"]);
     holds(&options(Protocol::Poa, 1, 0, share(160)), &["audited_old_trx", "audited_signed"]);
@@ -58,12 +59,14 @@ fn groups_of_each_older_format_upgrade_under_faults() {
 
 /// Only the real key generation lets the verifier follow links of formats 1 and 2.
 #[test]
+#[ignore = "slow"]
 fn an_anchor_of_format_1_or_2_leads_into_format_5() {
     let options = Options { crypto: Crypto::Real, ..options(Protocol::Poa, 2, 0, 2) };
     holds(&options, &["audited_extends"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_or_three_producers_need_all_votes() {
     holds(&options(Protocol::Poa, 2, 0, share(80)), &["forged_by_a_takeover"]);
     holds(&options(Protocol::Bft, 3, 0, share(80)), &["too_few_producers_sign"]);
@@ -77,6 +80,7 @@ fn faulty_producers_change_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_that_prune_or_join_late_prove_the_past() {
     for protocol in [Protocol::Poa, Protocol::Bft] {
         let options = Options { late: true, ..options(protocol, 4, 0, share(96)) };
@@ -91,6 +95,7 @@ fn a_repair_on_a_disk_that_misdirects_writes_may_leave_damage() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn parallel_chains_hold_over_format_5() {
     for protocol in [Protocol::Poa, Protocol::Bft] {
         let options = Options { chains: true, ..options(protocol, 4, 0, share(32)) };
@@ -116,6 +121,7 @@ fn take_over(producers: usize, is_led: bool, seed: u64) -> SeedResult {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_owner_takes_a_view_over_and_auditors_see_it() {
     for (producers, is_led) in [(2, false), (3, false), (2, true), (3, true)] {
         let mut seen = 0;

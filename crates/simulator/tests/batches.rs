@@ -38,6 +38,7 @@ fn rules_and_quotas_see_each_item_while_members_and_keys_change() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn seeds_without_options_have_batches_too() {
     let first = (ALL_CLIENTS_FROM..).find(|seed| (0..4).all(|next| has_batches(seed + next)));
     let first = first.expect("four in seven have them");

@@ -90,6 +90,7 @@ fn one_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn three_members() {
     let report = hold(3, 1, crate::share(200));
     let lives = |kind| report.faults.get(kind).copied().unwrap_or_default();

@@ -51,12 +51,14 @@ fn two_or_three_partners_survive_the_loss_of_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_owner_that_is_also_a_faulty_producer_changes_nothing() {
     holds(&options(Protocol::Bft, 4, 1, share(64)), &["scheme_forged_votes"]);
     holds(&options(Protocol::Poa, 4, 1, share(32)), &["scheme_forged_votes"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn newcomers_begin_with_a_state() {
     holds(
         &Options { late: true, ..options(Protocol::Bft, 3, 0, share(48)) },

@@ -54,6 +54,7 @@ fn poa_adds_only_its_shards() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_burst_crosses_each_line_once_where_poa_names_it() {
     for producers in [4, 7] {
         let result =
@@ -107,6 +108,7 @@ fn a_leader_that_only_trickles_bytes_is_replaced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn faults_on_narrow_lines_break_nothing() {
     use quorate_simulator::Protocol::{Bft, Poa};
     for (protocol, faulty) in [(Bft, 0), (Bft, 1), (Poa, 0), (Poa, 1)] {

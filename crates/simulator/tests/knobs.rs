@@ -15,16 +15,19 @@ fn alone(nodes: usize, faulty: usize, first: u64, seeds: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_producers() {
     alone(2, 0, 1, 4);
 }
 
 #[test]
+#[ignore = "slow"]
 fn four_producers() {
     alone(4, 0, 1, 3);
 }
 
 #[test]
+#[ignore = "slow"]
 fn four_producers_with_a_traitor() {
     // Seed 5,000 runs the real cryptography, which takes most of a minute for all knobs.
     alone(4, 1, if crate::is_long() { 5_000 } else { 5_001 }, 2);

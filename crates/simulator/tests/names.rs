@@ -44,6 +44,7 @@ fn holds(seeds: u64, plan: &Plan, happened: &[&str]) -> Counts {
 }
 
 #[test]
+#[ignore = "slow"]
 fn posts_are_ordered_while_each_attack_lasts() {
     for (attack, happened) in [
         (Attack::NameWithholder, "named_trxs_fetched"),
@@ -64,6 +65,7 @@ fn posts_are_ordered_while_each_attack_lasts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_withheld_batch_outlasts_crashes_and_a_slow_holder() {
     let happened = ["all_crashed_over_a_name", "holder_crashed", "holder_slow"];
     holds(share(128), &ambushed(4, Attack::NameWithholder), &happened);

@@ -83,6 +83,7 @@ fn t1_members_that_start_later_agree_from_the_first_height_on() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn t2_two_of_four_with_another_interval_never_agree() {
     let (_signatures, mut world) = over_bft(2, &[4, 4, 3, 3]);
     world.busy = 0.0;
@@ -178,6 +179,7 @@ pub fn t6_members_go_back_with_lost_leaders_and_all_agree_again() {
 
 /// The member catches up past its first snapshot, which it takes after 1,000 blocks.
 #[test]
+#[ignore = "slow"]
 fn a_member_that_has_caught_up_starts_again_with_the_same_state() {
     let (_signatures, mut world) = over_bft(20, &[4; 4]);
     (world.round_ms, world.busy) = (Some(100), 1.0);

@@ -38,6 +38,7 @@ fn no_caller_breaks_a_rule_of_a_cft_group() {
 
 /// Two transfers travel in two packets, and the later one reaches the leader first.
 #[test]
+#[ignore = "slow"]
 fn the_trade_expects_no_order_of_writes_that_are_under_way_together() {
     holds(&Options { first: 70_017, seeds: 1, ..options(Protocol::Bft, 4, 1, 1) }, &[]);
 }

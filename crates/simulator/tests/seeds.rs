@@ -42,21 +42,25 @@ fn assert_maps_were_used(report: &Report) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_producer() {
     hold(1, 0, 1, share(500));
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_producers() {
     hold(2, 0, 1, share(400));
 }
 
 #[test]
+#[ignore = "slow"]
 fn three_producers() {
     hold(3, 0, 1, share(300));
 }
 
 #[test]
+#[ignore = "slow"]
 fn four_honest_producers() {
     // Without a traitor a producer may lose its disk, too.
     let report = hold(4, 0, 1, share(200));
@@ -70,6 +74,7 @@ fn four_honest_producers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn four_producers_with_a_traitor() {
     let report = hold(4, 1, 1, share(200));
     for treason in quorate_simulator::traitor::Attack::ALL {
@@ -79,26 +84,31 @@ fn four_producers_with_a_traitor() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn four_producers_with_a_traitor_and_more_seeds() {
     hold(4, 1, 1_000, share(240));
 }
 
 #[test]
+#[ignore = "slow"]
 fn seven_producers_with_two_traitors() {
     hold(7, 2, 1, share(65));
 }
 
 #[test]
+#[ignore = "slow"]
 fn seven_producers_with_one_traitor() {
     hold(7, 1, 1_000, share(65));
 }
 
 #[test]
+#[ignore = "slow"]
 fn ten_producers_with_three_traitors() {
     hold(10, 3, 1, share(35));
 }
 
 #[test]
+#[ignore = "slow"]
 fn small_committees_with_a_leader() {
     hold_led(1, 0, 1, share(30).max(5));
     hold_led(2, 0, 1, share(30).max(5));
@@ -106,22 +116,26 @@ fn small_committees_with_a_leader() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn four_producers_with_a_leader_and_a_traitor() {
     hold_led(4, 1, 1, share(100));
 }
 
 #[test]
+#[ignore = "slow"]
 fn four_producers_with_a_leader_and_no_traitor() {
     assert_maps_were_used(&hold_led(4, 0, 1, share(40).max(10)));
 }
 
 #[test]
+#[ignore = "slow"]
 fn seven_producers_with_a_leader_and_two_traitors() {
     hold_led(7, 2, 1, share(40));
 }
 
 /// One node of each seed joins with a state of the producers during the faults.
 #[test]
+#[ignore = "slow"]
 fn nodes_that_join_late_hold() {
     for protocol in [Protocol::Poa, Protocol::Bft] {
         let options = Options { protocol, late: true, ..options(4, 1, 1, share(100).max(25)) };

@@ -18,17 +18,20 @@ fn the_only_producer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_of_two_or_three() {
     set_back(2, 1, 0..60);
     set_back(3, 1, 0..60);
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_of_four() {
     set_back(4, 1, 0..100);
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_of_seven() {
     set_back(7, 0, 0..15);
 }

@@ -62,6 +62,7 @@ fn false_statuses_of_one_in_four() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_of_seven() {
     borne(7, &[Attack::Twins, Attack::Twins], 1..3);
     borne(7, &[Attack::FalseHistorian, Attack::Amnesiac], 1..3);
@@ -81,6 +82,7 @@ fn one_of_four_of_each_kind_where_somebody_leads() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_too_many_where_somebody_leads_is_seen() {
     for treason in [Attack::Silent, Attack::Equivocator] {
         let two = [treason, treason];

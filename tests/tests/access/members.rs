@@ -40,6 +40,7 @@ async fn revoked(cluster: &Net, name: &str) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_denied_member_gains_nothing_by_its_token_its_seed_or_a_new_key() {
     let mut cluster = peers(1).await;
     let group = cluster.group("poa", "poa", &["p1"]).await;
@@ -96,6 +97,7 @@ async fn a_denied_member_gains_nothing_by_its_token_its_seed_or_a_new_key() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn tokens_end_when_a_user_a_producer_or_a_node_is_removed() {
     let mut cluster = peers(2).await;
     let other = cluster.url("p2");

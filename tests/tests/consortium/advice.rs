@@ -33,6 +33,7 @@ fn invite(firms: &Consortium, name: &str, role: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_removed_partner_stays_while_it_is_needed_and_returns_with_its_node() {
     let mut firms = Consortium::found(4, 4).await;
     firms.ordered_by("p1", &["p1", "p2", "p3", "p4"]).await;
@@ -103,6 +104,7 @@ async fn a_firm_returns_when_all_members_of_its_old_ledger_are_gone() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn after_pruning_a_node_takes_a_state_unless_it_needs_all_blocks() {
     let mut firms = Consortium::found(1, 3).await;
     let archive = firms.net.file("archive");

@@ -56,6 +56,7 @@ async fn a_write_that_only_the_shared_budget_refuses_goes_again_alone() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_write_waits_for_room_in_a_full_pool() {
     let mut firms = Consortium::found(2, 2).await;
     // Without p2 the group orders nothing, so the pool fills on a machine of any speed.

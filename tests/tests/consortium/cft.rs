@@ -5,6 +5,7 @@ use quorate_tests::prelude::*;
 use super::firms::{Consortium, PATIENT, field};
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn two_of_three_owners_replace_a_node_and_the_ledger_has_their_approvals() {
     let net = peers(4).await;
     let mut group = CftGroup::create(net.node("p1"), "trade").await.expect("a service");

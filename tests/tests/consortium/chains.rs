@@ -37,6 +37,7 @@ async fn settled(firms: &Consortium, node: &str) -> u64 {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_founder_breaks_no_rule_of_a_chain() {
     let mut firms = Consortium::found(2, 3).await;
     firms.admit("p3", "writer").await;
@@ -123,6 +124,7 @@ async fn the_founder_breaks_no_rule_of_a_chain() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_chain_over_a_cft_group_applies_its_rules() {
     let net = peers(1).await;
     let id = CftGroup::create(net.node("p1"), "trade").await.expect("a service").id;

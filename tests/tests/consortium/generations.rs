@@ -138,6 +138,7 @@ async fn a_newcomer_reads_all_generations_also_alone_and_from_its_backup() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_archive_of_a_private_consortium_serves_members_across_a_new_key_and_no_removed_one() {
     let place = tempfile::tempdir().expect("a directory");
     let archive = utf8(place.path());

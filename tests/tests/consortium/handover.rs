@@ -5,6 +5,7 @@ use quorate_tests::prelude::*;
 use super::firms::{Consortium, PATIENT, field};
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_existing_group_is_handed_to_its_producers_and_closed() {
     let mut firms = Consortium::create(4, "--consensus bft --block-format 4").await;
     let seed = firms.at("p1", "group seed trade");

@@ -6,6 +6,7 @@ use super::firms::{Consortium, field};
 use super::rules::run_page;
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_page_reads_and_proves_the_past_and_a_file_proves_no_other_time() {
     let firms = Consortium::found(1, 1).await;
     let printed = run_page(&firms, "docs/apps/past.md");

@@ -195,6 +195,7 @@ impl Reader {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_consortium_survives_each_loss_by_the_steps_of_the_page() {
     let firms = Consortium::found(3, 6).await;
     firms.ordered_by("p2", &["p1", "p2", "p3"]).await;

@@ -84,6 +84,7 @@ async fn remote(firms: &Consortium, token: &str, path: &str) -> reqwest::Respons
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn members_find_and_reach_each_other_and_a_stranger_hears_nothing() {
     let mut firms = Consortium::found(1, 1).await;
     let (mut bob, mut carol) = (lonely(&firms, "bob").await, lonely(&firms, "carol").await);

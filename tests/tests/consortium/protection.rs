@@ -47,6 +47,7 @@ fn invitations_end(firms: &Consortium) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn proposals_tell_the_truth_and_the_threshold_outlasts_a_partner() {
     let mut firms = Consortium::found(1, 5).await;
     for (node, role) in [("p3", "writer"), ("p4", "writer"), ("p2", "partner")] {

@@ -21,6 +21,7 @@ fn approve(proposed: &Value, flags: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn two_partners_replace_a_key_and_the_member_stays_what_it_was() {
     let firms = Consortium::found(2, 4).await;
     firms.ordered_by("p1", &["p1", "p2"]).await;

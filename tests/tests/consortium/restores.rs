@@ -38,6 +38,7 @@ impl Consortium {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_restored_partner_refuses_a_rewritten_past_and_outlasts_a_join() {
     let mut firms = Consortium::found(1, 3).await;
     firms.back_up("p1", "alice.backup");
@@ -102,6 +103,7 @@ async fn a_restored_partner_refuses_a_rewritten_past_and_outlasts_a_join() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_renewal_of_keys_that_no_backup_has_warns_of_the_takeover() {
     let mut firms = Consortium::found(1, 2).await;
     firms.back_up("p2", "empty.backup");

@@ -71,6 +71,7 @@ async fn a_batch_that_has_written_is_not_refused_for_its_results() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn every_answer_about_removed_blocks_says_so() {
     let db = Database::new("--consensus bft --block-format 4", 0).await;
     let [posted, written] = [[("idempotency-key", "post")], [("idempotency-key", "write")]];

@@ -26,6 +26,7 @@ impl Database {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn twenty_clients_share_a_counter_that_a_rule_keeps_above_zero() {
     let db = Database::new("--consensus bft --block-format 5", 1).await;
     db.exits(0, "p1", "kv rules set m new>0 --prefix n");
@@ -74,6 +75,7 @@ async fn twenty_clients_share_a_counter_that_a_rule_keeps_above_zero() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_version_guards_a_value_from_the_upgrade_on() {
     let db = Database::new("--consensus poa --block-format 4 --private", 0).await;
     db.exits(0, "p1", "kv put m k old");

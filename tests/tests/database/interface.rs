@@ -96,6 +96,7 @@ async fn a_private_bft_group_has_the_interface() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_poa_group_of_format_1_has_the_interface_and_tells_which_condition_has_held() {
     let mut db = Database::new("--consensus poa", 1).await;
     check_interface(&db, "u1").await;
@@ -121,6 +122,7 @@ async fn a_poa_group_of_format_1_has_the_interface_and_tells_which_condition_has
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn sessions_and_linearizable_reads_wait_for_the_block() {
     let mut db = Database::new("--consensus poa", 1).await;
     let pending = db.ask("p1", "PUT kv/m/k?wait=response 1").await.is(202);

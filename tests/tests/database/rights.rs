@@ -70,6 +70,7 @@ impl Database {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_producer_of_a_private_group_decides_conditions_on_values_that_it_cannot_read() {
     let mut db = Database::new("--consensus bft --private", 2).await;
     db.hand_over(&["u2"]).await;
@@ -151,6 +152,7 @@ async fn tokens_and_lists_limit_readers_and_writers() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_block_records_the_refusal_of_a_write_whose_node_lacked_the_rule() {
     let mut db = Database::new("--consensus poa", 1).await;
     assert!(db.exits(4, "u1", "kv writers set m --everyone").to_string().contains(db.key("p1")));

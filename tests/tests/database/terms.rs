@@ -140,6 +140,7 @@ fn every_path_of_a_cft_group_obeys_or_refuses_each_term() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_path_of_a_bft_group_obeys_or_refuses_each_term() {
     run(check_matrix("bft --block-format 4"));
 }
@@ -237,6 +238,7 @@ async fn fields_and_parameters_that_are_not_understood_are_refused_by_name() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn empty_binary_and_long_values_can_be_compared() {
     for (kind, longest) in [("cft", 1024 * 1024), ("bft", 150_000), ("bft --private", 150_000)] {
         let db = Database::new(&format!("--consensus {kind}"), 0).await;

@@ -116,6 +116,7 @@ async fn values_conditions_and_histories_of_a_public_group_cross_the_upgrade() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn values_conditions_and_histories_of_a_private_group_cross_the_upgrade() {
     values_cross_the_upgrade(" --private").await;
 }

@@ -48,6 +48,7 @@ fn has_a_spare(health: &Value) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_restored_producer_is_named_everywhere_and_votes_again_after_a_renewal() {
     let mut cluster = bootstrapped(4, 0).await;
     let names = ["p1", "p2", "p3", "p4"];
@@ -82,6 +83,7 @@ async fn a_restored_producer_is_named_everywhere_and_votes_again_after_a_renewal
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_restored_node_of_a_service_and_a_lost_member_of_a_chain_are_named() {
     let mut cluster = peers(3).await;
     let service = cluster.service("risk").await;

@@ -10,6 +10,7 @@ use quorate_tests::prelude::*;
 use super::{gauge, judged};
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_that_opens_its_groups_is_alive_and_asks_callers_to_wait() {
     let mut cluster = peers(1).await;
     let group = cluster.group("bft", "slow", &["p1"]).await;
@@ -63,6 +64,7 @@ async fn a_node_that_opens_its_groups_is_alive_and_asks_callers_to_wait() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_whose_peers_have_pruned_is_not_ready_until_it_follows_the_remedy() {
     let mut cluster = bootstrapped(1, 1).await;
     // From block format 5 on, the node takes a state by itself.

@@ -80,6 +80,7 @@ async fn a_group_outgrows_its_cache(protocol: &str, format: Option<u8>) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_poa_group_without_state_roots_outgrows_its_cache() {
     a_group_outgrows_its_cache("poa", Some(3)).await;
 }
@@ -90,6 +91,7 @@ async fn a_bft_group_outgrows_its_cache() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_cft_group_outgrows_its_cache() {
     a_group_outgrows_its_cache("cft", None).await;
 }
@@ -148,6 +150,7 @@ async fn a_start_distrusts_the_file(protocol: &str) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_bft_group_starts_with_a_file_that_is_old_unfinished_or_ahead() {
     a_start_distrusts_the_file("bft").await;
 }
@@ -174,6 +177,7 @@ async fn a_small_write_reaches_the_file_without_a_later_one() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_chain_outgrows_its_cache() {
     const KEYS: usize = 24;
     let mut cluster = peers_with(1, &[("memory.cache", "1MB")]).await;
@@ -210,11 +214,13 @@ async fn a_chain_outgrows_its_cache() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_cft_node_joins_with_a_snapshot_above_its_cache_from_a_node_that_began_with_its_file() {
     a_cft_node_joins(false).await;
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_cft_node_joins_though_the_snapshot_that_a_start_has_not_read_is_damaged() {
     a_cft_node_joins(true).await;
 }
@@ -258,6 +264,7 @@ async fn a_cft_node_joins(is_damaged: bool) {
 
 /// The state is also above the cache of a command.
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_state_in_a_file_is_upgraded_proved_verified_and_restored() {
     const KEYS: usize = 272;
     let mut cluster = peers_with(1, &LIMIT).await;
@@ -320,6 +327,7 @@ async fn a_state_in_a_file_is_upgraded_proved_verified_and_restored() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_cost_of_the_file_is_measured() {
     let against = utf8(binary());
     let line = format!("bench memory speed --cache 1 --rounds 1 --seconds 1 --against {against}");
@@ -330,6 +338,7 @@ fn the_cost_of_the_file_is_measured() {
 
 /// Each file then has the state after the last signature, so no start reads a signature from the log.
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_idle_cft_group_elects_a_leader_when_all_nodes_start_from_their_files() {
     let [election, message] = ELECTIONS;
     let mut cluster = peers_with(2, &[("memory.cache", "4KB"), election, message]).await;

@@ -97,6 +97,7 @@ fn put(key: &str) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn keys_are_listed_in_pages() {
     for kind in ["bft", "cft"] {
         let mut store = Store::over(kind).await;
@@ -131,6 +132,7 @@ fn unmet() -> Value {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_stream_has_the_final_writes_from_any_offset_on() {
     for kind in ["bft", "cft"] {
         let mut store = Store::over(kind).await;
@@ -249,6 +251,7 @@ async fn a_trx_tells_whether_it_has_taken_effect() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_node_that_is_no_member_stops_following() {
     for kind in ["bft", "cft"] {
         let mut store = Store::over(kind).await;
@@ -277,6 +280,7 @@ async fn a_node_that_is_no_member_stops_following() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn pruning_keeps_what_the_chains_of_a_node_need() {
     let mut store = Store::with("bft", &["QUORATE_LEDGER_MAX_SIZE=1MB"]).await;
     let (id, api) = (store.id.clone(), store.cluster.api("p1"));

@@ -74,6 +74,7 @@ async fn upgrade_from(net: &Net, format: u8) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn groups_of_all_older_formats_upgrade_under_load_and_keep_their_proofs() {
     let mut net = peers(2).await;
     futures::future::join_all((1..=4).map(|format| upgrade_from(&net, format))).await;

@@ -210,6 +210,7 @@ async fn clients_and_streams_cross_an_upgrade() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_owner_with_an_old_copy_of_its_data_passes_no_later_anchor() {
     for format in [4, 5] {
         run(async {

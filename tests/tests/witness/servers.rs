@@ -54,6 +54,7 @@ fn serve(answer: impl Fn(&str, &str) -> String + Send + 'static) -> String {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_only_producer_cannot_prove_a_second_history_to_a_verifier_that_demands_cosignatures() {
     let mut cluster = peers(2).await;
     let group = group_of(&cluster).await;

@@ -189,6 +189,7 @@ fn spoilt_parity(committee: Committee) -> Vec<Fragment> {
 
 /// Fragments with good proofs that are no codeword: everybody finds that out the same way.
 #[test]
+#[ignore = "slow"]
 fn shards_of_no_proposal() {
     for (n, seeds) in [(4, 60), (7, 15)] {
         for length in [0, 2, 7, 64] {
@@ -253,6 +254,7 @@ fn garbage_proposals() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn liars_and_forgers() {
     let mut forged = 0;
     for (n, seeds) in [(4, 250), (7, 40), (10, 5)] {

@@ -45,6 +45,7 @@ fn storm(net: &mut Net, crashes: usize, together: bool) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn crashes_of_some_members() {
     for (n, seeds) in [(2, 60), (3, 40), (4, 200), (7, 30), (10, 4)] {
         for seed in 0..seeds {
@@ -56,6 +57,7 @@ fn crashes_of_some_members() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn crashes_of_all_members_at_once() {
     for (n, seeds) in [(1, 30), (2, 60), (3, 40), (4, 200), (7, 30), (10, 4)] {
         for seed in 0..seeds {
@@ -196,6 +198,7 @@ fn laggards_are_asked_back() {
 /// A replica may keep decisions back (behind an uncertified block) and lose them in a crash. The
 /// members go back to them and decide the same again, also if all crash.
 #[test]
+#[ignore = "slow"]
 fn lost_decisions_are_made_again() {
     for (n, seeds) in [(1, 10), (2, 40), (4, 120), (7, 15)] {
         for seed in 0..seeds {

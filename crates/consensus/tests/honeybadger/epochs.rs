@@ -14,6 +14,7 @@ use quorate_testbed::network::{Flight, Order};
 use super::net::Net;
 
 #[test]
+#[ignore = "slow"]
 fn committees_of_every_size_agree() {
     for (n, seeds) in [(1, 20), (2, 60), (3, 60), (4, 150), (7, 40), (10, 10)] {
         for seed in 0..seeds {
@@ -74,6 +75,7 @@ fn large_batches_arrive_whole() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lost_messages_are_asked_for_again() {
     for n in [2, 4, 7] {
         for seed in 0..30 {

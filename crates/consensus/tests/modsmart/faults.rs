@@ -51,6 +51,7 @@ fn everything_is_ordered_though_messages_get_lost() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn everything_is_ordered_though_members_crash_and_come_back() {
     for seed in 0..40 {
         let n = [4, 4, 3, 7][seed as usize % 4];

@@ -370,10 +370,9 @@ fn no_schedule_over_two_epochs_decides_two_values() {
     holds("two epochs", LeaderChangeModel::new(2, 2));
 }
 
-/// Run with `cargo test --release --workspace --test protocols modsmart -- --ignored --nocapture`.
 #[test]
-#[ignore = "minutes"]
-fn no_schedule_of_two_changes_over_two_epochs_decides_two_values() {
+#[ignore = "takes minutes: make sim-long"]
+fn large_model_no_schedule_of_two_changes_over_two_epochs_decides_two_values() {
     let most = 20_000_000;
     holds(
         "three regencies, two epochs",

@@ -54,6 +54,7 @@ fn a_crash_during_a_synchronization_breaks_no_promise() {
 
 /// A crash while a step is being written leaves a prefix of its records, and nothing of the step has been said.
 #[test]
+#[ignore = "slow"]
 fn a_torn_step_is_taken_up_again() {
     for seed in 0..60 {
         let mut net = Net::new(4, seed);

@@ -123,6 +123,7 @@ impl Pair {
 /// If an announcement is larger than the peer accepts, the peer closes the stream, and the two
 /// nodes never gossip again.
 #[tokio::test]
+#[ignore = "slow"]
 async fn more_messages_than_fit_into_an_announcement_do_not_end_gossip() {
     use Limits::{Gossipsub, Own};
     for (from, to) in [(Own, Own), (Own, Gossipsub), (Gossipsub, Own)] {

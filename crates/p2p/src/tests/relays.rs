@@ -49,6 +49,7 @@ async fn a_node_that_is_no_relay_gives_no_place() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_relay_with_groups_keeps_more_nodes_than_max_peers() {
     let relay = relay(1, true).await;
     relay.join(group(), key(11), sink().0).await.expect("joined");

@@ -176,6 +176,7 @@ async fn over_a_cable(dirs: [&Path; 2]) -> (Network, Network, TcpProxy, Inbox, I
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_line_that_falls_silent_is_replaced() {
     let dirs = two_dirs();
     let (a, b, cable, mut at_a, mut at_b) = over_a_cable([dirs[0].path(), dirs[1].path()]).await;

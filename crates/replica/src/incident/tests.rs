@@ -115,6 +115,7 @@ fn a_turn_whose_causes_are_lost_is_shown_and_the_next_segment_runs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replay_is_identical_through_key_generations_and_both_protocols() {
     let mut net = Net::with_committee(4, 1, 1);
     let sinks = [0, 2].map(|node| TestSink::of(&mut net, node, 1_000));

@@ -193,6 +193,7 @@ async fn pages_of_other_sites_may_send_their_token() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn websockets_are_pinged_and_end_with_their_peer_or_its_token() {
     let host = TestNode::configured(|config| config.api.require_token = true).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::TestNode;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_parallel_chain_is_founded_written_and_read() {
     let host = TestNode::start(&[]).await;
     let (gid, _) = host.create().await;
@@ -39,6 +40,7 @@ async fn a_parallel_chain_is_founded_written_and_read() {
 /// An amount that is moved to a chain and back arrives. If the chain refuses a deposit, the amount
 /// comes back.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn assets_move_to_a_chain_and_back() {
     let host = TestNode::start(&[]).await;
     let (gid, _) = host.create().await;

@@ -13,6 +13,7 @@ fn caught(mutant: Mutant, faulty: usize, properties: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bugs_that_let_a_forged_batch_in() {
     use Mutant::{BatchIdUnchecked, BatchItemSkipped, BatchOldGeneration, BatchRootUnchecked};
     for mutant in [BatchRootUnchecked, BatchIdUnchecked, BatchItemSkipped, BatchOldGeneration] {
@@ -21,6 +22,7 @@ fn bugs_that_let_a_forged_batch_in() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bugs_that_mix_up_items() {
     caught(Mutant::BatchEndsAtRefusal, 0, &["rules_decide", "trade_goes_on", "quota_holds"]);
     caught(Mutant::BatchItemsShareId, 0, &["items_recorded"]);

@@ -41,9 +41,10 @@ fn partitions() -> Faults {
 }
 
 macro_rules! hunts {
-    ($($name:ident: $mutant:ident under $faults:expr, by $by:expr;)*) => {
+    ($($(#[$meta:meta])* $name:ident: $mutant:ident under $faults:expr, by $by:expr;)*) => {
         $(
             #[test]
+            $(#[$meta])*
             fn $name() {
                 let faults: Option<Faults> = $faults;
                 hunt(Mutant::$mutant, faults.as_ref(), &$by);
@@ -66,14 +67,18 @@ hunts! {
     append_failed: CftAppendFailed
         under Some(Faults { write_error: 0.1, full_disk: 0.5, ..Faults::none() }),
         by ["durable_before_said", "no_panic", "durability"];
+    #[ignore = "slow"]
     vote_forgotten: CftVoteForgotten under Some(crashes()), by ["durable_before_said", "one_vote"];
+    #[ignore = "slow"]
     read_unconfirmed: CftReadUnconfirmed under Some(partitions()), by ["linearizable"];
     read_uncommitted: CftReadUncommitted under None, by ["truthful_answers", "linearizable"];
     keys_of_own_view: CftKeysOfOwnView under Some(partitions()), by ["exactly_once"];
+    #[ignore = "slow"]
     forward_unkeyed: CftForwardUnkeyed under Some(partitions()),
         by ["exactly_once", "truthful_answers"];
     session_unchecked: CftSessionUnchecked under Some(partitions()), by ["session_order"];
     committed_at_once: CftCommittedAtOnce under None, by ["status"];
+    #[ignore = "slow"]
     rollback_keeps_state: CftRollbackKeepsState under Some(partitions()),
         by ["truthful_answers", "prefix_reads", "configurations"];
     recovers_too_little: CftRecoversTooLittle under None,

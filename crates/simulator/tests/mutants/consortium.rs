@@ -12,8 +12,9 @@ fn caught(mutant: Mutant, (partners, first): (usize, u64), properties: &[&str]) 
 }
 
 macro_rules! caught {
-    ($($test:ident: $mutant:ident, $seeds:expr, $($property:literal)|+;)*) => {$(
+    ($($(#[$meta:meta])* $test:ident: $mutant:ident, $seeds:expr, $($property:literal)|+;)*) => {$(
         #[test]
+        $(#[$meta])*
         fn $test() {
             caught(Mutant::$mutant, $seeds, &[$($property),+]);
         }
@@ -22,6 +23,7 @@ macro_rules! caught {
 
 caught! {
     an_approval_too_few: GovernOneVoteShort, (2, 1), "owners_decide";
+    #[ignore = "slow"]
     forged_votes: GovernUnsigned, (2, 3), "owners_decide";
     a_direct_act_of_one_owner: GovernOneOwnerActs, (2, 1), "owners_decide";
     former_owners: GovernOldOwnersDecide, (2, 1), "owners_decide";

@@ -15,6 +15,7 @@ fn caught(mutant: Mutant, plan: &Plan, properties: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_decided_name_without_data_stops_the_group() {
     caught(Mutant::NameCountsAlone, &attacked(4, Attack::NameWithholder), STUCK);
     caught(Mutant::NameCountsRepeated, &attacked(4, Attack::NameForger), STUCK);

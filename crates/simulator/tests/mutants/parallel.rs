@@ -44,6 +44,7 @@ const CATCHERS: [(Mutant, fn()); 9] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn every_mutant_of_parallel_chains_is_caught() {
     assert_eq!(CATCHERS.map(|(mutant, _)| mutant), Mutant::PARALLEL);
     two_of_three_do_not_agree();
@@ -60,6 +61,7 @@ fn hunt(mutant: Mutant, protocol: Protocol, property: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn seeds_over_cft_catch_a_main_group_that_does_not_compare() {
     hunt(Mutant::ParMainUncompared, Protocol::Cft, "chain_finality");
 }

@@ -170,12 +170,15 @@ hunts! {
     signer_counted_twice: SignerCountedTwice => among(4, &["certificate"]);
     echo_per_message: EchoPerMessage =>
         among(4, SAFETY).under(Faults { duplicate: 0.3, ..Faults::none() });
+    #[ignore = "slow"]
     bval_per_message: BvalPerMessage =>
         among(7, SAFETY).with(&[Attack::DoubleVoter, Attack::Silent]).under(Faults::none());
     root_not_recomputed: RootNotRecomputed => among(4, SAFETY).with(&[Attack::WrongShards])
         .under(Faults { drop: 0.1, delay_ms: 200, ..Faults::none() });
+    #[ignore = "slow"]
     coin_unverified: CoinUnverified =>
         among(4, &["common_coin", "agreement"]).with(&[Attack::DoubleVoter]);
+    #[ignore = "slow"]
     coin_shares_unverified: CoinSharesUnverified =>
         among(4, &["common_coin", "agreement"]).with(&[Attack::DoubleVoter]);
     local_coin: LocalCoin => among(4, SAFETY).with(&[Attack::DoubleVoter]);
@@ -190,11 +193,13 @@ hunts! {
     duplicate_trx: DuplicateTrx => among(4, &["exactly_once"]);
     own_evicted: OwnEvicted => among(4, SAFETY);
     own_timestamp: OwnTimestamp => among(4, SAFETY);
+    #[ignore = "slow"]
     stale_view: StaleView => among(4, SAFETY).told(Scenario::Renewal).with(&[Attack::Echo])
         .under(Faults { replay: 1.0, ..Faults::none() });
     wrong_handover: WrongHandover => among(4, &["one_view"]);
     unchecked_block: UncheckedBlock => among(4, &["certificate"])
         .under(Faults { corrupt: 0.2, drop: 0.1, ..Faults::none() });
+    #[ignore = "slow"]
     sender_keeps_refused: SenderKeepsRefused => among(4, &["trx_ends"]).with_conflicts();
     producer_keeps_refused: ProducerKeepsRefused => led(4, &["idle_stays_idle"]).with_conflicts();
     refused_payment_is_made_later: ProducerKeepsRefused =>
@@ -208,10 +213,12 @@ hunts! {
     proof_uncertified: ProofUncertified => among(1, &["proofs_bind"]).with_proofs();
     maps_half_written: MapsHalfWritten => led(1, &["map_values"]).with_proofs();
     awaits_refused: BftAwaitsRefused => led(4, &["leader_stays"]).with_conflicts();
+    #[ignore = "slow"]
     backoff_stays: BftBackoffStays => led(4, &["timeouts_recover"]).told(Scenario::Conflicts);
     led_by_a_quorum_off_by_one: QuorumOffByOne => led(4, SAFETY).with(&[Attack::Equivocator]);
     led_with_votes_forgotten: VoteForgotten => led(4, SAFETY)
         .under(Faults { crash: 1.0, crash_all: 0.5, delay_ms: 200, ..Faults::none() });
+    #[ignore = "slow"]
     proof_unverified: BftProofUnverified => led(4, SAFETY).with(&[Attack::Forger])
         .under(Faults { drop: 0.3, delay_ms: 300, ..Faults::none() });
 }

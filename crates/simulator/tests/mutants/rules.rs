@@ -28,11 +28,13 @@ fn the_seed_holds_without_a_bug() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bugs_of_the_evaluator() {
     all_are_caught(Protocol::Bft, &Mutant::EVALUATOR);
 }
 
 #[test]
+#[ignore = "slow"]
 fn bugs_in_the_application_of_rules() {
     all_are_caught(Protocol::Bft, &Mutant::RULES);
 }

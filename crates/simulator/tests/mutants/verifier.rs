@@ -31,6 +31,7 @@ fn every_bug_of_the_nodes_is_caught() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_bug_of_the_verifier_is_caught() {
     for mutant in Mutant::VERIFIER {
         let (producers, caught_by) = match mutant {

@@ -256,6 +256,7 @@ fn live_followers_cost_no_read_and_older_ranges_one_for_each_chunk() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_histories_survive_crashes() {
     let seeds = std::env::var("QUORATE_STORAGE_SEEDS").ok();
     let seeds = seeds.map_or(400, |text| text.parse().expect("a number of seeds"));

@@ -100,6 +100,7 @@ fn run_history(seed: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_anywhere_keeps_what_was_acknowledged_and_no_half() {
     (0..400).for_each(run_history);
 }

@@ -183,7 +183,7 @@ fn a_part_deeper_than_a_key_hash_is_not_read() {
 
 /// The manual allows 976 bytes for the path and 162 around the item.
 #[test]
-#[ignore = "builds a state of a million keys"]
+#[ignore = "slow: builds a state of a million keys"]
 fn with_a_million_keys_a_part_has_little_over_a_kilobyte() {
     let keys: Vec<_> = (0..1_000_000_u32).map(u32::to_be_bytes).collect();
     let mut state = State::new();

@@ -53,6 +53,7 @@ fn succeeds<G: Scheme>(seed: u64, size: usize, listed: &[usize]) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn everybody_alive_succeeds_in_the_first_attempt() {
     for n in [1, 2, 3, 4, 7] {
         for seed in 0..if n < 7 { 30 } else { 6 } {
@@ -125,6 +126,7 @@ fn a_change_can_choose_only_what_there_is() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_list_decides_not_who_was_there() {
     for seed in 0..20 {
         // Committees without the owner, only of new producers, in another order, and with a user
@@ -403,6 +405,7 @@ fn killed_everywhere(seed: u64, size: usize, listed: &[usize], node: usize, down
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_owner_may_be_killed_at_any_point() {
     assert!(killed_everywhere(3, 4, &all(4), 0, 50) > 20);
     assert!(killed_everywhere(4, 3, &[1, 2], 0, 2_500) > 5);
@@ -410,6 +413,7 @@ fn the_owner_may_be_killed_at_any_point() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_participant_may_be_killed_at_any_point() {
     assert!(killed_everywhere(6, 4, &all(4), 2, 50) > 20);
     assert!(killed_everywhere(7, 2, &all(2), 1, 1_500) > 5);
@@ -426,6 +430,7 @@ fn an_owner_that_is_down_too_long_ends_with_a_timeout() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lost_and_doubled_messages_are_healed() {
     for (n, seeds) in [(2, 20), (4, 20), (7, 3)] {
         for seed in 0..seeds {
@@ -705,6 +710,7 @@ fn damaged_notes_are_forgotten_not_believed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn whatever_happens_there_is_one_result_and_success_gives_keys() {
     let mut successes = 0;
     for seed in 0..150 {

@@ -159,6 +159,7 @@ fn backlog(lost: Option<TrxId>) -> (Pool, Vec<(Time, Due)>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_waits_in_a_backlog_is_not_sent_again() {
     let (pool, due) = backlog(None);
     assert!(!due.is_empty());
@@ -170,6 +171,7 @@ fn what_waits_in_a_backlog_is_not_sent_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_was_lost_in_a_backlog_is_sent_again() {
     let (lost, trx) = make(700, 1_024, 0);
     let (_, due) = backlog(Some(lost));

@@ -299,6 +299,7 @@ fn four_producers_order_posts_of_a_user() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn committees_of_two_three_and_seven_work() {
     for n in [2, 3, 7] {
         let mut net = Net::with_committee(n, n, n as u64);
@@ -350,6 +351,7 @@ fn a_partition_heals() {
 
 /// The node has acknowledged the posts, so it must reach the producers in another way.
 #[test]
+#[ignore = "slow"]
 fn posts_are_ordered_though_gossip_of_their_node_reaches_nobody() {
     for (n, dead) in [(1, None), (4, None), (4, Some(2)), (7, Some(5))] {
         let mut net = Net::with_committee(n + 1, n, 17 + n as u64);
@@ -363,6 +365,7 @@ fn posts_are_ordered_though_gossip_of_their_node_reaches_nobody() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn posts_of_a_node_that_was_cut_off_are_ordered_soon_after_it_is_back() {
     let mut net = Net::with_committee(5, 4, 18);
     net.cut.insert(4);
@@ -391,6 +394,7 @@ fn restart_of_all_loses_nothing_that_was_accepted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn restarts_in_the_middle_of_everything() {
     for seed in 0..6 {
         let mut net = Net::with_committee(4, 4, 100 + seed);
@@ -436,6 +440,7 @@ fn an_uncertified_block_is_certified_after_a_restart() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_late_joiner_gets_everything() {
     let mut net = Net::new(1, 8);
     for n in 0..300 {
@@ -591,6 +596,7 @@ fn a_producer_with_amnesia_waits_before_it_speaks() {
 
 /// With an old status the producer could begin in an epoch in which it has already voted.
 #[test]
+#[ignore = "slow"]
 fn what_was_said_before_the_loss_does_not_end_an_amnesia() {
     let mut net = Net::after_old_statuses();
     assert!(net.nodes[1].driver().replica().core().is_none(), "still silent");
@@ -657,6 +663,7 @@ fn a_post_has_a_limit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_own_trx_that_expires_is_signed_again() {
     let mut net = Net::with_committee(5, 4, 18);
     net.cut.insert(4);

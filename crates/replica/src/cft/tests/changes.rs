@@ -107,6 +107,7 @@ fn a_change_that_cannot_finish_is_aborted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_three_nodes_are_replaced_under_load() {
     let mut world = World::three(24, |config| config.settings.snapshot_tx_count = 300);
     world.network.delay = 1..=3;

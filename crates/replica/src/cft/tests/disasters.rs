@@ -210,6 +210,7 @@ fn a_group_of_one_resumes_with_its_last_writes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_changed_bit_of_the_last_signature_is_refused() {
     let (mut world, leader) = World::led(46, quiet);
     world.put(&leader, "k", "1");

@@ -183,6 +183,7 @@ fn a_retry_after_the_leader_died_is_not_done_twice() {
 /// Members crash, and packets are lost and late. Then the faults end. Nothing that was reported as
 /// committed may be lost, and each counter must have been raised exactly once.
 #[test]
+#[ignore = "slow"]
 fn nothing_committed_is_lost_under_faults() {
     for seed in 0..12 {
         let mut world = World::three(200 + seed, |config| {

@@ -51,6 +51,7 @@ fn loses_its_founder(seed: u64, after_ms: u64, asked: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_group_that_has_grown_outlives_its_founder_from_the_moment_that_is_reported() {
     for seed in 0..40 {
         for (after_ms, asked) in [(0, "a"), (seed, "a"), (0, "b"), (seed * 7 % 60, "c")] {

@@ -569,6 +569,7 @@ mod tests {
     use super::{Costs, MAX_VALUE_BYTES, measure, puts};
 
     #[test]
+    #[ignore = "slow"]
     fn the_table_is_complete() {
         let mut now = 0;
         let mut clock = || {

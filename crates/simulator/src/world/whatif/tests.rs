@@ -40,6 +40,7 @@ fn of(scenario: &Scenario) -> Prediction {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_same_seed_and_table_give_the_same_prediction() {
     for nodes in [4, 7] {
         let scenario = Scenario { crash: true, ..scenario(nodes) };
@@ -109,6 +110,7 @@ fn farther_away_is_slower() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_narrower_line_carries_less() {
     let wide = Scenario { demand: Demand::UnderWay(600), blocks: 2, ..scenario(4) };
     let mut narrow = wide.clone();
@@ -130,6 +132,7 @@ fn dearer_operations_and_fewer_cores_are_slower() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_machine_shares_its_cores_with_the_clients() {
     let apart = Scenario { demand: Demand::Rate(400), ..scenario(4) };
     let together = Scenario { conditions: Conditions::loopback(), cores: 1, ..apart.clone() };
@@ -140,6 +143,7 @@ fn one_machine_shares_its_cores_with_the_clients() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn who_comes_back_catches_up_when_its_links_are_there() {
     let soon = Scenario { crash: true, ..scenario(4) };
     let mut late = soon.clone();

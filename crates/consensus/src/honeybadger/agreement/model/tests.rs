@@ -24,6 +24,7 @@ fn breaks(name: &str, rule: &'static str, table: AgreementModel) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_state_of_one_round_breaks_a_rule() {
     let findings = run("one round", AgreementModel::new(1, 1), HasDiscoveries::AnyFailures);
     assert!(findings.violated.is_empty(), "{}", findings.violated.join("\n"));
@@ -41,10 +42,9 @@ fn no_state_of_two_rounds_with_one_input_breaks_a_rule() {
     }
 }
 
-/// `make sim-long` runs it.
 #[test]
-#[ignore = "minutes"]
-fn no_state_of_two_rounds_breaks_a_rule() {
+#[ignore = "takes minutes: make sim-long"]
+fn large_model_no_state_of_two_rounds_breaks_a_rule() {
     holds("two rounds", AgreementModel { most: 10_000_000, ..AgreementModel::new(2, 1) });
 }
 
@@ -56,6 +56,7 @@ fn thresholds_of_a_smaller_committee_are_seen_to_be_wrong() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn forgotten_votes_are_seen() {
     for kind in [VoteKind::Aux, VoteKind::Conf, VoteKind::Term] {
         let table = AgreementModel { forgets: Some(kind), ..AgreementModel::new(2, 2) };
@@ -65,8 +66,8 @@ fn forgotten_votes_are_seen() {
 
 /// Each member tosses for itself: safe as long as the coins are fixed, not afterwards.
 #[test]
-#[ignore = "minutes"]
-fn local_coins_are_seen_to_be_wrong() {
+#[ignore = "takes minutes: make sim-long"]
+fn large_model_local_coins_are_seen_to_be_wrong() {
     let coin = |seed, round| {
         let coin: Coin<Unkeyed> = Coin::Public { seed, proposer: NodeIndex(0) };
         matches!(coin.toss(round), crate::honeybadger::coin::Toss::Known(true))

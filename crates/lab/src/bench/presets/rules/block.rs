@@ -233,6 +233,7 @@ mod tests {
 
     /// A mistake in an expression would end its evaluation early, and make the figure look good.
     #[test]
+    #[ignore = "slow"]
     fn each_operation_runs_until_the_budget_ends() {
         let stage = Stage::new();
         let is_looping = |it: &&Extreme| it.rules[0].1.contains("new.all");

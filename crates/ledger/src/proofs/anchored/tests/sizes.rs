@@ -68,7 +68,7 @@ fn a_proof_of_one_item_has_no_other_value_and_no_key_of_the_group() {
 }
 
 #[test]
-#[ignore = "signs and checks 16,400 links"]
+#[ignore = "slow: signs and checks 16,400 links"]
 fn the_number_of_links_has_no_limit() {
     let (mut world, anchor) = (STORY.now().clone(), STORY.now().anchor());
     (0..16_400).for_each(|_| world.hand_over(30..31));

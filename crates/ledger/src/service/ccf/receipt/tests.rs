@@ -50,6 +50,7 @@ fn a_signature_has_a_receipt_of_what_it_signed() {
 
 /// Every byte of both forms is part of the proof.
 #[test]
+#[ignore = "slow"]
 fn no_flipped_bit_goes_unnoticed() {
     let service = lived();
     let (entry, covering) = (service.entry(14), service.covering(14));

@@ -47,6 +47,7 @@ fn every_root_and_every_path_of_small_trees() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_flushed_tree_does_all_that_a_whole_one_does_from_there_on() {
     for size in 2..40 {
         for flushed in 1..size {

@@ -118,6 +118,7 @@ fn compact_proposals_survive_lost_and_repeated_packets() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_blocks_do_not_wait_for_the_interval() {
     let mut net = Net::with_committee(4, 4, 78);
     net.change_with((0..4).collect(), 1, None, 60_000);

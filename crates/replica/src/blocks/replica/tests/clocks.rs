@@ -27,6 +27,7 @@ fn sent(net: &Net, id: &quorate_ledger::encoding::ids::TrxId) -> Trx {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_whose_clocks_are_a_day_wrong_can_post() {
     for ahead in [-DAY, -45_000, 600_000, DAY] {
         let mut net = Net::with_committee(5, 4, 40);

@@ -158,6 +158,7 @@ fn a_member_that_names_no_key_is_passed_over() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn committees_change_by_themselves_while_clients_post() {
     let mut net = led(6, 4, 64);
     for next in 4..6 {

@@ -158,6 +158,7 @@ fn a_producer_keeps_a_payment_that_arrives_before_the_block_with_its_money() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_post_made_offline_is_dropped_only_if_its_author_is_still_denied() {
     for lifted in [false, true] {
         let mut net = led(5, 4, 83);

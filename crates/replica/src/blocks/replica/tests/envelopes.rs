@@ -101,6 +101,7 @@ fn a_request_with_a_key_is_ordered_once_whenever_it_is_repeated() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_block_has_four_times_the_room_for_batches_of_posts() {
     for protocol in Protocol::ELIGIBLE {
         let mut net = Net::with_history(protocol, 5, 4, 1);

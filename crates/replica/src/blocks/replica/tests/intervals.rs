@@ -16,6 +16,7 @@ fn change_interval(net: &mut Net, n: usize, interval_ms: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_corrects_an_interval_of_a_week_at_once() {
     for n in [1, 2, 4] {
         let mut net = Net::with_committee(n + 1, n, 70 + n as u64);

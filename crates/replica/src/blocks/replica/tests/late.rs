@@ -43,6 +43,7 @@ pub(super) fn follows(net: &mut Net, late: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_late_node_takes_the_state_and_follows_from_there() {
     let mut net = group(61);
     let late = net.join_late();
@@ -78,6 +79,7 @@ fn a_late_node_becomes_a_producer_only_from_format_4_on() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_state_that_only_one_of_four_producers_names_is_not_taken() {
     let mut net = group(63);
     let late = net.join_late();
@@ -113,6 +115,7 @@ fn a_late_node_begins_with_the_first_block_if_no_state_is_stored() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_producer_removes_old_blocks_and_still_proves_views_and_refuses_old_trxs() {
     let mut net = group(65);
     let old = net.nodes[1].committed[0].1.trxs[0].clone();

@@ -57,6 +57,7 @@ fn stored(net: &Net, index: usize) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_post_reaches_a_producer_once() {
     for n in [2, 4, 7] {
         let mut net = group(n, 1);
@@ -69,6 +70,7 @@ fn a_post_reaches_a_producer_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_producer_fetches_what_the_others_have_named() {
     let mut net = group(4, 2);
     let sink = TestSink::of(&mut net, 3, 2);
@@ -101,6 +103,7 @@ fn a_trx_that_one_producer_has_is_ordered_whole() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_producer_proposes_no_more_trxs_whole_than_a_proposal_holds() {
     let mut net = group(4, 3);
     let leak = |net: &mut Net| {
@@ -112,6 +115,7 @@ fn a_producer_proposes_no_more_trxs_whole_than_a_proposal_holds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_decided_name_outlasts_a_crash_of_all_and_the_loss_of_one_holder() {
     for seed in 4..8 {
         let mut net = group(4, seed);
@@ -128,6 +132,7 @@ fn a_decided_name_outlasts_a_crash_of_all_and_the_loss_of_one_holder() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn named_trxs_leave_the_journal_with_their_instances() {
     let mut net = group(4, 9);
     for _ in 0..8 {

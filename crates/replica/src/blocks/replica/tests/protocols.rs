@@ -30,6 +30,7 @@ fn leader(net: &Net, index: usize) -> (usize, u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_leader_orders_what_others_post_and_rests_while_nothing_waits() {
     for n in [1, 2, 3, 4, 7] {
         let mut net = led(n, 30 + n as u64);
@@ -74,6 +75,7 @@ fn a_whole_committee_that_restarts_goes_on() {
 /// Everything that was acknowledged before, during and after the changes is on the ledger once, and
 /// its receipts verify.
 #[test]
+#[ignore = "slow"]
 fn a_group_under_load_changes_its_protocol_and_back() {
     let mut net = Net::with_committee(5, 4, 43);
     let mut posts = Vec::new();

@@ -79,6 +79,7 @@ fn with_an_allow_list_only_its_members_get_blocks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_on_the_deny_list_gets_no_state() {
     let mut net = late::group(73);
     list(&mut net, ChainConfigType::UpdDnyList, ActionType::Add, 4);

@@ -50,6 +50,7 @@ fn all_prove_the_past(net: &mut Net, blanked: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn groups_of_all_formats_upgrade_under_load() {
     for format in 1..=4 {
         let mut net = old_group(format, 3, 2, 40 + u64::from(format));

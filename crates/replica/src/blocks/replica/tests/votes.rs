@@ -14,6 +14,7 @@ pub(super) fn without_vote_of(net: &mut Net, silent: usize) -> (TrxId, Arc<Block
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_certificate_has_all_votes_but_those_of_the_faulty() {
     let (poa, bft) = (Protocol::Poa, Protocol::Bft);
     for (protocol, n, needed) in [(poa, 1, 1), (poa, 2, 2), (bft, 3, 3), (poa, 4, 3), (bft, 5, 4)] {

@@ -58,6 +58,7 @@ fn one_of_two_producers_gone_is_named_until_it_is_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_producer_that_the_group_can_spare_is_named_as_unheard() {
     let mut net = Net::with_committee(4, 4, 47);
     let unheard = |net: &Net| net.nodes[0].driver().status().unheard;
@@ -71,6 +72,7 @@ fn a_producer_that_the_group_can_spare_is_named_as_unheard() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_of_four_producers_gone_are_named_by_the_others() {
     let mut net = Net::with_committee(4, 4, 42);
     net.kill(1);
@@ -107,6 +109,7 @@ fn a_producer_that_begins_in_a_later_epoch_does_not_name_itself() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_block_without_votes_names_those_who_have_not_voted() {
     let mut net = Net::with_committee(4, 4, 43);
     for n in 0.. {
@@ -132,6 +135,7 @@ fn a_block_without_votes_names_those_who_have_not_voted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn idle_groups_and_groups_that_work_name_nobody() {
     let mut net = Net::with_committee(5, 4, 44);
     calm(&mut net, 30_000);

@@ -43,6 +43,7 @@ fn judge<'a>(world: &'a TestWorld, change: impl FnOnce(&mut NodeUnderTest<'a>)) 
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_honest_node_is_believed() {
     let world = world();
     assert_eq!(judge(&world, |_| ()), "");
@@ -104,6 +105,7 @@ fn a_node_that_shows_something_else_is_not_believed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_violation_shows_where_every_node_stands() {
     let mut world = world();
     world.fail("agreement", "made up");

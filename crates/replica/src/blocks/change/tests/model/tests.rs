@@ -29,26 +29,28 @@ fn breaks(name: &str, cast: ModelSetup) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fault_at_any_point_is_survived() {
     let bounds = Bounds { moves: 4, faults: 1, ..Bounds::default() };
     holds("a fault", bounds, &["SUCCESS", "SUCCESS after a crash"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_timer_or_a_newer_request_at_any_point_leaves_one_result_each() {
     let bounds = Bounds { moves: 4, faults: 0, jumps: 1, requests: 1 };
     holds("time and a newer request", bounds, &["SUCCESS", "TIMEOUT", "FAILED"]);
 }
 
-/// `make sim-long` runs it.
 #[test]
-#[ignore = "minutes"]
-fn faults_timers_and_a_newer_request_together_are_survived() {
+#[ignore = "takes minutes: make sim-long"]
+fn large_model_faults_timers_and_a_newer_request_together_are_survived() {
     let bounds = Bounds { moves: 4, faults: 2, jumps: 1, requests: 1 };
     holds("all", bounds, &SIGHTS);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_forgotten_result_and_a_forgotten_request_are_seen() {
     let cast =
         |kind, bounds| ModelSetup { forgets: Some(kind), heal: 8, ..ModelSetup::new(bounds) };

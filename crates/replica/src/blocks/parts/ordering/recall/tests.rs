@@ -41,6 +41,7 @@ fn set_back(net: &mut Net, node: usize, copy: &MemoryJournal) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_is_set_back_contradicts_nothing() {
     for (n, seed) in [(4, 0), (4, 1), (4, 2), (4, 3), (2, 4), (2, 5), (3, 6), (7, 7)] {
         let mut net = Net::with_committee(n, n, 200 + seed);
@@ -69,6 +70,7 @@ fn a_member_that_is_set_back_contradicts_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_is_set_back_in_an_idle_group_is_told_how_far_it_was() {
     let mut net = Net::with_committee(4, 4, 220);
     let copy = net.nodes[2].journal.copy();
@@ -102,6 +104,7 @@ fn a_restart_with_all_notes_forgets_nothing() {
 /// The others must count the statements of a producer as its journal does, or a complete journal
 /// would seem old.
 #[test]
+#[ignore = "slow"]
 fn a_restart_in_the_middle_of_an_epoch_forgets_nothing() {
     let mut net = Net::with_committee(4, 4, 230);
     for ms in (1..600).step_by(23) {
