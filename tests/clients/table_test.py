@@ -1,4 +1,4 @@
-"""docs/older/quorum.md names each public method of the Python packages, and tests call it."""
+"""docs/origins/quorum.md names each public method of the Python packages, and tests call it."""
 
 import importlib.metadata
 import inspect
@@ -41,7 +41,7 @@ PACKAGES = {
 
 def table(package):
     """The names in the first column of the section of this package and version."""
-    text = (ROOT / "docs" / "older" / "quorum.md").read_text()
+    text = (ROOT / "docs" / "origins" / "quorum.md").read_text()
     _, section = text.split(f"\n### {package} {importlib.metadata.version(package)}\n")
     rows = re.findall(r"^\| (`.*?) \|", section.split("\n#")[0], re.MULTILINE)
     return re.findall(r"`(\w+)`", " ".join(rows))

@@ -1,4 +1,4 @@
-/** docs/older/quorum.md has a row for each method of the JavaScript packages. */
+/** docs/origins/quorum.md has a row for each method of the JavaScript packages. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -7,7 +7,7 @@ import { it } from "node:test";
 import { cache, chain, utils } from "./browser.js";
 
 const { RumFullNodeClient } = createRequire(import.meta.url)("rum-fullnode-sdk");
-const TEXT = readFileSync(new URL("../../../docs/older/quorum.md", import.meta.url), "utf8");
+const TEXT = readFileSync(new URL("../../../docs/origins/quorum.md", import.meta.url), "utf8");
 const { devDependencies } = JSON.parse(readFileSync(new URL("package.json", import.meta.url), "utf8"));
 /** The functions in an object of functions and such objects, by their full names. */
 const methods = (object, path = "") =>
