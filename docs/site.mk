@@ -1,13 +1,41 @@
-# The manual as a site, its generated page, and the trial of its page on updates.
-.PHONY: docs docs-tools routes test-docs check-update
+# The manual as a site, its generated page, the clients' API reference, and the trial of its page on updates.
+.PHONY: docs docs-tools api-docs api-docs-python api-docs-typescript api-docs-rust routes test-docs check-update
 
 DOCS_PYTHON := PATH="$(CURDIR)/target/mdbook/bin:$(CURDIR)/target/lychee/bin:$$PATH" python3 -B
+API_DOCS := target/api
+PDOC := target/pdoc
+TYPEDOC := target/typedoc
 
 docs-tools:
 	.ci/setup deb:python3 conda:mdbook=mdbook=0.5.2 conda:lychee=lychee=0.23.0
 
 docs: docs-tools ## Build the manual as a site in target/site, and check its links. Needs micromamba.
 	$(DOCS_PYTHON) docs/site/build.py . target/site
+
+api-docs: api-docs-python api-docs-typescript api-docs-rust ## Generate the API reference of the three clients, in target/api.
+
+api-docs-python: $(PDOC)/.installed
+	rm -rf $(API_DOCS)/python
+	$(PDOC)/bin/pdoc quorate quorate.aio --docformat markdown --no-show-source --output-directory $(API_DOCS)/python
+
+api-docs-typescript: $(TYPEDOC)/.installed $(WEB_MODULES) $(TS_MODULES)
+	$(TYPEDOC)/node_modules/.bin/typedoc --options clients/typescript/typedoc.json --out $(API_DOCS)/typescript
+
+api-docs-rust: rustdoc
+	rm -rf $(API_DOCS)/rust && mkdir -p $(API_DOCS)
+	cp -R target/doc $(API_DOCS)/rust
+
+# pdoc imports the client, so its environment has the client's dependencies.
+$(PDOC)/.installed: clients/python/pyproject.toml docs/site.mk
+	.ci/setup python
+	python3 -m venv $(PDOC)
+	$(PDOC)/bin/pip install --quiet --disable-pip-version-check --no-compile pdoc==16.0.0 --editable clients/python
+	touch $@
+
+$(TYPEDOC)/.installed: docs/site.mk
+	.ci/setup node
+	npm install --prefix $(TYPEDOC) --no-audit --no-fund --ignore-scripts typedoc@0.28.20 typescript@5.9
+	touch $@
 
 routes: test-build ## Generate docs/reference/routes.md from a node's /openapi.json.
 	QUORATE_BIN=$(TESTED) PYTHONPATH=tests $(DOCS_PYTHON) docs/site/routes.py
