@@ -39,6 +39,7 @@ WITHOUT_BATCHES := target/release-38c8407/quorate
 IN_MEMORY := target/release-59bc64d9/quorate
 OLD := target/release-$(LAST_RELEASE)/quorate
 OLD_CLIENTS := target/clients-$(LAST_RELEASE)/index.mjs
+ETCD := target/etcd/usr/bin/etcd
 # The program that `install` and `deb` take. quorate-lab is beside it. They build both unless another is named.
 PROGRAM := target/release/quorate
 
@@ -331,7 +332,7 @@ bench: program wheel npm-package $(OLD) $(WITHOUT_BATCHES) $(IN_MEMORY) ## Measu
 	.ci/setup build etcd web postgres
 	$(PY_APP)/bin/pip install --quiet --disable-pip-version-check --force-reinstall $(PACKAGES)/*.whl
 	clients/typescript/scripts/install-tests $(CURDIR)/$(PACKAGES)/*.tgz $(TS_APP)
-	$(PROGRAM) bench consortium --against $(OLD) --etcd etcd --readers 30 --write target/benchmarks.md \
+	$(PROGRAM) bench consortium --against $(OLD) --etcd $(ETCD) --readers 30 --write target/benchmarks.md \
 	    --client '$(PY_APP)/bin/python clients/python/tests/rate.py' --client 'node $(TS_APP)/tests/rate.js'
 	$(PROGRAM) bench indexes --write target/benchmarks.md
 	$(PROGRAM) bench detached --write target/benchmarks.md
@@ -342,9 +343,9 @@ bench: program wheel npm-package $(OLD) $(WITHOUT_BATCHES) $(IN_MEMORY) ## Measu
 	$(PROGRAM) bench posts far overload killed --write target/benchmarks.md
 	$(PROGRAM) bench posts committee far overload killed --protocol poa --write target/benchmarks.md
 	$(PROGRAM) bench posts idle --protocol poa --write target/benchmarks.md
-	$(PROGRAM) bench kv --kill-leader --retire-leader --write target/benchmarks.md
-	$(PROGRAM) bench kv --packed --keys 1000000 --clients 1000 --seconds 4 --write target/benchmarks.md
-	$(PROGRAM) bench kv --wire http1 --clients 64,256 --write target/benchmarks.md
+	$(PROGRAM) bench kv --etcd $(ETCD) --kill-leader --retire-leader --write target/benchmarks.md
+	$(PROGRAM) bench kv --etcd $(ETCD) --packed --keys 1000000 --clients 1000 --seconds 4 --write target/benchmarks.md
+	$(PROGRAM) bench kv --etcd $(ETCD) --wire http1 --clients 64,256 --write target/benchmarks.md
 	$(PROGRAM) bench rules throughput --write target/benchmarks.md
 	$(PROGRAM) bench rules block --write target/benchmarks.md
 	$(PROGRAM) bench rules history --write target/benchmarks.md

@@ -16,7 +16,7 @@ $(DEPLOY_PYTHON)/.installed: tests/deploy/requirements.txt
 
 # Each module has its own namespaces. They mostly wait, so they run at the same time.
 test-deploy: test-build $(DEPLOY_PYTHON)/.installed $(LINTERS)/.installed ## Chart, Compose file, alerts and dashboard with real nodes. Needs root.
-	.ci/setup etcd postgres deb:iproute2 deb:openssl deb:prometheus $(addprefix conda:,$(DEPLOY_TOOLS))
+	.ci/setup postgres deb:etcd-server deb:iproute2 deb:openssl deb:prometheus $(addprefix conda:,$(DEPLOY_TOOLS))
 	$(LINTERS)/bin/mypy --strict --python-executable $(DEPLOY_PYTHON)/bin/python tests/deploy/*.py
 	printf 'deploy.%s_test\n' $(DEPLOY_TESTS) | PATH="$(DEPLOY_PATH)$$PATH" PYTHONPATH=tests QUORATE_BIN=$(TESTED) \
 	    xargs --max-procs 0 --max-args 1 unshare --net --pid --mount-proc --kill-child \

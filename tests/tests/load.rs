@@ -65,8 +65,12 @@ fn detached_values_are_measured() {
 fn a_consortium_is_measured_and_keeps_its_writes_when_its_partners_are_killed() {
     let line =
         "bench consortium --nodes 2 --keys 100 --readers 1 --rounds 1 --seconds 1 --output json";
-    let said = json_of(&quorate(&words(line)));
+    // `.ci/setup etcd` puts it there.
+    let etcd = root().join("target/etcd/usr/bin/etcd");
+    let said = json_of(&quorate(&[&words(line)[..], &["--etcd", utf8(&etcd)]].concat()));
+    assert!(said["etcd_version"].as_str().is_some_and(|it| it.starts_with("3.5.")), "{said}");
     let runs = said["runs"].as_array().expect("the loads");
-    assert!(runs.len() == 8 && runs.iter().all(|run| run["per_second"].as_f64() > Some(0.0)));
+    assert_eq!(runs.iter().filter(|run| run["system"] == "etcd").count(), 3);
+    assert!(runs.len() == 11 && runs.iter().all(|run| run["per_second"].as_f64() > Some(0.0)));
     assert!(said["verified_writes"].as_u64() > Some(256), "{said}");
 }

@@ -406,7 +406,7 @@ impl KvArgs {
 pub enum KvSystem {
     /// A cft group of quorate.
     Quorate,
-    /// etcd, as Debian packages it.
+    /// The etcd that `--etcd` names.
     Etcd,
 }
 

@@ -18,6 +18,7 @@ pub(super) use self::subject::COMMITTED;
 use self::subject::{Partners, Spent, etcd_takes, filled_etcd};
 use crate::bench::measured::turns;
 use crate::bench::report::{Figures, command, round};
+use crate::bench::subject::etcd::Etcd;
 
 const COLUMNS: [&str; 9] = [
     "load",
@@ -60,6 +61,7 @@ const LOADS: [(&str, Calls, usize); 8] = [
 ];
 
 pub async fn run(args: &ConsortiumBenchArgs) -> Result<Report> {
+    let etcd_version = args.etcd.as_deref().map(Etcd::version).transpose()?;
     let bar = spinner("writing all keys");
     let mut groups = vec![Partners::filled(None, args).await?];
     if let Some(earlier) = &args.against {
@@ -123,6 +125,9 @@ pub async fn run(args: &ConsortiumBenchArgs) -> Result<Report> {
     verdict += &format!(
         " The proof of a map in the past takes {quiet:.1} ms, and {busy:.1} with ten times the writes to other maps."
     );
+    if let Some(version) = &etcd_version {
+        verdict += &format!(" etcd has version {version}.");
+    }
     for (client, rate) in &clients {
         let share = rate / runs[0]["per_second"].as_f64().unwrap_or(f64::NAN);
         verdict += &format!(
@@ -134,9 +139,10 @@ pub async fn run(args: &ConsortiumBenchArgs) -> Result<Report> {
             " With {readers} readers a partner sends {bytes:.0} bytes for a write in bulk."
         );
     }
-    let figures = Figures::of(
-        json!({ "runs": runs, "verified_writes": writes, "bytes_by_readers": sent, "past_ms": [quiet, busy], "clients": clients }),
-    );
+    let figures = Figures::of(json!({
+        "runs": runs, "verified_writes": writes, "bytes_by_readers": sent, "past_ms": [quiet, busy], "clients": clients,
+        "etcd_version": etcd_version,
+    }));
     let figures = figures.table(COLUMNS, rows).paragraph(verdict);
     figures.publish(args.write.as_deref(), "consortium", &command())
 }

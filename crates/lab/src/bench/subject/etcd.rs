@@ -13,6 +13,7 @@ use bytes::Bytes;
 use prost::Message;
 use quorate_cli::cluster::Workdir;
 use quorate_cli::error::{CliError, Result};
+use quorate_cli::output::print_note;
 use quorate_cli::programs::product;
 use quorate_cli::wait::{look, until};
 
@@ -22,6 +23,7 @@ use crate::bench::wire::{Pool, Request};
 
 /// Timeout for a leader election; many times the usual election timeout.
 const LIMIT: Duration = Duration::from_secs(30);
+const INSTALL: &str = "run `.ci/setup etcd`, and pass `--etcd target/etcd/usr/bin/etcd`";
 
 #[derive(Clone, PartialEq, Message)]
 struct PutRequest {
@@ -111,15 +113,21 @@ pub struct Etcd {
 }
 
 impl Etcd {
-    /// The version of the etcd executable.
+    /// The version of the etcd executable. It prints a warning for a version that makes a comparison unfair.
     pub fn version(program: &Path) -> Result<String> {
         let output = Command::new(program).arg("--version").output().map_err(|e| {
             CliError::file("run", program, &e)
-                .hint("install it with `.ci/setup etcd`, or leave it out with --systems quorate")
+                .hint(format!("{INSTALL}; `bench kv --systems quorate` needs no etcd"))
         })?;
         let text = String::from_utf8_lossy(&output.stdout);
         let version = text.lines().find_map(|line| line.strip_prefix("etcd Version: "));
-        Ok(version.unwrap_or("unknown").trim().to_owned())
+        let version = version.unwrap_or("unknown").trim();
+        if version.starts_with("3.4.") {
+            print_note(&format!(
+                "warning: etcd {version} reads slowly after a burst of writes, so compare with 3.5 or later: {INSTALL}"
+            ));
+        }
+        Ok(version.to_owned())
     }
 
     /// Starts three members, and waits for their leader.

@@ -31,8 +31,8 @@ const RULE: &str = r#"new.qty >= 0 && (old == null || old.status != "paid")"#;
 pub const COMMITTED: &str = "?wait=committed&timeout_ms=60000";
 /// Servers rest when they use less than this share of a core.
 const AT_REST: f64 = 0.1;
-/// The keys in a `Txn` that fills etcd, which takes 128.
-const IN_A_TXN: u64 = 100;
+/// The callers that fill etcd: as many as in the load of single puts.
+const ETCD_FILLERS: usize = 256;
 
 /// So many writes that were acknowledged one after the other lie in one or two full blocks.
 const NEIGHBOURS: usize = 1000;
@@ -195,17 +195,16 @@ impl Partners {
     }
 }
 
-fn etcd_put(numbers: impl Iterator<Item = u64>) -> Request {
-    let rows = Vec::from_iter(numbers.map(|number| (key(number), order())));
-    etcd::put(rows.iter().map(|(key, value)| (key.as_str(), value.as_bytes())))
+fn etcd_put(number: u64) -> Request {
+    etcd::put(std::iter::once((key(number).as_str(), order().as_bytes())))
 }
 
 pub async fn filled_etcd(program: &Path, keys: u64) -> Result<Etcd> {
     let etcd = Etcd::start(program, Duration::from_secs(1)).await?;
-    let txn = |number: u64| etcd_put(number * IN_A_TXN..keys.min((number + 1) * IN_A_TXN));
-    let workload = Workload::new(IN_A_TXN as usize, txn).times(keys.div_ceil(IN_A_TXN));
+    // Writes in bulk would be faster, but etcd 3.4 reads three times slower after them.
+    let workload = Workload::new(1, etcd_put).times(keys);
     let leader = etcd.target().only(etcd.leader().await?);
-    Load::closed(leader, 16, Window::Whole).run(&workload).await?;
+    Load::closed(leader, ETCD_FILLERS, Window::Whole).run(&workload).await?;
     Ok(etcd)
 }
 
@@ -213,7 +212,7 @@ pub async fn filled_etcd(program: &Path, keys: u64) -> Result<Etcd> {
 pub async fn etcd_takes(etcd: &Etcd, keys: u64, turn: Turn, sum: &mut Spent) -> Result<()> {
     let ((calls, callers, length), any) = (turn, move || rand::random_range(0..keys));
     let workload = match calls {
-        Calls::Put => Workload::new(1, move |_| etcd_put([any()].into_iter())),
+        Calls::Put => Workload::new(1, move |_| etcd_put(any())),
         Calls::LinearizableGet => Workload::new(1, move |_| etcd::get(&key(any()))),
         _ => return Ok(()),
     };
