@@ -114,7 +114,7 @@ class Fields(Case):
 
         self.bounded(limit, create, "invalid_request", *TOO_LARGE)
 
-    @tries("http.md", "`revision` (up to 1)")
+    @tries("http.md", "`revision` (up to 2)")
     @tries("http.md", "`block_format` (up to 5)")
     @tries("http.md", "`app_key` (4 to 20 characters)")
     @tries("http.md", "`group_name` (2 to 100 characters)")

@@ -42,8 +42,8 @@ pub enum GroupCommand {
         /// has no rules for values, and its proofs disclose the group's key.
         #[arg(long, value_name = "NUMBER")]
         block_format: Option<u8>,
-        /// Revision by which nodes execute blocks of format 5 (default: the newest). Name 0 if nodes of release 0.4
-        /// are to join; `quorate group upgrade` raises it later.
+        /// Revision by which nodes execute blocks of format 5 (default: the newest). Name 1 if nodes of release 0.5
+        /// are to join, and 0 for release 0.4; `quorate group upgrade` raises it later.
         #[arg(long, value_name = "NUMBER")]
         revision: Option<u8>,
     },
@@ -293,7 +293,7 @@ pub struct UpgradeArgs {
     #[arg(long, value_name = "NUMBER", default_value_t = Format::NEWEST.0)]
     #[arg(value_parser = clap::value_parser!(u8).range(2..=i64::from(Format::NEWEST.0)))]
     pub block_format: u8,
-    /// Raise it only to this revision. Release 0.4 knows revision 0.
+    /// Raise it only to this revision. Release 0.5 knows revision 1, and release 0.4 revision 0.
     #[arg(long, value_name = "NUMBER")]
     #[arg(value_parser = clap::value_parser!(u8).range(0..=i64::from(Revision::NEWEST.0)))]
     pub revision: Option<u8>,

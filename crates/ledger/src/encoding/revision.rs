@@ -101,6 +101,12 @@ impl Revision {
         if is_marked { Self(response_id.as_bytes()[1]) } else { Self::FIRST }
     }
 
+    /// The newest earlier release whose nodes cannot execute this revision, for the warning before an upgrade.
+    #[must_use]
+    pub fn last_release_without(self) -> &'static str {
+        if self <= Self::LASTING { "0.4.0" } else { "0.5.0" }
+    }
+
     /// Why this release cannot execute a group of this revision; `None` if it can.
     #[must_use]
     pub fn unknown(self) -> Option<LaterRevision> {

@@ -237,9 +237,12 @@ fn change(request: &ChangeConsensusReq, names: &Names<'_>) -> String {
     terms.extend(format.map(|format| format!("block format {format}")));
     terms.extend(revision.map(|revision| format!("revision {revision}")));
     terms.extend((blanked > 0).then(|| format!("a history without the blocks up to {blanked}")));
-    let warning = revision.map_or("", |_| {
-        " Nodes that lack this revision, as those of release 0.4.0 do, stop at the change, also if they only read. \
-         Clients go on. Nothing takes a revision back."
+    let warning = revision.map_or_else(String::new, |revision| {
+        format!(
+            " Nodes that lack this revision, as those of release {} do, stop at the change, also if they only read. \
+             Clients go on. Nothing takes a revision back.",
+            revision.last_release_without()
+        )
     });
     format!(
         "Change the consensus to {}. {} runs this change (number {}), for {} rounds of {} ms.{warning}",

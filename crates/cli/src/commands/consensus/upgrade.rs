@@ -124,10 +124,11 @@ async fn change(api: &Api, args: &UpgradeArgs, before: Level, wanted: Level) -> 
     let revision = wanted.revision.filter(|_| wanted.revision > before.revision);
     if let Some(revision) = revision {
         let warning = format!(
-            "nodes of release 0.4.0 stop where revision {revision} begins, also those that only read; clients go on"
+            "nodes up to release {} stop where revision {revision} begins, also those that only read; clients go on",
+            revision.last_release_without()
         );
         print_note(&format!("warning: {warning}{}", unasked(api, group).await));
-        // A node of that release leaves the revision out of a proposal's words, but shows its memo.
+        // A node of release 0.4.0 leaves the revision out of a proposal's words, but shows its memo.
         owners.memo.get_or_insert(warning);
     }
     let upgrade = Upgrade { revision: revision.map(|it| it.0), blank_up_to: args.blank_up_to };
