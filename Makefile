@@ -43,11 +43,17 @@ ETCD := target/etcd/usr/bin/etcd
 # The program that `install` and `deb` take. quorate-lab is beside it. They build both unless another is named.
 PROGRAM := target/release/quorate
 
-# Tests run in their short form, as in CI. `make check-long` runs the long forms.
+# Tests run in their short form. `make check-long` runs the long forms.
 export QUORATE_TEST_FORM ?= short
 if_short = $(if $(filter short,$(QUORATE_TEST_FORM)),$(1))
 # The short form repeats its cases of the property tests, and the long form draws new ones.
 WITH_SEED = $(call if_short,PROPTEST_RNG_SEED=1)
+
+# The share of a suite that runs: 2/3 is the second of three.
+SHARE := 1/1
+# The flags for that share of so many stories, whose seeds begin with 1.
+share_of_stories = $(shell IFS=/ read -r part parts <<<$(SHARE); before=$$(($(1) * (part - 1) / parts)); \
+    echo --seed $$((before + 1)) --stories $$(($(1) * part / parts - before)))
 
 # Tests are built once and whole. While you edit, plain cargo commands build incrementally.
 export CARGO_INCREMENTAL ?= 0
@@ -57,7 +63,7 @@ TESTED := $(CURDIR)/target/debug/quorate
 # A link to the program of tests/tests, which so runs while another cargo command holds the build directory.
 SUITE := $(CURDIR)/target/debug/suite
 
-.PHONY: help demo demo-build example example-client test-example install deb lab wheel npm-package program test-build test test-slow check-long test-compat test-clients test-python test-typescript test-web test-network test-conformance test-services test-stories test-consortia stories test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
+.PHONY: help demo demo-build example example-client test-example install deb lab wheel npm-package program test-build test test-units test-nodes test-seeds rustdoc test-rustdoc lint-programs check-long test-compat test-clients test-python test-typescript test-web test-network test-conformance test-services test-stories test-consortia stories test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
 
 help: ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -106,28 +112,43 @@ test-build:
 	    sed -nE '/quorate-tests@.*"name":"suite"/s/.*"executable":"([^"]+)".*/\1/p' | \
 	    xargs -d '\n' -I {} ln -sf {} $(SUITE)
 
-# Runs the Rust tests with these arguments of libtest. One more runs at a time than there are cores, because many
-# tests wait for timers.
-define rust_tests
-	.ci/setup proxy age git deb:openssl
-	@if cargo nextest --version >/dev/null 2>&1; then \
-	    QUORATE_BIN=$(TESTED) $(WITH_SEED) $(TEST_CARGO) nextest run --locked --workspace --tests \
-	        --profile $(QUORATE_TEST_FORM) --test-threads $$(($$(nproc) + 1)) -- $(1); \
-	else \
-	    QUORATE_BIN=$(TESTED) $(WITH_SEED) $(TEST_CARGO) test --locked --workspace --tests -- $(1); \
-	fi
-endef
-SLOW_TESTS = $(shell sed -n '/^[a-z]/p' .config/slow-tests)
+# One more test runs at a time than there are cores, because many tests wait for timers.
+RUST_TESTS = QUORATE_BIN=$(TESTED) $(WITH_SEED) $(TEST_CARGO)
+NEXTEST = $(RUST_TESTS) nextest run --locked --workspace --tests --test-threads $$(($$(nproc) + 1))
+RUST_TOOLS := proxy age git deb:openssl
 
 test: test-build ## The Rust tests, those with real processes included, but for the slow ones.
-	$(call rust_tests,$(addprefix --skip ,$(SLOW_TESTS)))
+	.ci/setup $(RUST_TOOLS)
+	@if cargo nextest --version >/dev/null 2>&1; then $(NEXTEST); else $(RUST_TESTS) test --locked --workspace --tests; fi
 
-test-slow: test-build ## The slow Rust tests.
-	$(call rust_tests,$(SLOW_TESTS))
+# Runs the tests that a filter of nextest selects: `all` of them, or `only` the slow ones. It leaves out those that are
+# ignored for another reason, which tests/tests/selection.rs lists.
+define with_slow_tests
+	.ci/setup $(RUST_TOOLS) nextest
+	$(NEXTEST) --profile long --run-ignored $(1) --partition hash:$(SHARE) \
+	    --filterset '$(2) and not test(/^services::|^conformance::|::large_model_/)'
+endef
 
-check-long: test-build ## The slowest tests and the long forms, which CI leaves out. Needs root.
-	$(MAKE) --assume-old=test-build QUORATE_TEST_FORM=long test test-slow test-web test-services test-stories test-consortia test-torture test-dist test-deploy lint
-	QUORATE_MEMORY_CACHE=4KB $(MAKE) --assume-old=test-build test-compat
+test-units: test-build ## The tests of the crates, the slow ones included.
+	$(call with_slow_tests,all,not binary(=suite) and not binary(=simulation))
+
+test-nodes: test-build ## The slow tests with real processes.
+	.ci/setup etcd
+	$(call with_slow_tests,only,binary(=suite))
+
+test-seeds: test-build ## The simulator's seeds and deliberate bugs, the slow ones included.
+	$(call with_slow_tests,all,binary(=simulation))
+
+rustdoc: ## Document the crates, in target/doc. Warnings are errors.
+	.ci/setup build
+	RUSTDOCFLAGS='-D warnings' cargo doc --locked --workspace --no-deps --lib --keep-going
+
+test-rustdoc: test-build ## The examples in the crates' documentation.
+	$(RUST_TESTS) test --locked --workspace --doc
+
+PART :=
+check-long: test-build ## The long tier: all its parts, or those in PART. `.ci/long list` names them. Needs root.
+	.ci/long run $(PART)
 
 test-clients: test-build $(CLIENTS) $(JS_CLIENTS) ## Third-party clients in Python, JavaScript and Go against real nodes.
 	.ci/setup go
@@ -183,11 +204,11 @@ test-typescript: test-build npm-package ## The installed TypeScript client: lint
 	clients/typescript/scripts/install-tests $(CURDIR)/$(PACKAGES)/*.tgz $(TS_APP)
 	QUORATE_BIN=$(TESTED) python3 clients/testbed/run.py node --test --test-reporter spec $(TS_APP)/tests/*.test.js
 
-# The short form opens the pages of maps, their proofs and a manager's vote, and tries other origins.
+# The short form runs the verifier's tests, and in the browser only tries other origins.
 test-web: test-build $(WEB_MODULES) ## The dashboard: lints, its checks of proofs, and a browser on real networks.
 	.ci/setup build web postgres
-	cd web && npm run lint && npm run check-build && \
-	    QUORATE_BIN=$(TESTED) npm run test-all -- $(call if_short,tests/unit browser/maps browser/data browser/manager browser/origins)
+	cd web && $(call if_short,npm run lint && npm run check-build &&) \
+	    QUORATE_BIN=$(TESTED) npm run test-all -- $(or $(call if_short,tests/unit browser/origins),browser/ --shard $(SHARE))
 
 # The folder with other projects' test files. docs/develop/testing.md has its layout.
 CONFORMANCE ?=
@@ -196,12 +217,12 @@ test-conformance: test-build ## Other projects' Raft scenarios, age files and CE
 	CONFORMANCE="$(CONFORMANCE)" $(SUITE) --ignored conformance::
 	"$(CONFORMANCE)/conformance/cel/run" $(TESTED)
 
-# These wait for pauses and failovers. The short form keeps the crashes of each kind of server.
-LONG_SERVICE_TESTS := outlasts leader_of_a_cluster_dies slow_transfers
+# The short form tries the promise of the audit, by the steps of the manual.
 test-services: test-build ## PostgreSQL, NATS and MinIO (needs micromamba) under kills, pauses and failovers.
-	.ci/setup services sources buckets
-	cd tests && QUORATE_BIN=$(TESTED) $(SUITE) --ignored --test-threads 1 services:: \
-	    $(call if_short,$(addprefix --skip ,$(LONG_SERVICE_TESTS)))
+	.ci/setup services sources $(if $(call if_short,1),,buckets)
+	cd tests && $(SUITE) --ignored --list services::$(call if_short,record::tutorial::) | sed -n 's/: test$$//p' | \
+	    split --number r/$(SHARE) | grep . | \
+	    QUORATE_BIN=$(TESTED) xargs --no-run-if-empty $(SUITE) --ignored --exact --test-threads 1
 
 stories: program $(HARNESS)/.installed ## Generated stories of a SUBJECT (consortium, or source) for DURATION (1h), from SEED on.
 	.ci/setup python $(if $(filter source,$(SUBJECT)),services sources)
@@ -209,11 +230,11 @@ stories: program $(HARNESS)/.installed ## Generated stories of a SUBJECT (consor
 
 test-stories: test-build $(HARNESS)/.installed ## A few stories of a source.
 	.ci/setup python services sources
-	$(STORIES) source --program $(TESTED) --stories $(if $(call if_short,1),4,40)
+	$(STORIES) source --program $(TESTED) $(call share_of_stories,$(or $(call if_short,4),40))
 
 test-consortia: test-build $(HARNESS)/.installed $(LINTERS)/.installed ## A few stories of a consortium.
 	$(LINTERS)/bin/mypy --strict --python-executable $(HARNESS)/bin/python tests/stories
-	$(STORIES) consortium --program $(TESTED) --stories $(if $(call if_short,1),1,20)
+	$(STORIES) consortium --program $(TESTED) $(call share_of_stories,$(or $(call if_short,1),20))
 
 # The long form loads fifteen nodes at once, which needs the optimised program and all cores.
 test-network: test-build ## Real nodes in network namespaces that are cut, moved and loaded. Needs root.
@@ -311,7 +332,6 @@ $(LINTERS)/.installed: .ci/linters.txt
 	$(LINTERS)/bin/pip install --quiet --disable-pip-version-check -r $<
 	touch $@
 
-# The second clippy sees the code as the two programs have it, without the deliberate bugs.
 lint: $(LINTERS)/.installed ## Format and lints of Rust and Python, warnings are errors.
 	.ci/setup build
 	$(LINTERS)/bin/ruff format --check
@@ -320,9 +340,10 @@ lint: $(LINTERS)/.installed ## Format and lints of Rust and Python, warnings are
 	$(LINTERS)/bin/mypy tests/clients clients/testbed tests/compat
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
-ifeq ($(QUORATE_TEST_FORM),long)
+
+lint-programs: ## Lint the code as the two programs have it, without the deliberate bugs.
+	.ci/setup build
 	cargo clippy --locked -- -D warnings
-endif
 
 fmt: $(LINTERS)/.installed ## Format the code.
 	$(LINTERS)/bin/ruff format
@@ -378,6 +399,6 @@ sim-long: program ## Ten thousand seeds of the simulator for each protocol, and 
 	$(PROGRAM) sim --protocol poa --chains --seeds 1000
 	$(PROGRAM) sim --protocol bft --chains --seeds 1000
 	$(PROGRAM) sim --protocol cft --chains --seeds 1000
-	cargo test --locked --workspace --tests -- model:: --ignored --nocapture
+	cargo test --locked --workspace --tests -- ::large_model_ --ignored --nocapture
 
 -include packaging/dist.mk deploy/deploy.mk docs/site.mk

@@ -35,7 +35,7 @@ $(DIST_TOOLS)/.installed $(DIST_ZIG)/.installed:
 lint-dist: $(DIST_TOOLS)/.installed $(LINTERS)/.installed
 	.ci/setup deb:shellcheck conda:actionlint=actionlint
 	$(LINTERS)/bin/mypy --strict --python-executable $(DIST_TOOLS)/bin/python packaging/*.py tests/dist
-	shellcheck --external-sources $(addprefix packaging/,archive build deb dist image install verifier wheel debian/p*)
+	shellcheck --external-sources .ci/{cache,long,run,setup} $(addprefix packaging/,archive build deb dist image install verifier wheel debian/p*)
 	target/actionlint/bin/actionlint .github/workflows/*.yml
 
 # Compression takes most of the time. So the programs lose their symbols, and an empty program stands in

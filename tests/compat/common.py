@@ -1,6 +1,7 @@
 """Nodes and commands with the settings of the stored data, and how answers are compared."""
 
 import json
+import os
 import socket
 import tempfile
 from collections.abc import Callable, Sequence
@@ -17,6 +18,9 @@ SETTINGS = {
     "QUORATE_SERVICE_SNAPSHOTS_TX_COUNT": "50",
     "QUORATE_PARALLEL_SEND_INTERVAL": "100ms",
 }
+if os.environ.get("QUORATE_TEST_FORM") == "long":
+    # With so small a cache, each stored state moves into a file.
+    SETTINGS["QUORATE_MEMORY_CACHE"] = "4KB"
 # The logs must not become part of the data that `fixture.py make` writes.
 _LOGS = tempfile.TemporaryDirectory(prefix="quorate-compat-")
 

@@ -36,7 +36,7 @@
 //! | `consortium` | groups that several firms own: invitations, proposals, removals, quotas, and a partner that tries more |
 //! | `database` | the key-value API in groups of all kinds: conditions, encryption, writers, and its tutorial |
 //! | `defaults` | the group that the obvious command makes, and that older groups keep their format |
-//! | `selection` | the tests that `.config/nextest.toml` names exist, and each promise keeps one in every run |
+//! | `selection` | each test and suite belongs to a tier, and each promise keeps a test in every run |
 //! | `disk` | the data directory: full, limited in size, and searched for secrets |
 //! | `documents` | the commands and files that documents name |
 //! | `examples`, `verifying_client` | the Rust libraries: their examples, and a client behind a proxy that lies |

@@ -1,12 +1,11 @@
-//! `nextest.toml` and `slow-tests` in `.config` select tests by name, and nextest does not notice a
-//! name that fits no test.
+//! What a green run means: each test and each suite belongs to a tier, and every run has a test of each promise.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use quorate_tests::prelude::*;
 
 /// Tests of the promises, which `make test` must not leave out.
-const GUARDS: [&str; 13] = [
+const GUARDS: &[&str] = &[
     "audit::faulty_producers_change_nothing",
     "cft::the_same_seed_gives_the_same_digest",
     "consortium::generations::a_newcomer_reads_all_generations_also_alone_and_from_its_backup",
@@ -32,8 +31,11 @@ fn defined(line: &str) -> Option<&str> {
     Some(name)
 }
 
-/// Adds each name that a file below `dir` defines, behind the path of its module.
-fn collect(dir: &Path, module: &str, names: &mut BTreeSet<String>) {
+/// Each defined name behind the path of its module, with its attribute `ignore` if it has one.
+type Names = BTreeMap<String, Option<String>>;
+
+/// Adds the names that the files below `dir` define.
+fn collect(dir: &Path, module: &str, names: &mut Names) {
     for entry in std::fs::read_dir(dir).into_iter().flatten() {
         let path = entry.expect("an entry").path();
         let stem = utf8(Path::new(path.file_stem().expect("a name")));
@@ -44,18 +46,22 @@ fn collect(dir: &Path, module: &str, names: &mut BTreeSet<String>) {
         if path.is_dir() {
             collect(&path, &inner, names);
         } else if path.extension().is_some_and(|extension| extension == "rs") {
+            let mut ignore = None;
             for line in std::fs::read_to_string(&path).expect("a source").lines() {
                 if line == "mod tests {" {
                     inner += "tests::";
+                } else if line.trim_start().starts_with("#[ignore") {
+                    ignore = Some(line.trim().to_owned());
+                } else if let Some(name) = defined(line) {
+                    names.insert(format!("{inner}{name}"), ignore.take());
                 }
-                names.extend(defined(line).map(|name| format!("{inner}{name}")));
             }
         }
     }
 }
 
-fn names() -> BTreeSet<String> {
-    let mut names = BTreeSet::new();
+fn names() -> Names {
+    let mut names = Names::new();
     let crates = std::fs::read_dir(root().join("crates")).expect("the crates");
     for package in crates.map(|entry| entry.expect("a crate").path()).chain([root().join("tests")])
     {
@@ -65,36 +71,54 @@ fn names() -> BTreeSet<String> {
     names
 }
 
-/// The arguments of all `test(...)` in `nextest.toml`, and the slow tests in the same notation.
-fn filters() -> Vec<String> {
-    let read = |name| std::fs::read_to_string(root().join(".config").join(name)).expect("the file");
-    let (profiles, slow) = (read("nextest.toml"), read("slow-tests"));
-    let slow = slow.lines().filter(|line| !line.starts_with('#')).map(|name| format!("={name}"));
-    let argument = |rest: &str| rest.split_once(')').expect("a bracket").0.to_owned();
-    profiles.split("test(").skip(1).map(argument).chain(slow).collect()
+fn read(file: &str) -> String {
+    std::fs::read_to_string(root().join(file)).expect("a file of the project")
 }
 
+/// nextest does not notice a filter that fits no test.
 #[test]
 fn each_filter_fits_a_test() {
-    let (names, filters) = (names(), filters());
-    assert!(!filters.is_empty());
-    for filter in filters {
-        assert!(!filter.starts_with('/'), "{filter}: write a whole name, or a part of one");
-        let fits = match filter.strip_prefix('=') {
-            Some(whole) => names.contains(whole),
-            None => names.iter().any(|name| name.contains(&filter)),
-        };
-        assert!(fits, "no test fits test({filter})");
+    let names = names();
+    for rest in read(".config/nextest.toml").split("test(").skip(1) {
+        let (filter, _) = rest.split_once(')').expect("a bracket");
+        assert!(names.keys().any(|name| name.contains(filter)), "no test fits test({filter})");
     }
 }
 
 #[test]
 fn every_run_has_the_guards_of_the_promises() {
-    let (names, filters) = (names(), filters());
+    let names = names();
     for guard in GUARDS {
-        assert!(names.contains(guard), "{guard} is gone: name the test that replaces it");
-        // `make test` skips each test whose name contains that of a slow one.
-        let mut left_out = filters.iter().filter_map(|filter| filter.strip_prefix('='));
-        assert_eq!(left_out.find(|name| guard.contains(name)), None, "{guard} must run every time");
+        assert_eq!(names.get(*guard), Some(&None), "{guard} must exist, and run every time");
     }
+}
+
+/// A runner cannot select tests by the reason for which they are ignored, so the Makefile goes by these names.
+#[test]
+fn each_ignored_test_gives_the_reason_that_fits_its_name() {
+    for (name, ignore) in names() {
+        let Some(ignore) = ignore else { continue };
+        let reason = if name.starts_with("services::") {
+            "make test-services"
+        } else if name.starts_with("conformance::") {
+            "make test-conformance"
+        } else if name.contains("::large_model_") {
+            "make sim-long"
+        } else {
+            "slow"
+        };
+        assert!(ignore.contains(reason), "{name} has {ignore}, which must say `{reason}`");
+    }
+}
+
+#[test]
+fn each_suite_is_in_the_fixed_list_or_in_the_long_tier() {
+    let tiers = read(".ci/run") + &read(".ci/long");
+    let rules =
+        ["Makefile", "packaging/dist.mk", "deploy/deploy.mk", "docs/site.mk"].map(read).concat();
+    let targets = rules.lines().filter_map(|line| Some(line.split_once(':')?.0));
+    let suites = targets.filter(|name| name.starts_with("test") || name.starts_with("lint"));
+    let left_out = suites.filter(|suite| !tiers.split_whitespace().any(|word| word == *suite));
+    // The first only builds, and the second needs other projects' files.
+    assert_eq!(Vec::from_iter(left_out), ["test-build", "test-conformance"]);
 }
