@@ -32,13 +32,15 @@ DURATION := 1h
 SEED := 1
 PASSES := 4
 RATE := 2
-LAST_RELEASE := 118f7181
+# Release 0.5.0.
+LAST_RELEASE := 95326ed1
 # Release 0.3.0, the last without batches.
 WITHOUT_BATCHES := target/release-38c8407/quorate
 # The last program that keeps all states in memory.
 IN_MEMORY := target/release-59bc64d9/quorate
 OLD := target/release-$(LAST_RELEASE)/quorate
-OLD_CLIENTS := target/clients-$(LAST_RELEASE)/index.mjs
+# The clients of the releases that know block format 5.
+OLD_CLIENTS := target/clients-118f7181/index.mjs target/clients-$(LAST_RELEASE)/index.mjs
 ETCD := target/etcd/usr/bin/etcd
 # The program that `install` and `deb` take. quorate-lab is beside it. They build both unless another is named.
 PROGRAM := target/release/quorate
@@ -257,10 +259,10 @@ test-compat: test-build npm-package $(OLD_CLIENTS) $(HARNESS)/.installed ## What
 	QUORATE_BIN=$(TESTED) $(HARNESS_PYTHON) -m unittest discover -s tests/compat -p '*_test.py' -v
 
 # The Python client runs from its sources. The TypeScript client becomes one module, with today's dependencies.
-$(OLD_CLIENTS): | $(TS_MODULES)
+$(OLD_CLIENTS): target/clients-%/index.mjs: | $(TS_MODULES)
 	.ci/setup git
 	rm -rf $(@D) && mkdir -p $(@D)
-	git archive $(LAST_RELEASE) clients/python/src clients/typescript web/src/verify web/tsconfig.json | tar -x -C $(@D)
+	git archive $* clients/python/src clients/typescript web/src/verify web/tsconfig.json | tar -x -C $(@D)
 	ln -s $(CURDIR)/clients/typescript/node_modules $(@D)/node_modules
 	cd $(@D) && node_modules/.bin/esbuild clients/typescript/src/index.ts --bundle --format=esm --target=es2022 \
 	    --keep-names --log-level=warning --outfile=$(@F)

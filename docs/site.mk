@@ -47,4 +47,4 @@ test-docs: docs test-build $(LINTERS)/.installed ## `make docs`; that broken lin
 
 check-update: program $(OLD) $(OLD_CLIENTS) $(HARNESS)/.installed ## Update four nodes from OLD to PROGRAM under load, by the manual's steps; upgrades with OLD.
 	$(HARNESS_PYTHON) tests/compat/update.py $(OLD) $(PROGRAM)
-	$(HARNESS_PYTHON) tests/compat/revised.py check $(PROGRAM) $(dir $(OLD_CLIENTS)) $(OLD)
+	$(HARNESS_PYTHON) tests/compat/revised.py check $(PROGRAM) $(OLD)

@@ -1,10 +1,10 @@
 """Do nodes of the last release and of this one work in one group while the nodes are being updated?
 
-  mixed.py OLD NEW     OLD is release 0.4.0, and NEW a later one; exit 1 and say what does not work
+  mixed.py OLD NEW     OLD is release 0.5.0, and NEW a later one; exit 1 and say what does not work
 
-Each release in turn founds these groups, with revision 0, and the other joins:
+Each release in turn founds these groups, with revision 1, and the other joins:
 
-1. A group with the founder's default format. Both post and produce, and a consensus change keeps the format.
+1. A group with the default format. Both post and produce, and a consensus change keeps the format.
 2. A consortium. The partners approve a rule, which binds both.
 3. A `cft` group, with forwarded writes, a counter, a rule and shared entries.
 4. A long group, which the other joins with a state.
@@ -21,6 +21,8 @@ import tempfile
 import changes
 from common import Node, quorate, until
 
+OLD_REVISION = 1
+"""The newest revision that the last release knows."""
 STOCK = "public:stock"
 REFUSED = 4
 """The exit code of a command that the node refuses."""
@@ -51,13 +53,9 @@ def key(node, group):
     return node.get(f"/api/v1/group/{group}")["user_pubkey"]
 
 
-def for_old_nodes(node):
-    """The flags with which a group stays at revision 0. Release 0.4.0 has neither another one nor the flag."""
-    return ("--revision", "0") if "--revision" in quorate(node.binary, "group", "create", "--help") else ()
-
-
 def create(owner, others, name, protocol="poa", **more):
-    more["revision"] = 0
+    if "block_format" not in more:
+        more["revision"] = OLD_REVISION
     made = owner.post(
         "/api/v1/group",
         {"group_name": name, "consensus_type": protocol, "encryption_type": "public", "app_key": "mixed", **more},
@@ -109,7 +107,7 @@ def verify_everywhere(nodes, kind, trust, *command):
                 quorate(verifier.binary, "verify", kind, f"{scratch}/proof", *trust)
 
 
-def default_group(owner, other, block_format):
+def default_group(owner, other):
     nodes, group = [owner, other], create(owner, [other], "mixed")
     seed = ("--seed", owner.run("group", "seed", group)["seed"])
     everywhere(nodes, group, [post(owner, group, "owner"), post(other, group, "member")])
@@ -117,9 +115,9 @@ def default_group(owner, other, block_format):
     last = [post(owner, group, "owner again"), post(other, group, "member again")]
     everywhere(nodes, group, last)
     blocks = same_blocks(nodes, group)
-    assert formats(nodes, group) == {block_format}, formats(nodes, group)
+    assert formats(nodes, group) == {5}, formats(nodes, group)
     verify_everywhere(nodes, "receipt", seed, "trx", "get", group, last[1], "--receipt")
-    print(f"  a default group has {blocks} equal blocks of format {block_format}", flush=True)
+    print(f"  a default group has {blocks} equal blocks", flush=True)
 
 
 def agreed(nodes, group, *command):
@@ -136,7 +134,7 @@ def agreed(nodes, group, *command):
 
 def found_consortium(nodes):
     """All nodes are partners and producers. A rule keeps the counters of STOCK from falling below 0."""
-    founding = ("--name", "trade", "--consortium", "--as", "Firm A", *for_old_nodes(nodes[0]))
+    founding = ("--name", "trade", "--consortium", "--as", "Firm A", "--revision", OLD_REVISION)
     group = nodes[0].run("group", "create", *founding)["group_id"]
     for count, node in enumerate(nodes[1:], 1):
         invite = ("group", "invite", group, "--name", f"Firm {'ABCD'[count]}", "--role", "partner")
@@ -200,7 +198,7 @@ def upgrade(owner, other):
     early = post(other, group, "before")
     everywhere(nodes, group, [early])
     assert formats(nodes, group) == {4}, "a change has raised the format unasked"
-    owner.run("group", "upgrade", group, *for_old_nodes(owner))
+    owner.run("group", "upgrade", group, "--revision", OLD_REVISION)
     until(lambda: formats(nodes, group) == {5})
     other.run("kv", "put", "orders", "1", "paid", "--group", group)
     anchor = ("--anchor", other.run("group", "anchor", group)["anchor"])
@@ -216,10 +214,9 @@ def main(old_binary, new_binary):
         Node(new_binary, f"{scratch}/new") as new,
     ):
         connect(old, new)
-        for name, founder, other, default_format in (("OLD", old, new, 4), ("NEW", new, old, 5)):
+        for name, founder, other in (("OLD", old, new), ("NEW", new, old)):
             print(f"{name} founds:", flush=True)
-            default_group(founder, other, default_format)
-            for story in (consortium, service, joins_with_a_state, upgrade):
+            for story in (default_group, consortium, service, joins_with_a_state, upgrade):
                 story(founder, other)
 
 

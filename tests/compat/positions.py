@@ -3,10 +3,11 @@
   positions.py make BINARY DIR [MODULE]     note in DIR/positions.json what the clients give to applications
   positions.py check BINARY DIR [MODULE]    exit 1 and name what they no longer take
 
-The clients keep no files. Applications store positions, `seen`, idempotency keys and proofs. DIR is a folder of
+Applications store positions, `seen`, idempotency keys and proofs, and since 95326ed1 anchor files. DIR is a folder of
 `fixture.py`. This Python must have the package `quorate`; MODULE is `dist/index.js` of the built TypeScript client.
 """
 
+import itertools
 import json
 import os
 import shutil
@@ -18,6 +19,8 @@ from pathlib import Path
 from typing import Any
 
 import batches
+import detached
+import firms
 import maps
 import quorate
 from common import Node, difference, until
@@ -40,6 +43,60 @@ for await (const change of group.watch(map, { after: after ?? undefined, live: f
   events.push([change.position, change.trxId, hex(change.key), hex(change.value)]);
 console.log(JSON.stringify({ events, value: hex(value), proof, seen: newest }));
 """
+OPENED = """
+const { Client, checkDetached, checkProof } = await import(process.argv[1]);
+const { url, file, anchor, stored } = JSON.parse(process.argv[2]);
+const group = await new Client(url).openGroup("firms", { anchorFile: file });
+const value = await group.getDetached("files", "small");
+const bytes = await value.read();
+const list = await group.exportProof({ map: "orders", where: { state: "open" } }, { anchor });
+const proofs = { list, detached: await value.exportProof({ anchor }) };
+checkProof((stored ?? proofs).list, anchor);
+await checkDetached((stored ?? proofs).detached, anchor, bytes);
+console.log(JSON.stringify({ bytes: Buffer.from(bytes).toString("hex"), proofs }));
+"""
+
+
+def open_python(question: Question) -> Any:
+    """As `OPENED`: opens the group by its name and a file, reads a detached value, and checks stored proofs."""
+    with quorate.Client(question["url"]) as client:
+        group, anchor = client.open_group("firms", anchor_file=question["file"]), question["anchor"]
+        value = group.get_detached("files", "small")
+        proofs = {
+            "list": group.export_proof(map="orders", where={"state": "open"}, anchor=anchor),
+            "detached": value.export_proof(anchor=anchor),
+        }
+        quorate.check_proof(question.get("stored", proofs)["list"], anchor)
+        quorate.check_proof(question.get("stored", proofs)["detached"], anchor, detached=value.read())
+        return {"bytes": value.read().hex(), "proofs": proofs}
+
+
+def anchor_files(binary: str, folder: str, anchor: str, module: str, stored: dict[str, Any]) -> list[str]:
+    """Each client takes the file and the proofs of both, and keeps the anchor. An empty `stored` is filled."""
+    openers = {
+        "python": open_python,
+        **({"typescript": lambda question: ask_typescript(module, question, OPENED)} if module else {}),
+    }
+    file, faults = Path(folder, "firms.anchor"), []
+    with firms.start(binary, folder, "alice") as node:
+        until(lambda: node.get(f"/api/v1/group/{node.get('/api/v1/groups')['groups'][0]['group_id']}/app/kv/files"))
+        question = {"url": node.url, "file": str(file), "anchor": anchor}
+        for language in () if stored else openers:
+            # One begins with an operator's anchor, the other with the node's word.
+            file.write_text(anchor) if language == "python" else file.unlink()
+            stored[language] = {"proofs": openers[language](question)["proofs"], "file": file.read_text()}
+        for (language, opened), (writer, want) in itertools.product(openers.items(), stored.items()):
+            file.write_text(want["file"])
+            try:
+                have = opened({**question, "stored": want["proofs"]})
+                if (
+                    have["bytes"] != detached.content("small").hex()
+                    or json.loads(want["file"])["anchor"] not in file.read_text()
+                ):
+                    faults.append(f"{language}, file of {writer}: another value or anchor")
+            except quorate.QuorateError as error:
+                faults.append(f"{language}, file of {writer}: {error}")
+    return faults
 
 
 def ask_python(question: Question) -> Any:
@@ -55,8 +112,8 @@ def ask_python(question: Question) -> Any:
         return {"events": events, "value": hexed(found.value), "proof": found.proof, "seen": seen}
 
 
-def ask_typescript(module: str, question: Question) -> Any:
-    command = ["node", "--input-type=module", "-e", TYPESCRIPT, Path(module).resolve().as_uri(), json.dumps(question)]
+def ask_typescript(module: str, question: Question, program: str = TYPESCRIPT) -> Any:
+    command = ["node", "--input-type=module", "-e", program, Path(module).resolve().as_uri(), json.dumps(question)]
     run = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE)
     if run.returncode:
         raise quorate.QuorateError(" ".join(line for line in run.stderr.splitlines() if "hint:" in line) or run.stderr)
@@ -117,6 +174,9 @@ def main(verb: str, binary: str, source: str, module: str = "") -> bool:
                 )
                 if again.trx_id != ids["maps"]["trxs"]["maps-bft"]["once"]:
                     faults.append("python: an idempotency key has written twice")
+        if "firms" in ids:
+            files = stored["firms"] if verb == "check" else stored.setdefault("firms", {})
+            faults += anchor_files(binary, os.path.join(copy, "firms"), ids["firms"]["ids"]["anchor"], module, files)
     if verb == "make" and not faults:
         file.write_text(json.dumps(stored, indent=1, sort_keys=True))
     print("positions of the earlier release: " + ("; ".join(faults) or f"the clients go on ({', '.join(askers)})"))

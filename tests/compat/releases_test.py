@@ -12,10 +12,9 @@ from harness.node import ROOT, TESTED
 
 HERE = Path(__file__).resolve().parent
 TYPESCRIPT = ROOT / "clients/typescript/dist/index.js"
-RELEASES = ("118f7181", "38c8407", "d69be59", "36f3996")
+RELEASES = ("95326ed1", "118f7181", "38c8407", "d69be59", "36f3996")
 """The longest check comes first."""
-OLD_CLIENTS = ROOT / f"target/clients-{RELEASES[0]}"
-WITH_POSITIONS = RELEASES[:2]
+WITH_POSITIONS = RELEASES[:3]
 
 
 def check(script, *arguments):
@@ -34,7 +33,7 @@ class Releases(unittest.TestCase):
         start = cls.enterClassContext(ThreadPoolExecutor(4)).submit
         cls.manuals = {"118f7181": start(check, "manuals.py", HERE / "manuals-118f7181.json")}
         cls.surface = {"all": start(check, "surface.py", *(HERE / f"surface-{name}.json" for name in RELEASES))}
-        cls.revised = {RELEASES[0]: start(check, "revised.py", OLD_CLIENTS)}
+        cls.revised = {"all": start(check, "revised.py")}
         cls.data = {name: start(check, "fixture.py", stored / name) for name in RELEASES}
         cls.positions = {name: start(check, "positions.py", stored / name, TYPESCRIPT) for name in WITH_POSITIONS}
 
@@ -62,5 +61,5 @@ class Releases(unittest.TestCase):
     def test_the_commands_of_earlier_manuals_work_on_a_default_group(self):
         self.assert_pass(self.manuals)
 
-    def test_the_clients_of_the_last_release_work_on_the_newest_revision(self):
+    def test_the_clients_of_earlier_releases_work_on_the_newest_revision(self):
         self.assert_pass(self.revised)

@@ -1,9 +1,9 @@
-"""Do the clients of release 0.4.0 still read, write, follow and verify groups of the newest revision?
+"""Do the clients of releases 0.4.0 and 0.5.0 still read, write, follow and verify groups of the newest revision?
 
-  revised.py check NEW CLIENTS [OLD]     exit 1 and say what does not work
+  revised.py check NEW [OLD]     exit 1 and say what does not work
 
-CLIENTS has the sources of that release's clients for Python and TypeScript; `make test-compat` makes it. With OLD, its
-program, the command line takes part too, and so do its nodes. All nodes listen on 127.0.0.1 alone.
+`make test-compat` takes these clients for Python and TypeScript from git. Those of 0.5.0 also query and erase.
+With OLD, the last release's program, its commands and nodes take part too. All nodes listen on 127.0.0.1 alone.
 
 A feature that needs a revision adds a function to STEPS. After each step every client does everything again, from the
 anchor of the group's first day.
@@ -17,17 +17,20 @@ import tempfile
 from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from common import Node, quorate, until
 from harness.api import PATIENCE
-from mixed import agreed, connect, everywhere, found_consortium, post
+from harness.node import NEWEST_REVISION, ROOT
+from mixed import OLD_REVISION, agreed, connect, everywhere, found_consortium, post
 
-NEWEST = 1
 MAP = "orders"
 WRITER = "Müller GmbH"
 APPLICATIONS = Path(__file__).resolve().parent / "old_clients"
+CLIENTS = {"0.4.0": ROOT / "target/clients-118f7181", "0.5.0": ROOT / "target/clients-95326ed1"}
+LANGUAGES = ("py", "mjs")
 
 
 @dataclass
@@ -119,29 +122,27 @@ SPARE_NODES = 3
 
 @dataclass
 class OldClients:
-    folder: Path
     program: str | None
 
     def use(self, story: Story) -> None:
         """Each client writes a key, and must then report all that has been written, and the group's members."""
         node, path = story.partners[0], f"/api/v1/group/{story.group}"
-        assert status(node, story.group)["revision"] == NEWEST
+        assert status(node, story.group)["revision"] == NEWEST_REVISION
         members = sorted(member["key"] for member in node.get(f"{path}/members")["members"] if member["name"])
         owners = sorted(owner["key"] for owner in node.get(f"{path}/owners")["owners"])
-        for client in (self._python, self._typescript, *([self._commands] if self.program else [])):
+        clients: dict[str, Callable[[Story, str], Any]] = {
+            f"application.{language} with {release}": partial(_report, f"application.{language}", release, MAP)
+            for release in CLIENTS
+            for language in LANGUAGES
+        }
+        if self.program:
+            clients["the old program"] = self._commands
+        for name, client in clients.items():
             story.written.append(key := f"{len(story.written):04}")
             wanted = {"value": key, "history": [key], "entries": story.written, "followed": story.written}
             wanted |= {"members": members, "owners": owners, "files": story.files}
             found = client(story, key)
-            assert found == wanted, f"{client.__name__} reports {found}, and not {wanted}"
-
-    def _python(self, story: Story, key: str) -> Any:
-        source = self.folder / "clients/python/src"
-        assert (source / "quorate").is_dir(), f"without {source} the present client would run"
-        return _report([sys.executable, APPLICATIONS / "application.py"], story, key, PYTHONPATH=str(source))
-
-    def _typescript(self, story: Story, key: str) -> Any:
-        return _report(["node", APPLICATIONS / "application.mjs", (self.folder / "index.mjs").as_uri()], story, key)
+            assert found == wanted, f"{name} reports {found}, and not {wanted}"
 
     def _commands(self, story: Story, key: str) -> Any:
         def lines(*words: str) -> list[Any]:
@@ -170,8 +171,16 @@ class OldClients:
         }
 
 
-def _report(command: list[Any], story: Story, key: str, **variables: str) -> Any:
-    command = [*command, story.partners[0].url, story.trusted, MAP, key]
+def _report(application: str, release: str, name: str, story: Story, key: str) -> Any:
+    """Runs an application with the client of a release on a key of the map `name`, and returns what it prints."""
+    source = CLIENTS[release] / "clients/python/src"
+    assert (source / "quorate").is_dir(), f"without {source} the present client would run"
+    if application.endswith(".py"):
+        command = [sys.executable, str(APPLICATIONS / application)]
+    else:
+        command = ["node", str(APPLICATIONS / application), (CLIENTS[release] / "index.mjs").as_uri()]
+    command += [story.partners[0].url, story.trusted, name, key]
+    variables = {"PYTHONPATH": str(source)}
     run = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, env=os.environ | variables)
     assert run.returncode == 0, run.stderr
     return json.loads(run.stdout)
@@ -181,6 +190,15 @@ def status(node: Node, group: str) -> Any:
     return node.get(f"/api/v1/group/{group}/status")
 
 
+def old_clients_query_and_erase(story: Story) -> None:
+    story.agree("kv", "index", "add", "claims", "number", "--group", story.group)
+    until(lambda: story.partners[0].run("kv", "list", "claims", "--where", "number=17", "--group", story.group))
+    for count, language in enumerate(LANGUAGES, 1):
+        found = _report(f"claims.{language}", "0.5.0", "claims", story, language)
+        assert found == {"matching": sorted(LANGUAGES[:count]), "paper": language, "erased": True}, found
+    print("the clients of 0.5.0 query and erase", flush=True)
+
+
 def a_new_consortium(clients: OldClients, founder: Node, spare: list[Node]) -> None:
     made = founder.run("group", "create", "--name", "trade", "--consortium", "--as", "Firm A")
     story = Story(made["group_id"], made["anchor"], [founder], spare)
@@ -188,6 +206,7 @@ def a_new_consortium(clients: OldClients, founder: Node, spare: list[Node]) -> N
         step(story)
         clients.use(story)
         print(f"the old clients work after: {step.__name__}", flush=True)
+    old_clients_query_and_erase(story)
 
 
 def an_upgraded_group(clients: OldClients, owner: Node) -> None:
@@ -195,7 +214,7 @@ def an_upgraded_group(clients: OldClients, owner: Node) -> None:
     made = owner.run("group", "create", "--name", "older", "--consensus", "bft", "--block-format", "4")
     story = Story(made["group_id"], made["seed"], [owner], [], ["0000"])
     owner.run("kv", "put", MAP, "0000", "before", "--group", story.group)
-    assert owner.run("group", "upgrade", story.group)["revision"] == NEWEST
+    assert owner.run("group", "upgrade", story.group)["revision"] == NEWEST_REVISION
     clients.use(story)
     print("the old clients follow a group through its upgrade from format 4", flush=True)
 
@@ -219,17 +238,18 @@ def an_old_producer_prevents_the_upgrade(new: Node, old: Node) -> None:
     )
     assert 'the node of "Firm B" needs an update' in new.client.text("consensus", "show", group)
     everywhere(nodes, group, [post(node, group, "after the failure") for node in nodes])
-    assert [status(node, group)["view"] for node in nodes] == [view, view] and status(new, group)["revision"] == 0
+    assert [status(node, group)["view"] for node in nodes] == [view, view]
+    assert status(new, group)["revision"] == OLD_REVISION
 
     old.restart(new.binary)
     assert upgrade()["result"] == "SUCCESS"
-    until(lambda: all(status(node, group)["revision"] == NEWEST for node in nodes))
+    until(lambda: all(status(node, group)["revision"] == NEWEST_REVISION for node in nodes))
     everywhere(nodes, group, [post(node, group, "after the upgrade") for node in nodes])
     print("an upgrade fails and changes nothing while a producer is old, and succeeds after its update", flush=True)
 
 
 def an_old_reader_stops_until_its_update(new: Node, old: Node) -> None:
-    made = new.run("group", "create", "--name", "read", "--consensus", "bft", "--revision", "0")
+    made = new.run("group", "create", "--name", "read", "--consensus", "bft", "--revision", OLD_REVISION)
     group = made["group_id"]
     old.run("group", "join", made["seed"])
     everywhere([new, old], group, [post(old, group, "before")])
@@ -244,8 +264,8 @@ def an_old_reader_stops_until_its_update(new: Node, old: Node) -> None:
     print("an old node that only reads stops before the upgrade's block, and goes on after its update", flush=True)
 
 
-def main(new: str, clients: str, old: str | None = None) -> None:
-    old_clients = OldClients(Path(clients), old)
+def main(new: str, old: str | None = None) -> None:
+    old_clients = OldClients(old)
     with tempfile.TemporaryDirectory() as scratch, ExitStack() as running:
 
         def start(program: str) -> Node:

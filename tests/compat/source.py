@@ -1,7 +1,8 @@
 """The ledger of a recorded PostgreSQL database, and proofs of its rows (since 118f7181). Only `make` needs PostgreSQL.
 
 The source `pg` has a snapshot, each kind of change, a long value, a table without a key and a gap.
-`hashed` has only hashes.
+`hashed` has only hashes. Since 95326ed1 both have migrations: other names, types and columns, a dropped partition, and
+an erased row.
 """
 
 import contextlib
@@ -21,13 +22,25 @@ from others import NO_RING
 
 TABLES = """create table orders (id int primary key, total numeric, note text);
 insert into orders values (1, 19.90, 'Grüße'), (2, 250, null); create table visits (page text);
-create table customers (id int primary key, town text); insert into customers values (7, 'Ulm')"""
+create table customers (id int primary key, town text); insert into customers values (7, 'Ulm'), (8, 'Hof');
+create table sales (id int primary key) partition by range (id);
+create table sales_a partition of sales for values from (0) to (10);
+create table sales_b partition of sales for values from (10) to (20); insert into sales values (1), (11)"""
 CHANGES = (
     "update orders set total = 240 where id = 2; insert into visits values ('a'); update customers set town = 'Jena'",
     "insert into orders values (3, 1, repeat('long ', 14000)); delete from orders where id = 1",
     "truncate visits",
+    "alter table orders rename note to remark; alter table orders add paid boolean default false; "
+    "alter table visits rename to calls",
+    "update orders set paid = true where id = 2; insert into calls values ('b'); "
+    "drop table sales_a; delete from customers where id = 8",
+    "alter table orders alter total type numeric(9, 2); alter table customers add debt numeric default 1.5",
+    "alter table customers alter debt type numeric(9, 2)",
 )
-SOURCES = {"pg": ("--table", "orders", "--table", "visits"), "hashed": ("--table", "customers", "--hashes")}
+SOURCES = {
+    "pg": ("--table", "orders", "--table", "visits", "--table", "sales"),
+    "hashed": ("--table", "customers", "--hashes"),
+}
 
 
 @contextlib.contextmanager
@@ -58,6 +71,10 @@ def events(node: Node, ids: dict[str, str], name: str, after: str = "genesis") -
     return [json.loads(line) for line in node.client.text("--output", "json", *command).splitlines()]
 
 
+def tables(node: Node, group: str) -> dict[str, Any]:
+    return {name: node.get(f"/api/v1/group/{group}/app/kv/{name}:tables?encoding=utf8")["entries"] for name in SOURCES}
+
+
 def prove(node: Node, ids: dict[str, str], folder: str, file: str, *row: str) -> maps.Verdict:
     node.run("source", "prove", ids["group"], *row, "--out", os.path.join(folder, file), "--anchor", ids["anchor"])
     return maps.verdict(node.binary, folder, "verify", "row", file, "--anchor", ids["anchor"])
@@ -76,13 +93,25 @@ def make(binary: str, folder: str) -> dict[str, Any]:
             subprocess.run(["psql", "-X", url, "-c", statements], check=True, capture_output=True)
             for name in SOURCES:
                 record(name)
+        running = ("source", "postgres", group, url, "--name", "hashed", *SOURCES["hashed"])
+        with node.client.popen(*running, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as recorder:
+            try:
+                node.run("source", "erase", group, "customers", "8", "--name", "hashed", "--url", url)
+            finally:
+                recorder.terminate()
         record("hashed", "--snapshot-again")
         hashed = ("customers", "7", "--name", "hashed", "--url", url, "--value", "town=Ulm")
         verdicts = [
             prove(node, ids, folder, "order.row", "orders", "2"),
             prove(node, ids, folder, "customer.row", *hashed),
+            prove(node, ids, folder, "sale.row", "sales", "11"),
         ]
-        return {"ids": ids, "verdicts": verdicts, "events": {name: events(node, ids, name) for name in SOURCES}}
+        return {
+            "ids": ids,
+            "verdicts": verdicts,
+            "tables": tables(node, group),
+            "events": {name: events(node, ids, name) for name in SOURCES},
+        }
 
 
 def check(binary: str, folder: str, want: dict[str, Any]) -> str | None:
@@ -93,6 +122,7 @@ def check(binary: str, folder: str, want: dict[str, Any]) -> str | None:
         return (
             maps.check_verdicts(binary, want["verdicts"], folder)
             or difference(want["events"], {name: events(node, ids, name) for name in SOURCES}, "events")
+            or difference(want.get("tables", {}), tables(node, ids["group"]), "tables")
             or difference(told[3:], events(node, ids, "pg", told[2]["offset"]), "events after an offset")
             or difference(
                 want["verdicts"][0]["says"]["events"],

@@ -1,6 +1,6 @@
 """Plays docs/operate/update.md: four nodes with a group of each kind go to another release while writers write.
 
-  update.py OLD NEW     OLD is release 0.4.0, and NEW a later one; exit 1 and say what has failed
+  update.py OLD NEW     OLD is release 0.5.0, and NEW a later one; exit 1 and say what has failed
 
 One group is a consortium with a rule, which must bind at each node after each step.
 The first node that is updated also takes the way back, and is updated again. No write may fail, and in the end the
@@ -23,7 +23,8 @@ from pathlib import Path
 from typing import Any
 
 from common import Node, quorate, until
-from mixed import change, check_rule, connect, create, everywhere, formats, found_consortium, post
+from harness.node import NEWEST_REVISION
+from mixed import OLD_REVISION, change, check_rule, connect, create, everywhere, found_consortium, post
 from quorate import Client, Post, Signer
 from torture.history import Entry, check
 from writers import MAP, PATIENCE, Group, Writers
@@ -135,16 +136,15 @@ class Operator:
             run(node, "quorate member nominate --group GROUP", GROUP=self.service.id)
         node.stop()
 
-    def raise_formats(self) -> None:
+    def upgrade(self) -> None:
+        for group in self.blocks:
+            assert self._revisions(group) == {OLD_REVISION}, "the update has changed a revision"
         for group in self.owned:
-            assert formats(self.nodes, group.id) == {4}, "the update has changed a format"
             run(self.nodes[0], "quorate group upgrade GROUP", GROUP=group.id)
-            until(lambda: formats(self.nodes, group.id) == {5})
-        assert self._revisions(self.consortium) == {0}, "the update has changed a revision"
         proposal = run(self.nodes[0], "quorate group upgrade GROUP", GROUP=self.consortium.id)["proposal_id"]
         for node in self.nodes[-2:]:
             run(node, "quorate proposal approve GROUP ID", GROUP=self.consortium.id, ID=proposal)
-        until(lambda: all(self._revisions(group) == {1} for group in self.blocks))
+        until(lambda: all(self._revisions(group) == {NEWEST_REVISION} for group in self.blocks))
         check_rule(self.nodes[0], self.consortium.id)
 
     def _revisions(self, group: Group) -> set[int]:
@@ -195,7 +195,7 @@ def play(nodes: list[Node], first: Node, groups: list[Group], old: str, new: str
         for node in sorted(nodes, key=lambda node: node is first):
             writers.progress(WRITES)
             operator.update(node, new, f"{node.data}.backup")
-        operator.raise_formats()
+        operator.upgrade()
         writers.progress(WRITES)
         writers.stop()
         assert not writers.failures, "\n".join(writers.failures)

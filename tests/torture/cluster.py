@@ -60,7 +60,7 @@ class Cluster:
             self.consortium.admit(machine.ready(), "partner" if machine.name in self.producers else "writer")()
         self.consortium.set_rule()
         if self.consortium.revision():
-            self.consortium.revise()
+            self.consortium.prepare_purchases()
         # So the state is larger than the cache from the first fault on.
         stock = [{"op": "put", "map": "stock", "key": str(key), "value": "x" * 1024} for key in range(CACHE >> 10)]
         until(

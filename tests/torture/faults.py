@@ -14,9 +14,6 @@ from .cluster import Cluster
 from .ledger import Ledger
 from .plan import NODES, Fault, Round
 
-_ELECTION_SECONDS = 30
-"""Several election timeouts of a `cft` group."""
-
 
 class Faults:
     def __init__(self, cluster: Cluster, clients: Clients, new: str) -> None:
@@ -31,7 +28,6 @@ class Faults:
             self._begin(fault, [self._cluster.machines[name] for name in fault.nodes])
         time.sleep(step.seconds)
         self._heal()
-        self._update_if_no_election()
         while self._repairs:
             self._repairs.pop(0)()
         self._clients.progress()
@@ -60,7 +56,7 @@ class Faults:
                 for ledger in self._cluster.of_kind("blocks"):
                     ledger.block_format += 1
                 self._change()
-                self._repairs.append(self._consortium.revise)
+                self._repairs.append(self._consortium.upgrade)
             case "join" | "replacement" | "removal":
                 self._host_guest(fault.kind)
             case _:
@@ -93,29 +89,6 @@ class Faults:
             machine.start()
         for machine in self._cluster.machines.values():
             machine.ready()
-
-    def _update_if_no_election(self) -> None:
-        """A `cft` node of release 0.4.0 that starts from a state without later entries never runs for election.
-
-        If that leaves the group without a leader, only an update helps. Nodes of the new program get no such help.
-        """
-        (service,) = self._cluster.of_kind("cft")
-        machines = self._cluster.machines.values()
-
-        def said(machine: Machine, name: str) -> object:
-            return until("the state of the cft group", lambda: machine.api.get(service.status_path))["details"][name]
-
-        old = [machine for machine in machines if machine.program.path != self._new]
-        deadline = time.monotonic() + _ELECTION_SECONDS
-        while passive := [machine for machine in old if not said(machine, "ticking")]:
-            if any(said(machine, "leadership_state") == "Leader" for machine in machines):
-                return
-            if time.monotonic() > deadline:
-                self.done["update because 0.4.0 holds no election"] += len(passive)
-                for machine in passive:
-                    machine.restart(self._new)
-                return
-            time.sleep(0.25)
 
     def _host_guest(self, struck: str) -> None:
         """A further firm joins, may replace its key, and is removed. A second fault strikes during the named step."""

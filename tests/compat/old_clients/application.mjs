@@ -1,4 +1,4 @@
-// An application that was written against release 0.4.0. `revised.py` runs it with that release's TypeScript client.
+// An application that was written against release 0.4.0. `revised.py` runs it with the clients of earlier releases.
 const [module, url, trusted, map, key] = process.argv.slice(2);
 const { Client, checkProof, text } = await import(module);
 

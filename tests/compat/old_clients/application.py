@@ -1,4 +1,4 @@
-"""An application that was written against release 0.4.0. `revised.py` runs it with that release's Python client."""
+"""An application that was written against release 0.4.0. `revised.py` runs it with the clients of earlier releases."""
 
 import json
 import sys
