@@ -303,6 +303,16 @@ mutants! {
         GovernQuotaIgnored,
         /// An account goes on paying for a value that has been replaced.
         GovernNoRefund,
+        /// A key that was replaced sends trxs with the role of its successor.
+        GovernReplacedKeyActs,
+        /// A join finds an ended invitation in the proposal that has made it.
+        GovernEndedInvitationAdmits,
+        /// A join need not have the key to which its invitation is bound.
+        GovernAnyKeyJoins,
+        /// An invitation is stored without the key that its approvals name.
+        GovernApprovalsBindNothing,
+        /// A group that requires bound invitations takes unbound ones.
+        GovernUnboundAllowed,
     }
     /// Those of the generations of a group's key.
     KEYS {

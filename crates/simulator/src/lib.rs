@@ -62,6 +62,10 @@ pub const ALL_CLIENTS_FROM: u64 = 10_000;
 /// try that format with single trxs alone.
 pub const BATCHES_FROM: u64 = 100;
 
+/// From this seed on, two of three consortia [manage keys](Plan::manages_keys), and some begin at revision 1. Tests rely
+/// on the stories of the lower seeds and of the multiples of three.
+pub const KEYS_FROM: u64 = 150;
+
 /// Of the seeds from [`ALL_CLIENTS_FROM`] on, one in so many has links with a bandwidth and an overload instead of those clients.
 pub const LINES_EVERY: u64 = 8;
 
@@ -214,11 +218,7 @@ pub fn plan(options: &Options, seed: u64) -> Plan {
     let proves_history = options.consortium || options.rules || options.audit;
     let plan = Plan { batches: proves_history && seed >= BATCHES_FROM, ..plan };
     if options.consortium || options.rules {
-        return Plan {
-            intrigues: options.consortium,
-            rules: options.rules,
-            ..plan_consortium(seed, plan)
-        };
+        return plan_consortium(options, seed, plan);
     }
     if options.audit {
         return plan_audit(options, seed, &plan).of(plan);
@@ -255,9 +255,19 @@ fn plan_lines(seed: u64, plan: Plan) -> Plan {
 }
 
 /// The consortium's own story takes the place of the owner's changes and of the clients after the faults.
-fn plan_consortium(seed: u64, plan: Plan) -> Plan {
+fn plan_consortium(options: &Options, seed: u64, plan: Plan) -> Plan {
     let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x636f_6e73);
     let (users, joiners) = (rng.random_range(0..3), rng.random_range(usize::from(plan.late)..3));
+    let is_for_keys = seed >= KEYS_FROM && !seed.is_multiple_of(3);
+    let manages_keys = is_for_keys && options.consortium;
+    let joiners = joiners + usize::from(manages_keys);
+    let (revision, upgrades) = match (seed % 4, is_for_keys) {
+        (1, true) => (Revision::LASTING, false),
+        (2, _) => (Revision::FIRST, true),
+        (3, true) => (Revision::LASTING, true),
+        (3, false) => (Revision::FIRST, false),
+        _ => (Revision::NEWEST, false),
+    };
     Plan {
         groups: 1,
         users,
@@ -272,9 +282,12 @@ fn plan_consortium(seed: u64, plan: Plan) -> Plan {
         posts: plan.posts / 3,
         format: Some(Format::WITH_HISTORY),
         consortium: true,
-        // Of four seeds one stays at the first revision, and one leaves it, unless a traitor could withhold its answer.
-        revision: if seed % 4 < 2 { Revision::NEWEST } else { Revision::FIRST },
-        raises_revision: seed % 4 == 2 && plan.traitors.is_empty(),
+        intrigues: options.consortium,
+        manages_keys,
+        rules: options.rules,
+        revision,
+        // An upgrade needs the answer of every producer, which a traitor could withhold.
+        raises_revision: upgrades && plan.traitors.is_empty(),
         changes: 0,
         conflicts: false,
         bursts: false,

@@ -105,6 +105,9 @@ pub struct Plan {
     pub raises_revision: bool,
     /// Whether the members of a consortium leave, have quotas and propose anything, and an owner schemes.
     pub intrigues: bool,
+    /// Whether the owners of a consortium with intrigues also replace keys, name keys in their approvals and end
+    /// invitations, as far as their revision allows it. The last joiner is the node for a firm's next key.
+    pub manages_keys: bool,
     /// Whether members [trade](crate::trade) under rules. Such a plan has a consortium, or is of `cft`.
     pub rules: bool,
     /// Whether joiners download a state instead of all blocks. `cft` ignores it.
@@ -175,6 +178,7 @@ impl Plan {
             revision: Revision::NEWEST,
             raises_revision: false,
             intrigues: false,
+            manages_keys: false,
             rules: false,
             late: false,
             changes: 0,

@@ -1,6 +1,7 @@
 //! Consortia under faults, with an owner that schemes.
 
-use quorate_simulator::{Options, Protocol, run};
+use quorate_ledger::encoding::revision::Revision;
+use quorate_simulator::{KEYS_FROM, Options, Protocol, plan, run};
 
 use crate::share;
 
@@ -39,6 +40,57 @@ fn members_come_and_go_and_no_scheme_succeeds() {
             "withdrawal",
         ],
     );
+}
+
+#[test]
+fn no_replaced_key_acts_and_an_invitation_admits_only_the_named_key_until_it_ends() {
+    holds(
+        &Options { first: KEYS_FROM + 1, ..options(Protocol::Bft, 3, 0, share(32)) },
+        &[
+            "application_replaced",
+            "invitation_ended",
+            "key_named",
+            "key_named_as_required",
+            "key_replaced",
+            "lost_key_to_replace",
+            "named_key_joined",
+            "scheme_ended_invitation",
+            "scheme_other_key_joins",
+            "scheme_other_key_named",
+            "scheme_replaced_key_votes",
+            "scheme_replaced_key_writes",
+            "scheme_unbound_invitation",
+        ],
+    );
+}
+
+#[test]
+#[ignore = "slow"]
+fn owners_replace_keys_beside_a_faulty_producer_and_under_rules() {
+    let first = KEYS_FROM + 1;
+    for protocol in [Protocol::Bft, Protocol::Poa] {
+        holds(&Options { first, ..options(protocol, 4, 1, share(16)) }, &["key_replaced"]);
+    }
+    let trading = Options { first, rules: true, ..options(Protocol::Bft, 3, 0, share(16)) };
+    holds(&trading, &["key_replaced", "deal_done"]);
+}
+
+#[test]
+fn seeds_stay_at_each_revision_and_upgrade_from_each_older_one() {
+    let options = options(Protocol::Bft, 2, 0, 1);
+    let seed_with = |revision: Revision, raises: bool| {
+        (KEYS_FROM + 1..KEYS_FROM + 100).find(|seed| {
+            let plan = plan(&options, *seed);
+            plan.revision == revision && plan.raises_revision == raises
+        })
+    };
+    for revision in (0..=Revision::NEWEST.0).map(Revision) {
+        assert!(seed_with(revision, false).is_some(), "no seed stays at revision {revision}");
+    }
+    for revision in (0..Revision::NEWEST.0).map(Revision) {
+        let first = seed_with(revision, true).expect("a seed upgrades from each older revision");
+        holds(&Options { first, ..options.clone() }, &["revision_raised", "key_replaced"]);
+    }
 }
 
 #[test]

@@ -22,6 +22,7 @@ use super::{Act, Binding, Invitation, Join, Proposal, Record, Verdict, Vote};
 use crate::chain::result::Reason;
 use crate::chain::trx::is_signed_by;
 use crate::encoding::ids::Address;
+use crate::mutants::{Mutant, mutated};
 
 /// Why a key cannot approve a proposal in this way.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -274,7 +275,8 @@ impl Record {
     /// BND-3: the proposal as it takes effect, with its invitation bound to the key that the approvals name.
     #[must_use]
     pub fn bound(&self) -> Cow<'_, Proposal> {
-        let Some(newcomer) = self.newcomer() else { return Cow::Borrowed(&self.proposal) };
+        let newcomer = self.newcomer().filter(|_| !mutated(Mutant::GovernApprovalsBindNothing));
+        let Some(newcomer) = newcomer else { return Cow::Borrowed(&self.proposal) };
         let mut proposal = self.proposal.clone();
         for act in &mut proposal.acts {
             if let Act::Invite { invitation, .. } = act {

@@ -14,6 +14,7 @@ use quorate_ledger::chain::result::Reason;
 use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::proto::{CommitteeAction, CommitteeItem, MapWriteOp, TrxType};
 use quorate_ledger::governance::{self, Owners, Role, Standing, maps};
+use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::parallel::Item;
 use quorate_ledger::state::Maps;
 
@@ -117,7 +118,11 @@ fn role(state: &dyn Maps, sender: &Sender) -> Result<Option<Role>, Reason> {
     if !state.has_rows(maps::MEMBERS) {
         return Ok(None);
     }
-    match governance::standing(state, &governance::address_of(sender)) {
+    let mut address = governance::address_of(sender);
+    if mutated(Mutant::GovernReplacedKeyActs) {
+        address = governance::present_address(state, &address);
+    }
+    match governance::standing(state, &address) {
         None if !governance::is_closed(state) => Ok(None),
         None | Some(Standing { removed: Some(_), .. }) => Err(Reason::NotAMember),
         Some(Standing { role, sponsor, .. }) => {

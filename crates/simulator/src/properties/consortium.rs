@@ -1,6 +1,8 @@
 //! A model of a consortium's owners, members and proposals. It shares only the decoders with the executor: it checks
 //! each signature, counts the votes and carries out the acts by itself, and then compares the state with its own.
 
+mod invitations;
+mod motion;
 mod secrecy;
 mod usage;
 
@@ -22,10 +24,13 @@ use quorate_ledger::encoding::proto::{
 };
 use quorate_ledger::governance::maps::{APP, KEYS, WRITERS};
 use quorate_ledger::governance::{
-    self, Act, Message, OwnerItem, Owners, Proposal, Role, Status, Verdict, Vote,
+    self, Act, Message, OwnerItem, Owners, Role, Status, Verdict, Vote,
 };
 use quorate_ledger::state::State;
 
+pub use self::invitations::Invitations;
+pub use self::motion::Motion;
+use self::motion::Outcome;
 pub use self::secrecy::Secrecy;
 use super::{Property, Violation};
 
@@ -36,7 +41,7 @@ pub const PROPERTIES: &[Property] = &[
     Property {
         name: "owners_decide",
         source: SOURCE,
-        text: "nothing that needs k approvals happens with fewer, or twice: no act, join, change or takeover",
+        text: "nothing that needs k approvals happens with fewer, or twice: no act, change or takeover",
         checker: "ConsortiumModel::ordered, ConsortiumModel::certified",
     },
     Property {
@@ -56,6 +61,18 @@ pub const PROPERTIES: &[Property] = &[
         source: SOURCE,
         text: "only a present partner, writer or application writes, and only a present member is served",
         checker: "ConsortiumModel::ordered, World::check_outsiders",
+    },
+    Property {
+        name: "invitations_hold",
+        source: "docs/spec/governance.md#named-keys",
+        text: "only an open invitation admits a member, a bound one only its key, and none is unbound while the owners forbid that",
+        checker: "ConsortiumModel::ordered",
+    },
+    Property {
+        name: "replaced_key_is_void",
+        source: "docs/spec/governance.md#replaced-keys",
+        text: "no trx and no vote of a key takes effect after its replacement",
+        checker: "ConsortiumModel::ordered",
     },
     Property {
         name: "removed_reads_nothing",
@@ -127,29 +144,6 @@ impl Board {
     }
 }
 
-/// A proposal on the ledger.
-#[derive(Clone, Debug)]
-pub struct Motion {
-    /// The proposal.
-    pub proposal: Proposal,
-    /// The votes whose signatures hold, in the order of the ledger.
-    pub votes: Vec<Vote>,
-    /// Whether it can take no further vote.
-    pub has_ended: bool,
-}
-
-impl Motion {
-    /// How many of these owners have first said one of these verdicts.
-    fn count(&self, board: &Board, verdicts: &[Verdict]) -> usize {
-        let first = |key| self.votes.iter().find(|vote| vote.key == key).map(|vote| vote.verdict);
-        board
-            .keys
-            .iter()
-            .filter(|key| first(**key).is_some_and(|it| verdicts.contains(&it)))
-            .count()
-    }
-}
-
 /// A member, as the model has it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Seat {
@@ -170,10 +164,12 @@ pub struct ConsortiumModel {
     pub seats: BTreeMap<Address, Seat>,
     /// The proposals, also ended ones.
     pub motions: BTreeMap<Digest, Motion>,
-    /// The role of each open invitation, by its key.
-    pub invitations: BTreeMap<MemberPublicKey, Role>,
-    /// The keys of the invitations that were bound to no member key when they were made.
-    unbound: BTreeSet<MemberPublicKey>,
+    /// The invitations.
+    pub invitations: Invitations,
+    /// The address of the next key, for that of each key that was replaced.
+    successors: BTreeMap<Address, Address>,
+    /// What has happened to keys and invitations since the world last took this list for its report.
+    pub events: Vec<&'static str>,
     /// The threshold that the owners have chosen, which revision 1 restores at a join.
     chosen: usize,
     /// The keys that somebody holds.
@@ -203,8 +199,9 @@ impl ConsortiumModel {
             board,
             seats: BTreeMap::new(),
             motions: BTreeMap::new(),
-            invitations: BTreeMap::new(),
-            unbound: BTreeSet::new(),
+            invitations: Invitations::default(),
+            successors: BTreeMap::new(),
+            events: Vec::new(),
             chosen: 0,
             held: [founder].into(),
             secrecy,
@@ -222,6 +219,30 @@ impl ConsortiumModel {
     #[must_use]
     pub fn role(&self, key: &MemberPublicKey) -> Option<Role> {
         self.seats.get(&key.address()).filter(|seat| seat.removed.is_none()).map(|seat| seat.role)
+    }
+
+    /// Whether another key has taken the place of this one.
+    #[must_use]
+    pub fn is_replaced(&self, key: &MemberPublicKey) -> bool {
+        self.successors.contains_key(&key.address())
+    }
+
+    /// The address of the last key of the member that has or had this address.
+    #[must_use]
+    pub fn present_address(&self, mut address: Address) -> Address {
+        while let Some(next) = self.successors.get(&address) {
+            address = *next;
+        }
+        address
+    }
+
+    /// The present applications of the member whose present key has this address.
+    fn applications_of(&self, sponsor: Address) -> Vec<Address> {
+        let is_sponsored = |seat: &Seat| {
+            seat.removed.is_none()
+                && seat.sponsor.is_some_and(|it| self.present_address(it) == sponsor)
+        };
+        self.seats.iter().filter(|(_, seat)| is_sponsored(seat)).map(|(own, _)| *own).collect()
     }
 
     /// Checks a certificate that a correct node has taken.
@@ -277,9 +298,16 @@ impl ConsortiumModel {
         self.boards.insert(id, self.board.clone());
         let in_block = |violation: Violation| violation.with(&format!("  after block {id}"));
         self.owners_remain(state).and_then(|()| self.compare(state)).map_err(in_block)?;
-        let usage = usage::counted(state, &self.seats).map_err(in_block)?;
+        let usage = usage::counted(state, &self.accounts()).map_err(in_block)?;
         usage::within(&std::mem::replace(&mut self.usage, usage), &self.usage, &quotas)
             .map_err(in_block)
+    }
+
+    /// The address of each firm's first key.
+    fn accounts(&self) -> BTreeSet<Address> {
+        let firms = self.seats.iter().filter(|(_, seat)| seat.sponsor.is_none());
+        let is_first = |address: &Address| !self.successors.values().any(|next| next == address);
+        firms.map(|(address, _)| *address).filter(is_first).collect()
     }
 
     /// Decides whether the next block, of this view, has the last generation. `used` is the one that it has.
@@ -312,6 +340,7 @@ impl ConsortiumModel {
         let sender: MemberPublicKey =
             trx.sender_pubkey.parse().expect("simulated senders are keys");
         let kind = trx.trx_type().expect("the ledger's checker has checked it");
+        self.check_not_replaced(&sender, "trx")?;
         self.may_send(&sender, kind)?;
         match kind {
             TrxType::Govern => {
@@ -335,10 +364,18 @@ impl ConsortiumModel {
         }
     }
 
+    fn check_not_replaced(&self, key: &MemberPublicKey, what: &str) -> Result<(), Violation> {
+        if self.is_replaced(key) {
+            let text = format!("{key} was replaced, and its {what} has taken effect");
+            return Err(Violation::new("replaced_key_is_void", text));
+        }
+        Ok(())
+    }
+
     fn may_send(&self, sender: &MemberPublicKey, kind: TrxType) -> Result<(), Violation> {
         let present = |address: &Address| self.seats.get(address).filter(|it| it.removed.is_none());
         let account = present(&sender.address())
-            .and_then(|own| own.sponsor.as_ref().map_or(Some(own), present));
+            .and_then(|own| own.sponsor.map_or(Some(own), |it| present(&self.present_address(it))));
         let is_content = matches!(kind, TrxType::Post | TrxType::MapWrite);
         match account {
             _ if self.seats.is_empty() => Ok(()),
@@ -363,8 +400,10 @@ impl ConsortiumModel {
             }
             Message::Vote { proposal, vote } => self.count(block, proposal, &[vote], state),
             Message::Join(join) => {
-                let role = self.invitations.remove(&join.invitation);
-                let role = role.ok_or_else(|| undecided("a join without an open invitation"))?;
+                if self.invitations.is_bound_by_approvals(&join.invitation) {
+                    self.events.push("named_key_joined");
+                }
+                let role = self.invitations.redeem(&join)?;
                 self.seats.insert(join.key.address(), Seat { role, sponsor: None, removed: None });
                 if role == Role::Partner && self.board.keys.insert(join.key) {
                     self.change = None;
@@ -374,7 +413,18 @@ impl ConsortiumModel {
                 }
                 Ok(())
             }
-            Message::ReplaceApplication(_) => Err(undecided("nobody has replaced an application")),
+            Message::ReplaceApplication(_) if !governance::revision(state).replaces_keys() => {
+                Err(undecided("an application has got a new key before the owners' upgrade"))
+            }
+            Message::ReplaceApplication(new) => {
+                // A simulated firm has one application at most.
+                let sponsor = sender.address();
+                let old = self.applications_of(sponsor).pop();
+                let old =
+                    old.ok_or_else(|| undecided("a new key for no application of the sender"))?;
+                self.events.push("application_replaced");
+                self.replace(block.header.id, old, new.key, Some(sponsor))
+            }
             Message::Register(application) => {
                 let seat = Seat {
                     role: Role::Application,
@@ -405,6 +455,7 @@ impl ConsortiumModel {
         votes: &[Vote],
         state: &State,
     ) -> Result<(), Violation> {
+        votes.iter().try_for_each(|vote| self.check_not_replaced(&vote.key, "vote"))?;
         let motion = self.motions.get_mut(&id).ok_or_else(|| undecided("a vote on nothing"))?;
         if motion.has_ended || block.header.timestamp > motion.proposal.expiry {
             return Err(undecided(format!("proposal {id} has ended, and takes a vote")));
@@ -412,57 +463,46 @@ impl ConsortiumModel {
         if Board::of(&motion.proposal.owners) != self.board {
             return Err(undecided(format!("proposal {id} is for other owners, and takes a vote")));
         }
-        motion.votes.extend(votes.iter().filter(|vote| {
-            let signed =
-                Hasher::new("quorate.verdict.v5").field(&id.0).field(&[vote.verdict as u8]);
-            vote.key.verify(&signed.finish(), &vote.signature.0)
-        }));
-        let next = motion.proposal.acts.iter().fold(self.board.clone(), Board::after);
-        let agrees = |board: &Board| {
-            motion.count(board, &[Verdict::Approve, Verdict::Accept]) >= board.needed()
-        };
-        let refuses = |board: &Board| {
-            motion.count(board, &[Verdict::Reject]) + board.needed() > board.keys.len()
-        };
-        let proposer = motion.proposal.proposer;
-        let is_withdrawn =
-            motion.votes.iter().any(|it| (it.key, it.verdict) == (proposer, Verdict::Withdraw));
-        let is_off = is_withdrawn || refuses(&self.board) || refuses(&next);
-        let is_approved = !is_off && agrees(&self.board) && agrees(&next);
-        motion.has_ended = is_off || is_approved;
+        let outcome = motion.take(&id, votes, &self.board);
         match governance::proposal(state, &id).map(|record| record.status) {
             Some(Status::Open) | None if motion.has_ended => {
                 Err(Violation::new("proposals_end", format!("proposal {id} is decided, and open")))
             }
-            Some(Status::Done) if is_approved => {
+            Some(Status::Done) if outcome == Outcome::Approved => {
                 let acts = motion.proposal.acts.clone();
                 if let Some(Act::NewKey { key, .. }) =
                     acts.iter().find(|it| matches!(it, Act::NewKey { .. }))
                 {
-                    let has_checked = |vote: &&Vote| {
+                    let has_checked = |vote: &Vote| {
                         vote.verdict != Verdict::Reject
                             && key.wraps.iter().any(|(to, _)| *to == vote.key.address())
                     };
                     self.holders =
-                        motion.votes.iter().filter(has_checked).map(|it| it.key).collect();
+                        motion.counted_votes().filter(has_checked).map(|it| it.key).collect();
                 }
-                acts.into_iter().for_each(|act| self.carry_out(block.header.id, act));
-                Ok(())
+                let newcomer = motion.newcomer();
+                acts.into_iter().try_for_each(|act| self.carry_out(block.header.id, act, newcomer))
             }
-            Some(Status::Done) if is_off => {
+            Some(Status::Done) if outcome == Outcome::Off => {
                 Err(undecided(format!("proposal {id} is off, and done")))
             }
             _ => Ok(()),
         }
     }
 
-    fn carry_out(&mut self, block: BlockId, act: Act) {
+    /// Carries out an act of a proposal whose approvals name the key `newcomer`.
+    fn carry_out(
+        &mut self,
+        block: BlockId,
+        act: Act,
+        newcomer: Option<MemberPublicKey>,
+    ) -> Result<(), Violation> {
         let board = self.board.clone().after(&act);
         if std::mem::replace(&mut self.board, board) != self.board {
             self.change = None;
         }
-        if matches!(act, Act::Remove(_)) {
-            self.invitations.clear();
+        if matches!(act, Act::Remove(_) | Act::Owners(_) | Act::Replace { .. }) {
+            self.invitations.end_all();
         }
         match act {
             Act::Item(item) => {
@@ -472,13 +512,25 @@ impl ConsortiumModel {
             }
             Act::Change(request) => self.change = Some(*request),
             Act::Invite { key, invitation } => {
-                self.invitations.insert(key, invitation.role);
-                self.unbound.remove(&key);
-                self.unbound.extend(invitation.bound_to.is_none().then_some(key));
+                if newcomer.is_some() {
+                    let is_required = self.invitations.must_be_bound();
+                    self.events.push(if is_required {
+                        "key_named_as_required"
+                    } else {
+                        "key_named"
+                    });
+                }
+                self.invitations.approve(key, invitation, newcomer)?;
             }
-            Act::Uninvite { key, .. } => drop(self.invitations.remove(&key)),
-            Act::BoundInvitations(required) => {
-                self.invitations.retain(|key, _| !required || !self.unbound.contains(key));
+            Act::Uninvite { key, .. } => {
+                self.events.push("invitation_ended");
+                self.invitations.end(&key);
+            }
+            Act::BoundInvitations(required) => self.invitations.require_bound(required),
+            Act::Replace { member, .. } => {
+                self.events.push("key_replaced");
+                let new = newcomer.expect("no plain approval counts for a replacement");
+                self.replace(block, member, new, None)?;
             }
             Act::Threshold(chosen) => self.chosen = chosen.into(),
             Act::Admit(member) => {
@@ -490,21 +542,45 @@ impl ConsortiumModel {
             Act::Quota { account, bytes: Some(bytes) } => drop(self.quotas.insert(account, bytes)),
             Act::Quota { account, bytes: None } => drop(self.quotas.remove(&account)),
             Act::Owners(_) => {
-                self.invitations.clear();
                 self.chosen = if self.board.keys.len() == 1 { 0 } else { self.board.threshold };
             }
             Act::Close
             | Act::Rule { .. }
             | Act::Index { .. }
             | Act::DetachedQuota { .. }
-            | Act::Nodes { .. }
-            | Act::Replace { .. } => {}
+            | Act::Nodes { .. } => {}
         }
+        Ok(())
+    }
+
+    /// Gives the key `new` the role of the address `old`, and its place among the owners.
+    fn replace(
+        &mut self,
+        block: BlockId,
+        old: Address,
+        new: MemberPublicKey,
+        sponsor: Option<Address>,
+    ) -> Result<(), Violation> {
+        let seat = self.seats.get_mut(&old).filter(|seat| seat.removed.is_none());
+        let seat = seat.ok_or_else(|| undecided("a new key for no present member"))?;
+        seat.removed = Some(block);
+        let next = Seat { role: seat.role, sponsor, removed: None };
+        if self.seats.insert(new.address(), next).is_some() {
+            return Err(undecided(format!("the new key {new} has been a member before")));
+        }
+        self.successors.insert(old, new.address());
+        if let Some(owner) = self.board.keys.iter().copied().find(|key| key.address() == old) {
+            self.board.keys.remove(&owner);
+            self.board.keys.insert(new);
+            self.change = None;
+        }
+        Ok(())
     }
 
     fn remove(&mut self, block: BlockId, address: &Address) {
+        let applications = self.applications_of(*address);
         for (own, seat) in &mut self.seats {
-            if own == address || seat.sponsor == Some(*address) {
+            if own == address || applications.contains(own) {
                 seat.removed.get_or_insert(block);
             }
         }
@@ -532,8 +608,7 @@ impl ConsortiumModel {
                 ))
                 | None => motion.has_ended = true,
                 Some(status) => {
-                    let (count, status) =
-                        (motion.count(&self.board, &[Verdict::Approve]), status.as_str());
+                    let (count, status) = (motion.approvals(&self.board), status.as_str());
                     return Err(undecided(format!(
                         "proposal {id} is {status} with {count} approvals"
                     )));
@@ -554,14 +629,16 @@ impl ConsortiumModel {
                     .value,
             )
         });
-        let invitations = governance::invitations(state).map(|(key, it)| (key, it.role));
+        let has_same_key =
+            |it: &Address| governance::present_address(state, it) == self.present_address(*it);
         let same = [
             (
                 "owners",
                 governance::owners(state).as_ref().map(Board::of).as_ref() == Some(&self.board),
             ),
             ("members", seats.eq(self.seats.clone())),
-            ("invitations", invitations.eq(self.invitations.clone())),
+            ("invitations", self.invitations.agree_with(state)),
+            ("replacements", self.seats.keys().all(has_same_key)),
             ("quotas", governance::quotas(state).eq(self.quotas.clone())),
             ("settings", settings.eq(self.settings.clone())),
             ("generations", state.len(KEYS) == self.generations),

@@ -23,6 +23,7 @@ use quorate_ledger::governance::{
     self, Application, Join, MAX_APPLICATIONS, MAX_APPLICATIONS_EVER, MAX_GROUP_MEMBERS, Member,
     Name, Role, threshold,
 };
+use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::{Maps, StateView};
 
 use super::{Denied, Scene, names, protection};
@@ -78,8 +79,13 @@ pub(super) fn admit(
 
 /// MEM-2.
 pub(super) fn join(scene: Scene<'_>, state: &mut StateView<'_>, join: &Join) -> Result<(), Denied> {
-    let invitation = governance::invitation(state, &join.invitation);
-    let invitation = invitation.filter(|it| it.bound_to.is_none_or(|key| key == join.key));
+    let mut invitation = governance::invitation(state, &join.invitation);
+    if mutated(Mutant::GovernEndedInvitationAdmits) && invitation.is_none() {
+        let made_by = governance::proposal_of_invitation(state, &join.invitation);
+        invitation = made_by.and_then(|(_, record)| record.bound().sole_invitation().cloned());
+    }
+    let admits = |key| key == join.key || mutated(Mutant::GovernAnyKeyJoins);
+    let invitation = invitation.filter(|it| it.bound_to.is_none_or(admits));
     let invitation = invitation.ok_or(Reason::NoSuchInvitation)?;
     if scene.position.timestamp > invitation.expiry {
         return Err(Reason::Expired.into());

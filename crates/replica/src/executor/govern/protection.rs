@@ -12,6 +12,7 @@ use quorate_ledger::governance::maps::{GROUP, INVITATIONS};
 use quorate_ledger::governance::{
     self, Act, Invitation, Name, Owners, Proposal, inviting, threshold,
 };
+use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::{Maps, StateView};
 
 use super::Denied;
@@ -105,7 +106,10 @@ pub(super) fn require_bound(state: &mut StateView<'_>, required: bool) -> Result
 
 /// PRO-2, for an invitation as the state has it.
 pub(super) fn check_bound(state: &dyn Maps, invitation: &Invitation) -> Result<(), Denied> {
-    if invitation.bound_to.is_some() || !inviting::must_be_bound(state) {
+    if invitation.bound_to.is_some()
+        || !inviting::must_be_bound(state)
+        || mutated(Mutant::GovernUnboundAllowed)
+    {
         return Ok(());
     }
     Err(invalid(

@@ -1,6 +1,6 @@
 //! Computes what each account uses, as docs/spec/governance.md defines it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message as _;
 use quorate_ledger::encoding::ids::Address;
@@ -8,7 +8,6 @@ use quorate_ledger::encoding::proto::{MapWriteBatch, MapWriteOp, Trx, TrxType};
 use quorate_ledger::governance;
 use quorate_ledger::state::State;
 
-use super::Seat;
 use crate::properties::Violation;
 
 /// The quota of each account; the default one has none.
@@ -18,11 +17,10 @@ pub(super) type Quotas = BTreeMap<Option<Address>, u64>;
 pub(super) type Usage = BTreeMap<Address, (u64, u64)>;
 
 /// The usage of each account, if the state has the same.
-pub(super) fn counted(state: &State, seats: &BTreeMap<Address, Seat>) -> Result<Usage, Violation> {
+pub(super) fn counted(state: &State, accounts: &BTreeSet<Address>) -> Result<Usage, Violation> {
     let (mut sums, spares) = (Usage::new(), governance::revision(state).spares_deleted_keys());
     for (map, key, entry) in state.all_entries() {
-        let is_account = seats.get(&entry.payer).is_some_and(|seat| seat.sponsor.is_none());
-        if is_account {
+        if accounts.contains(&entry.payer) {
             let bytes = (64 + map.len() + key.len() + entry.encode().len()) as u64;
             let (all, deleted) = sums.entry(entry.payer).or_default();
             *all += bytes;

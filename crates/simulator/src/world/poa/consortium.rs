@@ -7,13 +7,19 @@
 //! | module | job |
 //! |---|---|
 //! | `clocks` | a partner whose clock is wrong, and the time of blocks |
+//! | `intrusions` | attempts with replaced keys, ended invitations, and keys that the approvals do not name |
+//! | `inviting` | owners that bind invitations to keys, and end them |
 //! | `operators` | the people who propose and vote, and the clients that write |
+//! | `replacing` | firms and applications that get new keys |
 //! | `revising` | owners that raise the group's revision |
 //! | `schemes` | what a faulty owner tries |
 //! | `trading` | members that trade and cheat under rules |
 
 mod clocks;
+mod intrusions;
+mod inviting;
 mod operators;
+mod replacing;
 mod revising;
 mod schemes;
 mod trading;
@@ -27,7 +33,7 @@ use quorate_ledger::chain::certificate::Certificate;
 use quorate_ledger::chain::group::GroupDescriptor;
 use quorate_ledger::chain::keyring::Recipient;
 use quorate_ledger::chain::view::View;
-use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::encoding::ids::{Address, BlockId};
 use quorate_ledger::encoding::proto::TrxType;
 use quorate_ledger::governance::{Join, Role};
 use quorate_replica::blocks::api::Command;
@@ -70,13 +76,19 @@ pub(super) struct Consortium {
     stances: BTreeMap<Digest, (Stance, u64)>,
     /// The same for the commands that have no answer yet.
     asked: BTreeMap<u64, Stance>,
-    /// The nodes that will be removed or lose their role.
+    /// The nodes that will be removed or replaced, or lose their role.
     leaving: BTreeSet<usize>,
     /// The nodes that will be partners.
     partners: BTreeSet<usize>,
     /// The node whose machine is gone.
     gone: Option<usize>,
     schemer: Option<usize>,
+    guest: inviting::Guest,
+    succession: Option<replacing::Succession>,
+    /// The old and the new key of each replacement that a sponsor has asked for.
+    application_keys: BTreeMap<Address, MemberKey>,
+    /// The last block after which the intruder has made its attempts.
+    intruded_at: BlockId,
     /// The last final block, with its certificate.
     last: Option<(Block, Certificate)>,
     trading: Option<Trading>,
@@ -126,6 +138,10 @@ impl Consortium {
             partners: BTreeSet::new(),
             gone: None,
             schemer: None,
+            guest: inviting::Guest::default(),
+            succession: None,
+            application_keys: BTreeMap::new(),
+            intruded_at: BlockId(0),
             last: None,
             clocks: clocks::Clocks::new(keys),
             trading: plan.rules.then(|| Trading::new(plan.producers)),
@@ -240,6 +256,12 @@ impl<C: ObservedCore> PoaWorld<C> {
         consortium.goals.push((from, Goal::Member(node, role)));
     }
 
+    /// Sets a goal from a time in the first half of the faults, so that the owners can often reach it under them.
+    fn want_early(&mut self, goal: Goal) {
+        let from = self.now + self.clients.random_range(0..=self.plan.faulty_ms * MS / 2);
+        self.consortium_mut().goals.push((from, goal));
+    }
+
     fn reach(&mut self, goal: Goal) -> Option<()> {
         self.consortium_mut().goals.push((0, goal));
         self.settle(SETUP_MS)
@@ -306,17 +328,24 @@ impl<C: ObservedCore> PoaWorld<C> {
         let any_partner = self.clients.random_range(0..producers);
         let schemer = traitors.first().copied().or((producers > 1).then_some(any_partner));
         self.consortium_mut().schemer = schemer;
-        for node in self.plan.founders()..self.plan.nodes() {
+        let kept =
+            if traitors.is_empty() { producers.clamp(2, 3) - 1 } else { 3 * traitors.len() + 1 };
+        let mut spare = producers.saturating_sub(kept);
+        if self.plan.manages_keys {
+            self.plan_invitations();
+            spare = self.plan_succession(spare);
+        }
+        let succession = self.consortium().succession;
+        let joiners = self.plan.founders()..self.plan.nodes();
+        for node in joiners.filter(|node| succession.is_none_or(|it| it.new != *node)) {
             let (from, role) = (now + self.clients.random_range(0..span), self.any_role(0.5));
             self.want_member(from, node, role);
         }
         if !self.plan.intrigues {
             return;
         }
-        let kept =
-            if traitors.is_empty() { producers.clamp(2, 3) - 1 } else { 3 * traitors.len() + 1 };
-        let mut spare = producers.saturating_sub(kept);
         let mut nodes: Vec<usize> = (0..self.plan.founders()).collect();
+        nodes.retain(|node| succession.is_none_or(|it| it.old != *node));
         nodes.shuffle(&mut self.clients);
         for node in nodes {
             let is_needed = node < producers && !self.nodes[node].traitor;
@@ -363,6 +392,12 @@ impl<C: ObservedCore> PoaWorld<C> {
             self.write_anything();
             self.scheme();
         }
+        if self.faulty && self.plan.manages_keys {
+            self.replace_an_application();
+        }
+        if self.plan.manages_keys {
+            self.intrude();
+        }
     }
 
     /// Lets a node that has started knock with its invitation, as its host does.
@@ -399,7 +434,13 @@ impl<C: ObservedCore> PoaWorld<C> {
         result = result
             .and_then(|()| consortium.model.ordered((view, block), states.state(), states.keys()));
         let before = consortium.last.replace((block.clone(), certificate.clone()));
+        for event in std::mem::take(&mut consortium.model.events) {
+            self.tell(|| format!("block {} has {event}", block.header.id));
+            self.counts.add(event);
+        }
         self.check(result);
+        self.follow_guest();
+        self.follow_applications();
         for result in block.results.iter().filter_map(|result| result.refusal()) {
             let is_quota = result == quorate_ledger::chain::result::Reason::Quota;
             self.counts.add(if is_quota { "quota_refusal" } else { "refusal_at_its_place" });

@@ -10,7 +10,7 @@ use quorate_ledger::encoding::proto::{
     MapWriteOp, TrxType,
 };
 use quorate_ledger::governance::{
-    self, Act, Application, Message, Name, Record, Role, Verdict, Vote,
+    self, Act, Application, Message, Name, Proposal, Record, Role, Verdict, Vote,
 };
 use quorate_replica::api::Ticket;
 use quorate_replica::blocks::api::Command;
@@ -20,6 +20,7 @@ use quorate_replica::executor::{parallel, sign_app_config};
 use rand::RngExt;
 use rand::seq::IndexedRandom as _;
 
+use super::inviting::guest_name;
 use super::trading::CHAIN;
 use super::{GROUP, OWNER, PoaWorld, at};
 use crate::faults::{DiskDamage, Outage};
@@ -46,8 +47,16 @@ pub(super) enum Goal {
     Remove(usize),
     /// A partner leaves the roster, and is then removed.
     Leave(usize),
-    /// A partner's machine is gone, and it is then removed.
+    /// A partner's machine is gone, and the owners then remove the partner or replace its key.
     Lose(usize),
+    /// The firm of this node has its next key, on a new node.
+    Replace(usize),
+    /// The guest has got an invitation.
+    InviteGuest,
+    /// The guest's invitation has ended.
+    UninviteGuest,
+    /// The group requires bound invitations.
+    BoundInvitations,
     /// A key without a node is an owner.
     OfflineOwner,
     /// The group orders by `poa`.
@@ -144,7 +153,10 @@ impl<C: ObservedCore> PoaWorld<C> {
         match goal {
             Goal::Found => self.role_of(OWNER).is_some(),
             Goal::Member(node, role) => self.role_of(node) == Some(role),
-            Goal::Remove(node) => self.role_of(node).is_none(),
+            Goal::Remove(node) | Goal::Replace(node) => self.role_of(node).is_none(),
+            Goal::InviteGuest => consortium.guest.was_invited,
+            Goal::UninviteGuest => consortium.guest.was_uninvited,
+            Goal::BoundInvitations => consortium.model.invitations.must_be_bound(),
             Goal::Leave(_) | Goal::Lose(_) => false,
             Goal::OfflineOwner => {
                 consortium.model.board.keys.contains(&consortium.offline[0].public())
@@ -153,7 +165,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 self.last_view().is_some_and(|view| !view.protocol.elects_committees())
             }
             Goal::Producers => self.needs_repair().is_none(),
-            Goal::Revision => self.has_newest_revision(),
+            Goal::Revision => self.revision() == self.last_revision(),
             Goal::Quota => governance::quota(state, &[0; 20]) == Some(QUOTA),
             Goal::Setting => state.get(governance::maps::APP, b"last").is_some(),
             Goal::Rule(place) => {
@@ -164,6 +176,20 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
     }
 
+    /// Whether the owners must reach another goal before they can propose this one.
+    fn is_premature(&self, goal: Goal) -> bool {
+        match goal {
+            Goal::Replace(_) => !self.revision().replaces_keys(),
+            Goal::BoundInvitations => !self.revision().ends_invitations(),
+            Goal::UninviteGuest => !self.consortium().guest.was_invited,
+            _ => false,
+        }
+    }
+
+    fn is_for_lost_machine(&self, goal: Goal) -> bool {
+        matches!(goal, Goal::Remove(node) | Goal::Replace(node) if self.is_gone(node))
+    }
+
     /// Proposes the goals that are due. Without faults the operators take one at a time, a lost machine first.
     pub(super) fn pursue_goals(&mut self) {
         let (now, mut goals) = (self.now, std::mem::take(&mut self.consortium_mut().goals));
@@ -171,16 +197,15 @@ impl<C: ObservedCore> PoaWorld<C> {
             *goal = self.depart(*goal);
         }
         goals.retain(|(_, goal)| !self.is_reached(*goal));
-        goals.sort_by_key(|(_, goal)| !matches!(goal, Goal::Remove(node) if self.is_gone(*node)));
+        goals.sort_by_key(|(_, goal)| !self.is_for_lost_machine(*goal));
         let mut due: Vec<Goal> =
             goals.iter().filter(|(from, _)| *from <= now).map(|(_, goal)| *goal).collect();
+        due.retain(|goal| !self.is_premature(*goal));
         self.consortium_mut().goals = goals;
         if let Some(repair) = self.needs_repair().filter(|_| !self.faulty) {
             // An election or an approved change gets its time first.
             self.consortium_mut().tried.entry(repair).or_insert(now);
-            let is_blocked = due
-                .first()
-                .is_some_and(|goal| matches!(goal, Goal::Remove(node) if self.is_gone(*node)));
+            let is_blocked = due.first().is_some_and(|goal| self.is_for_lost_machine(*goal));
             due.insert(usize::from(is_blocked), repair);
         } else {
             self.consortium_mut().tried.remove(&Goal::Producers);
@@ -192,7 +217,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
     }
 
-    /// Lets a partner leave or fail. The goal is then to remove it.
+    /// Lets a partner leave or fail. The goal is then to remove it, or to replace its key.
     fn depart(&mut self, goal: Goal) -> Goal {
         match goal {
             Goal::Leave(node) => {
@@ -214,6 +239,10 @@ impl<C: ObservedCore> PoaWorld<C> {
                 self.counts.add("partner_lost");
                 self.consortium_mut().gone = Some(node);
                 self.crash(node, Outage { fuse: None, back_after_ms: 1, harm: DiskDamage::None });
+                if self.consortium().succession.is_some_and(|it| it.old == node) {
+                    self.counts.add("lost_key_to_replace");
+                    return Goal::Replace(node);
+                }
                 Goal::Remove(node)
             }
             other => other,
@@ -223,10 +252,7 @@ impl<C: ObservedCore> PoaWorld<C> {
     fn is_due_again(&self, goal: Goal) -> bool {
         let consortium = self.consortium();
         if let Goal::Member(node, _) = goal
-            && consortium
-                .model
-                .invitations
-                .contains_key(&consortium.firms[node].invitation.public())
+            && consortium.model.invitations.is_open(&consortium.firms[node].invitation.public())
         {
             return false;
         }
@@ -236,7 +262,9 @@ impl<C: ObservedCore> PoaWorld<C> {
         };
         let is_slow = matches!(goal, Goal::Producers | Goal::Protocol | Goal::Revision)
             || consortium.stances.iter().any(waits);
-        let pause = if is_slow && !self.faulty { PATIENCE_MS } else { HASTE_MS };
+        // A second proposal of a replacement would take the new node away from the first.
+        let is_hasty = self.faulty && !matches!(goal, Goal::Replace(_));
+        let pause = if is_slow && !is_hasty { PATIENCE_MS } else { HASTE_MS };
         consortium.tried.get(&goal).is_none_or(|at| at + pause * MS <= self.now)
     }
 
@@ -258,12 +286,16 @@ impl<C: ObservedCore> PoaWorld<C> {
                     key,
                     name: name("Firm", other),
                     role,
-                    bound_to: bound_to.filter(|_| other % 2 == 0),
+                    bound_to: bound_to.filter(|_| other % 2 == 0 || self.inviter_must_bind()),
                 }
             }
             Goal::Remove(other) | Goal::Leave(other) | Goal::Lose(other) => {
                 Intent::Remove(self.key_of(other))
             }
+            Goal::Replace(_) => self.invite_successor(),
+            Goal::InviteGuest => self.invite_guest(),
+            Goal::UninviteGuest => Intent::Uninvite(guest_name()),
+            Goal::BoundInvitations => Intent::BoundInvitations(true),
             Goal::OfflineOwner => self.with_owner(consortium.offline[0].public()),
             Goal::Quota => Intent::Quota { member: None, bytes: Some(QUOTA) },
             Goal::Setting => Intent::Item {
@@ -352,6 +384,13 @@ impl<C: ObservedCore> PoaWorld<C> {
         waiting.or_else(|| governance::proposal(driver.replica().state()?, id))
     }
 
+    /// A proposal that is on the ledger, or in the pool of some node.
+    fn known_proposal(&self, id: &Digest) -> Option<Proposal> {
+        let stored = self.consortium().model.motions.get(id).map(|it| it.proposal.clone());
+        let waiting = |node| self.record_at(node, id).map(|it| it.proposal);
+        stored.or_else(|| self.present(|_| true).into_iter().find_map(waiting))
+    }
+
     /// Lets the operators vote, under faults at random times and also when it is too late.
     pub(super) fn vote_on_proposals(&mut self) {
         let (now, faulty) = (self.now, self.faulty);
@@ -389,20 +428,35 @@ impl<C: ObservedCore> PoaWorld<C> {
         if stance == Stance::Contested && acts.any(|act| matches!(act, Act::Rule { .. })) {
             return;
         }
-        let voted: Vec<_> =
-            motion.iter().flat_map(|motion| &motion.votes).map(|vote| vote.key).collect();
+        let newcomer = if self.plan.manages_keys {
+            let Some(proposal) = self.known_proposal(&id) else { return };
+            self.key_to_name(&proposal)
+        } else {
+            None
+        };
+        // An owner that has given a plain approval, as the proposer has, still names the key.
+        let is_final = |vote: &&Vote| {
+            newcomer.is_none() || vote.binding.is_some() || vote.verdict != Verdict::Approve
+        };
+        let votes = motion.iter().flat_map(|motion| &motion.votes);
+        let voted: Vec<_> = votes.filter(is_final).map(|vote| vote.key).collect();
         let eagerness = if self.faulty { 0.4 } else { 1.0 };
         for node in self.present(|node| self.owns(node) && !voted.contains(&self.key_of(node))) {
             let rejects = stance == Stance::Contested && id.0[node % 32].is_multiple_of(2);
             if self.clients.random_bool(eagerness) {
-                let verdict = if rejects { Verdict::Reject } else { Verdict::Approve };
-                self.command(at(node), Command::Govern(Box::new(Request::Vote(id, verdict))));
+                let request = match newcomer {
+                    _ if rejects => Request::Vote(id, Verdict::Reject),
+                    Some(key) => Request::ApproveKey(id, key),
+                    None => Request::Vote(id, Verdict::Approve),
+                };
+                self.command(at(node), Command::Govern(Box::new(request)));
             }
         }
         for key in self.consortium().offline.clone() {
             if !voted.contains(&key.public()) && self.clients.random_bool(eagerness) {
                 self.hand_in(id, |_, record| {
-                    record.proposal.consent(&key.public()).map(|verdict| (key, verdict))
+                    let verdict = record.proposal.consent(&key.public())?;
+                    record.sign(&key, verdict, newcomer).ok()
                 });
             }
         }
@@ -412,21 +466,17 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.hand_in(id, |world, record| {
             let proposer =
                 world.nodes.iter().find(|it| it.member.public() == record.proposal.proposer)?;
-            Some((proposer.member.clone(), Verdict::Withdraw))
+            Some(Vote::sign(&proposer.member, &id, Verdict::Withdraw))
         });
     }
 
     /// Signs a vote away from any node, and hands it in at a random one with all votes that this one knows.
-    fn hand_in(
-        &mut self,
-        id: Digest,
-        vote: impl FnOnce(&Self, &Record) -> Option<(MemberKey, Verdict)>,
-    ) {
+    fn hand_in(&mut self, id: Digest, vote: impl FnOnce(&Self, &Record) -> Option<Vote>) {
         let Some(&node) = self.present(|_| true).choose(&mut self.clients) else { return };
         let Some(mut record) = self.record_at(node, &id) else { return };
-        let Some((key, verdict)) = vote(self, &record) else { return };
-        if record.add(Vote::sign(&key, &id, verdict)) == Ok(true) {
-            self.counts.add(if verdict == Verdict::Withdraw {
+        let Some(vote) = vote(self, &record) else { return };
+        if record.add(vote) == Ok(true) {
+            self.counts.add(if vote.verdict == Verdict::Withdraw {
                 "withdrawal"
             } else {
                 "offline_vote"

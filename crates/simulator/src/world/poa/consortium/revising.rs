@@ -10,12 +10,13 @@ use crate::traitor::ObservedCore;
 use crate::world::MS;
 
 impl<C: ObservedCore> PoaWorld<C> {
-    fn revision(&self) -> Revision {
+    pub(super) fn revision(&self) -> Revision {
         governance::revision(self.play.groups[GROUP].checks.states.state())
     }
 
-    pub(super) fn has_newest_revision(&self) -> bool {
-        self.revision() == Revision::NEWEST
+    /// The revision with which the group is to end.
+    pub(super) fn last_revision(&self) -> Revision {
+        if self.plan.raises_revision { Revision::NEWEST } else { self.plan.revision }
     }
 
     /// Chooses when the owners begin to want the upgrade, if the plan has one.
@@ -30,17 +31,17 @@ impl<C: ObservedCore> PoaWorld<C> {
     pub(super) fn raising(&self, mut wish: Wish) -> Wish {
         let producers = self.last_view().into_iter().flat_map(|view| &view.producers);
         wish.producers = producers.map(|producer| producer.member).collect();
-        wish.contract.revision = Some(Revision::NEWEST);
+        wish.contract.revision = Some(self.last_revision());
         wish
     }
 
     /// The group ends with the revision that its owners have wanted, whichever other changes they have made.
     pub(super) fn check_revision(&mut self) {
-        let (found, raises) = (self.revision(), self.plan.raises_revision);
-        let wanted = if raises { Revision::NEWEST } else { self.plan.revision };
+        let found = self.revision();
+        let wanted = self.last_revision();
         if found != wanted {
             self.fail("owners_decide", format!("the group has revision {found}, not {wanted}"));
-        } else if raises {
+        } else if self.plan.raises_revision {
             self.counts.add("revision_raised");
         }
     }

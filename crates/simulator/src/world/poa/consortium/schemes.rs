@@ -52,7 +52,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         ((BEGIN + self.now / MS) * 1_000_000) as i64
     }
 
-    fn last_state(&self) -> &State {
+    pub(super) fn last_state(&self) -> &State {
         self.play.groups[GROUP].checks.states.state()
     }
 
@@ -164,7 +164,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         (own, kind, payload)
     }
 
-    fn draft(
+    pub(super) fn draft(
         &mut self,
         own: &MemberKey,
         owners: Owners,

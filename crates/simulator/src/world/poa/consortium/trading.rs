@@ -123,6 +123,11 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.consortium_mut().trading.as_mut().expect("the plan has rules")
     }
 
+    /// A firm keeps its name when it moves to a new node.
+    fn trader_of(&self, actor: Actor) -> Trader {
+        Actor { node: self.first_node(actor.node), ..actor }.trader()
+    }
+
     fn signer(&self, actor: Actor) -> &MemberKey {
         let application = &self.consortium().firms[actor.node].application;
         if actor.is_application { application } else { &self.nodes[actor.node].member }
@@ -284,7 +289,7 @@ impl<C: ObservedCore> Market for PoaWorld<C> {
     ) -> Option<T> {
         let head = self.seat(at(actor.node)).record.head;
         let model = &self.play.consortium.as_ref()?.trading.as_ref()?.model;
-        let (books, me) = (model.books(head.0), &actor.trader());
+        let (books, me) = (model.books(head.0), &self.trader_of(actor));
         make(&mut Desk { books, parties: &model.parties, me, rng: &mut self.clients })
     }
 
@@ -295,7 +300,7 @@ impl<C: ObservedCore> Market for PoaWorld<C> {
             Route::Node | Route::Gossip => (TrxType::MapWrite, batch.encode_to_vec()),
         };
         let (signer, deal) =
-            (self.signer(actor).clone(), Deal { name, sender: actor.trader(), writes });
+            (self.signer(actor).clone(), Deal { name, sender: self.trader_of(actor), writes });
         self.tell(|| format!("{} tries {name}", deal.sender.name));
         self.trading_mut().deals.insert((signer.public(), payload.clone()), deal);
         if actor.route == Route::Gossip {
