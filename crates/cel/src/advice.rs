@@ -3,12 +3,14 @@
 mod contradiction;
 mod entries;
 mod explanation;
+mod senders;
 mod shape;
 #[cfg(test)]
 mod tests;
 mod types;
 
 pub use self::entries::Obstacle;
+pub use self::senders::TwoSenders;
 use crate::decimal::Decimal;
 use crate::lexer::{self, Token};
 use crate::{Budget, Edition, Error, Rule, Scope, Span};

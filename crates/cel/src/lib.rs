@@ -44,7 +44,7 @@ mod tests;
 mod time;
 mod value;
 
-pub use advice::{Mention, Obstacle, Review, Warning};
+pub use advice::{Mention, Obstacle, Review, TwoSenders, Warning};
 pub use budget::Budget;
 pub use decimal::Decimal;
 pub use error::{Error, Fault, Span};
