@@ -133,6 +133,16 @@ impl TrxId {
         (digits.len() == 64 && digits.iter().all(is_digit)).then(|| Self::derived(&[], key))
     }
 
+    /// The open key that a client without the group's keys sends in place of `key`. An open key stands for itself.
+    #[must_use]
+    pub fn open_key_for(key: &[u8]) -> String {
+        if Self::of_open_key(key).is_some() {
+            return String::from_utf8_lossy(key).into_owned();
+        }
+        let digest = Hasher::new("quorate.open-key.v1").field(key).finish();
+        format!("{}{}", Self::OPEN_KEY_PREFIX, hex::encode(digest.0))
+    }
+
     fn derived(secret: &[u8], key: &[u8]) -> Self {
         let digest = Hasher::new("quorate.idempotency.v1").field(secret).field(key).finish();
         Self::from_random(std::array::from_fn(|place| digest.0[place]))

@@ -198,6 +198,9 @@ pub enum Command {
     SubmitAll(Vec<crate::executor::CheckedTrx>),
     /// Store the state after the head, so that [`Self::Prune`] can remove more. Other members do not store that state.
     StoreState,
+    /// As [`Self::SubmitChecked`], but it fails with [`CommandError::IdTaken`] if the pool or the ledger has the given id.
+    /// An idempotency key has two ids, and only one of them may take effect.
+    SubmitUnless(crate::executor::CheckedTrx, TrxId),
 }
 
 /// Answer to a [`Command`]. The caller receives it only after everything that it promises is

@@ -77,7 +77,7 @@ impl Origins {
                 let others = trxs.iter().filter(|trx| trx.kind != TrxType::Post);
                 self.others.extend(others.map(|trx| (member, trx.kind as i32)));
             }
-            Command::SubmitChecked(trx) => {
+            Command::SubmitChecked(trx) | Command::SubmitUnless(trx, _) => {
                 let payload = trx::decrypt_payload(&self.cipher, &trx.trx.data).unwrap_or_default();
                 self.commanded(ticket, member, &Command::Submit { kind: trx.kind, payload });
             }

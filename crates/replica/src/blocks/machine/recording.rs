@@ -65,6 +65,7 @@ impl<C: Recordable, J: Journal<Error: Display>> Observed for BlockDriver<C, J> {
                 Input::Command(_, command) => match command {
                     Command::Submit { .. }
                     | Command::SubmitChecked(_)
+                    | Command::SubmitUnless(..)
                     | Command::SubmitSigned(_) => "trx of a client",
                     Command::SubmitAll(_) => "trxs of a client",
                     Command::Announce { .. } => "command to announce",

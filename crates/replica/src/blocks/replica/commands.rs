@@ -98,14 +98,13 @@ impl<C: Core> Replica<C> {
                 let trx_id = self.send_own(env, journal, kind, &payload, out)?;
                 Ok(Reply::Accepted { trx_id })
             }
-            Command::SubmitChecked(trx) => {
-                // A trx that this node has already accepted is accepted again.
-                if !self.pool.is_own(&trx.id) {
-                    self.refuse_in_backlog(trx.kind, &trx.sender)?;
+            Command::SubmitChecked(trx) => self.accept_checked(env, journal, trx, out),
+            Command::SubmitUnless(trx, twin) => {
+                let is_ordered = is_ordered(&self.local, journal, &twin)?;
+                if is_ordered || self.pool.get(&twin).is_some() {
+                    return Err(CommandError::IdTaken { is_ordered });
                 }
-                // The key may have changed since another thread has sealed it.
-                let trx = under_key_in_force(&self.local, env, trx);
-                Ok(Reply::Accepted { trx_id: self.accept(journal, trx, out)? })
+                self.accept_checked(env, journal, trx, out)
             }
             Command::SubmitAll(trxs) => self.accept_all(env, journal, trxs, out),
             Command::SubmitSigned(trx) => {
@@ -220,6 +219,23 @@ impl<C: Core> Replica<C> {
         self.changing.count_later(&self.local, &trx);
         let accepted = self.pool.accept(self.local.now, id, trx, out);
         accepted.map(|()| id).map_err(|_| pool_full(&self.local))
+    }
+
+    /// [`Command::SubmitChecked`].
+    fn accept_checked<J: Journal<Error: Display>>(
+        &mut self,
+        env: &mut Env,
+        journal: &J,
+        trx: CheckedTrx,
+        out: &mut Out,
+    ) -> Result<Reply, CommandError> {
+        // A trx that this node has already accepted is accepted again.
+        if !self.pool.is_own(&trx.id) {
+            self.refuse_in_backlog(trx.kind, &trx.sender)?;
+        }
+        // The key may have changed since another thread has sealed it.
+        let trx = under_key_in_force(&self.local, env, trx);
+        Ok(Reply::Accepted { trx_id: self.accept(journal, trx, out)? })
     }
 
     /// [`Command::SubmitAll`]. Nothing changes before all trxs have passed.

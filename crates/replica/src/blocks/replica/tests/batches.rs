@@ -140,3 +140,16 @@ fn a_busy_node_gossips_in_few_bundles() {
     assert_eq!(bundles, crate::limits::BUSY_POOL);
     assert!(ids.iter().all(|id| net.everywhere(id)));
 }
+
+#[test]
+fn a_trx_stays_out_while_its_twin_waits_and_after_it_is_ordered() {
+    let mut net = led_in(Format::WITH_HISTORY, 5, 4, 72);
+    let trxs = signed_together(&net, 4, 2);
+    let submit = |own: usize| Command::SubmitUnless(trxs[own].clone(), trxs[1 - own].id);
+    let first = net.command(4, submit(0));
+    let second = net.command(4, submit(1));
+    net.reply(4, first).expect("its twin is unknown");
+    assert_eq!(net.reply(4, second), Err(CommandError::IdTaken { is_ordered: false }));
+    ordered(&mut net, &[trxs[0].id]);
+    assert_eq!(net.ask(1, submit(1)), Err(CommandError::IdTaken { is_ordered: true }));
+}
