@@ -60,6 +60,7 @@ class Document(unittest.TestCase):
             self.create(kind, block_format=block_format)
             self.names |= self.call(f"{GROUP}/content", {"data": {"n": 1}})
             self.call(f"{GROUP}/posts", {"n": 2})
+            self.call(f"{GROUP}/idempotency", {"singles": ["unused"]})
             self.wait(GROUP + "/receipt/{trx_id}")
             for path in (
                 "",

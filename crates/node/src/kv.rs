@@ -37,6 +37,7 @@ mod bulk;
 mod call;
 pub mod detached;
 mod error;
+pub mod guest;
 pub mod idempotency;
 pub mod past;
 mod pipeline;
@@ -64,11 +65,12 @@ use quorate_replica::blocks::api::CommandError;
 use quorate_replica::cft::api::Command;
 pub use quorate_replica::kv::{Code, Consistency, Op, Wait};
 
-pub use self::blocks::match_conditions;
+pub use self::blocks::{match_conditions, prepare_signed};
 pub use self::bulk::Packing;
 pub use self::call::{Answer, Call, Content, Found, Position, Terms, only_gets};
 use self::call::{Mode, status_of};
 pub use self::error::{Current, Error};
+use self::guest::Guest;
 pub use self::idempotency::IdempotencyKey;
 pub use self::pipeline::{Decided, Pipeline, begin_task};
 pub use self::proof::{Known, Proof, Proved};
@@ -101,6 +103,11 @@ pub trait Caller: Send + Sync {
 
     /// The member to which the caller's token belongs; `None` if the caller acts for this node's member.
     fn member(&self) -> Option<MemberPublicKey> {
+        None
+    }
+
+    /// The member of this group to which the caller's token belongs: its key, or in a `cft` group the id of its node.
+    fn holder(&self, _group: GroupId) -> Option<&str> {
         None
     }
 }
@@ -175,6 +182,13 @@ impl<C: Caller> Store<C> {
             }
             Hosted::Cft(cft) => cft,
         };
+        if matches!(call.mode, Mode::Write { .. })
+            && guest::is_guest(&self.group, &self.caller)
+            && !only_gets(&call.ops)
+            && let Some(guest) = Box::pin(Guest::of(&self.group, &self.caller)).await?
+        {
+            guest.check("", &Vec::from_iter(call.ops.iter().flat_map(blocks::entries_of)))?;
+        }
         let compared = match call.ops.as_slice() {
             [Op::CompareAndSet { map, key, .. }] => Some((Arc::clone(map), key.clone(), false)),
             [Op::SetIfVersion { map, key, .. }] => Some((Arc::clone(map), key.clone(), true)),
@@ -216,7 +230,7 @@ impl<C: Caller> Store<C> {
             }
             Mode::Write { idempotency, wait, shares } => Command::Write {
                 ops,
-                idempotency,
+                idempotency: idempotency.map(|key| key.sent),
                 wait,
                 session,
                 caller: self.caller.stamp(),

@@ -122,6 +122,10 @@ fn of_posts() -> Vec<Endpoint> {
             "Posts many JSON objects, one on each line of the body; all or none";
             json::<AcceptedPosts>().post().takes_lines().obeys(&[Term::Session, Term::Idempotency])
             .query(const { &[may("sender", Text)] }).refusals(&[409]).note("the trxs are durable here and will be ordered")),
+        endpoint!(POST "/api/v1/group/{gid}/idempotency", Post, crate::own::posts::used_keys,
+            "Tells whether the node has a transaction of one of the idempotency keys `singles`, or of a bulk request \
+             with the key `bulk` and so many `lines`. It changes nothing",
+            [may("singles", Texts), may("bulk", Text), may("lines", Integer)]; strict()),
         endpoint!(GET "/app/api/v1/group/{gid}/content", Read, content::list, "Posts, decrypted",
             [may("num", Integer), may("start_trx", Text), may("reverse", Boolean),
              may("include_start_trx", Boolean), may("senders", Texts), may("with_block", Boolean)];

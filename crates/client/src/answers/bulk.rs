@@ -20,6 +20,12 @@ pub struct AcceptedPosts {
     pub replayed: bool,
 }
 
+/// Whether the node has a transaction of any of the idempotency keys that a request names.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct UsedKeys {
+    pub used: bool,
+}
+
 /// A line of `/app/stream` that accepts the posts of the request `id`.
 #[derive(Serialize, Deserialize)]
 pub struct StreamPosts {

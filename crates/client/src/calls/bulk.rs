@@ -6,10 +6,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::Method;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::kv::{Condition, Consistency, level};
-use crate::answers::bulk::{AcceptedPosts, WrittenLine, WrittenLines};
+use crate::answers::bulk::{AcceptedPosts, UsedKeys, WrittenLine, WrittenLines};
 use crate::answers::kv::Written;
 use crate::limits::MAX_BYTES_AT_ONCE;
 use crate::{Api, ApiError, KvApi};
@@ -48,7 +49,34 @@ pub(crate) fn line_of(ops: Vec<Value>) -> String {
     json!({ "ops": ops, "encoding": "base64" }).to_string()
 }
 
+/// The idempotency keys under which a client may have sent a list. It sends a bulk request if it has the group's keys,
+/// and single requests if not.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct KeysOfList {
+    /// The keys of the single requests.
+    pub singles: Vec<String>,
+    /// The key of the bulk request.
+    pub bulk: Option<String>,
+    /// How many lines the bulk request has.
+    pub lines: usize,
+}
+
 impl Api {
+    /// Whether the node says that it has a transaction of any of these keys. Nodes before release 0.6 never do.
+    pub(crate) async fn is_any_used(
+        &self,
+        group: &str,
+        keys: &KeysOfList,
+    ) -> Result<bool, ApiError> {
+        match self.post(&format!("/api/v1/group/{group}/idempotency"), keys).await {
+            Ok(UsedKeys { used }) => Ok(used),
+            // A node that lacks the path answers 403 to some tokens.
+            Err(error) if matches!(error.status(), Some(403..=405)) => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Posts JSON objects, all or none, and returns when they are durable on the node. No text may have a line break.
     ///
     /// # Errors

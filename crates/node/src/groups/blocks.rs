@@ -73,7 +73,7 @@ pub use pins::Pins;
 use port::LIMITS;
 pub use port::Port;
 pub use seed_anchor::UnreachedAnchor;
-use signing::BatchSigner;
+use signing::{BatchSigner, submission};
 use worker::BlockWorker;
 
 /// The ordering protocols, with real signatures.
@@ -286,11 +286,16 @@ impl Group {
     /// Orders a post of this node's member. The post is encrypted and signed here, because the
     /// group's thread has other work that no other thread can do.
     pub async fn post(&self, payload: Vec<u8>) -> Result<TrxId, AskError> {
-        self.post_as(self.fresh_id(), payload).await
+        self.post_as(self.fresh_id(), None, payload).await
     }
 
-    /// As [`Self::post`], with this id.
-    pub async fn post_as(&self, id: TrxId, payload: Vec<u8>) -> Result<TrxId, AskError> {
+    /// As [`Self::post`], with this id. The group refuses the post if it has a trx with the id `twin`.
+    pub async fn post_as(
+        &self,
+        id: TrxId,
+        twin: Option<TrxId>,
+        payload: Vec<u8>,
+    ) -> Result<TrxId, AskError> {
         self.port.check_room()?;
         let now = i64::try_from(now_ms().saturating_mul(1_000_000)).unwrap_or(i64::MAX);
         let kind = TrxType::Post;
@@ -303,16 +308,21 @@ impl Group {
         } else {
             self.author.draft(&mut rand::rng(), now, kind, &payload, &[])?
         };
-        self.order_draft(draft.with_id(id), self.batches_posts).await
+        self.order_draft(draft.with_id(id), twin, self.batches_posts).await
     }
 
     /// Signs and orders a trx of this node's member. With `may_batch` it shares its signature with the
     /// others that wait, if the format of the blocks allows that.
-    async fn order_draft(&self, draft: Draft, may_batch: bool) -> Result<TrxId, AskError> {
+    async fn order_draft(
+        &self,
+        draft: Draft,
+        twin: Option<TrxId>,
+        may_batch: bool,
+    ) -> Result<TrxId, AskError> {
         if !may_batch || !self.format().is_some_and(Format::shares_signatures) {
-            return self.order(Command::SubmitChecked(self.author.sign(draft))).await;
+            return self.order(submission(self.author.sign(draft), twin)).await;
         }
-        self.ask(|answer| self.signer.submit(draft, answer), |reply| reply.trx_id()).await
+        self.ask(|answer| self.signer.submit(draft, twin, answer), |reply| reply.trx_id()).await
     }
 
     /// Checks and orders a trx that a light client has signed.

@@ -2,6 +2,7 @@
 //! write is a MAP_WRITE trx of its member, and counts as done only in a certified block.
 
 mod outcome;
+mod prepare;
 mod results;
 pub mod together;
 mod values;
@@ -22,11 +23,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
 pub use self::outcome::status;
-pub use self::values::{match_conditions, open, open_all};
+use self::prepare::Preparer;
+pub use self::prepare::prepare_signed;
+pub use self::values::{entries_of, match_conditions, open, open_all};
 use super::call::Mode;
 use super::{
-    Answer, Call, Caller, Code, Consistency, Error, Op, Position, TxStatus, Wait, deadline,
-    idempotency, rules,
+    Answer, Call, Caller, Code, Consistency, Error, IdempotencyKey, Op, Position, TxStatus, Wait,
+    deadline, idempotency,
 };
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
@@ -71,16 +74,16 @@ pub async fn call(
     let may_share = may_share && call.can_share_a_batch();
     let Call { ops, mode, session, timeout_ms } = call;
     let deadline = deadline(timeout_ms);
-    check_ops(&ops, matches!(mode, Mode::Read(_)), None)?;
     match mode {
         Mode::Read(consistency) => {
+            check_ops(&ops, true, None)?;
             catch_up(group, caller, consistency, session, deadline).await?;
             permit.take().await;
             read(group, ops).await
         }
         Mode::Write { idempotency, wait, .. } => {
             catch_up(group, caller, None, session, deadline).await?;
-            let (key, until) = (idempotency.as_deref(), (wait, deadline));
+            let (key, until) = (idempotency.as_ref(), (wait, deadline));
             loop {
                 let answer = write(group, caller, (&ops, may_share), key, until, permit).await;
                 if !waits_for_room(answer.as_ref().err(), until).await {
@@ -159,7 +162,7 @@ pub async fn reach_a_provable_head(group: &Group, deadline: Instant) -> Result<(
     };
     // An idempotency key has no spaces, so no caller's write has this id.
     let id = idempotency::trx_id(group, Some(format!("state root after {head}").as_bytes()));
-    let ordered = group.write_maps(id, &marker()).await;
+    let ordered = group.write_maps(id, None, &marker()).await;
     // Another request may have submitted the trx. If the lists deny it, the proof fails with a hint.
     if !matches!(ordered, Err(AskError::Command(CommandError::Forbidden(_)))) {
         group.reaches(BlockId(head.0 + 1), deadline).await;
@@ -171,7 +174,7 @@ pub async fn reach_a_provable_head(group: &Group, deadline: Instant) -> Result<(
 pub async fn barrier(group: &Group, deadline: Instant) -> Result<(), Error> {
     let id = group.fresh_id();
     let mut awaited = group.await_trx(id)?;
-    let sent = group.write_maps(id, &marker()).await;
+    let sent = group.write_maps(id, None, &marker()).await;
     sent.map_err(|error| match error {
         // This trx is not the caller's, and changes nothing.
         AskError::Command(CommandError::Unstored { reason, .. }) => {
@@ -197,26 +200,17 @@ async fn write(
     group: &Arc<Group>,
     caller: &dyn Caller,
     (ops, may_share): (&[Op], bool),
-    key: Option<&[u8]>,
+    key: Option<&IdempotencyKey>,
     (wait, deadline): (Wait, Instant),
     permit: &mut ResultPermit,
 ) -> Result<Answer, Error> {
-    values::check_supported(group, ops)?;
-    let plain = Arc::new(values::entries(ops)?);
-    super::detached::admit(group, caller, plain.iter())?;
-    let permitted = caller.may_send(group, TrxType::MapWrite, &plain);
+    let plain = prepare::entries(group, ops)?;
+    let permitted = Preparer::of(group, caller).await.and_then(|mut it| it.prepare(&plain));
     let mut sealed = values::seal(group, &plain).await?;
     // The expected value may be in a block that this node lacks.
     if sealed.must_fail && wait != Wait::Response && permitted.is_ok() {
         barrier(group, deadline).await?;
         sealed = values::seal(group, &plain).await?;
-    }
-    let id = idempotency::trx_id(group, key);
-    if permitted.is_ok()
-        && let Some(refused) = rules::foresee(group, &plain)
-        && matches!(group.read(move |ledger| ledger.progress(id)).await, Ok(Progress::Unknown))
-    {
-        return Err(Error::Rule(Box::new(refused)));
     }
     if may_share
         && permitted.is_ok()
@@ -227,20 +221,11 @@ async fn write(
     {
         return answer;
     }
-    let mut awaited = group.await_trx(id)?;
-    let submitted = match permitted {
-        Ok(()) => group.write_maps(id, &sealed.payload).await,
-        Err(refusal) => Err(refusal.into()),
-    };
-    // A repetition gets the outcome of the first request, also if a rule would refuse it now.
-    let earlier = match submitted {
-        Ok(()) => Ok(None),
-        Err(error) if key.is_some() => idempotency::earlier_trx(group, id, error).await.map(Some),
-        Err(error) => Err(error),
-    };
-    let earlier = earlier.map_err(|error| {
-        if error.leaves_open() { Error::from(error).unconfirmed(id) } else { error.into() }
-    })?;
+    let own = idempotency::trx_id(group, key.map(|key| &**key));
+    let mut awaited = group.await_trx(own)?;
+    let (id, earlier) =
+        submit(group, own, key, permitted.map(|()| &sealed.payload[..])).await?.unzip();
+    let id = id.unwrap_or(own);
     let replayed = earlier.is_some();
     let sent = Submission { group, id, plain, payload: Some(sealed.payload), replayed };
     let waiting = match &earlier {
@@ -251,6 +236,9 @@ async fn write(
         sent.compare(&item).await.map_err(|error| error.unconfirmed(id))?;
     }
     let end = match earlier {
+        Some(Progress::Waiting(_)) if wait != Wait::Response && id != own => {
+            group.progress(id, deadline).await.ok()
+        }
         None | Some(Progress::Waiting(_)) if wait != Wait::Response => {
             awaited.until(deadline).await
         }
@@ -262,6 +250,32 @@ async fn write(
         permit.take().await;
     }
     sent.answer(ops, end.as_ref(), 0).await
+}
+
+/// Gives the group a payload, unless the node has refused it. Returns the trx of an earlier request with the same key,
+/// if there is one: a repetition gets that outcome, also if the node would refuse it now.
+async fn submit(
+    group: &Group,
+    id: TrxId,
+    key: Option<&IdempotencyKey>,
+    payload: Result<&[u8], Error>,
+) -> Result<Option<(TrxId, Progress)>, Error> {
+    let twin = key.and_then(|key| key.twin(group));
+    let payload = match payload {
+        Ok(payload) => payload,
+        Err(refusal) if key.is_none() => return Err(refusal),
+        Err(refusal) => return idempotency::find(group, id, twin).await?.map(Some).ok_or(refusal),
+    };
+    let earlier = match group.write_maps(id, twin, payload).await {
+        Ok(()) => Ok(None),
+        Err(error) if key.is_some() => {
+            idempotency::earlier_trx(group, id, twin, error).await.map(Some)
+        }
+        Err(error) => Err(error),
+    };
+    earlier.map_err(|error| {
+        if error.leaves_open() { Error::from(error).unconfirmed(id) } else { error.into() }
+    })
 }
 
 /// A write whose trx id the group knows.

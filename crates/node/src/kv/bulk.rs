@@ -5,10 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 use super::blocks::together::{Writes, has_lacked_budget};
-use super::{
-    Answer, Caller, Code, Error, IdempotencyKey, Op, Pipeline, Store, Terms, blocks, deadline,
-};
-use crate::groups::blocks::line_key;
+use super::{Answer, Caller, Code, Error, Op, Pipeline, Store, Terms, blocks, deadline};
 use crate::groups::{AskError, Hosted};
 
 /// How often a wait looks for writes that have had no answer in time.
@@ -41,7 +38,7 @@ impl<C: Caller + Clone + 'static> Store<C> {
         }
         let key = terms.idempotency.as_deref();
         let call = |(line, ops)| {
-            let idempotency = key.map(|key| IdempotencyKey(line_key(key, line)));
+            let idempotency = terms.idempotency.as_ref().map(|key| key.of_line(line));
             Terms { idempotency, ..terms }
                 .transaction(self, ops)
                 .map(|call| call.sharing(may_share))

@@ -108,7 +108,7 @@ impl Terms {
             return Err(Error::new(Code::InvalidQueryParameterValue, message));
         }
         let wait = self.wait(needs_commit || store.has_blocks());
-        let idempotency = self.idempotency.filter(|_| writes).map(|key| key.0);
+        let idempotency = self.idempotency.filter(|_| writes);
         let mode = Mode::Write { idempotency, wait, shares: false };
         Ok(Call { ops, mode, session: self.session, timeout_ms: self.timeout_ms })
     }
@@ -127,7 +127,7 @@ pub(super) enum Mode {
     /// `None` selects the default of the group's kind.
     Read(Option<Consistency>),
     Write {
-        idempotency: Option<Vec<u8>>,
+        idempotency: Option<IdempotencyKey>,
         wait: Wait,
         shares: bool,
     },

@@ -25,9 +25,12 @@ mod upload;
 
 use std::collections::BTreeMap;
 
+use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::result::Reason;
+use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::proto::MapWrite;
 use quorate_ledger::governance::detached::{self, ERASED, Readers, Reference, Series};
+use quorate_ledger::governance::{account, address_of};
 
 pub use self::download::Download;
 pub(crate) use self::keeper::keep;
@@ -43,36 +46,68 @@ fn is_special(write: &MapWrite) -> bool {
     write.has_value() && (write.value == ERASED || Reference::is_claimed_by(&write.value))
 }
 
-/// Checks the references and erasures among a caller's writes. The ledger would take a reference without bytes, which
-/// its readers would then miss for ever.
-pub(super) fn admit<'a>(
-    group: &Group,
-    caller: &dyn Caller,
-    writes: impl Iterator<Item = &'a MapWrite>,
-) -> Result<(), DetachedError> {
-    let changes = |write: &&MapWrite| write.expected_value() != Some(&write.value[..]);
-    let mut writes = writes.filter(|write| is_special(write)).filter(changes).peekable();
-    let Some(Ok(scene)) = writes.peek().map(|_| Scene::of(group)) else { return Ok(()) };
-    scene.require_own(caller)?;
-    // Each name takes several rows to find, and the writes of a request mostly have the same readers.
-    let mut digests = BTreeMap::new();
-    for write in writes.filter(|write| write.value != ERASED) {
-        let reference = Reference::decode(&write.value).ok_or(DetachedError::NoUpload)?;
-        let names = if let Readers::Named(names) = reference.readers { names } else { Vec::new() };
-        let readers = digests.entry(names).or_insert_with_key(|names| {
-            let readers = names.iter().map(|name| detached::account_named(scene.state(), name));
-            let mut readers: Vec<_> = readers.collect::<Option<_>>()?;
-            readers.sort_unstable();
-            Some(readers_digest(&readers))
-        });
-        let readers = readers.ok_or(DetachedError::ReaderRemoved)?;
-        let series = Series::new(&write.map, &write.key, scene.account);
-        let id = Id::new(series, &reference.commitment, &readers);
-        if !group.detached.ready.get().ok_or(DetachedError::NotReady)?.has(&id) {
-            return Err(DetachedError::NoUpload);
-        }
+/// The references and erasures that change their keys.
+fn changes(writes: &[MapWrite]) -> impl Iterator<Item = &MapWrite> {
+    writes.iter().filter(|it| is_special(it) && it.expected_value() != Some(&it.value[..]))
+}
+
+/// Checks the references and erasures among the writes of one request. The ledger would take a reference without bytes,
+/// which its readers would then miss for ever.
+pub(super) struct Admission<'a> {
+    group: &'a Group,
+    /// By the readers' names. Each name takes several rows to find, and the writes of a request mostly have the same readers.
+    digests: BTreeMap<Vec<String>, Option<Digest>>,
+}
+
+impl<'a> Admission<'a> {
+    pub const fn new(group: &'a Group) -> Self {
+        Self { group, digests: BTreeMap::new() }
     }
-    Ok(())
+
+    /// Checks writes that this node signs for a caller.
+    pub fn admit(&mut self, caller: &dyn Caller, writes: &[MapWrite]) -> Result<(), DetachedError> {
+        let Some(scene) = self.scene(writes) else { return Ok(()) };
+        scene.require_own(caller)?;
+        self.require_uploads(&scene, writes)
+    }
+
+    /// Checks writes that a client has signed. The signer of another member has uploaded to that member's node, so its
+    /// references pass.
+    pub fn admit_signed(
+        &mut self,
+        signer: &Sender,
+        writes: &[MapWrite],
+    ) -> Result<(), DetachedError> {
+        let is_own = |scene: &Scene| account(scene.state(), &address_of(signer)) == scene.account;
+        let Some(scene) = self.scene(writes).filter(is_own) else { return Ok(()) };
+        self.require_uploads(&scene, writes)
+    }
+
+    /// `None` if the writes or the group have no detached values.
+    fn scene(&self, writes: &[MapWrite]) -> Option<Scene> {
+        changes(writes).next().and_then(|_| Scene::of(self.group).ok())
+    }
+
+    fn require_uploads(&mut self, scene: &Scene, writes: &[MapWrite]) -> Result<(), DetachedError> {
+        for write in changes(writes).filter(|write| write.value != ERASED) {
+            let reference = Reference::decode(&write.value).ok_or(DetachedError::NoUpload)?;
+            let names =
+                if let Readers::Named(names) = reference.readers { names } else { Vec::new() };
+            let readers = self.digests.entry(names).or_insert_with_key(|names| {
+                let readers = names.iter().map(|name| detached::account_named(scene.state(), name));
+                let mut readers: Vec<_> = readers.collect::<Option<_>>()?;
+                readers.sort_unstable();
+                Some(readers_digest(&readers))
+            });
+            let readers = readers.ok_or(DetachedError::ReaderRemoved)?;
+            let series = Series::new(&write.map, &write.key, scene.account);
+            let id = Id::new(series, &reference.commitment, &readers);
+            if !self.group.detached.ready.get().ok_or(DetachedError::NotReady)?.has(&id) {
+                return Err(DetachedError::NoUpload);
+            }
+        }
+        Ok(())
+    }
 }
 
 /// What a block's refusal of these writes means, if it concerns their detached values.

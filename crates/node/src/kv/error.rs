@@ -41,6 +41,11 @@ pub enum Error {
     /// The caller may not write, which a linearizable read does before block format 5.
     #[error("a linearizable read orders a transaction in this group")]
     ReadWouldWrite,
+    /// The caller's token belongs to another member, and the write may need a right of this node's member.
+    #[error(
+        "this token belongs to another member, but the group sees the node's own member as the sender: {0}"
+    )]
+    NeedsSigner(String),
     /// Only the group itself writes this map.
     #[error("the map {0} is written by the service itself")]
     SystemMap(String),

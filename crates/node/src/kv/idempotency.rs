@@ -1,18 +1,29 @@
 //! Idempotency keys. In a `poa` or `bft` group a key determines the id of a trx, and a ledger has each id
 //! once. Posts and writes to maps share these ids, and the clients compute them, too.
+//!
+//! A client without the group's keys cannot compute the id of a plain key, and sends the key's
+//! [open form](TrxId::open_key_for), which has another id. Each of these two ids is the *twin* of the other. A request
+//! repeats the trx that has either.
 
+use quorate_client::calls::bulk::KeysOfList;
 use quorate_ledger::encoding::ids::TrxId;
+use quorate_ledger::encoding::proto::TrxType;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::query::progress::Progress;
 use quorate_replica::kv::{Code, Error};
 
 use crate::groups::AskError;
-use crate::groups::blocks::Group;
+use crate::groups::blocks::{Group, line_key};
 use crate::limits::MAX_IDEMPOTENCY_KEY;
 
 /// Names a write that must take effect only once.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct IdempotencyKey(pub(super) Vec<u8>);
+pub struct IdempotencyKey {
+    /// The key that determines the id of a new trx.
+    pub(super) sent: Vec<u8>,
+    /// The key whose open form is `sent`, if the caller has named it.
+    plain: Option<Vec<u8>>,
+}
 
 impl IdempotencyKey {
     /// `None` unless the key has 1 to [`MAX_IDEMPOTENCY_KEY`] visible ASCII characters, or is an
@@ -20,7 +31,25 @@ impl IdempotencyKey {
     pub fn new(key: &[u8]) -> Option<Self> {
         let fits =
             (1..=MAX_IDEMPOTENCY_KEY).contains(&key.len()) || TrxId::of_open_key(key).is_some();
-        (fits && key.iter().all(u8::is_ascii_graphic)).then(|| Self(key.to_vec()))
+        (fits && key.iter().all(u8::is_ascii_graphic))
+            .then(|| Self { sent: key.to_vec(), plain: None })
+    }
+
+    /// Adds the plain key of an open key; `None` unless this key is the open form of `plain`.
+    pub fn with_plain(self, plain: Self) -> Option<Self> {
+        let fits = TrxId::open_key_for(&plain).as_bytes() == self.sent;
+        fits.then_some(Self { plain: Some(plain.sent), ..self })
+    }
+
+    /// The key of one line of a bulk request.
+    pub(super) fn of_line(&self, line: usize) -> Self {
+        Self { sent: line_key(self, line), plain: None }
+    }
+
+    /// The id that the other form of this key gives; `None` for an open key whose plain key is not known.
+    pub fn twin(&self, group: &Group) -> Option<TrxId> {
+        let other = self.plain.clone().unwrap_or_else(|| TrxId::open_key_for(self).into_bytes());
+        (other != self.sent).then(|| trx_id(group, Some(&other)))
     }
 }
 
@@ -28,7 +57,7 @@ impl std::ops::Deref for IdempotencyKey {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
-        &self.0
+        &self.sent
     }
 }
 
@@ -37,19 +66,59 @@ pub fn trx_id(group: &Group, key: Option<&[u8]>) -> TrxId {
     key.map_or_else(|| group.fresh_id(), |key| TrxId::of_key(&group.descriptor().cipher_key, key))
 }
 
+/// The trx that the pool or the ledger has under `id`, or else under its twin.
+pub(super) async fn find(
+    group: &Group,
+    id: TrxId,
+    twin: Option<TrxId>,
+) -> Result<Option<(TrxId, Progress)>, AskError> {
+    let found = group.read(move |ledger| {
+        for id in std::iter::once(id).chain(twin) {
+            match ledger.progress(id)? {
+                Progress::Unknown | Progress::Dropped(_) => {}
+                known => return Ok(Some((id, known))),
+            }
+        }
+        Ok(None)
+    });
+    found.await
+}
+
 /// The trx of an earlier request with the same key, after the node has refused this one with `error`.
 ///
 /// # Errors
 /// `error`, if there is no such trx.
-pub async fn earlier_trx(group: &Group, id: TrxId, error: AskError) -> Result<Progress, AskError> {
-    let is_duplicate =
-        matches!(&error, AskError::Command(CommandError::IdTaken { is_ordered: true }));
-    match group.read(move |ledger| ledger.progress(id)).await? {
+pub async fn earlier_trx(
+    group: &Group,
+    id: TrxId,
+    twin: Option<TrxId>,
+    error: AskError,
+) -> Result<(TrxId, Progress), AskError> {
+    find(group, id, twin).await?.ok_or_else(|| match error {
         // A producer refuses the ids of a block that still waits for its certificate.
-        Progress::Unknown if is_duplicate => {
-            Err(Error::new(Code::TransactionReplicationFailed, error.to_string()).into())
+        AskError::Command(CommandError::IdTaken { is_ordered: true }) => {
+            Error::new(Code::TransactionReplicationFailed, error.to_string()).into()
         }
-        Progress::Unknown | Progress::Dropped(_) => Err(error),
-        known => Ok(known),
+        error => error,
+    })
+}
+
+/// Whether the pool or the ledger has a trx of any of these keys. Twins do not count.
+pub async fn is_any_used(group: &Group, keys: &KeysOfList) -> Result<bool, AskError> {
+    // Posts have no form that writes lack.
+    if let Some(key) = &keys.bulk
+        && group.earlier_form(TrxType::MapWrite, key.as_bytes(), keys.lines).await?.is_some()
+    {
+        return Ok(true);
     }
+    let ids = Vec::from_iter(keys.singles.iter().map(|key| trx_id(group, Some(key.as_bytes()))));
+    let found = group.read(move |ledger| {
+        for id in ids {
+            if ledger.knows(id)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    });
+    found.await
 }

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::blocks::together::{self, Writes};
 use super::blocks::{self, ResultPermit};
-use super::{Answer, Call, Caller, Error, Store, Wait, deadline};
+use super::{Answer, Call, Caller, Error, Store, Wait, deadline, guest};
 use crate::groups::Hosted;
 use crate::groups::blocks::Group;
 use crate::groups::cft::{CommandResult, ReplyChannel, patience, unanswered};
@@ -24,7 +24,9 @@ use crate::limits::{MAX_GATHERED_WRITES, MAX_OPENED_RESULTS};
 /// costs a fraction of as many [`Store::call`]s. In block format 5, writes that arrive together share a batch.
 pub struct Pipeline<C, T> {
     store: Store<C>,
-    /// Calls to a group with blocks. Each, or each batch, has a task that waits for its block.
+    /// Whether the caller is a [guest](guest::Guest), whose writes wait for a check in groups of any kind.
+    is_guest: bool,
+    /// Calls to a group with blocks, and those of a guest. Each, or each batch, has a task.
     tasks: JoinSet<Ended<T>>,
     /// Writes with equal terms that wait for further ones to share their batch.
     gathered: Vec<(T, Call)>,
@@ -88,6 +90,7 @@ impl<C: Caller + Clone + 'static, T: Send + 'static> Pipeline<C, T> {
     pub fn new(store: Store<C>) -> Self {
         let (line, replies) = mpsc::unbounded_channel();
         Self {
+            is_guest: guest::is_guest(&store.group, &store.caller),
             store,
             tasks: JoinSet::new(),
             gathered: Vec::new(),
@@ -173,6 +176,16 @@ impl<C: Caller + Clone + 'static, T: Send + 'static> Pipeline<C, T> {
             });
             return;
         }
+        if self.is_guest {
+            let store = self.store.clone();
+            self.begun += 1;
+            begin_task(&mut self.tasks, async move {
+                let answer = store.call(call).await;
+                let decided = Decided { tag, answer, _permit: ResultPermit::default() };
+                Ended { decided: vec![decided], apart: Vec::new() }
+            });
+            return;
+        }
         let (wait, limit, command) = (call.wait(), call.read_limit(), self.store.command(call));
         let limit = limit.unwrap_or_else(|| patience(&command));
         self.last += 1;
@@ -193,7 +206,7 @@ impl<C: Caller + Clone + 'static, T: Send + 'static> Pipeline<C, T> {
     /// Waits for answers, and keeps them for [`Self::pop`]. Cancelling it loses none. Returns `false` if a call
     /// has ended without an answer, which only a panic or the end of the runtime causes.
     pub async fn collect(&mut self) -> bool {
-        if self.store.has_blocks() {
+        if self.store.has_blocks() || self.is_guest {
             if !self.gathered.is_empty() {
                 // A caller that has further calls at hand cancels this wait, and adds them.
                 tokio::task::yield_now().await;

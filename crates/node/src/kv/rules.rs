@@ -440,9 +440,14 @@ fn judge_early(
 
 /// Whether an open proposal sets or deletes a rule.
 fn may_change(state: &dyn Maps) -> bool {
+    proposed_acts(state).iter().any(|act| matches!(act, Act::Rule { .. }))
+}
+
+/// The acts of the open proposals in a state.
+pub(super) fn proposed_acts(state: &dyn Maps) -> Vec<Act> {
     let open = governance::retention::open(state);
     let open = open.filter_map(|(id, _)| {
         governance::proposal(state, &quorate_crypto::hash::Digest::from_slice(&id)?)
     });
-    open.flat_map(|record| record.proposal.acts).any(|act| matches!(act, Act::Rule { .. }))
+    open.flat_map(|record| record.proposal.acts).collect()
 }

@@ -75,6 +75,11 @@ impl Caller for Authorization {
         self.grant()?.holder.as_ref()?.member.parse().ok()
     }
 
+    fn holder(&self, group: GroupId) -> Option<&str> {
+        let holder = self.grant()?.holder.as_ref()?;
+        (holder.group == group).then_some(holder.member.as_str())
+    }
+
     fn stamp(&self) -> stamp::Caller {
         let name = self.grant().map(|grant| grant.claims.name.as_str().into());
         name.map_or(stamp::Caller::Local, stamp::Caller::Token)

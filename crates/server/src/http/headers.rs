@@ -17,6 +17,9 @@ pub const SESSION: &str = "x-quorate-session";
 /// Header with a key for a request that must take effect only once.
 pub const IDEMPOTENCY: &str = "idempotency-key";
 
+/// Header with the key whose open form is in [`IDEMPOTENCY`].
+pub const PLAIN_KEY: &str = "x-quorate-plain-key";
+
 /// A transaction id as the value of a header.
 pub fn tx_header(tx: impl Into<Position>) -> HeaderValue {
     let mut text = String::with_capacity(24);

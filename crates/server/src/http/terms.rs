@@ -16,7 +16,7 @@ use serde::de::value::{Error, StrDeserializer};
 use utoipa::ToSchema;
 
 use super::group::Store;
-use super::headers::{IDEMPOTENCY, SESSION};
+use super::headers::{IDEMPOTENCY, PLAIN_KEY, SESSION};
 use super::refusal::Refusal;
 
 /// When the node answers.
@@ -122,7 +122,12 @@ pub fn good_timeout(timeout_ms: u64) -> Result<u64, Refusal> {
 /// # Errors
 /// If it is invalid, or there are two.
 pub fn idempotency_key(headers: &HeaderMap) -> Result<Option<IdempotencyKey>, Refusal> {
-    header(headers, IDEMPOTENCY)?.map(good_idempotency_key).transpose()
+    let key = header(headers, IDEMPOTENCY)?.map(good_idempotency_key).transpose()?;
+    let Some(plain) = header(headers, PLAIN_KEY)? else { return Ok(key) };
+    let both = key.zip(IdempotencyKey::new(plain)).and_then(|(key, plain)| key.with_plain(plain));
+    both.map(Some).ok_or_else(|| {
+        wrong_header(format!("Idempotency-Key must be the open form of the key in {PLAIN_KEY}"))
+    })
 }
 
 /// Checks an idempotency key.

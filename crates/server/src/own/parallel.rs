@@ -28,6 +28,7 @@ use quorate_ledger::service::ccf::maps::is_reserved;
 use quorate_ledger::state::Value as Bytes;
 use quorate_node::groups::parallel::{self, FollowError, Follower, chains_of, read_main};
 use quorate_node::groups::{AskError, Hosted};
+use quorate_node::kv::guest::Guest;
 use quorate_node::kv::rules::chains::{self as rules, Chain, Ending};
 use quorate_node::node::NodeError;
 use quorate_node::stream::{StreamedLedger, final_height};
@@ -221,6 +222,10 @@ async fn carry_out(
     input: &JsonInput,
 ) -> Result<(String, Proposed), ApiError> {
     use ParallelAction::{Add, Create, Issue, Remove};
+    let refuse = |error: quorate_node::kv::Error| Refusal::from(error).into_api();
+    if let Some(guest) = Guest::of(group, pass).await.map_err(refuse)? {
+        guest.check_parallel(&item).map_err(refuse)?;
+    }
     if let Hosted::Group(blocks) = group {
         members::check_sender(pass, blocks, TrxType::Parallel, &[])?;
         for ParallelPart { title, writes } in &item.parts {

@@ -3,8 +3,10 @@
 use axum::extract::Request;
 use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
-use quorate_client::answers::bulk::AcceptedPosts;
+use quorate_client::answers::bulk::{AcceptedPosts, UsedKeys};
+use quorate_client::calls::bulk::KeysOfList;
 use quorate_node::groups::blocks::Accepted;
+use quorate_node::kv::idempotency;
 
 use crate::ApiError;
 use crate::http::access::Authorization;
@@ -12,7 +14,8 @@ use crate::http::group::PathGroup;
 use crate::http::headers::REPLAYED;
 use crate::http::input::{self, lines};
 use crate::http::refusal::Refusal;
-use crate::http::terms::idempotency_key;
+use crate::http::terms::{good_idempotency_key, idempotency_key};
+use crate::limits::MAX_POSTED_LINES;
 use crate::shared::posts::{Posts, require_sender};
 
 /// `POST /api/v1/group/:gid/posts`
@@ -27,4 +30,20 @@ pub async fn post(
     let Accepted { ids, replayed } = posts.order(&group, &pass, key.as_deref()).await?;
     let header = replayed.then_some([(REPLAYED, "true")]);
     Ok((header, Json(AcceptedPosts { trx_ids: ids, replayed })).into_response())
+}
+
+/// `POST /api/v1/group/:gid/idempotency`
+pub async fn used_keys(
+    PathGroup(group): PathGroup,
+    request: Request,
+) -> Result<Json<UsedKeys>, ApiError> {
+    let keys: KeysOfList = serde_json::from_slice(&input::body(request).await?)
+        .map_err(|error| ApiError::body(format!("JSON: {error}")))?;
+    if keys.lines.max(keys.singles.len()) > MAX_POSTED_LINES {
+        return Err(ApiError::too_many(MAX_POSTED_LINES, "keys"));
+    }
+    for key in keys.singles.iter().chain(&keys.bulk) {
+        good_idempotency_key(key.as_bytes()).map_err(Refusal::into_api)?;
+    }
+    Ok(Json(UsedKeys { used: idempotency::is_any_used(&group, &keys).await? }))
 }

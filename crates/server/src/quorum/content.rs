@@ -51,8 +51,9 @@ pub async fn post(
         return Ok(accepted(ids[0]).into_response());
     }
     let id = idempotency::trx_id(&group, key.as_deref());
+    let twin = key.as_ref().and_then(|key| key.twin(&group));
     let sent = match permitted {
-        Ok(()) => tokio::time::timeout(PATIENCE, group.post_as(id, content))
+        Ok(()) => tokio::time::timeout(PATIENCE, group.post_as(id, twin, content))
             .await
             .map_err(|_| ApiError::timeout().about(id).hint(OPEN))?,
         Err(refusal) => Err(refusal.into()),
@@ -60,22 +61,23 @@ pub async fn post(
     match sent {
         Ok(id) => Ok(accepted(id).into_response()),
         Err(error) if key.is_some() => {
-            check_repetition(&group, id, payload(posted.text()?)?, error).await?;
+            let earlier = idempotency::earlier_trx(&group, id, twin, error).await;
+            let (id, earlier) = earlier.map_err(|error| ApiError::of_submission(error, id))?;
+            check_repetition(&group, id, payload(posted.text()?)?, earlier).await?;
             Ok(([(REPLAYED, "true")], accepted(id)).into_response())
         }
         Err(error) => Err(ApiError::of_submission(error, id)),
     }
 }
 
-/// Checks that a post which the node has refused with `error` repeats the trx that has its id.
+/// Checks that a post repeats the earlier trx of its idempotency key.
 async fn check_repetition(
     group: &Arc<Group>,
     id: TrxId,
     content: Vec<u8>,
-    error: AskError,
+    earlier: Progress,
 ) -> Result<(), ApiError> {
-    let earlier = idempotency::earlier_trx(group, id, error).await;
-    let (block, trx) = match earlier.map_err(|error| ApiError::of_submission(error, id))? {
+    let (block, trx) = match earlier {
         Progress::Waiting(trx) => (None, *trx),
         Progress::Ordered(block, place) => {
             let item = block.item_at(place as u32).expect("the place is that of an item");

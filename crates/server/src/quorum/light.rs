@@ -18,6 +18,7 @@ use quorate_ledger::encoding::proto::{AnnounceItem, AnnounceType, Trx};
 use quorate_node::govern::Governance;
 use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;
+use quorate_node::kv::prepare_signed;
 use quorate_node::node::NodeError;
 use serde_json::{Value, json};
 
@@ -27,6 +28,7 @@ use super::search::{Pages, has_posted};
 use crate::http::access::{Authorization, seeds};
 use crate::http::group::PathGroup;
 use crate::http::input::{JsonInput, Params};
+use crate::http::refusal::Refusal;
 use crate::{ApiError, Context};
 
 /// Header of a list of posts that is empty because the caller may see none. Its value is the reason.
@@ -40,6 +42,7 @@ pub async fn forward(
     trx: Trx,
 ) -> Result<Json<AcceptedTrx>, ApiError> {
     seeds::check_sender(pass, group, &trx, has_posted(ctx, group, &trx.sender_pubkey)).await?;
+    prepare_signed(group, &trx).await.map_err(|error| Refusal::from(error).into_api())?;
     Ok(accepted(group.order_signed(trx).await?))
 }
 

@@ -7,8 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quorate_ledger::encoding::ids::TrxId;
 use quorate_replica::blocks::api::{Command, CommandError};
 use quorate_replica::blocks::author::{Author, Draft};
+use quorate_replica::executor::CheckedTrx;
 use quorate_replica::limits::{BUSY_POOL, GOSSIP_PAUSE_MS};
 use tokio::time::{Instant, sleep_until};
 
@@ -19,12 +21,26 @@ use crate::groups::Busy;
 /// signature, and its check at every producer. An earlier batch would only wait for the end of the gossip's pause.
 pub(super) const SPACING: Duration = Duration::from_millis(GOSSIP_PAUSE_MS);
 
+/// The command for a trx that must stay out if the group has its `twin`.
+pub(super) fn submission(trx: CheckedTrx, twin: Option<TrxId>) -> Command {
+    match twin {
+        Some(twin) => Command::SubmitUnless(trx, twin),
+        None => Command::SubmitChecked(trx),
+    }
+}
+
+/// What waits with a draft for its [`submission`].
+struct Request {
+    twin: Option<TrxId>,
+    answer: CommandAnswer,
+}
+
 /// The drafts that wait for their signature.
 pub(super) struct BatchSigner {
     author: Arc<Author>,
     port: Arc<Port>,
     /// `None` while no task signs.
-    waiting: Mutex<Option<Vec<(Draft, CommandAnswer)>>>,
+    waiting: Mutex<Option<Vec<(Draft, Request)>>>,
 }
 
 impl BatchSigner {
@@ -33,7 +49,12 @@ impl BatchSigner {
     }
 
     /// Queues a draft. The caller must be in a runtime.
-    pub fn submit(self: &Arc<Self>, draft: Draft, answer: CommandAnswer) -> Result<(), Busy> {
+    pub fn submit(
+        self: &Arc<Self>,
+        draft: Draft,
+        twin: Option<TrxId>,
+        answer: CommandAnswer,
+    ) -> Result<(), Busy> {
         let mut waiting = self.waiting.lock();
         if waiting.is_none() {
             tokio::spawn(Arc::clone(self).run());
@@ -42,12 +63,12 @@ impl BatchSigner {
         if waiting.len() >= LIMITS.turn_inputs / 2 {
             return Err(Busy::Full);
         }
-        waiting.push((draft, answer));
+        waiting.push((draft, Request { twin, answer }));
         Ok(())
     }
 
     /// Takes all drafts. If there are none, the task must end.
-    fn take(&self) -> Option<(Vec<Draft>, Vec<CommandAnswer>)> {
+    fn take(&self) -> Option<(Vec<Draft>, Vec<Request>)> {
         let mut waiting = self.waiting.lock();
         let batch = waiting.take().filter(|batch| !batch.is_empty())?;
         *waiting = Some(Vec::new());
@@ -55,10 +76,12 @@ impl BatchSigner {
     }
 
     async fn run(self: Arc<Self>) {
-        while let Some((drafts, answers)) = self.take() {
+        while let Some((drafts, requests)) = self.take() {
             let (began, several) = (Instant::now(), drafts.len() > 1);
-            let trxs = self.author.sign_together(drafts).into_iter().map(Command::SubmitChecked);
-            let mut commands = trxs.zip(answers).map(|command| (command, false));
+            let trxs = self.author.sign_together(drafts).into_iter();
+            let mut commands = trxs
+                .zip(requests)
+                .map(|(trx, Request { twin, answer })| ((submission(trx, twin), answer), false));
             if let Err((_, Busy::Full)) = self.port.host.commands(&mut commands) {
                 for ((_, answer), _) in commands {
                     let _ = answer.send(Err(CommandError::PoolFull { retry_ms: 1 }));

@@ -29,19 +29,25 @@ impl Group {
         self.author.fresh_id(&mut rand::rng(), now_ns())
     }
 
-    /// Signs a MAP_WRITE trx of this node's member. Returns when it is durable on this node.
-    pub(crate) async fn write_maps(&self, id: TrxId, payload: &[u8]) -> Result<(), AskError> {
+    /// Signs a MAP_WRITE trx of this node's member. Returns when it is durable on this node. The group refuses it
+    /// if it has a trx with the id `twin`.
+    pub(crate) async fn write_maps(
+        &self,
+        id: TrxId,
+        twin: Option<TrxId>,
+        payload: &[u8],
+    ) -> Result<(), AskError> {
         self.port.check_room()?;
         let draft =
             self.author.draft(&mut rand::rng(), now_ns(), TrxType::MapWrite, payload, &[])?;
-        self.order_draft(draft.with_id(id), true).await.map(drop)
+        self.order_draft(draft.with_id(id), twin, true).await.map(drop)
     }
 
     /// Signs a PARALLEL trx of this node's member. Returns when it is durable on this node.
     pub(crate) async fn order_parallel(&self, id: TrxId, payload: &[u8]) -> Result<(), AskError> {
         let draft =
             self.author.draft(&mut rand::rng(), now_ns(), TrxType::Parallel, payload, &[])?;
-        self.order_draft(draft.with_id(id), false).await.map(drop)
+        self.order_draft(draft.with_id(id), None, false).await.map(drop)
     }
 
     /// Whether the nodes seal values when they execute a write. Formats never go back, so that then holds for any

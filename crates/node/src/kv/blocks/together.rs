@@ -11,13 +11,13 @@ use quorate_ledger::governance::Coverage;
 use quorate_ledger::governance::maps::{RULES, rule_key};
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::query::progress::Progress;
-use quorate_replica::kv::check_ops;
 use tokio::time::Instant;
 
+use super::prepare::{self, Preparer};
 use super::{Submission, results, values, waits_for_room};
 use crate::groups::AskError;
 use crate::groups::blocks::{Earlier, Form, Group, Permissions, PostError, align};
-use crate::kv::{Answer, Caller, Code, Error, Op, Wait, rules};
+use crate::kv::{Answer, Caller, Code, Error, Op, Wait};
 use crate::limits::MAX_SEALED_BYTES;
 
 /// The answer to each write.
@@ -107,7 +107,7 @@ impl Writes<'_> {
         if !self.lines.iter().all(|ops| is_possible(group, ops, self.wait)) {
             return None;
         }
-        let (entries, payloads) = self.prepare().await?;
+        let (entries, payloads) = self.payloads().await?;
         let sealed = match group.seal_batches(TrxType::MapWrite, &Arc::new(payloads), key).await {
             Ok(sealed) => sealed,
             Err(error) => return Some(self.all(|| error.clone().into())),
@@ -142,16 +142,12 @@ impl Writes<'_> {
     }
 
     /// The entries and the payload of each write; `None` if one needs the path of a single write, or its error.
-    async fn prepare(&self) -> Option<(Entries, Vec<Vec<u8>>)> {
+    async fn payloads(&self) -> Option<(Entries, Vec<Vec<u8>>)> {
         let (mut entries, mut payloads, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut preparer = Preparer::of(self.group, self.caller).await.ok()?;
         for ops in &self.lines {
-            check_ops(ops, false, None).ok()?;
-            values::check_supported(self.group, ops).ok()?;
-            let plain = Arc::new(values::entries(ops).ok()?);
-            self.caller.may_send(self.group, TrxType::MapWrite, &plain).ok()?;
-            if rules::foresee(self.group, &plain).is_some() {
-                return None;
-            }
+            let plain = prepare::entries(self.group, ops).ok()?;
+            preparer.prepare(&plain).ok()?;
             let sealed = values::seal(self.group, &plain).await.ok()?;
             bytes += sealed.payload.len();
             if sealed.must_fail
@@ -163,8 +159,6 @@ impl Writes<'_> {
             entries.push(plain);
             payloads.push(sealed.payload);
         }
-        let writes = entries.iter().flat_map(|plain| plain.iter());
-        crate::kv::detached::admit(self.group, self.caller, writes).ok()?;
         Some((entries, payloads))
     }
 
@@ -184,7 +178,7 @@ impl Writes<'_> {
         }
         let mut rest = None;
         if ids.len() < count
-            && let Some((_, payloads)) = self.prepare().await
+            && let Some((_, payloads)) = self.payloads().await
         {
             match group.seal_batches(TrxType::MapWrite, &Arc::new(payloads), Some(key)).await {
                 Ok(sealed) => (ids, rest) = (sealed.ids(), Some(sealed)),

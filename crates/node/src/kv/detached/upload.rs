@@ -8,7 +8,7 @@ use futures::future::{BoxFuture, OptionFuture};
 use quorate_client::answers::detached::Room;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_ledger::chain::map_write::check_write;
-use quorate_ledger::encoding::ids::Address;
+use quorate_ledger::encoding::ids::{Address, TrxId};
 use quorate_ledger::encoding::proto::{MapWrite, TrxType};
 use quorate_ledger::governance::detached::{
     self, MAX_DETACHED_VALUE, Manifest, PIECE, PieceHashes, Readers, Reference, Salt, Series,
@@ -24,7 +24,7 @@ use crate::clock::now_ms;
 use crate::detached::DetachedError;
 use crate::detached::holdings::Job;
 use crate::detached::shelf::{NewFile, Record, Shelf};
-use crate::detached::wire::{Parcel, is_large, readers_digest};
+use crate::detached::wire::{Id, Parcel, is_large, readers_digest};
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
 use crate::kv::{Caller, Code, Consistency, Error, Local, Store, blocks, deadline};
@@ -165,11 +165,9 @@ impl Uploader {
     async fn earlier(
         &self,
         parcel: &Parcel,
-        request: u64,
+        request: Request,
     ) -> Result<Option<Parcel>, DetachedError> {
-        let ids =
-            if request == 0 { Vec::new() } else { self.shelf.requested(parcel.series, request) };
-        for id in ids {
+        for id in request.earlier(&self.shelf, parcel.series) {
             let shelf = Arc::clone(&self.shelf);
             if let Some(Record { parcel: earlier, .. }) =
                 blocking(move || shelf.record(&id)).await?
@@ -210,13 +208,13 @@ impl Uploader {
                 audiences
                     .insert(to.readers.clone(), Audience::of(&self.scene, to.readers.as_deref())?);
             }
-            let (audience, request) = (&audiences[&to.readers], request_of(key, place));
+            let (audience, request) = (&audiences[&to.readers], Request::of(key, place));
             let parcel = self.parcel(&to, audience, Manifest::of(rand::random(), &bytes), bytes);
             let earlier = self.earlier(&parcel, request).await?;
             size += earlier.as_ref().map_or(parcel.manifest.size(), |_| 0);
             let parcel = earlier.unwrap_or(parcel);
             uploaded.push(self.uploaded(&parcel, audience));
-            jobs.entry(audience.accounts.clone()).or_default().push((parcel, request));
+            jobs.entry(audience.accounts.clone()).or_default().push((parcel, request.number));
         }
         self.scene.check_quota(size)?;
         let answers = jobs.into_iter().map(|(readers, parcels)| {
@@ -236,7 +234,7 @@ impl Uploader {
         &self,
         to: &Destination,
         (file, hashes): Written,
-        request: u64,
+        request: Request,
     ) -> Result<Uploaded, Error> {
         let audience = Audience::of(&self.scene, to.readers.as_deref())?;
         let mut parcel = self.parcel(to, &audience, hashes.with_salt(rand::random()), Vec::new());
@@ -246,7 +244,7 @@ impl Uploader {
             drop(tokio::task::spawn_blocking(move || drop(file)));
         } else {
             self.scene.check_quota(parcel.manifest.size())?;
-            let new = (parcel.clone(), request);
+            let new = (parcel.clone(), request.number);
             blocking(move || shelf.adopt(file, new, |_, parcel| is_unerased(&group, parcel)))
                 .await?;
         }
@@ -254,7 +252,7 @@ impl Uploader {
         let _claim = self.shelf.claim(id);
         while !self.shelf.is_named(&id) {
             let (group, shelf, readers) = (&self.group, &self.shelf, &audience.accounts);
-            hold_twice(group, shelf, readers, vec![(parcel.clone(), request)]).await?;
+            hold_twice(group, shelf, readers, vec![(parcel.clone(), request.number)]).await?;
             // A slow link may have used up the reference's time.
             if parcel.until > self.until() - LIFETIME / 2 {
                 break;
@@ -265,11 +263,32 @@ impl Uploader {
     }
 }
 
-/// See [`Record::request`].
-fn request_of(key: Option<&[u8]>, place: usize) -> u64 {
-    let hash =
-        key.map(|key| Hasher::new("quorate.upload.v1").field(key).u64(place as u64).finish());
-    hash.and_then(|hash| hash.0.first_chunk().copied()).map_or(0, u64::from_be_bytes)
+/// Names one value of a request by the request's idempotency key. Both numbers are 0 if it has none.
+#[derive(Clone, Copy, Default)]
+struct Request {
+    /// See [`Record::request`]. It follows from the key's open form, so it is the same for all clients.
+    number: u64,
+    /// Follows from the key as it was sent, as in the records of release 0.5.0.
+    as_sent: u64,
+}
+
+impl Request {
+    fn of(key: Option<&[u8]>, place: usize) -> Self {
+        let number = |key: &[u8]| {
+            let hash = Hasher::new("quorate.upload.v1").field(key).u64(place as u64).finish();
+            hash.0.first_chunk().copied().map_or(0, u64::from_be_bytes)
+        };
+        key.map_or_else(Self::default, |key| Self {
+            number: number(TrxId::open_key_for(key).as_bytes()),
+            as_sent: number(key),
+        })
+    }
+
+    /// The values that earlier requests with this key have uploaded.
+    fn earlier(self, shelf: &Shelf, series: Series) -> Vec<Id> {
+        let numbers = [self.as_sent, self.number].into_iter().filter(|number| *number != 0);
+        numbers.flat_map(|number| shelf.requested(series, number)).collect()
+    }
 }
 
 /// Does the oldest job, together with all that wait for the same readers.
@@ -418,7 +437,7 @@ impl Upload {
         self.store_piece().await?;
         let written = self.written.take().expect("a piece was stored").await?;
         let uploader = Uploader::of(&self.uploader.group).await?;
-        uploader.large(&self.to, written, request_of(self.key.as_deref(), 0)).await
+        uploader.large(&self.to, written, Request::of(self.key.as_deref(), 0)).await
     }
 }
 
@@ -436,7 +455,7 @@ impl<C: Caller> Store<C> {
         Audience::of(&uploader.scene, to.readers.as_deref())?;
         let series = Series::new(&to.map, &to.key, uploader.scene.account);
         // A repetition may be of the value that has filled the quota.
-        if key.is_none() || uploader.shelf.requested(series, request_of(key, 0)).is_empty() {
+        if Request::of(key, 0).earlier(&uploader.shelf, series).is_empty() {
             uploader.scene.check_quota(size)?;
         }
         let key = key.map(<[u8]>::to_vec);

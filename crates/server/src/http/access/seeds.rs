@@ -3,8 +3,10 @@
 //! Such a token does not tell the node which member holds it. So when the owner denies one member something, every
 //! seed from before that time may be in this member's hands, and loses the same right. Newer seeds have it.
 
+use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::trx::{Sender, TrxType};
 use quorate_ledger::encoding::proto::Trx;
+use quorate_ledger::governance::{account, address_of, first_address};
 use quorate_node::groups::blocks::Group;
 use quorate_node::tokens::{Grant, TokenError};
 
@@ -51,9 +53,9 @@ pub fn check_reader(pass: &Authorization, group: &Group) -> Result<(), ApiError>
     Ok(())
 }
 
-/// Checks that a caller may pass on this trx. A member's token passes on the trxs of that member. A seed from before a
-/// denial passes on those of senders that the group knows, so that the denied member gains nothing by a new key.
-/// `has_posted` searches for a post of the sender, and runs only in that case.
+/// Checks that a caller may pass on this trx. A member's token passes on the trxs of that member and of its
+/// applications. A seed from before a denial passes on those of senders that the group knows, so that the denied member
+/// gains nothing by a new key. `has_posted` searches for a post of the sender, and runs only in that case.
 ///
 /// # Errors
 /// 403.
@@ -69,14 +71,19 @@ pub async fn check_sender(
     else {
         return Ok(());
     };
+    let answers_for_sender = |key: MemberPublicKey| {
+        let state = permissions.state();
+        sender.is(&key)
+            || account(state, &address_of(&sender)) == first_address(state, &key.address())
+    };
     if let Some(holder) = pass.grant().and_then(|grant| grant.holder.as_ref())
         && holder.group == group.id()
-        && !holder.member.parse().is_ok_and(|key| sender.is(&key))
+        && !holder.member.parse().is_ok_and(answers_for_sender)
     {
         return Err(ApiError::forbidden(
             "this token belongs to another member than the trx's sender",
         )
-        .hint("sign with the key for which the token was made"));
+        .hint("sign with the key for which the token was made, or with that of one of its applications"));
     }
     // With an allow list the group itself refuses every new key.
     if !is_suspect(pass, group, kind)

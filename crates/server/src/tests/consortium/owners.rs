@@ -44,6 +44,7 @@ const OF_ANY_MEMBER: &[&str] = &[
     "/app/api/v1/token/revoke",
     // They only read, or try a draft.
     "/api/v1/group/{gid}/keys",
+    "/api/v1/group/{gid}/idempotency",
     "/api/v1/group/{gid}/rules/check",
     "/api/v1/group/{gid}/rules/test",
     // They refuse every request.

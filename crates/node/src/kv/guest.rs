@@ -1,0 +1,267 @@
+//! Keeps the token of another member from using a right of this node's member.
+//!
+//! The node sends a *guest's* writes in the name of its own member, the *host*, so the group judges only the host. The
+//! node does not know the state at a write's place. It therefore takes a write only if the rules accept the guest in every
+//! state in which they accept the host. Proposed rules count too, because they can come into force while the write waits.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use prost::Message as _;
+use quorate_cel::{Budget, Edition, Rule, TwoSenders, Write};
+use quorate_consensus::raft::NodeId;
+use quorate_crypto::hash::Digest;
+use quorate_ledger::chain::group::Encryption;
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::proto::{MapWrite, ParallelAction, ParallelItem, WritersItem};
+use quorate_ledger::governance::detached::{ERASED, ERASING};
+use quorate_ledger::governance::maps::{WRITERS, rule_key};
+use quorate_ledger::governance::{self, Act, Coverage, OwnerItem};
+use quorate_ledger::service::ccf::maps::GENESIS;
+use quorate_ledger::service::stamp;
+use quorate_ledger::state::sealed::{is_encrypted, looks_encrypted};
+use quorate_ledger::state::{Maps, State, StateView};
+use quorate_replica::cft::api::Command;
+use quorate_replica::cft::rules::{self as cft, Stated};
+use quorate_replica::executor::access::Target;
+use quorate_replica::executor::values::{self, Asker, Case};
+use quorate_replica::executor::writers;
+use quorate_replica::limits::MAX_TRX_UNITS;
+
+use super::rules::proposed_acts;
+use super::{
+    Answer, COMMIT_WAIT_MS, Caller, Code, Consistency, Error, Local, Op, Position, Wait,
+    await_commit, blocks, deadline,
+};
+use crate::groups::Hosted;
+use crate::groups::blocks::Group;
+use crate::groups::cft::CftGroup;
+
+/// Most units for checking one write. The check evaluates parts of each rule several times, for two senders.
+const MAX_UNITS: u64 = 8 * MAX_TRX_UNITS;
+
+/// Whether the caller's token belongs to another member of the group than this node's.
+pub(super) fn is_guest(group: &Hosted, caller: &dyn Caller) -> bool {
+    caller.holder(group.id()).is_some_and(|holder| match group {
+        Hosted::Group(group) => holder != group.keys().member.public().to_string(),
+        Hosted::Cft(service) => holder != service.live().status.node_id.to_string(),
+    })
+}
+
+/// The host and its guest, as rules see them.
+enum Senders {
+    Members { host: Sender, guest: Sender },
+    Nodes { host: Stated, guest: Stated },
+}
+
+/// A rule for values that reads `sender`.
+struct SenderRule {
+    coverage: Coverage,
+    rule: Rule,
+    is_proposed: bool,
+}
+
+/// A guest, with what binds its writes. A caller makes one for each request.
+pub struct Guest {
+    senders: Senders,
+    /// The system maps of a group with blocks.
+    state: State,
+    edition: Edition,
+    is_private: bool,
+    rules: Vec<SenderRule>,
+    /// [`Caller::may_send`] checks the lists in force.
+    proposed_lists: Vec<WritersItem>,
+}
+
+impl Guest {
+    /// `None` if the caller is no guest. Otherwise the node first catches up, so that it misses no rule that is final.
+    pub async fn of(group: &Hosted, caller: &dyn Caller) -> Result<Option<Self>, Error> {
+        let Some(holder) = caller.holder(group.id()).filter(|_| is_guest(group, caller)) else {
+            return Ok(None);
+        };
+        match group {
+            Hosted::Group(group) => Self::of_blocks(group, holder).await.map(Some),
+            Hosted::Cft(service) => Self::of_service(service, holder, caller).await.map(Some),
+        }
+    }
+
+    async fn of_blocks(group: &Group, holder: &str) -> Result<Self, Error> {
+        // Earlier formats have no rules for values, and catching up would cost them a block.
+        if group.has_signed_heads() {
+            let level = Some(Consistency::Linearizable);
+            blocks::catch_up(group, &Local, level, None, deadline(None)).await?;
+        }
+        let read =
+            group.read(|ledger| Ok((ledger.state()?.system_maps(), ledger.waiting_proposals()?)));
+        let (state, waiting) = read.await?;
+        let mut acts = proposed_acts(&state);
+        acts.extend(waiting.into_values().flat_map(|record| record.proposal.acts));
+        Ok(Self {
+            senders: Senders::Members {
+                host: Sender::Key(group.keys().member.public()),
+                guest: Sender::parse(holder).ok_or_else(unknown_holder)?,
+            },
+            edition: values::edition(&state),
+            is_private: group.descriptor().encryption == Encryption::Private,
+            rules: sender_rules(&state, &acts),
+            proposed_lists: acts.into_iter().filter_map(list_of).collect(),
+            state,
+        })
+    }
+
+    async fn of_service(
+        service: &CftGroup,
+        holder: &str,
+        caller: &dyn Caller,
+    ) -> Result<Self, Error> {
+        let ops = vec![Op::Get { map: Arc::from(GENESIS), key: Vec::new() }];
+        let read = Command::Read { ops, consistency: Consistency::Linearizable, session: None };
+        let latest = Answer::of_reply(service.command(read).await?, Wait::Response)?.at;
+        if let Position::Entry(tx) = latest {
+            await_commit(service, tx, COMMIT_WAIT_MS).await?;
+        }
+        let (state, _) = service.read(|ledger| ledger.contents()).await?;
+        let named = cft::named(&state);
+        let node: Digest = holder.parse().map_err(|_| unknown_holder())?;
+        // What a rule grants to the name of the guest's token is no right of the host.
+        let any_token = stamp::Caller::Token("".into());
+        Ok(Self {
+            senders: Senders::Nodes {
+                host: Stated::new(&service.live().status.node_id, &any_token),
+                guest: Stated::new(&NodeId(node.0), &caller.stamp()),
+            },
+            state: State::new(),
+            edition: cft::EDITION,
+            is_private: false,
+            rules: sender_rules(&named, &proposed_acts(&named)),
+            proposed_lists: Vec::new(),
+        })
+    }
+
+    /// Checks writes to the parallel chain with the title `ledger`, or to the group if that is empty.
+    pub(super) fn check(&self, ledger: &str, writes: &[MapWrite]) -> Result<(), Error> {
+        self.check_lists(ledger, writes)?;
+        let mut budget = Budget::new(MAX_UNITS);
+        self.check_rules(ledger, writes, |rule, write| {
+            self.may_favour_host(rule, write, &mut budget)
+        })
+    }
+
+    /// Checks a PARALLEL trx.
+    pub fn check_parallel(&self, item: &ParallelItem) -> Result<(), Error> {
+        if item.action() != ParallelAction::Write {
+            let why = "the request would use that member's assets, seat or vote";
+            return Err(Error::NeedsSigner(why.to_owned()));
+        }
+        item.parts.iter().try_for_each(|part| {
+            let writes = part.writes.as_ref().map_or(&[][..], |batch| &batch.entries);
+            match self.senders {
+                Senders::Members { .. } => self.check(&part.title, writes),
+                // These rules see the key that has signed, and the token names no key to compare it with.
+                Senders::Nodes { .. } => self.check_rules(&part.title, writes, |_, _| true),
+            }
+        })
+    }
+
+    fn check_lists(&self, ledger: &str, writes: &[MapWrite]) -> Result<(), Error> {
+        let Senders::Members { host, guest } = &self.senders else { return Ok(()) };
+        for list in &self.proposed_lists {
+            let mut state = StateView::new(&self.state);
+            let row = rule_key(&list.map, list.prefix.as_bytes());
+            let changed = match list.remove {
+                true => state.delete(WRITERS, row),
+                false => state.put(WRITERS, row, list.encode_to_vec()),
+            };
+            let permit = |sender| writers::permit(&state, sender, Target::all(ledger, writes));
+            if let (Ok(()), Ok(()), Err(list)) = (changed, permit(host), permit(guest)) {
+                let why = format!(
+                    "after an open proposal, {list} would not name the token's member as a writer"
+                );
+                return Err(Error::NeedsSigner(why));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_rules(
+        &self,
+        ledger: &str,
+        writes: &[MapWrite],
+        mut may_favour_host: impl FnMut(&Rule, &MapWrite) -> bool,
+    ) -> Result<(), Error> {
+        // Rules see only the last write to each key, and no encrypted map of a private group.
+        let mut last = BTreeMap::from_iter(writes.iter().map(|it| ((&it.map, &it.key), it)));
+        last.retain(|(map, _), _| !(self.is_private && ledger.is_empty() && is_encrypted(map)));
+        for SenderRule { coverage, rule, is_proposed } in &self.rules {
+            if last.values().any(|it| covers(coverage, ledger, it) && may_favour_host(rule, it)) {
+                let which = if *is_proposed { "a proposed rule" } else { "the rule" };
+                let why = format!(
+                    "{which} for {} reads `sender`, and may not treat both alike",
+                    coverage.words()
+                );
+                return Err(Error::NeedsSigner(why));
+            }
+        }
+        Ok(())
+    }
+
+    fn may_favour_host(&self, rule: &Rule, write: &MapWrite, budget: &mut Budget) -> bool {
+        let [host, guest] = match &self.senders {
+            Senders::Members { host, guest } => [Asker::Signer(host), Asker::Signer(guest)],
+            Senders::Nodes { host, guest } => [host.asker(), guest.asker()],
+        };
+        let state = &StateView::new(&self.state);
+        let host = Case {
+            edition: self.edition,
+            state,
+            private: self.is_private,
+            time_ns: 0,
+            sender: host,
+        };
+        let guest = Case { sender: guest, ..host };
+        let new = write.has_value().then_some(&write.value[..]);
+        let knows_new = write.amount().is_none() && !looks_encrypted(&write.value);
+        let writes = [Write { map: &write.map, key: &write.key, old: None, new }];
+        host.in_scope(&writes, |signer| {
+            guest.in_scope(&writes, |asker| {
+                TwoSenders { signer, asker, knows_new, budget }.may_favour_signer(rule)
+            })
+        })
+    }
+}
+
+fn unknown_holder() -> Error {
+    Error::new(Code::InternalError, "the token names its member in an unknown form")
+}
+
+/// Whether a rule judges a write to this ledger, or permits it as an erasure.
+fn covers(coverage: &Coverage, ledger: &str, write: &MapWrite) -> bool {
+    let names_map = |map: &str| map == write.map || map == Coverage::ALL_MAPS;
+    let covers_map = if ledger.is_empty() {
+        let erases = write.value == ERASED;
+        names_map(&coverage.map)
+            || (erases && coverage.map.strip_prefix(ERASING).is_some_and(names_map))
+    } else {
+        coverage.map.split_once('/').is_some_and(|(title, map)| title == ledger && names_map(map))
+    };
+    covers_map && write.key.starts_with(coverage.prefix.as_bytes())
+}
+
+fn list_of(act: Act) -> Option<WritersItem> {
+    let Act::Item(item) = act else { return None };
+    if let OwnerItem::Writers(list) = *item { Some(list) } else { None }
+}
+
+fn sender_rules(state: &dyn Maps, proposed: &[Act]) -> Vec<SenderRule> {
+    let read = |coverage: &Coverage, source: &str, is_proposed: bool| {
+        let rule = Rule::parse(source).ok().filter(Rule::reads_sender)?;
+        Some(SenderRule { coverage: coverage.clone(), rule, is_proposed })
+    };
+    let in_force =
+        governance::rules(state).filter_map(|(keys, source)| read(&keys, &source, false));
+    let proposed = proposed.iter().filter_map(|act| match act {
+        Act::Rule { coverage, expression: Some(source) } => read(coverage, source, true),
+        _ => None,
+    });
+    in_force.chain(proposed).collect()
+}
