@@ -9,6 +9,7 @@ mod cft;
 mod detached;
 mod error;
 mod govern;
+mod idempotency;
 mod items;
 mod keys;
 mod listing;
@@ -272,13 +273,12 @@ impl Group {
         }
         writes.iter().try_for_each(|write| write.check(!self.is_service))?;
         // The key tells the receipt of this request from that of an earlier one with the same writes.
-        let key = key_or_random(idempotency_key);
         let written = if self.is_service {
             self.seed()?;
             writes.iter().try_for_each(|write| self.require_readable(&write.map))?;
-            self.write_entry(writes, &key).await
+            self.write_entry(writes, &key_or_random(idempotency_key)).await
         } else {
-            self.write_trx(writes, &key).await
+            self.write_trx(writes, idempotency_key).await
         };
         written.map_err(|error| self.explained(error, writes))
     }
@@ -317,11 +317,15 @@ impl Group {
     }
 
     /// Sends writes, and returns the node's answer after their commit or its timeout.
-    async fn send(&self, writes: &[Write], key: &str) -> Result<Option<Written>, Error> {
+    async fn send(
+        &self,
+        writes: &[Write],
+        headers: &[(&'static str, &str)],
+    ) -> Result<Option<Written>, Error> {
         let ops = Vec::from_iter(writes.iter().map(Write::to_json));
         let body = json!({ "ops": ops, "encoding": "base64" }).to_string().into();
         let path = self.path("app/batch?wait=committed");
-        let answer = self.api.call(Method::POST, &path, body, &[("idempotency-key", key)]).await?;
+        let answer = self.api.call(Method::POST, &path, body, headers).await?;
         Ok(serde_json::from_slice(&answer.body).ok())
     }
 

@@ -223,3 +223,42 @@ async fn a_token_alone_gets_no_keys_and_takes_no_receipt_of_another_request() {
     assert!(matches!(repeated, Err(Error::False(_) | Error::Proof(_))), "{repeated:?}");
     world.cluster.stop().await;
 }
+
+#[tokio::test]
+async fn a_repetition_counts_once_with_and_without_the_keys_of_the_group() {
+    let mut world = World::new("bft").await;
+    let mut trade = Trade::found(&world).await;
+    let mut keyless =
+        Group::open(trade.remote(&world), &trade.anchor, Options::default()).expect("an anchor");
+    let keyed = &mut trade.own;
+    let id = |outcome: Result<Committed, Error>| outcome.expect("it is final").transaction_id;
+    let is_unverified =
+        |outcome: Result<Committed, Error>| matches!(outcome, Err(Error::Unverifiable(_)));
+
+    let payment = [Write::add("totals", "paid", 250)];
+    let first = id(keyless.batch(&payment, Some("payment-1")).await);
+    assert_eq!(id(keyed.batch(&payment, Some("payment-1")).await), first);
+    id(keyed.batch(&payment, Some("payment-2")).await);
+    assert!(is_unverified(keyless.batch(&payment, Some("payment-2")).await));
+
+    let failing = [Write::put("totals", "paid", "0").expecting(None)];
+    for group in [&mut keyless, &mut *keyed] {
+        assert!(matches!(group.batch(&failing, Some("reset")).await, Err(Error::Failed(_))));
+    }
+
+    let list = [payment.to_vec(), payment.to_vec()];
+    let first = Vec::from_iter(keyless.write_all(&list, Some("list-1")).await.into_iter().map(id));
+    assert!(keyed.write_all(&list, Some("list-1")).await.into_iter().map(id).eq(first));
+    assert!(keyed.write_all(&list, Some("list-2")).await.iter().all(Result::is_ok));
+    assert!(keyless.write_all(&list, Some("list-2")).await.into_iter().all(is_unverified));
+    assert_eq!(keyed.get("totals", "paid").await.expect("a proof").value, Some(b"1500".to_vec()));
+
+    let post = json!({ "n": 1 });
+    let first = id(keyless.post(&post, Some("post-1")).await);
+    assert_eq!(id(keyed.post(&post, Some("post-1")).await), first);
+    id(keyed.post(&post, Some("post-2")).await);
+    assert!(is_unverified(keyless.post(&post, Some("post-2")).await));
+    world.tell(Lie::Answer("/content", json!({ "trx_id": first })));
+    assert!(is_unverified(keyless.post(&post, Some("post-3")).await), "an equal post passes");
+    world.cluster.stop().await;
+}

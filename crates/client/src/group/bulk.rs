@@ -12,12 +12,13 @@ use quorate_ledger::encoding::proto::{MapWriteBatch, TrxType};
 use quorate_ledger::proofs::ProvedItem;
 use serde_json::Value;
 
+use super::idempotency::NEEDS_KEYS;
 use super::rules::{self, RefusedByRule};
 use super::trxs::{PATIENCE, check_writes, encrypted, outcome};
 use super::{BreachCause, Committed, Error, Group, OTHER_REQUEST, Write, key_or_random, require};
 use crate::KvApi;
 use crate::answers::bulk::WrittenLine;
-use crate::calls::bulk::{line_of, parts_of};
+use crate::calls::bulk::{KeysOfList, line_of, parts_of};
 use crate::calls::kv::Condition;
 use crate::limits::{MAX_POSTS_AT_ONCE, MAX_SIGNED_BYTES, MAX_WRITES_AT_ONCE};
 
@@ -25,38 +26,42 @@ use crate::limits::{MAX_POSTS_AT_ONCE, MAX_SIGNED_BYTES, MAX_WRITES_AT_ONCE};
 pub type Outcomes = Vec<Result<Committed, Error>>;
 
 /// Derives the idempotency keys of a call's requests from its own.
-struct RequestKeys(String);
+struct RequestKeys {
+    stem: String,
+    /// Whether the caller has chosen the key, so that the call may be a repetition.
+    is_given: bool,
+}
 
 impl RequestKeys {
     fn new(idempotency_key: Option<&str>) -> Self {
         let hasher = Hasher::new("quorate.many-calls.v1");
         let digest = hasher.field(key_or_random(idempotency_key).as_bytes()).finish();
-        Self(hex::encode(&digest.0[..16]))
+        Self { stem: hex::encode(&digest.0[..16]), is_given: idempotency_key.is_some() }
     }
 
     /// Of the request that begins with this post or write.
     fn of_part(&self, first: usize) -> String {
-        format!("{}+{first}", self.0)
+        format!("{}+{first}", self.stem)
     }
 
     /// Of a post or write that goes alone.
     fn of_one(&self, index: usize) -> String {
-        format!("{}-{index}", self.0)
+        format!("{}-{index}", self.stem)
     }
 }
 
 /// Checks that proved items are the lines of the request with a key, and that none stands for two.
-struct Request<'a> {
+struct Request {
     cipher: SymmetricKey,
-    key: &'a str,
+    key: String,
     /// The batch of the last item.
     part: u32,
     seen: BTreeSet<TrxId>,
 }
 
-impl Request<'_> {
+impl Request {
     fn require(&mut self, line: usize, item: &ProvedItem) -> Result<(), Error> {
-        let (key, id) = (self.key, item.trx.id().ok_or(Error::False(OTHER_REQUEST))?);
+        let (key, id) = (&self.key, item.trx.id().ok_or(Error::False(OTHER_REQUEST))?);
         let is_own = match &item.batch {
             None => id == TrxId::of_key(&self.cipher, format!("{key} {line}").as_bytes()),
             Some((head, _)) => {
@@ -86,7 +91,7 @@ impl Group {
         let texts = Vec::from_iter(contents.iter().map(Value::to_string));
         for part in parts_of(&texts, MAX_POSTS_AT_ONCE, MAX_SIGNED_BYTES) {
             let first = outcomes.len();
-            match self.post_together(part, &keys.of_part(first)).await {
+            match self.post_together(part, &keys, first).await {
                 Ok(Some(posted)) => outcomes.extend(posted),
                 Ok(None) => {
                     for (index, content) in contents.iter().enumerate().skip(first).take(part.len())
@@ -112,11 +117,10 @@ impl Group {
         for part in parts_of(&Vec::from_iter(lines), MAX_WRITES_AT_ONCE, MAX_SIGNED_BYTES) {
             let first = outcomes.len();
             let batches = &batches[first..][..part.len()];
-            let key = keys.of_part(first);
             let written = if self.is_service {
-                self.write_entries(batches, part, &key).await
+                self.write_entries(batches, part, &keys.of_part(first)).await
             } else {
-                self.write_together(batches, part, &key).await
+                self.write_together(batches, part, &keys, first).await
             };
             let written = match written {
                 Ok(written) => written,
@@ -134,15 +138,20 @@ impl Group {
     }
 
     /// The checker of a request with so many lines; `None` if they must go one by one.
-    async fn begin<'a>(
+    async fn begin(
         &mut self,
-        key: &'a str,
+        keys: &RequestKeys,
+        first: usize,
         lines: usize,
-    ) -> Result<Option<Request<'a>>, Error> {
+    ) -> Result<Option<Request>, Error> {
         if self.is_service || lines == 1 {
             return Ok(None);
         }
         self.keys.before_write(&self.api, &mut self.trail).await?;
+        if keys.is_given && self.signer.is_none() && self.has_other_form(keys, first, lines).await?
+        {
+            return if self.keys.is_keyless() { Err(NEEDS_KEYS) } else { Ok(None) };
+        }
         // The tag of a batch follows from the group's key.
         if self.keys.is_keyless()
             || self.keys.is_private()
@@ -153,20 +162,41 @@ impl Group {
         self.match_seen().await?;
         Ok(Some(Request {
             cipher: self.keys.first()?.clone(),
-            key,
+            key: keys.of_part(first),
             part: 0,
             seen: BTreeSet::new(),
         }))
     }
 
+    /// Whether a client with the group's keys has sent these lines while this one lacks the keys, or the reverse.
+    async fn has_other_form(
+        &self,
+        keys: &RequestKeys,
+        first: usize,
+        lines: usize,
+    ) -> Result<bool, Error> {
+        let other = if self.keys.is_keyless() {
+            KeysOfList { bulk: Some(keys.of_part(first)), lines, ..KeysOfList::default() }
+        } else {
+            let open = |index| TrxId::open_key_for(keys.of_one(index).as_bytes());
+            KeysOfList {
+                singles: (first..first + lines).map(open).collect(),
+                ..KeysOfList::default()
+            }
+        };
+        Ok(self.api.is_any_used(&self.id.to_string(), &other).await?)
+    }
+
     async fn post_together(
         &mut self,
         texts: &[String],
-        key: &str,
+        keys: &RequestKeys,
+        first: usize,
     ) -> Result<Option<Outcomes>, Error> {
+        let key = &keys.of_part(first);
         // The single call refuses what is no object.
         let fits = texts.iter().all(|text| text.starts_with('{'));
-        let Some(mut request) = self.begin(key, texts.len()).await?.filter(|_| fits) else {
+        let Some(mut request) = self.begin(keys, first, texts.len()).await?.filter(|_| fits) else {
             return Ok(None);
         };
         let items = if let Some(signer) = self.signer.clone() {
@@ -199,12 +229,15 @@ impl Group {
         &mut self,
         batches: &[Vec<Write>],
         lines: &[String],
-        key: &str,
+        keys: &RequestKeys,
+        first: usize,
     ) -> Result<Option<Outcomes>, Error> {
+        let key = &keys.of_part(first);
         let are_valid = batches.iter().all(|writes| {
             !writes.is_empty() && writes.iter().all(|write| write.check(true).is_ok())
         });
-        let Some(mut request) = self.begin(key, lines.len()).await?.filter(|_| are_valid) else {
+        let Some(mut request) = self.begin(keys, first, lines.len()).await?.filter(|_| are_valid)
+        else {
             return Ok(None);
         };
         let has_condition =

@@ -293,7 +293,7 @@ impl Group {
         key: &str,
     ) -> Result<Committed, Error> {
         self.prepare_entries().await?;
-        let answer = self.send(writes, key).await?;
+        let answer = self.send(writes, &[("idempotency-key", key)]).await?;
         let answer = answer.filter(|answer| answer.status == TxStatus::Committed);
         let id = answer.and_then(|answer| answer.transaction_id.parse::<TxId>().ok());
         let entry = self.final_entry(id.ok_or(Error::NotFinal)?.seqno).await?;

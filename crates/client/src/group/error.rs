@@ -26,7 +26,7 @@ pub enum Error {
     /// The answer is older than this verified block or entry. The node is behind, or hides newer data.
     #[error("the answer is older than block {0}, which was verified before")]
     Stale(u64),
-    /// No proof exists for this kind of answer. The client has sent no write.
+    /// No proof exists for this kind of answer. The text says whether the group has the write.
     #[error("{0}")]
     Unverifiable(&'static str),
     /// The call contradicts itself. The client has sent nothing.

@@ -1,13 +1,12 @@
 //! Gets the generations of a group's key from the node, and takes only those to which the ledger commits.
 
 use quorate_crypto::cipher::{SymmetricKey, commit};
-use quorate_crypto::hash::Hasher;
 use quorate_ledger::chain::block::{Block, BlockSecret};
 use quorate_ledger::chain::generation::{Generation, Generations as _};
 use quorate_ledger::chain::group::{Charter, Encryption};
 use quorate_ledger::chain::keyring::KeyRing;
 use quorate_ledger::encoding::codec::{Canonical as _, Reader};
-use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::encoding::proto::Trx;
 use quorate_ledger::governance::maps::KEYS;
 use quorate_ledger::proofs::Trust;
@@ -51,15 +50,6 @@ impl Keys {
 
     pub(super) const fn is_keyless(&self) -> bool {
         self.is_keyless
-    }
-
-    /// The idempotency key as the node gets it. Without the group's keys the client knows only the id of an open key.
-    pub(super) fn sent_key(&self, key: &str) -> String {
-        if !self.is_keyless || TrxId::of_open_key(key.as_bytes()).is_some() {
-            return key.to_owned();
-        }
-        let digest = Hasher::new("quorate.open-key.v1").field(key.as_bytes()).finish();
-        format!("{}{}", TrxId::OPEN_KEY_PREFIX, hex::encode(digest.0))
     }
 
     pub(crate) const fn ring(&self) -> &KeyRing {

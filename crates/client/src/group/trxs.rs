@@ -17,12 +17,13 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
+use super::idempotency::{RequestKey, named_in};
 use super::rules::{self, RefusedByRule};
 use super::signed::Signed;
-use super::{Committed, Error, Group, OTHER_REQUEST, Signer, Write, key_or_random, require};
+use super::{Committed, Error, Group, OTHER_REQUEST, Signer, Write, require};
 use crate::ApiError;
 use crate::answers::ledger::EncodedReceipt;
-use crate::answers::quorum::EncryptionKeys;
+use crate::answers::quorum::{AcceptedTrx, EncryptionKeys};
 use crate::calls::kv::Condition;
 use crate::calls::ledger::Claimed;
 
@@ -47,8 +48,9 @@ impl Group {
         }
         self.keys.before_write(&self.api, &mut self.trail).await?;
         let readers = self.readers().await?;
-        let key = self.keys.sent_key(&key_or_random(idempotency_key));
-        let id = self.prepare(&key, false).await?;
+        let key = RequestKey::new(idempotency_key, self.keys.is_keyless());
+        let own = self.prepare(&key.sent, false).await?;
+        let mut id = own;
         let signed = if let Some(signer) = self.signer.clone() {
             let text = content.to_string().into_bytes();
             let payload = match &readers {
@@ -60,7 +62,9 @@ impl Group {
             Some(Signed::new(signer, TrxType::Post, id, payload, readers.is_some()))
         } else {
             let (path, body) = (self.path("content"), json!({ "data": content }).to_string());
-            self.api.call(Method::POST, &path, body.into(), &[("idempotency-key", &key)]).await?;
+            let answer = self.api.call(Method::POST, &path, body.into(), &key.headers()).await?;
+            let accepted = serde_json::from_slice::<AcceptedTrx>(&answer.body).ok();
+            id = key.deciding_id(own, accepted.as_ref().map(|it| it.trx_id.as_str()));
             None
         };
         let (item, committed) = self.final_item(id, PATIENCE, signed).await?;
@@ -73,16 +77,17 @@ impl Group {
             item.trx.trx_type() == Some(TrxType::Post) && posted.as_ref() == Some(content),
             OTHER_REQUEST,
         )?;
+        key.require_derived(own, id)?;
         outcome(item.result, false, committed)
     }
 
     pub(super) async fn write_trx(
         &mut self,
         writes: &[Write],
-        key: &str,
+        idempotency_key: Option<&str>,
     ) -> Result<Committed, Error> {
         self.keys.before_write(&self.api, &mut self.trail).await?;
-        let key = &self.keys.sent_key(key);
+        let key = RequestKey::new(idempotency_key, self.keys.is_keyless());
         let has_condition = writes.iter().any(|write| write.condition != Condition::None);
         let hidden = || writes.iter().filter(|write| sealed::is_encrypted(&write.map));
         let readers = if hidden().next().is_some() { self.readers().await? } else { None };
@@ -105,8 +110,9 @@ impl Group {
                 "a value that begins like an encrypted one needs the group's keys: use a member's token",
             ));
         }
-        let (id, cipher) =
-            (self.prepare(key, has_condition).await?, self.keys.first().ok().cloned());
+        let own = self.prepare(&key.sent, has_condition).await?;
+        let cipher = self.keys.first().ok().cloned();
+        let mut id = own;
         let mut refused = None;
         let (patience, signed) = if let Some(signer) = self.signer.clone() {
             let (nodes_seal, cipher) = (self.nodes_seal().await, self.keys.first()?);
@@ -118,7 +124,13 @@ impl Group {
             (PATIENCE, Some(Signed::new(signer, TrxType::MapWrite, id, payload, false)))
         } else {
             // The receipt decides the outcome, whatever the node says.
-            match self.send(writes, key).await {
+            let answer = self.send(writes, &key.headers()).await;
+            let named = match &answer {
+                Ok(written) => written.as_ref().map(|it| it.transaction_id.as_str()),
+                Err(error) => named_in(error),
+            };
+            id = key.deciding_id(own, named);
+            match answer {
                 Err(error) if rules::is_claimed(&error) => refused = Some(error),
                 Err(error) if !error.is_condition_failed() && !error.is_not_a_number() => {
                     return Err(error);
@@ -133,6 +145,7 @@ impl Group {
             (found, _) => found?,
         };
         check_writes(&item, writes, cipher.as_ref(), readers.is_some())?;
+        key.require_derived(own, id)?;
         if let Some(refusal) = item.refusal() {
             self.objection = match said {
                 Some(said) => Some(said),
