@@ -225,6 +225,29 @@ async fn rules_and_lists_bind_the_member_of_a_token_on_every_path() {
 }
 
 #[tokio::test]
+async fn the_token_of_a_member_passes_no_rule_as_its_host() {
+    let db = Database::new("--consensus bft", 1).await;
+    db.found_chain().await;
+    let (alice, bob) = (db.key("p1"), db.key("u1"));
+    for (map, prefix, expression) in [
+        ("m", "hers", format!("sender.key == '{alice}'")),
+        ("store/m", "chain", format!("sender.key == '{alice}'")),
+        ("m", "both", format!("sender.key in ['{alice}', '{bob}'] && (old == null || new != 1)")),
+    ] {
+        let (api, id) = (&db.cluster.node("p1").info().api, &db.group.id);
+        let set = ["kv", "rules", "set", map, &expression, "--prefix", prefix, "--wait"];
+        let variables = [("QUORATE_API", api.as_str()), ("QUORATE_GROUP", id.as_str())];
+        assert!(quorate_with(&set, &variables).status.success(), "{expression}");
+    }
+    let of_bob = db.bearer("bob", &format!("post --member {bob}"));
+    assert_eq!(db.writes(&of_bob, "hers").await, [403; 5]);
+    assert_eq!(db.writes(&of_bob, "chain").await, [200, 200, 200, 403, 200]);
+    assert_eq!(db.writes(&of_bob, "both").await, [200; 5]);
+    let of_alice = db.bearer("alice", &format!("post --member {alice}"));
+    assert_eq!(db.writes(&of_alice, "hers").await, [200; 5]);
+}
+
+#[tokio::test]
 async fn a_reader_gets_several_keys_and_writes_none() {
     for kind in ["cft", "bft"] {
         let db = Database::new(&format!("--consensus {kind}"), 0).await;
