@@ -7,6 +7,8 @@ export class QuorateError extends Error {
   trxId = "";
   /** The key with which the write that has failed can be repeated. */
   idempotencyKey: string | undefined;
+  /** @internal The transaction that the node names in its refusal. */
+  declare namedTrxId?: string;
 
   constructor(
     message: string,

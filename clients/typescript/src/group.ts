@@ -237,9 +237,10 @@ export class Group {
       // A repetition with the key of an error must get the same references.
       const chosen = await keyOf(key);
       await ledger.requireKeys(call, "writes");
-      key = ledger.sentKey(chosen);
+      key ??= ledger.sentKey(chosen);
       const { detached, readers, ...plain } = one;
-      const value = await this.upload(one.map, one.key, detached, { ...(readers && { readers }), idempotencyKey: key });
+      const idempotencyKey = ledger.sentKey(key);
+      const value = await this.upload(one.map, one.key, detached, { ...(readers && { readers }), idempotencyKey });
       asked[at] = askedWrite({ ...plain, value });
       call.renew();
     }

@@ -113,6 +113,13 @@ function refusedByRule(message: string, details: Answer): RefusedByRule {
 
 /** The exception for the JSON of a node's error. */
 export function errorIn(error: Answer, status: number): QuorateError {
+  const typed = typedError(error, status);
+  const named = (error.json["details"] as { transaction_id?: unknown } | null | undefined)?.transaction_id;
+  if (typeof named === "string") typed.namedTrxId = named;
+  return typed;
+}
+
+function typedError(error: Answer, status: number): QuorateError {
   const [message, cause] = [error.text("message"), error.has("cause") ? error.text("cause") : ""];
   if (cause === "pruned") return new MissingHistory(message);
   if (cause === "over_quota") return new QuotaExceeded(message, false);

@@ -6,9 +6,10 @@ import { sha256 } from "#verify/hash";
 
 import type { BlockLedger } from "./blocks.js";
 import { BulkRequest, finalLine, ITEM_OVERHEAD, MAX_REQUEST, postLine } from "./bulk.js";
-import type { Call } from "./call.js";
-import { InvalidInput, NodeError } from "./errors.js";
-import { asOpen, isOpen } from "./open-keys.js";
+import { mayPass, type Call } from "./call.js";
+import { InvalidInput, NodeError, Unverifiable } from "./errors.js";
+import { asOpen, isOpen, NEEDS_KEYS, USED_WITH_KEYS } from "./open-keys.js";
+import { RequestKey } from "./request-key.js";
 import type { Receipt } from "./types.js";
 import { keyed, keyOf, naming, PostKeys, postReceipt, submit, type Identity } from "./writes.js";
 
@@ -85,6 +86,32 @@ async function sendInBulk(
   return confirms;
 }
 
+/** The node's word that it has a transaction of these idempotency keys. */
+async function isUsed(ledger: BlockLedger, call: Call, keys: object): Promise<boolean> {
+  try {
+    const answer = await call.repeat(() => call.post(`${ledger.path}/idempotency`, keys), mayPass);
+    return answer.json["used"] === true;
+  } catch (error) {
+    // Nodes before 0.6.0 lack the path, and answer 403 to some tokens.
+    if (error instanceof NodeError && [403, 404, 405].includes(error.status)) return false;
+    throw error;
+  }
+}
+
+/**
+ * The form of the key that continues an earlier call. A client with the group's keys sends a list in bulk, and one without
+ * them post by post, under other ids.
+ */
+async function earlierForm(ledger: BlockLedger, call: Call, { sent, plain }: RequestKey): Promise<string> {
+  if (plain && (await isUsed(ledger, call, { bulk: keyOfPart(plain, "request 0"), lines: 1 }))) {
+    throw new Unverifiable(`${USED_WITH_KEYS} for a list, so this call has posted nothing`, NEEDS_KEYS, false);
+  }
+  if (isOpen(sent)) return sent;
+  // A call sends no later post before the node has taken one of these.
+  const singles = Array.from({ length: CONCURRENCY }, (_, at) => keyOfPart(asOpen(sent), `post ${at}`));
+  return (await isUsed(ledger, call, { singles })) ? asOpen(sent) : sent;
+}
+
 /** Waits until all posts are final, and returns their receipts in order. */
 export async function postMany(
   ledger: BlockLedger,
@@ -95,8 +122,9 @@ export async function postMany(
   const [chosen, starts] = [await keyOf(givenKey), startsOf(posts)];
   if (posts.length === 0) return [];
   await ledger.requireKeys(call, "posts");
-  const key = ledger.sentKey(chosen);
-  const identity: Pick<Identity, "idempotencyKey"> = { idempotencyKey: key };
+  const requestKey = new RequestKey(ledger, chosen, givenKey);
+  let key = requestKey.sent;
+  const identity: Pick<Identity, "idempotencyKey"> = { idempotencyKey: requestKey.toRepeat };
   const oneByOne = async (): Promise<Confirm[]> => {
     const isKeyed = ledger.options.signer ?? givenKey ?? (await PostKeys.of(ledger.http).areObeyed(call));
     if (!isKeyed) identity.idempotencyKey = undefined;
@@ -105,12 +133,13 @@ export async function postMany(
   };
   return naming(identity, async () => {
     await ledger.beforeWrite(call);
+    if (givenKey !== undefined && !ledger.options.signer) key = await earlierForm(ledger, call, requestKey);
     const signsEach = ledger.options.signer && (!ledger.hasHistory || ledger.isPrivate);
     // The ids of a request's lines follow from the group's key, which an open key avoids.
     const confirms =
       (signsEach || isOpen(key) ? undefined : await sendInBulk(ledger, call, { posts, starts, key })) ??
       (await oneByOne());
     const receipts = await eachOf(call, confirms, (confirm) => confirm(call));
-    return receipts.map((receipt) => keyed(receipt, identity.idempotencyKey));
+    return receipts.map((receipt) => keyed(receipt, identity.idempotencyKey && key));
   });
 }

@@ -2,6 +2,9 @@
 import { toHex, utf8ToBytes } from "#verify/bytes";
 import { hashFields } from "#verify/hash";
 
+export const USED_WITH_KEYS = "the node says that a client with the group's keys has used this idempotency key";
+export const NEEDS_KEYS = "take no new key: repeat the call from such a client, which can verify that";
+
 export const isOpen = (key: string): boolean => /^open:[0-9a-f]{64}$/.test(key);
 
 /** The open key that stands for a key. All three clients derive the same one. */

@@ -28,6 +28,7 @@ import type { AskedWrite, Confirmed, Ledger } from "./ledger.js";
 import { isOpen } from "./open-keys.js";
 import { randomBytes } from "./random.js";
 import { readersOf } from "./readers.js";
+import { RequestKey } from "./request-key.js";
 import { ServiceLedger } from "./service.js";
 import { payloadOf, signedTrx, type Sealing } from "./signed.js";
 import { sumsOf } from "./sums.js";
@@ -235,10 +236,11 @@ export async function write(
   const shares = ledger instanceof ServiceLedger && (share || SHARED_KEY.test(givenKey ?? ""));
   const chosen = (shares && givenKey === undefined ? "shared:" : "") + (await keyOf(givenKey));
   await ledger.requireKeys(call, "writes");
-  const key = ledger.sentKey(chosen);
+  const requestKey = new RequestKey(ledger, chosen, givenKey);
+  const { sent: key, toRepeat, headers } = requestKey;
   const [{ isPrivate }, { signer }] = [ledger, ledger.options];
   const ownId = ledger.idOf(key);
-  const identity = { trxId: ownId ?? "", idempotencyKey: key };
+  const identity = { trxId: ownId ?? "", idempotencyKey: toRepeat };
   return naming(identity, async () => {
     const closed = asked.filter(({ map }) => isPrivate && isEncrypted(map));
     const comparesClosed = closed.some(({ expected }) => expected);
@@ -271,9 +273,11 @@ export async function write(
     // What the node has said of a rule, and its results.
     let [said, results]: [string?, Answer[]?] = [];
     const outcome = async ({ receipt, left }: Confirmed): Promise<Receipt> => {
-      requireEffect(receipt, said ?? (await objectionTo(ledger, call, receipt)));
-      const shown = hides ? { ...receipt, verified: false, basis: null } : receipt;
-      return outcomeOf({ receipt: shown, left }, asked, key, results);
+      const isClaimed = requestKey.isOnlyClaimed(receipt.trxId);
+      const unverified = { ...receipt, verified: false, basis: null };
+      requireEffect(isClaimed ? unverified : receipt, said ?? (await objectionTo(ledger, call, receipt)));
+      const shown = hides || isClaimed ? unverified : receipt;
+      return outcomeOf({ receipt: shown, left }, asked, isClaimed ? toRepeat : key, results);
     };
     if (signer && ownId && ledger instanceof BlockLedger) {
       const readers = closed.length > 0 ? await readersOf(call, ledger.id) : undefined;
@@ -287,6 +291,8 @@ export async function write(
     const sending = call.lasting(Math.min(call.left, ledger.keepsKeysMs));
     const body = bodyOf(asked);
     const refused = async (error: unknown): Promise<undefined> => {
+      const named = error instanceof QuorateError ? error.namedTrxId : undefined;
+      if (ownId && named && ledger.idPattern.test(named) && requestKey.mayHave(named)) identity.trxId = named;
       if (error instanceof RefusedByRule && ownId && (error.isOrdered || (await isFinal(ledger, sending, ownId)))) {
         said = error.bare;
         return;
@@ -302,15 +308,14 @@ export async function write(
     const attempt = async (): Promise<Confirmed> => {
       identity.trxId = ownId ?? "";
       const wait = byReceipt ? { wait: "response" } : nodeWait(sending);
-      const headers = { "Idempotency-Key": key };
       const sent = shares
         ? sending.post(`${ledger.path}/app/writes`, body, { ...wait, share: "true" }, headers).then(onlyLine)
         : sending.post(`${ledger.path}/app/batch`, body, wait, headers);
       const answer = await sent.catch(refused);
       // A refusal in a block has a receipt where the id follows from the key, and then that receipt decides.
-      const trxId = answer ? answeredId(ledger, answer, "transaction_id") : ownId;
-      if (trxId === undefined) throw new ConditionFailed(false);
-      ensure(trxId === (ownId ?? trxId), "the transaction has another idempotency key");
+      const trxId = answer ? answeredId(ledger, answer, "transaction_id") : identity.trxId;
+      if (!trxId) throw new ConditionFailed(false);
+      ensure(requestKey.mayHave(trxId), "the transaction has another idempotency key");
       identity.trxId = trxId;
       results = hides && answer?.has("results") ? answer.list("results") : undefined;
       return accepted(
@@ -387,9 +392,10 @@ export function postReceipt(ledger: BlockLedger, { receipt, item, block }: Final
 export async function submit(ledger: BlockLedger, call: Call, json: string, givenKey?: string): Promise<Submitted> {
   const chosen = await keyOf(givenKey);
   await ledger.requireKeys(call, "posts");
-  const key = ledger.sentKey(chosen);
+  const requestKey = new RequestKey(ledger, chosen, givenKey);
+  const { sent: key, toRepeat, headers } = requestKey;
   const [ownId, keys] = [ledger.idOf(key), PostKeys.of(ledger.http)];
-  const identity: Identity = { trxId: ownId, idempotencyKey: key };
+  const identity: Identity = { trxId: ownId, idempotencyKey: toRepeat };
   const [floor, { signer }] = [ledger.newest.block, ledger.options];
   const meanwhile = await naming(identity, async (): Promise<Meanwhile | undefined> => {
     await ledger.beforeWrite(call);
@@ -402,11 +408,13 @@ export async function submit(ledger: BlockLedger, call: Call, json: string, give
     const attempt = async (): Promise<void> => {
       const obeys = await keys.areObeyed(call, isInDoubt);
       if (!obeys && isInDoubt) return;
-      Object.assign(identity, obeys ? { trxId: ownId, idempotencyKey: key } : { trxId: "", idempotencyKey: undefined });
+      Object.assign(
+        identity,
+        obeys ? { trxId: ownId, idempotencyKey: toRepeat } : { trxId: "", idempotencyKey: undefined },
+      );
       if (!obeys && givenKey !== undefined) {
         throw new InvalidInput("this node ignores the idempotency keys of posts", "upgrade the node, or pass no key");
       }
-      const headers = { "Idempotency-Key": key };
       const answer = await call
         .post(`${ledger.path}/content`, `{"data":${json}}`, {}, headers)
         .catch((error: unknown) => {
@@ -414,10 +422,10 @@ export async function submit(ledger: BlockLedger, call: Call, json: string, give
           throw error;
         });
       const trxId = answeredId(ledger, answer, "trx_id");
-      const isOwn = trxId === ownId;
+      const isOwn = requestKey.mayHave(trxId);
       const isOld = !isOwn && givenKey === undefined && !(obeys && (await keys.areObeyed(call, true)));
       ensure(isOwn || isOld, "the transaction has another idempotency key");
-      Object.assign(identity, { trxId, idempotencyKey: isOwn ? key : undefined });
+      Object.assign(identity, { trxId, idempotencyKey: isOwn ? toRepeat : undefined });
     };
     await call.repeat(attempt, (error) => mayPass(error) && (!isInDoubt || identity.idempotencyKey !== undefined));
     return undefined;
@@ -427,11 +435,12 @@ export async function submit(ledger: BlockLedger, call: Call, json: string, give
       const final = await accepted(identity.trxId, ledger.final(call, identity.trxId, meanwhile));
       const receipt = postReceipt(ledger, final, json);
       // Under an id that the node has chosen, the receipt could be that of an equal post of another caller.
-      const isOwn = identity.trxId === ownId;
+      const isOwn = requestKey.mayHave(identity.trxId);
       if (!isOwn && receipt.block <= floor) {
         throw new StaleAnswer(`the receipt is of block ${receipt.block}, which was final before the request`);
       }
-      return keyed(isOwn ? receipt : { ...receipt, verified: false, basis: null }, identity.idempotencyKey);
+      if (isOwn && !requestKey.isOnlyClaimed(identity.trxId)) return keyed(receipt, key);
+      return keyed({ ...receipt, verified: false, basis: null }, identity.idempotencyKey);
     });
   return { ...identity, confirm };
 }

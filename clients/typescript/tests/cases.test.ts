@@ -1,10 +1,10 @@
 /** The cases that all three clients share, and the tokens of the manual. */
-import { deepEqual, equal, ok } from "node:assert/strict";
+import { deepEqual, equal, ok, rejects } from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { test } from "node:test";
 
-import { Client, NodeError, QuorateError, RefusedByRule, Rejected, Signer, text } from "quorate";
+import { Client, NodeError, QuorateError, RefusedByRule, Rejected, Signer, text, Unverifiable } from "quorate";
 import type { Add, Group, Receipt, Write } from "quorate";
 
 import { all, command, node, setting, values } from "./servers.js";
@@ -126,4 +126,33 @@ test("a token without keys writes to each kind of group", async () => {
     equal((await all(group.posts({ live: false }))).length, 4);
     deepEqual(values(await all(group.watch("orders", { live: false }))), ["paid"]);
   }
+});
+
+test("a repetition counts once, with and without the group's keys", async () => {
+  const own = await node.createConsortium("trade", "Alice");
+  const client = remote(own, "post");
+  const keyless = client.group(own.seen);
+  const pay = (by: Group, idempotencyKey: string): Promise<Receipt> =>
+    by.write([{ map: "totals", key: "paid", add: 250 }], { idempotencyKey });
+  const calls: Record<string, (by: Group, idempotencyKey: string) => Promise<Receipt | undefined>> = {
+    pay,
+    post: (by, idempotencyKey) => by.post({ n: 1 }, { idempotencyKey }),
+    list: async (by, idempotencyKey) => (await by.postMany([{ n: 1 }, { n: 2 }], { idempotencyKey }))[1],
+    file: (by, idempotencyKey) => by.putDetached("files", "1", "invoice", { idempotencyKey }),
+  };
+  for (const [name, call] of Object.entries(calls)) {
+    const first = await call(keyless, `${name}-1`);
+    const again = await call(own, `${name}-1`);
+    deepEqual([again?.trxId, again?.verified], [first?.trxId, true]);
+    await call(own, `${name}-2`);
+    await rejects(call(keyless, `${name}-2`), { name: Unverifiable.name, idempotencyKey: `${name}-2` });
+  }
+  const trusted = await pay(client.group(own.seen, { allowUnverified: true }), "pay-2");
+  deepEqual([trusted.verified, trusted.sums], [false, [500n]]);
+  for (const by of [keyless, own]) {
+    const reset = by.put("totals", "paid", "0", { expected: null, idempotencyKey: "reset" });
+    await rejects(reset, { name: "ConditionFailed", verified: true });
+  }
+  equal(text((await own.get("totals", "paid")).value), "500");
+  equal((await all(own.posts({ live: false }))).length, 6);
 });

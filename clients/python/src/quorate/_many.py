@@ -5,11 +5,11 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from ._blocks import BlockLedger
-from ._open_keys import OPEN, is_open
+from ._open_keys import NEEDS_KEYS, OPEN, USED_WITH_KEYS, as_open, is_open
 from ._own_batch import OTHER_IDS, Line, OwnBatch
 from ._posts import PendingPost, PostKeys, confirmed, submit_alone
 from ._request import Request
-from .errors import InvalidInput, NodeError, QuorateError
+from .errors import InvalidInput, NodeError, QuorateError, Unverifiable
 from .results import Receipt
 from .verify.batch import MAX_ITEM, MAX_ITEMS, batch_and_index, item_id, tag_of
 from .verify.codec import member, require, to_base64url
@@ -77,10 +77,12 @@ class ManyPosts:
                 raise InvalidInput(f"post {index} has {len(post)} bytes", f"keep it within {MAX_ITEM - OVERHEAD}")
         receipts: list[Receipt] = []
         try:
+            if posts and self._call.is_key_given and not self._ledger.signer:
+                self._keep_earlier_form()
             for part in _parts(posts):
                 receipts += self._part(posts[part.start : part.stop], part.start)
         except QuorateError as error:
-            error.trx_id, error.idempotency_key = self._trx_id, self._call.key if self._call.is_keyed else None
+            error.trx_id, error.idempotency_key = self._trx_id, self._call.idempotency_key
             details = error.details if isinstance(error, NodeError) else None
             if isinstance(details, dict) and type(line := details.get("line")) is int:
                 error.message += f"; that is post {len(receipts) + line - 1}, counted from 0"
@@ -89,6 +91,25 @@ class ManyPosts:
                 error.hint = "repeat the whole call with this error's idempotency_key, after mending what it names"
             raise
         return [replace(one, idempotency_key=one.idempotency_key and self._call.key) for one in receipts]
+
+    def _keep_earlier_form(self) -> None:
+        """A client with the group's keys sends a list in bulk, and one without them post by post, under other ids."""
+        call = self._call
+        if call.plain_key and self._is_used({"bulk": call.plain_key, "lines": 1}):
+            raise Unverifiable(f"{USED_WITH_KEYS} for a list, so this call has posted nothing", NEEDS_KEYS)
+        if not is_open(call.key) and self._is_used({"singles": [_derived(as_open(call.key), "post", 0)]}):
+            call.rename(as_open(call.key))
+
+    def _is_used(self, keys: dict[str, object]) -> bool:
+        """The node's word that it has a transaction of these idempotency keys."""
+        try:
+            with self._call.call():
+                return member(self._call.ask(f"{self._ledger.path}/idempotency", keys), "used", bool)
+        except NodeError as error:
+            # Nodes before 0.6.0 lack the path, and answer 403 to some tokens.
+            if error.status not in (403, 404, 405):
+                raise
+            return False
 
     def _part(self, posts: Sequence[bytes], first: int) -> list[Receipt]:
         ledger, key, self._trx_id = self._ledger, self._call.key, ""

@@ -78,7 +78,7 @@ class PendingPost:
 
     def __init__(self, ledger: BlockLedger, request: Request, data: bytes, floor: int) -> None:
         self.trx_id = request.trx_id
-        self.idempotency_key = request.key if request.is_keyed else None
+        self.idempotency_key = request.idempotency_key
         """None if the node ignores the keys of posts."""
         self._ledger = ledger
         self._request = request
@@ -93,8 +93,9 @@ class PendingPost:
             receipt, _ = confirmed(ledger, self.trx_id, self._data, once, self._request.meanwhile)
             if not is_keyed and receipt.block <= self._floor:
                 raise StaleAnswer(f"the receipt is of block {receipt.block}, which was final before the request")
+            receipt = self._request.tied(receipt)
         # Without the key, the receipt could be that of another request with the same content.
-        return replace(receipt, verified=is_keyed and receipt.verified, idempotency_key=self.idempotency_key)
+        return replace(receipt, verified=is_keyed and receipt.verified)
 
 
 def submit(ledger: BlockLedger, request: Request, data: bytes, keys: PostKeys, collector: Collector) -> PendingPost:
@@ -109,7 +110,6 @@ def submit(ledger: BlockLedger, request: Request, data: bytes, keys: PostKeys, c
 
 def submit_alone(ledger: BlockLedger, request: Request, data: bytes, floor: int, keys: PostKeys) -> PendingPost:
     """`floor` is the newest block that was verified before the call."""
-    own_id = request.trx_id
     if ledger.signer:
         submit_signed(ledger, request, POST, data)
         return PendingPost(ledger, request, data, floor)
@@ -125,7 +125,8 @@ def submit_alone(ledger: BlockLedger, request: Request, data: bytes, floor: int,
     answered = request.answered_id(
         request.send(f"{ledger.path}/content", b'{"data":' + data + b"}", dict, is_safe), "trx_id"
     )
-    if answered != own_id:
+    is_own = request.adopt(answered)
+    if not is_own:
         require(not request.is_key_given and not is_safe(), "the transaction has another idempotency key")
-    request.is_keyed, request.trx_id = answered == own_id, answered
+    request.is_keyed, request.trx_id = is_own, answered
     return PendingPost(ledger, request, data, floor)

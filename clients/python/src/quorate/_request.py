@@ -7,17 +7,19 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from typing import Any
 
 from ._blocks import BlockLedger
 from ._deadline import left
 from ._http import Http, Query, checked_timeout, did_nothing, may_pass
 from ._ledger import Ledger, Meanwhile
-from ._open_keys import as_open, is_open
+from ._open_keys import NEEDS_KEYS, USED_WITH_KEYS, as_open, is_open
 from ._process import PerProcess
 from ._sent import signed_request
 from ._shared import SharedProofs
 from .errors import InvalidInput, NodeError, QuorateError, Unreachable
+from .results import Receipt
 from .verify.codec import member, require
 from .verify.trx import MAP_WRITE, POST
 
@@ -49,10 +51,15 @@ class Request:
         self.ledger = ledger
         self.shares = not isinstance(ledger, BlockLedger) and (share or bool(_SHARED_KEY.fullmatch(key or "")))
         self.key = key or f"{'shared:' if self.shares else ''}{secrets.token_hex(16)}"
+        self.plain_key: str | None = None
+        """The caller's key, if `key` is its open form. The node looks for the ids of both, so errors name this one."""
+        self._is_id_claimed = False
+        """Whether only the node's word ties `trx_id` to the key."""
         if isinstance(ledger, BlockLedger) and ledger.keys.is_keyless:
             if ITEM_KEY.fullmatch(self.key):
                 raise InvalidInput("this key names a batch, which needs the group's keys", "use the first call's token")
             self.key = as_open(self.key)
+            self.plain_key = None if key == self.key else key
         self.is_key_given = key is not None
         self.is_keyed = True
         """False if the node ignores the key, and chooses the id."""
@@ -69,6 +76,28 @@ class Request:
         """Makes it a single transaction with this key."""
         self.key, self.trx_id, self.meanwhile = key, self.ledger.id_of(key), None
 
+    @property
+    def idempotency_key(self) -> str | None:
+        """The key with which the caller repeats the write after an error."""
+        return (self.plain_key or self.key) if self.is_keyed else None
+
+    def adopt(self, trx_id: str) -> bool:
+        """Takes the id that the node names if a form of the key can have it, and returns whether it has."""
+        if trx_id != self.ledger.id_of(self.key) and trx_id != self.ledger.id_of(as_open(self.key)):
+            if not self.plain_key:
+                return False
+            self._is_id_claimed = True
+        self.trx_id = trx_id
+        return True
+
+    def tied(self, receipt: Receipt) -> Receipt:
+        """Adds the key to a receipt with the request's content. Under a claimed id it could be of an equal request."""
+        if not self._is_id_claimed:
+            return replace(receipt, idempotency_key=self.key if self.is_keyed else None)
+        why = f"{USED_WITH_KEYS} for transaction {receipt.trx_id}, which is final and has the same content"
+        self.ledger.unverifiable(why, NEEDS_KEYS)
+        return replace(receipt, verified=False, idempotency_key=self.plain_key)
+
     @contextmanager
     def call(self, seconds: float | None = None) -> Iterator[None]:
         """Sets the deadline, and gives the write's names to any error."""
@@ -76,7 +105,7 @@ class Request:
             with self.ledger.http.call(seconds, outlasts_restarts=True):
                 yield
         except QuorateError as error:
-            error.trx_id, error.idempotency_key = self.trx_id, self.key if self.is_keyed else None
+            error.trx_id, error.idempotency_key = self.trx_id, self.idempotency_key
             raise
 
     def send(self, path: str, body: object, query: Callable[[], Query], is_safe: Callable[[], bool]) -> Any:
@@ -84,7 +113,13 @@ class Request:
         # A transaction that the client has signed has its id already, and that path refuses a key.
         is_signed = isinstance(self.ledger, BlockLedger) and self.ledger.signer
         headers = {} if is_signed else {"Idempotency-Key": self.key}
+        if self.plain_key:
+            headers["x-quorate-plain-key"] = self.plain_key
         return self._repeat(lambda: self.ledger.http.post(path, body, query(), headers), is_safe)
+
+    def ask(self, path: str, body: object) -> Any:
+        """As `send`, for a question that changes nothing."""
+        return self._repeat(lambda: self.ledger.http.post(path, body, {}, {}), lambda: True)
 
     def send_lines(
         self, path: str, lines: Sequence[bytes], query: Query, read: Callable[[Any], Any] = lambda answer: answer

@@ -72,11 +72,13 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
         else:
             answer = request.send(f"{ledger.path}/app/batch", _body(writes), query, lambda: True)
     except NodeError as error:
+        if known and isinstance(error.details, dict) and "transaction_id" in error.details:
+            request.adopt(request.answered_id(error.details, "transaction_id"))
         if error.status == 409 and isinstance(ledger, BlockLedger):
             ledger.require_kept(known)
         if error.cause == "refused_by_rule":
             # A node refuses early what no state lets pass. If a block has refused the write, the receipt decides.
-            if not isinstance(ledger, BlockLedger) or not ledger.is_final(known):
+            if not isinstance(ledger, BlockLedger) or not ledger.is_final(request.trx_id):
                 raise claimed_refusal(error, writes) from None
             request.objection = error.message
             return None
@@ -87,7 +89,7 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
         # The answer has no proof, but the transaction's receipt has.
         return None
     answered = request.answered_id(answer, "transaction_id")
-    require(known in ("", answered), "the transaction has another idempotency key")
+    require(not known or request.adopt(answered), "the transaction has another idempotency key")
     request.trx_id = answered
     return answer
 
@@ -173,6 +175,7 @@ def write(request: Request, writes: list[MapWrite], names_versions: bool, collec
         receipt, answer = _done(request, writes, by_receipt, collector), None
     else:
         receipt, answer = _done_alone(request, writes, by_receipt)
+    receipt = request.tied(receipt)
     verified = receipt.verified and not (hides and isinstance(ledger, ServiceLedger))
     if receipt.status == "condition_failed":
         message = f"a key had another value or version than expected in block {receipt.block}"
@@ -182,4 +185,4 @@ def write(request: Request, writes: list[MapWrite], names_versions: bool, collec
     require_effect(receipt, request.objection)
     if adds and hides and isinstance(ledger, ServiceLedger):
         receipt = replace(receipt, sums={**_claimed_sums(answer, writes), **receipt.sums})
-    return replace(receipt, verified=verified, idempotency_key=request.key)
+    return replace(receipt, verified=verified)

@@ -1,0 +1,46 @@
+/** The two forms of an idempotency key, and which transaction a node may name for them. */
+import type { Ledger } from "./ledger.js";
+import { asOpen, NEEDS_KEYS, USED_WITH_KEYS } from "./open-keys.js";
+
+/** The idempotency key of one request. The ledger must know by now whether it has the group's keys. */
+export class RequestKey {
+  readonly #ledger: Ledger;
+  readonly sent: string;
+  /** The caller's key, if `sent` is its open form. The node looks for the ids of both. */
+  readonly plain: string | undefined;
+
+  constructor(ledger: Ledger, chosen: string, given: string | undefined) {
+    this.#ledger = ledger;
+    this.sent = ledger.sentKey(chosen);
+    this.plain = given === this.sent ? undefined : given;
+  }
+
+  /** The key with which the caller repeats the request after an error. */
+  get toRepeat(): string {
+    return this.plain ?? this.sent;
+  }
+
+  get headers(): Record<string, string> {
+    return { "Idempotency-Key": this.sent, ...(this.plain && { "x-quorate-plain-key": this.plain }) };
+  }
+
+  /** Whether a form of the key can have this id. In a `cft` group it can have any. */
+  mayHave(trxId: string): boolean {
+    return this.plain !== undefined || this.#derives(trxId);
+  }
+
+  /**
+   * Whether only the node's word ties a final transaction with the request's content to the key. It could then be that of
+   * an equal request, so this throws unless the caller accepts answers without proof.
+   */
+  isOnlyClaimed(trxId: string): boolean {
+    if (this.plain === undefined || this.#derives(trxId)) return false;
+    const why = `${USED_WITH_KEYS} for transaction ${trxId}, which is final and has the same content`;
+    this.#ledger.unverifiable(why, NEEDS_KEYS);
+    return true;
+  }
+
+  #derives(trxId: string): boolean {
+    return trxId === (this.#ledger.idOf(this.sent) ?? trxId) || trxId === this.#ledger.idOf(asOpen(this.sent));
+  }
+}
