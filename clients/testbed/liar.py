@@ -187,7 +187,8 @@ class Handler(BaseHTTPRequestHandler):
         question = without("anchor", without("views", self.path))
         if replays and question in self.server.first_answers:
             return self.answer(*self.server.first_answers[question])
-        headers = {name: self.headers[name] for name in ("Idempotency-Key", "Authorization") if name in self.headers}
+        passed = "Idempotency-Key", "x-quorate-plain-key", "Authorization"
+        headers = {name: self.headers[name] for name in passed if name in self.headers}
         if lie == "remote":
             headers["Forwarded"] = "for=test"
         with closing(http.client.HTTPConnection("127.0.0.1", self.server.node_port)) as node, suppress(ConnectionError):
