@@ -51,6 +51,7 @@ mod slow_lines;
 mod strangers;
 mod stream;
 mod tls;
+mod unchanged;
 mod value_proofs;
 mod verifying_client;
 mod walkthrough;

@@ -3,6 +3,7 @@
 mod contradiction;
 mod entries;
 mod explanation;
+mod freezing;
 mod senders;
 mod shape;
 #[cfg(test)]
@@ -62,7 +63,7 @@ impl Rule {
     fn rounded_literals(&self, edition: Edition) -> impl Iterator<Item = Warning> {
         let tokens = lexer::tokens(&self.source).unwrap_or_default();
         tokens.into_iter().filter_map(move |(token, span)| {
-            let (Token::Double(double), Edition::Exact) = (token, edition) else { return None };
+            let (Token::Double(double), true) = (token, edition.is_exact()) else { return None };
             let (text, read) = (span.of(&self.source), Decimal::of_double(double).ok()?);
             (Decimal::read(&format!("0{text}")).ok()? != read).then(|| Warning {
                 span,
@@ -71,6 +72,12 @@ impl Rule {
                 ),
             })
         })
+    }
+
+    /// The first part that compares a field such as `buyer.id` with its old value, alone or within an object.
+    #[must_use]
+    pub fn freezes(&self, field: &str) -> Option<Span> {
+        freezing::find(&self.root, &Vec::from_iter(field.split('.')))
     }
 
     /// The texts of its string literals.

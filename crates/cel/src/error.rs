@@ -5,7 +5,7 @@ use std::sync::Arc;
 use smol_str::SmolStr;
 
 use crate::Type;
-use crate::limits::{MAX_DEPTH, MAX_DIGITS, MAX_HEIGHT, MAX_SOURCE};
+use crate::limits::{MAX_DEPTH, MAX_DIGITS, MAX_EXPONENT, MAX_HEIGHT, MAX_NUMBER, MAX_SOURCE};
 
 /// A part of an expression's text, in bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -89,6 +89,17 @@ pub enum Fault {
     /// Past [`MAX_DIGITS`].
     #[error("exact arithmetic has at most {MAX_DIGITS} digits")]
     TooManyDigits,
+    /// Past [`MAX_NUMBER`] or [`MAX_EXPONENT`].
+    #[error(
+        "a number has at most {MAX_NUMBER} characters and an exponent up to {MAX_EXPONENT}, so that all clients can read it"
+    )]
+    LongNumber,
+    /// A write keeps a value, or this field of it, in a spelling that other readers see as a change.
+    #[error(
+        "{} must keep its stored spelling, as indexes and clients tell 17 from 17.0, and a text from the text in quotes",
+        subject(.0.as_deref())
+    )]
+    Respelled(Option<SmolStr>),
     /// An operator or a function does not take values of these types.
     #[error("`{0}` does not take {1}{and}", and = .2.map(|second| format!(" and {second}")).unwrap_or_default())]
     Types(&'static str, Type, Option<Type>),
@@ -122,6 +133,10 @@ impl Fault {
     pub(crate) const fn at(self, span: Span) -> Error {
         Error { fault: self, span }
     }
+}
+
+fn subject(field: Option<&str>) -> String {
+    field.map_or_else(|| "the value".to_owned(), |name| format!("the field {}", quoted(name)))
 }
 
 fn quoted(text: &str) -> String {

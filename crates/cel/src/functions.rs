@@ -90,6 +90,7 @@ impl Function {
     }
 
     pub(crate) fn apply(self, value: &Value, budget: &mut Budget) -> Result<Value, Fault> {
+        let value = if self == Self::Dyn { value } else { value.plain() };
         budget.charge(self.cost(value))?;
         let count = |count: usize| Some(Ok(Value::Int(count as i64)));
         let result = match (self, value) {

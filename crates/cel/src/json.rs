@@ -4,7 +4,10 @@
 
 use std::fmt::{self, Write as _};
 
-use crate::limits::MAX_DEPTH;
+use smol_str::SmolStr;
+
+use crate::limits::{MAX_DEPTH, MAX_EXPONENT, MAX_NUMBER};
+use crate::spelling::{Origin, Place, Side, Spelling};
 use crate::{Budget, Decimal, Edition, Fault, Type, Value, budget, functions, time};
 
 /// The units for each value and each key in JSON. Most need an allocation, and keys are sorted.
@@ -12,13 +15,28 @@ const ELEMENT: u64 = 3;
 
 /// What a rule sees of a stored text: its JSON, or else a string. The text `null` stays a string, because otherwise it
 /// could be overwritten in a map that only grows.
-pub(crate) fn read(text: &str, edition: Edition, budget: &mut Budget) -> Result<Value, Fault> {
-    let mut reader = Reader { rest: text, length: text.len(), edition, budget };
-    match reader.value(0) {
-        Err(Stop::Fault(fault)) => Err(fault),
-        Ok(value) if reader.skip_space().is_empty() && !matches!(value, Value::Null) => Ok(value),
-        _ => Ok(text.into()),
-    }
+pub(crate) fn read(
+    text: &str,
+    edition: Edition,
+    origin: Origin<'_>,
+    budget: &mut Budget,
+) -> Result<Value, Fault> {
+    let mut reader = Reader { rest: text, length: text.len(), edition, origin, budget };
+    let json = match reader.value(0, origin.root) {
+        Err(Stop::Fault(fault)) => return Err(fault),
+        read => read.ok().filter(|_| reader.skip_space().is_empty()),
+    };
+    Ok(match json {
+        None | Some(Value::Null) => reader.spelled(text.into(), origin.root, Spelling::Bare),
+        Some(string @ Value::String(_)) => reader.spelled(string, origin.root, Spelling::Quoted),
+        Some(value) => value,
+    })
+}
+
+/// Whether the clients and PostgreSQL read a number with this text.
+fn is_readable(number: &str) -> bool {
+    let exponent = number.split_once(['e', 'E']).map_or(Ok(0), |(_, it)| it.parse::<i16>());
+    number.len() <= MAX_NUMBER && exponent.is_ok_and(|it| it.unsigned_abs() <= MAX_EXPONENT)
 }
 
 enum Stop {
@@ -37,6 +55,7 @@ struct Reader<'a> {
     /// The bytes of the whole text.
     length: usize,
     edition: Edition,
+    origin: Origin<'a>,
     budget: &'a mut Budget,
 }
 
@@ -71,25 +90,31 @@ impl<'a> Reader<'a> {
         self.token(token).then_some(()).ok_or(Stop::NoJson)
     }
 
-    fn value(&mut self, depth: u8) -> Result<Value, Stop> {
+    fn spelled(&self, value: Value, place: Place, spelling: Spelling) -> Value {
+        if self.edition.is_strict() { self.origin.mark(value, place, spelling) } else { value }
+    }
+
+    fn value(&mut self, depth: u8, place: Place) -> Result<Value, Stop> {
         self.budget.charge(ELEMENT)?;
         let first = self.skip_space().bytes().next();
         match first {
             Some(b'[' | b'{') if depth == MAX_DEPTH => Err(Fault::TooDeep.into()),
             Some(b'[') => {
-                Ok(Value::list(self.elements(*b"[]", |reader| reader.value(depth + 1))?)?)
+                let place = place.element();
+                Ok(Value::list(self.elements(*b"[]", |reader| reader.value(depth + 1, place))?)?)
             }
             Some(b'{') => Ok(Value::map(self.elements(*b"{}", |reader| {
                 reader.budget.charge(ELEMENT)?;
                 let key = reader.string()?;
                 reader.expect(b':')?;
-                Ok((key, reader.value(depth + 1)?))
+                let value = reader.value(depth + 1, place.field(&key))?;
+                Ok((Value::String(key), value))
             })?)?),
-            Some(b'"') => self.string(),
+            Some(b'"') => self.string().map(Value::String),
             _ if self.take("true") => Ok(Value::Bool(true)),
             _ if self.take("false") => Ok(Value::Bool(false)),
             _ if self.take("null") => Ok(Value::Null),
-            _ => self.number(depth),
+            _ => self.number(depth, place),
         }
     }
 
@@ -115,7 +140,7 @@ impl<'a> Reader<'a> {
             .ok_or(Stop::NoJson)
     }
 
-    fn number(&mut self, depth: u8) -> Result<Value, Stop> {
+    fn number(&mut self, depth: u8, place: Place) -> Result<Value, Stop> {
         let start = self.rest;
         self.take("-");
         let whole = self.digits()?;
@@ -133,11 +158,21 @@ impl<'a> Reader<'a> {
             return Err(Stop::NoJson);
         }
         // Ids such as `0e12345` look like numbers with an exponent, and `add` takes no number with space around it.
-        let is_exact = self.edition == Edition::Exact;
+        let is_exact = self.edition.is_exact();
         if is_exact && depth == 0 && (has_exponent || text.len() < self.length) {
             return Err(Stop::NoJson);
         }
-        Ok(if has_fraction && mutated!(CelFractionDropped) {
+        // One such number makes the whole value unreadable. An old value may have one, so that a write can shorten it.
+        let is_limited = self.edition.is_strict() && self.origin.side == Side::New;
+        if is_limited && !is_readable(text) && !mutated!(CelLongNumberRead) {
+            return Err(Fault::LongNumber.into());
+        }
+        let spelling = match text {
+            "-0" => Spelling::NegativeZero,
+            _ if has_fraction || has_exponent => Spelling::Fraction,
+            _ => Spelling::Digits,
+        };
+        let number = if has_fraction && mutated!(CelFractionDropped) {
             Value::Int(functions::finite(text).unwrap_or_default() as i64)
         } else if is_exact {
             // An int is exactly what `add` takes.
@@ -152,10 +187,11 @@ impl<'a> Reader<'a> {
             Value::Double(functions::finite(text).ok_or(Fault::Range(Type::Double))?)
         } else {
             Value::Int(text.parse().map_err(|_| Fault::Range(Type::Int))?)
-        })
+        };
+        Ok(self.spelled(number, place, spelling))
     }
 
-    fn string(&mut self) -> Result<Value, Stop> {
+    fn string(&mut self) -> Result<SmolStr, Stop> {
         self.expect(b'"')?;
         let mut text = String::new();
         loop {
@@ -223,6 +259,7 @@ impl fmt::Display for Value {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let comma = |place| if place == 0 { "" } else { "," };
         match self {
+            Self::Spelled(spelled) => write!(out, "{}", spelled.value),
             Self::Null => out.write_str("null"),
             Self::Bool(value) => write!(out, "{value}"),
             Self::Int(value) => write!(out, "{value}"),

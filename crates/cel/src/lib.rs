@@ -38,6 +38,7 @@ pub mod limits;
 mod operators;
 mod parser;
 mod scope;
+mod spelling;
 mod syntax;
 #[cfg(test)]
 mod tests;
@@ -58,6 +59,25 @@ pub enum Edition {
     First,
     /// It keeps all digits of a stored number, and adds `decimal`, `text`, `changesOnly`, `detached` and `erased`.
     Exact,
+    /// It calls a field unchanged only if indexes and clients do, and reads no new number that is too long for a client.
+    Strict,
+}
+
+impl Edition {
+    /// That of a new group.
+    pub const NEWEST: Self = Self::Strict;
+
+    /// Whether it has all that [`Self::Exact`] adds.
+    #[must_use]
+    pub const fn is_exact(self) -> bool {
+        !matches!(self, Self::First)
+    }
+
+    /// Whether it has all that [`Self::Strict`] adds.
+    #[must_use]
+    pub const fn is_strict(self) -> bool {
+        matches!(self, Self::Strict)
+    }
 }
 
 /// A parsed expression.
@@ -92,7 +112,8 @@ impl Rule {
         write: usize,
         budget: &mut Budget,
     ) -> Result<Value, Error> {
-        eval::Evaluation::new(scope, write, budget).eval(&self.root)
+        let value = eval::Evaluation::new(scope, write, budget).eval(&self.root)?;
+        Ok(value.plain().clone())
     }
 
     /// Accepts a write if the expression is `true` for it.

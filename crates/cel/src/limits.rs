@@ -10,3 +10,7 @@ pub const MAX_DEPTH: u8 = 48;
 pub const MAX_DIGITS: usize = 38;
 /// The power of ten of a decimal, in either direction. Sums of exponents stay far from an overflow.
 pub const MAX_POINT: u64 = 1_000_000_000;
+/// Bytes of a number in a new value, in the strict edition. The clients read 1,000, and their own spelling can be longer.
+pub const MAX_NUMBER: usize = 900;
+/// The exponent of such a number, in either direction. With its digits it stays within PostgreSQL's 16,383 places.
+pub const MAX_EXPONENT: u16 = 9999;

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use crate::{Budget, Edition, Fault, Type, Value, time};
+use crate::{Budget, Edition, Fault, Type, Value, spelling, time};
 
 /// The units for decimal arithmetic, beside those for its operands. A quotient takes 20 divisions of 128 bits.
 const DECIMAL_ARITHMETIC: u64 = 32;
@@ -106,6 +106,8 @@ impl Operator {
         budget: &mut Budget,
     ) -> Result<Value, Fault> {
         use Value::{Bool, Decimal, Double, Duration, Int, List, Map, String, Timestamp};
+        let spelled = [left, right];
+        let [left, right] = spelled.map(Value::plain);
         budget.charge(self.cost(left, right))?;
         let types = || Fault::Types(self.name(), left.kind(), Some(right.kind()));
         let order = |holds: fn(Ordering) -> bool| {
@@ -113,14 +115,16 @@ impl Operator {
         };
         let int = |result: Option<i64>| result.map(Int).ok_or(Fault::Range(Type::Int));
         match (self, left, right) {
-            (Self::Equal, ..) => Ok(Bool(left.equals(right))),
-            (Self::Unequal, ..) => Ok(Bool(!left.equals(right))),
+            (Self::Equal, ..) => spelling::equal(spelled[0], spelled[1]).map(Bool),
+            (Self::Unequal, ..) => {
+                spelling::equal(spelled[0], spelled[1]).map(|equal| Bool(!equal))
+            }
             (Self::Less, ..) => order(Ordering::is_lt),
             (Self::AtMost, ..) => order(Ordering::is_le),
             (Self::Greater, ..) => order(Ordering::is_gt),
             (Self::AtLeast, ..) if mutated!(CelAtLeastIsGreater) => order(Ordering::is_gt),
             (Self::AtLeast, ..) => order(Ordering::is_ge),
-            (Self::In, _, List(list)) => Ok(Bool(list.items.iter().any(|item| item.equals(left)))),
+            (Self::In, _, List(list)) => spelling::contains(&list.items, spelled[0]).map(Bool),
             (Self::In, Bool(_) | Int(_) | Double(_) | Decimal(_) | String(_), Map(map)) => {
                 Ok(Bool(map.get(left).is_some()))
             }
@@ -162,7 +166,7 @@ impl Operator {
             (Self::StartsWith, String(text), String(part)) => Ok(Bool(text.starts_with(&**part))),
             (Self::EndsWith, String(text), String(part)) => Ok(Bool(text.ends_with(&**part))),
             (Self::Add | Self::Subtract | Self::Multiply | Self::Divide, ..)
-                if edition == Edition::Exact =>
+                if edition.is_exact() =>
             {
                 let (left, right) = left.as_decimal().zip(right.as_decimal()).ok_or_else(types)?;
                 budget.charge(DECIMAL_ARITHMETIC)?;

@@ -1,10 +1,11 @@
 //! What a rule sees: a write, its transaction, and the state before that.
 
 use std::borrow::Cow;
-use std::cell::Cell;
+use std::cell::{Cell, LazyCell};
 
 use smallvec::SmallVec;
 
+use crate::spelling::{Origin, Place, Side};
 use crate::{Budget, Edition, Fault, Value, budget, json};
 
 /// The units for a call of `get`, beside those for its value. The store searches a map and decrypts.
@@ -45,6 +46,11 @@ pub trait Store {
     /// # Errors
     /// [`Fault::Unreadable`].
     fn get(&self, map: &str, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>, Fault>;
+
+    /// The fields of a map's values that have an index, such as `buyer.id`.
+    fn indexed_fields(&self, _map: &str) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 /// An empty state.
@@ -72,7 +78,7 @@ pub struct Transaction<'a> {
 impl Transaction<'_> {
     /// A transaction without writes or a sender, at the time 0.
     pub const NONE: Self = Self {
-        edition: Edition::Exact,
+        edition: Edition::NEWEST,
         sender: Sender { key: "", name: "", role: "", member: "" },
         time_ns: 0,
         writes: &[],
@@ -130,27 +136,50 @@ impl Form {
             Self::Erased => "erased",
         }
     }
+}
+
+/// What a key has on one side of a transaction.
+#[derive(Clone, Copy)]
+struct Entry<'a> {
+    map: &'a str,
+    key: &'a [u8],
+    side: Side,
+    value: Option<&'a [u8]>,
+}
+
+impl<'a> Entry<'a> {
+    /// `old` or `new` of a write.
+    fn of(write: &Write<'a>, variable: Variable) -> Self {
+        let Write { map, key, old, new } = *write;
+        match variable {
+            Variable::Old => Self { map, key, side: Side::Old, value: old },
+            _ => Self { map, key, side: Side::New, value: new },
+        }
+    }
 
     /// Only a missing value is `null`.
-    fn read(
-        self,
-        stored: Option<&[u8]>,
-        edition: Edition,
-        budget: &mut Budget,
-    ) -> Result<Value, Fault> {
-        let stored = match (self, stored) {
-            (Self::Detached, _) => {
+    fn read(self, form: Form, trx: &Transaction<'_>, budget: &mut Budget) -> Result<Value, Fault> {
+        let stored = match (form, self.value) {
+            (Form::Detached, stored) => {
                 return Ok(Value::Bool(stored.is_some_and(|it| it.starts_with(DETACHED))));
             }
-            (Self::Erased, _) => return Ok(Value::Bool(stored == Some(ERASED))),
+            (Form::Erased, stored) => return Ok(Value::Bool(stored == Some(ERASED))),
             (_, None) => return Ok(Value::Null),
             (_, Some(stored)) => stored,
         };
         budget.charge(budget::of_bytes(stored.len()))?;
-        match (self, str::from_utf8(stored)) {
-            (Self::Json, Ok(text)) => json::read(text, edition, budget),
-            _ => Ok(Value::text(stored)),
-        }
+        let (Form::Json, Ok(text)) = (form, str::from_utf8(stored)) else {
+            return Ok(Value::text(stored));
+        };
+        let root = Place::of(self.map, self.key);
+        // Only a value with a number such as 17.0 needs the indexes.
+        let indexed: LazyCell<Vec<Place>, _> = LazyCell::new(|| {
+            let fields = trx.store.indexed_fields(self.map);
+            fields.iter().map(|field| field.split('.').fold(root, Place::field)).collect()
+        });
+        let is_indexed = |place: Place| indexed.contains(&place);
+        let origin = Origin { side: self.side, root, is_indexed: &is_indexed };
+        json::read(text, trx.edition, origin, budget)
     }
 }
 
@@ -209,7 +238,6 @@ impl<'a> Scope<'a> {
         budget: &mut Budget,
     ) -> Result<Value, Fault> {
         self.note(variable);
-        let edition = self.edition();
         match (variable, self.trx.writes.get(place)) {
             (Variable::Time, _) => Ok(Value::Timestamp(self.trx.time_ns.into())),
             (Variable::Sender, _) => once(&mut self.sender, || {
@@ -224,11 +252,13 @@ impl<'a> Scope<'a> {
             (_, None) => Ok(Value::Null),
             (Variable::Old, Some(write)) => {
                 let place = if mutated!(CelOldShared) { 0 } else { place };
-                once(&mut self.parts[place][0], || Form::Json.read(write.old, edition, budget))
+                once(&mut self.parts[place][0], || {
+                    Entry::of(write, variable).read(Form::Json, &self.trx, budget)
+                })
             }
-            (Variable::New, Some(write)) => {
-                once(&mut self.parts[place][1], || Form::Json.read(write.new, edition, budget))
-            }
+            (Variable::New, Some(write)) => once(&mut self.parts[place][1], || {
+                Entry::of(write, variable).read(Form::Json, &self.trx, budget)
+            }),
             (Variable::Key, Some(write)) => once(&mut self.parts[place][2], || {
                 budget.charge(budget::of_bytes(write.key.len())).map(|()| Value::text(write.key))
             }),
@@ -243,9 +273,9 @@ impl<'a> Scope<'a> {
         budget: &mut Budget,
     ) -> Result<Value, Fault> {
         self.note(variable);
-        let write = self.trx.writes.get(place);
-        let stored = write.and_then(|it| if variable == Variable::Old { it.old } else { it.new });
-        form.read(stored, self.edition(), budget)
+        let nothing = Write { map: "", key: &[], old: None, new: None };
+        let write = self.trx.writes.get(place).unwrap_or(&nothing);
+        Entry::of(write, variable).read(form, &self.trx, budget)
     }
 
     fn all_writes(&mut self, budget: &mut Budget) -> Result<Value, Fault> {
@@ -267,12 +297,13 @@ impl<'a> Scope<'a> {
     ) -> Result<Value, Fault> {
         self.has_read_ledger.set(true);
         budget.charge(GET + map.size() + key.size())?;
-        let stored = match (map, key) {
-            (Value::String(map), Value::String(key)) => self.trx.store.get(map, key.as_bytes())?,
-            (Value::String(map), Value::Bytes(key)) => self.trx.store.get(map, key)?,
+        let (map, key) = match (map.plain(), key.plain()) {
+            (Value::String(map), Value::String(key)) => (map.as_str(), key.as_bytes()),
+            (Value::String(map), Value::Bytes(key)) => (map.as_str(), &key[..]),
             _ => return Err(Fault::Types("get", map.kind(), Some(key.kind()))),
         };
-        form.read(stored.as_deref(), self.edition(), budget)
+        let stored = self.trx.store.get(map, key)?;
+        Entry { map, key, side: Side::Old, value: stored.as_deref() }.read(form, &self.trx, budget)
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use proptest::prelude::*;
 
-use crate::limits::{MAX_DEPTH, MAX_HEIGHT, MAX_SOURCE};
+use crate::limits::{MAX_DEPTH, MAX_EXPONENT, MAX_HEIGHT, MAX_NUMBER, MAX_SOURCE};
 use crate::{
     Budget, Edition, Error, Fault, Rule, Scope, Sender, Store, Transaction, Type, Value, Write,
     time,
@@ -59,7 +59,7 @@ fn run(edition: Edition, source: &str, new: &[u8]) -> (Result<Value, Error>, u64
 }
 
 fn fault(source: &str, new: &[u8]) -> Option<Fault> {
-    run(Edition::Exact, source, new).0.err().map(|error| error.fault)
+    run(Edition::NEWEST, source, new).0.err().map(|error| error.fault)
 }
 
 /// A line is `EXPRESSION [<- NEW] => RESULT @ COST`. Add lines without a result, and run with `QUORATE_BLESS=1`.
@@ -67,6 +67,19 @@ fn fault(source: &str, new: &[u8]) -> Option<Fault> {
 fn results_and_costs_are_those_of_the_golden_files() {
     compare(Edition::First, "golden.txt");
     compare(Edition::Exact, "golden-exact.txt");
+}
+
+#[test]
+fn the_strict_edition_keeps_the_results_and_costs_of_the_exact_one() {
+    let golden = [include_str!("../golden.txt"), include_str!("../golden-exact.txt")].concat();
+    for (case, _) in golden.lines().filter_map(|line| line.split_once(" => ")) {
+        let (source, new) = case.split_once(" <- ").unwrap_or((case, r#"{"state": "shipped"}"#));
+        let [exact, strict] = [Edition::Exact, Edition::Strict].map(|edition| {
+            let (result, cost) = run(edition, source, new.as_bytes());
+            (result.map(|value| value.to_string()).map_err(|error| error.fault), cost)
+        });
+        assert!(strict == exact || strict.0 == Err(Fault::LongNumber), "{case}: {strict:?}");
+    }
 }
 
 fn compare(edition: Edition, file: &str) {
@@ -208,14 +221,59 @@ fn both_editions_take_the_same_expressions() {
 
 /// The value of an expression for a write of `new` over `old`.
 pub(crate) fn value_of(source: &str, old: Option<&str>, new: Option<&str>) -> Result<Value, Error> {
+    value_in(Edition::NEWEST, source, old, new)
+}
+
+fn value_in(
+    edition: Edition,
+    source: &str,
+    old: Option<&str>,
+    new: Option<&str>,
+) -> Result<Value, Error> {
     let writes =
         &[Write { map: "m", key: b"k", old: old.map(str::as_bytes), new: new.map(str::as_bytes) }];
-    let scope = &mut Scope::new(Transaction { writes, ..Transaction::NONE });
+    let scope = &mut Scope::new(Transaction { edition, writes, ..Transaction::NONE });
     Rule::parse(source).unwrap().evaluate(scope, 0, &mut Budget::new(UNITS))
 }
 
 fn holds(source: &str, old: &str, new: &str) -> bool {
-    matches!(value_of(source, Some(old), Some(new)), Ok(Value::Bool(true)))
+    matches!(value_in(Edition::Exact, source, Some(old), Some(new)), Ok(Value::Bool(true)))
+}
+
+#[test]
+fn only_an_equality_with_the_same_field_of_the_old_value_minds_the_spelling() {
+    let old = r#"{"id": 17, "due": 17, "ids": [17, 18], "price": 30.40, "total": 250.00}"#;
+    let new = r#"{"id": 17.0, "due": 17, "ids": [17.0, 17, 18.0], "price": 30.4, "total": 250}"#;
+    for (source, expected) in [
+        ("new.id == old.id", Err(None)),
+        ("new.id != old.id", Err(None)),
+        ("old.ids[1] in new.ids", Err(None)),
+        ("new.ids.map(id, id) == [17] + old.ids", Err(None)),
+        ("changesOnly(['ids'])", Err(Some("id"))),
+        ("changesOnly([]) || new == old", Ok(false)),
+        ("changesOnly(['id', 'ids']) && old.ids[0] in new.ids", Ok(true)),
+        ("new.id == 17 && new.id == old.due && new.ids[0] == new.ids[1]", Ok(true)),
+        ("new.id >= old.id && new.id == old.id + 0 && decimal(new.id) == old.id", Ok(true)),
+        ("{old.id: true}[new.id]", Ok(true)),
+    ] {
+        let found = value_of(source, Some(old), Some(new));
+        let found = found.map(|it| it.equals(&Value::Bool(true))).map_err(|error| error.fault);
+        let respelled = |field: Option<&str>| Fault::Respelled(field.map(Into::into));
+        assert_eq!(found, expected.map_err(respelled), "{source}");
+    }
+}
+
+#[test]
+fn a_write_can_shorten_a_long_number_and_cannot_bring_one() {
+    let padded = |length: usize| format!("[0.{}]", "0".repeat(length - 2));
+    for (longest, longer) in [
+        (padded(MAX_NUMBER), padded(MAX_NUMBER + 1)),
+        (format!("[0e-{MAX_EXPONENT}]"), format!("[0e-{}]", MAX_EXPONENT + 1)),
+    ] {
+        let shortened = value_of("new == old", Some(&longer), Some(&longest));
+        assert!(matches!(shortened, Ok(Value::Bool(true))));
+        assert_eq!(fault("new", longer.as_bytes()), Some(Fault::LongNumber));
+    }
 }
 
 const WRITE_ONCE: &str = "new != null && (old == null || new == old)";
@@ -248,6 +306,10 @@ proptest! {
         let [in_old, in_new] = [&old, &new].map(|number| format!(r#"{{"id": 7, "sums": [{number}]}}"#));
         prop_assert_eq!(holds(WRITE_ONCE, &in_old, &in_new), step == 0);
         prop_assert_eq!(holds("new.sums[0] > old.sums[0]", &in_old, &in_new), step > 0);
+        let loses_its_type = !old.contains(['.', 'e']) && new.contains(['.', 'e']);
+        let strictly = |source| matches!(value_of(source, Some(&in_old), Some(&in_new)), Ok(Value::Bool(true)));
+        prop_assert_eq!(strictly(WRITE_ONCE), step == 0 && !loses_its_type);
+        prop_assert_eq!(strictly("new != old"), step != 0);
         let are_numbers = exponents == [false; 2];
         prop_assert_eq!(holds(WRITE_ONCE, &old, &new), old == new || (are_numbers && step == 0));
     }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use smol_str::SmolStr;
 
 use crate::limits::MAX_DEPTH;
+use crate::spelling::Spelled;
 use crate::{Decimal, Fault, budget};
 
 /// 2^63, the first double above all ints.
@@ -43,6 +44,8 @@ pub enum Value {
     Duration(i64),
     /// What `type` returns.
     Type(Type),
+    /// A number or a string that remembers how it was stored. Only equality tells it from the plain value.
+    Spelled(Arc<Spelled>),
 }
 
 /// The elements of a list or a map. It knows its size, so that an operator can pay before it works.
@@ -133,7 +136,8 @@ impl Value {
     }
 
     pub(crate) fn map(mut items: Vec<(Self, Self)>) -> Result<Self, Fault> {
-        let is_key = |key: &Self| matches!(key, Self::Bool(_) | Self::Int(_) | Self::String(_));
+        let is_key =
+            |key: &Self| matches!(key.plain(), Self::Bool(_) | Self::Int(_) | Self::String(_));
         if let Some((key, _)) = items.iter().find(|(key, _)| !is_key(key)) {
             return Err(Fault::Types("a map's key", key.kind(), None));
         }
@@ -152,10 +156,20 @@ impl Value {
         str::from_utf8(bytes).map_or_else(|_| Self::Bytes(bytes.into()), Self::from)
     }
 
+    /// The value without its spelling.
+    pub(crate) fn plain(&self) -> &Self {
+        if let Self::Spelled(spelled) = self { &spelled.value } else { self }
+    }
+
+    pub(crate) fn as_text(&self) -> Option<&SmolStr> {
+        if let Self::String(text) = self.plain() { Some(text) } else { None }
+    }
+
     /// The type.
     #[must_use]
-    pub const fn kind(&self) -> Type {
+    pub fn kind(&self) -> Type {
         match self {
+            Self::Spelled(spelled) => spelled.value.kind(),
             Self::Null => Type::Null,
             Self::Bool(_) => Type::Bool,
             Self::Int(_) => Type::Int,
@@ -172,7 +186,7 @@ impl Value {
 
     /// One unit, and those of its text or its elements.
     pub(crate) fn size(&self) -> u64 {
-        match self {
+        match self.plain() {
             Self::String(text) => 1 + budget::of_bytes(text.len()),
             Self::Bytes(bytes) => 1 + budget::of_bytes(bytes.len()),
             Self::Decimal(number) => DECIMAL + budget::of_bytes(number.digits().len()),
@@ -194,7 +208,7 @@ impl Value {
 
     /// A number as a decimal; `None` for other types.
     pub(crate) fn as_decimal(&self) -> Option<Result<Cow<'_, Decimal>, Fault>> {
-        match self {
+        match self.plain() {
             Self::Int(int) => Some(Ok(Cow::Owned(Decimal::of_int(*int)))),
             Self::Double(double) => Some(Decimal::of_double(*double).map(Cow::Owned)),
             Self::Decimal(number) => Some(Ok(Cow::Borrowed(number))),
@@ -218,7 +232,7 @@ impl Value {
 
     /// The int that equals this number.
     pub(crate) fn as_int(&self) -> Option<i64> {
-        match *self {
+        match *self.plain() {
             Self::Int(int) => Some(int),
             Self::Decimal(ref number) => number.truncated().ok().filter(|_| number.is_whole()),
             Self::Double(double) => Some(double as i64)
@@ -255,7 +269,7 @@ impl Value {
 
     /// `Ok(None)` beside NaN, and `Err` for types without a common order.
     pub(crate) fn order(&self, other: &Self) -> Result<Option<Ordering>, ()> {
-        Ok(match (self, other) {
+        Ok(match (self.plain(), other.plain()) {
             (Self::Bool(one), Self::Bool(other)) => Some(one.cmp(other)),
             (Self::Int(one), Self::Int(other)) | (Self::Duration(one), Self::Duration(other)) => {
                 Some(one.cmp(other))

@@ -352,6 +352,10 @@ mutants! {
         CelFractionDropped,
         /// All writes of a transaction share the `old` that a rule has read first.
         CelOldShared,
+        /// A rule of revision 2 calls a field unchanged that a write respells from 17 to 17.0.
+        CelRespellingOverlooked,
+        /// A rule of revision 2 reads a new number that is too long for the clients.
+        CelLongNumberRead,
     }
     /// Those of the application of rules, and of the writes that rules judge.
     RULES {

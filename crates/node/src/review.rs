@@ -1,4 +1,4 @@
-//! Reviews a rule for one group: its mistakes, and the senders that it names.
+//! Reviews a rule for one group: its mistakes, the senders that it names, and the indexes that rely on it.
 
 use quorate_cel::{Edition, Error, Fault, Mention, Rule, Warning};
 use quorate_client::answers::consortium::MemberRole;
@@ -6,6 +6,7 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::governance::{self, Coverage, Name, Role, quoted, sponsors};
 use quorate_ledger::service::stamp::Caller;
 use quorate_ledger::state::Maps;
+use quorate_ledger::state::index::Indexed;
 use quorate_replica::cft;
 use quorate_replica::executor::values;
 
@@ -128,6 +129,28 @@ impl Reviewer {
             }),
         }
     }
+}
+
+/// The warning about a rule that freezes an indexed field, if the group's rules overlook how a number is spelled.
+#[must_use]
+pub fn warning_of_index(
+    edition: Edition,
+    keys: &Coverage,
+    expression: &str,
+    indexed: &Indexed,
+) -> Option<String> {
+    if edition.is_strict() || (keys.map != indexed.map && keys.map != Coverage::ALL_MAPS) {
+        return None;
+    }
+    let field = indexed.field.name()?;
+    let (line, _) = Rule::parse(expression).ok()?.freezes(field)?.line_and_column(expression);
+    Some(format!(
+        "map {} has an index on the field {}, which line {line} of the rule for {keys} freezes. At revision 1 a writer \
+         can still respell a number there, 17 as 17.0, and the entry then leaves the proved lists. `quorate group \
+         upgrade GROUP` raises the group to revision 2, which refuses that",
+        quoted(&indexed.map),
+        quoted(field)
+    ))
 }
 
 fn is_role(text: &str) -> bool {

@@ -125,7 +125,7 @@ impl Parties {
             r#"new != null && new.spares.all(s, s in new.parts) && type(new.count) == int && (old == null ?
             new.state == "ordered" && sender.name == "{seller}" && new.count > 0
                 && writes.exists(w, w.map == "{STOCK}" && w.old - w.new == new.count) :
-            new.count == old.count && [old.state, new.state, sender.name] in
+            new.count == old.count && new.parts == old.parts && [old.state, new.state, sender.name] in
                 [["ordered", "shipped", "{carrier}"], ["shipped", "paid", "{collector}"]]
                 && (new.state != "paid" || writes.exists(w, w.map == "{PAYMENTS}" && w.key == key)))"#
         );

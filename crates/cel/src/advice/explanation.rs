@@ -172,7 +172,9 @@ impl Explanation<'_> {
                 Ok(value) => format!("{} is the {kind} {}", self.part(operand), shown(&value)),
             },
             // Its writer may have meant a number, or JSON.
-            (Node::Variable(Variable::Old | Variable::New), Ok(text @ Value::String(_))) => {
+            (Node::Variable(Variable::Old | Variable::New), Ok(text))
+                if text.as_text().is_some() =>
+            {
                 format!("{} is the string {}", self.part(expr), shown(&text))
             }
             (_, Ok(value)) => format!("{} is {}", self.part(expr), shown(&value)),

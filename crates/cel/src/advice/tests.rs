@@ -120,11 +120,34 @@ fn a_refusal_names_the_values_that_have_decided() {
         ("old != null ? false : true", "1", "the key has a value already"),
     ] {
         let (rule, budget) = (Rule::parse(source).unwrap(), &mut Budget::new(10_000));
-        let found = shipping(Edition::Exact, new.as_bytes(), |scope| {
+        let found = shipping(Edition::NEWEST, new.as_bytes(), |scope| {
             let refusal = rule.judge(scope, 0, budget).unwrap_err();
             rule.explain((scope, 0), &refusal, budget)
         });
         assert_eq!(found.join("; "), reasons);
+    }
+}
+
+#[test]
+fn the_part_that_freezes_a_field_is_found() {
+    for (source, part) in [
+        ("old == null || changesOnly(['state'])", "changesOnly(['state'])"),
+        (
+            "changesOnly(old.buyer, new.buyer, ['zip'])",
+            "changesOnly(old.buyer, new.buyer, ['zip'])",
+        ),
+        ("old == null || new == old", "new == old"),
+        ("!(old.buyer['id'] != new.buyer.id)", "old.buyer['id'] != new.buyer.id"),
+        ("[new.buyer, 1] in [[old.buyer, 1]]", "[new.buyer, 1] in [[old.buyer, 1]]"),
+        ("['buyer'].all(name, new[name] == old[name])", "new[name] == old[name]"),
+        ("writes.all(w, w.new.buyer == w.old.buyer)", "w.new.buyer == w.old.buyer"),
+        ("changesOnly(['buyer']) && changesOnly(old.buyer, new.buyer, ['id'])", ""),
+        ("new.buyer.zip == old.buyer.zip && new.buyer.id == old.seller.id", ""),
+        ("text(new) == text(old) || [old.buyer.id, new.buyer.id] in [['a', 'b']]", ""),
+    ] {
+        let found = Rule::parse(source).unwrap().freezes("buyer.id");
+        let found = found.map_or("", |span| span.of(source));
+        assert!(found.contains(part) && found.is_empty() == part.is_empty(), "{source}: {found}");
     }
 }
 

@@ -105,7 +105,7 @@ fn marked(kind: ErrorKind, source: &str, error: &Error) -> CliError {
 }
 
 fn checked(source: &str) -> Result<&str> {
-    let checked = Rule::parse(source).and_then(|rule| rule.review(Edition::Exact));
+    let checked = Rule::parse(source).and_then(|rule| rule.review(Edition::NEWEST));
     checked.map(|_| source).map_err(|error| marked(ErrorKind::Usage, source, &error))
 }
 

@@ -61,6 +61,9 @@ pub struct ValueRules {
     /// Whether the rules for the group's own maps keep all digits of numbers, and have the functions of revision 1.
     #[serde(default)]
     pub exact: bool,
+    /// Whether these rules call a field unchanged only if indexes and clients do, as from revision 2 on.
+    #[serde(default)]
+    pub strict: bool,
 }
 
 /// One rule of a change of several.

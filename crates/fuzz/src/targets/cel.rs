@@ -41,7 +41,7 @@ fn is_same(one: &Value, other: &Value) -> bool {
 
 /// The input is an expression, a zero byte, and the value `new`.
 pub fn check(input: &[u8]) {
-    for edition in [Edition::First, Edition::Exact] {
+    for edition in [Edition::First, Edition::Exact, Edition::Strict] {
         check_in(edition, input);
     }
 }
@@ -57,7 +57,7 @@ fn check_in(edition: Edition, input: &[u8]) {
         match serde_json::from_str(text) {
             _ if ours.is_null() => {}
             Ok(Value::Number(_)) if kind == Type::String => {
-                assert_eq!((ours, edition), (text.into(), Edition::Exact))
+                assert_eq!((ours, edition.is_exact()), (text.into(), true))
             }
             Ok(Value::Null) => assert_eq!(kind, Type::String),
             Ok(theirs) => assert!(is_same(&ours, &theirs), "{ours} is not {theirs}"),

@@ -72,7 +72,10 @@ super::format::properties! {
     }
 
     /// Revision 2.
-    EXACT = 2 {}
+    EXACT = 2 {
+        /// Whether a rule calls a field unchanged only if indexes and clients do.
+        has_strict_rules,
+    }
 }
 
 impl Revision {

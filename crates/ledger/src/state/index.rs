@@ -200,6 +200,14 @@ pub fn indexes(state: &dyn Maps) -> impl Iterator<Item = (Indexed, Index)> {
     state.range(INDEXES, &[1]).filter_map(read)
 }
 
+/// The fields of a map that have an index, ready or not.
+#[must_use]
+pub fn fields_of(state: &dyn Maps, map: &str) -> Vec<Field> {
+    let first = Indexed { map: map.to_owned(), field: Field::PREFIX }.row();
+    let rows = state.range(INDEXES, &first).take_while(|(row, _)| row.starts_with(&first));
+    rows.filter_map(|(row, _)| Indexed::of_row(&row)).map(|indexed| indexed.field).collect()
+}
+
 /// The key in [`INDEXES`] that stands for a removed index until its counts are deleted.
 #[must_use]
 pub fn removed_row(number: u64) -> Vec<u8> {

@@ -8,11 +8,12 @@ use quorate_ledger::encoding::ids::Address;
 use quorate_ledger::encoding::proto::WritersItem;
 use quorate_ledger::governance::maps::RULES;
 use quorate_ledger::governance::{self, Act, Coverage, Proposal, quoted, rule_value};
-use quorate_replica::executor::values::located;
+use quorate_ledger::state::index;
+use quorate_replica::executor::values::{self, located};
 use quorate_replica::executor::writers;
 
 use super::Governance;
-use crate::review::Reviewer;
+use crate::review::{Reviewer, warning_of_index};
 
 /// So many rules a warning names. `quorate kv rules export` shows all.
 const NAMED_RULES: usize = 20;
@@ -49,6 +50,47 @@ impl Governance {
                     .push(format!("{rule} has a mistake {}", located(source, error.span, &error))),
             }
         }
+        warnings.extend(self.warnings_of_indexes(proposal, is_open));
+        warnings
+    }
+
+    /// The warnings about the pairs of a rule and an index of which a proposal sets at least one.
+    fn warnings_of_indexes(&self, proposal: &Proposal, is_open: bool) -> Vec<String> {
+        let edition = values::edition(&self.state);
+        let is_relevant = |act: &Act| matches!(act, Act::Rule { .. } | Act::Index { .. });
+        if edition.is_strict() || !proposal.acts.iter().any(is_relevant) {
+            return Vec::new();
+        }
+        let mut rules = Vec::from_iter(governance::rules(&self.state));
+        let mut indexes = Vec::from_iter(index::indexes(&self.state).map(|(indexed, _)| indexed));
+        let mut changed_rules = BTreeSet::new();
+        let mut changed_indexes = BTreeSet::new();
+        for act in &proposal.acts {
+            match act {
+                Act::Rule { coverage, expression } => {
+                    changed_rules.insert(coverage.row());
+                    if is_open {
+                        rules.retain(|(keys, _)| keys != coverage);
+                        rules.extend(expression.clone().map(|source| (coverage.clone(), source)));
+                    }
+                }
+                Act::Index { indexed, adds } => {
+                    changed_indexes.insert(indexed);
+                    if is_open {
+                        indexes.retain(|known| known != indexed);
+                        indexes.extend(adds.then(|| indexed.clone()));
+                    }
+                }
+                _ => {}
+            }
+        }
+        let mut warnings = Vec::new();
+        for (keys, source) in &rules {
+            let is_changed = changed_rules.contains(&keys.row());
+            let paired = indexes.iter().filter(|it| is_changed || changed_indexes.contains(*it));
+            warnings.extend(paired.filter_map(|it| warning_of_index(edition, keys, source, it)));
+        }
+        warnings.truncate(NAMED_RULES);
         warnings
     }
 

@@ -312,7 +312,8 @@ pub async fn list(group: &Hosted) -> Result<ValueRules, AskError> {
     let present = Present::of(group, Writer::Own(stamp::Caller::Unknown)).await?;
     let mut rules = present.view(|state| Vec::from_iter(governance::rules(&state).map(shown)));
     rules.sort_by(|a, b| a.map.cmp(&b.map));
-    Ok(ValueRules { rules, exact: present.edition() == Edition::Exact })
+    let edition = present.edition();
+    Ok(ValueRules { rules, exact: edition.is_exact(), strict: edition.is_strict() })
 }
 
 /// What the rules would say to a write that is within the limits of the state. A draft takes the place of the rule

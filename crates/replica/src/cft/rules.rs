@@ -25,7 +25,7 @@ use crate::kv::{BrokenRule, Code, Error};
 use crate::limits::{MAX_BLOCK_UNITS, MAX_TRX_UNITS};
 
 /// The language of the rules for the group's own maps. Only the leader evaluates them, so no revision has to agree on it.
-pub const EDITION: Edition = Edition::Exact;
+pub const EDITION: Edition = Edition::NEWEST;
 /// The rules, under the name that the ledger has for their map.
 const RULES: &str = "public:quorate.rules";
 /// One row: the time of the last judged transaction, in milliseconds (8). Streams leave out maps with this prefix.

@@ -7,7 +7,7 @@
 //! | VAL-3 | Writes that wait for a chain are judged at their own place, and again at the place that releases them. There the rules see only the keys that no later write has superseded, and a refusal discards all. |
 //! | VAL-4 | Each trx has a budget of its own, so its result does not depend on what others have spent. If the rest of the block's budget might not pay for a trx, this and all later trxs that can write to maps wait for the next block. |
 //! | VAL-5 | A batch has the budget of its items together, and at most [`MAX_BATCH_UNITS`], so that some block can pay for it. Half of it is reserved for the items in equal parts. An item may spend what earlier ones have left and later ones have not reserved, up to the budget of a trx. |
-//! | VAL-6 | From revision 1 on, all rules are evaluated in the exact edition of the language, also those that were set before. |
+//! | VAL-6 | From revision 1 on, all rules are evaluated in the exact edition of the language, and from revision 2 on in the strict one, also those that were set before. |
 
 mod act;
 mod judge;
@@ -44,7 +44,11 @@ const _: () = assert!(MAX_BATCH_UNITS + PARSING_UNITS <= MAX_BLOCK_UNITS);
 /// VAL-6: the language of the rules in a group with this state, and in its chains.
 #[must_use]
 pub fn edition(state: &dyn Maps) -> Edition {
-    if governance::revision(state).has_exact_rules() { Edition::Exact } else { Edition::First }
+    match governance::revision(state) {
+        revision if revision.has_strict_rules() => Edition::Strict,
+        revision if revision.has_exact_rules() => Edition::Exact,
+        _ => Edition::First,
+    }
 }
 
 /// The budget of a write to so many keys that waits for a chain. One trx releases hundreds of these.

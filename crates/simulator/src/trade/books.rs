@@ -216,7 +216,7 @@ impl Batch<'_> {
             (Step::Shipped, Step::Paid) => name == collector && has_payment,
             _ => false,
         };
-        Some(is_step && old.count == *count)
+        Some(is_step && old.count == *count && old.parts == *parts)
     }
 
     fn payment(&self, key: &str, amount: i64) -> Option<bool> {

@@ -49,6 +49,8 @@ pub const CHEATS: &[(&str, Move)] = &[
     ("two_steps_in_one_batch", two_steps_in_one_batch),
     ("step_back", |desk| desk.advance(Step::Shipped, Step::Ordered)),
     ("ship_less", ship_less),
+    ("respell_a_frozen_part", |desk| ship_respelled(desk, "[1,2]", "[1.0,2]")),
+    ("pad_a_spare", |desk| ship_respelled(desk, "[2]", &format!("[2.{}]", "0".repeat(1000)))),
     ("cancel", |desk| Some(vec![write(BOOK, &desk.order(Step::Shipped)?.0, Change::Delete)])),
     ("paid_without_payment", |desk| Some(desk.advance(Step::Shipped, Step::Paid)?[..1].to_vec())),
     ("payment_without_order", |desk| Some(desk.advance(Step::Shipped, Step::Paid)?[1..].to_vec())),
@@ -149,6 +151,16 @@ fn ship_less(desk: &mut Desk<'_>) -> Batch {
     let (key, order) = desk.order(Step::Ordered)?;
     let less = Order { state: Step::Shipped, count: order.count - 1, ..order };
     Some(vec![put(BOOK, &key, less.text())])
+}
+
+/// Ships an order with an equal list that other members cannot read. Rules that are not strict would accept it.
+fn ship_respelled(desk: &mut Desk<'_>, list: &str, respelled: &str) -> Batch {
+    if !desk.has_strict_rules {
+        return None;
+    }
+    let (key, order) = desk.order(Step::Ordered)?;
+    let shipped = Order { state: Step::Shipped, ..order }.text();
+    Some(vec![put(BOOK, &key, shipped.replace(list, respelled))])
 }
 
 fn pay_less(desk: &mut Desk<'_>) -> Batch {

@@ -18,6 +18,8 @@ pub struct Desk<'a> {
     pub parties: &'a Parties,
     /// The member.
     pub me: &'a Trader,
+    /// Whether the rules mind how a number is spelled, as they do from revision 2 on.
+    pub has_strict_rules: bool,
     /// Its choices.
     pub rng: &'a mut ChaCha8Rng,
 }

@@ -24,7 +24,8 @@ fn parties() -> Parties {
 /// The batches that the three parties make by a move.
 fn batches(books: &Books, make: Move, rng: &mut ChaCha8Rng) -> Vec<(Trader, Vec<Write>)> {
     let of = |me: Trader| {
-        make(&mut Desk { books, parties: &parties(), me: &me, rng }).map(|writes| (me, writes))
+        make(&mut Desk { books, parties: &parties(), me: &me, has_strict_rules: true, rng })
+            .map(|writes| (me, writes))
     };
     ["a", "b", "c"].map(trader).into_iter().filter_map(of).collect()
 }
@@ -64,7 +65,13 @@ fn money_that_is_spent_twice_is_paid_once_in_either_order() {
     let (books, parties, me) = (opened(&mut rng), parties(), trader("a"));
     // The two transfers have one payee in half of the rounds.
     for round in 0..32 {
-        let desk = &mut Desk { books: &books, parties: &parties, me: &me, rng: &mut rng };
+        let desk = &mut Desk {
+            books: &books,
+            parties: &parties,
+            me: &me,
+            has_strict_rules: true,
+            rng: &mut rng,
+        };
         let (mut both, mut books) = (spend_twice(desk).expect("it has an account"), books.clone());
         both.rotate_left(round % 2);
         let verdicts = both.map(|writes| books.execute((&parties, &me), &writes, (99, 0)));

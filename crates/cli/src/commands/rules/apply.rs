@@ -11,7 +11,7 @@ use quorate_client::answers::rules::{IndexChange, RuleChange, ValueRule, Writers
 use quorate_client::calls::kv::KvApi;
 use quorate_ledger::governance::{Coverage, quoted};
 use quorate_ledger::state::index::Indexed;
-use quorate_node::review::{Party, Reviewer};
+use quorate_node::review::{Party, Reviewer, warning_of_index};
 use serde::Serialize;
 
 use super::examples::Bench;
@@ -54,7 +54,11 @@ impl Present {
                 set.writers.insert((list.map, list.prefix), writers);
             }
         }
-        let edition = if listed.exact { Edition::Exact } else { Edition::First };
+        let edition = match (listed.strict, listed.exact) {
+            (true, _) => Edition::Strict,
+            (false, true) => Edition::Exact,
+            (false, false) => Edition::First,
+        };
         let private = !is_cft && info.encryption_type.eq_ignore_ascii_case("private");
         Ok(Self { set, edition, is_cft, private })
     }
@@ -134,6 +138,14 @@ impl Findings {
         Ok(())
     }
 
+    fn review_indexes(&mut self, set: &RuleSet, edition: Edition) {
+        for (keys, rule) in &set.rules {
+            let keys = coverage(keys);
+            let warning = |indexed| warning_of_index(edition, &keys, rule, indexed);
+            self.warnings.extend(set.indexes.iter().filter_map(warning));
+        }
+    }
+
     async fn check_entries(
         &mut self,
         api: &Api,
@@ -205,6 +217,7 @@ pub async fn apply(api: &Api, group: &str, args: &ApplyArgs) -> Result<Report> {
     next.indexes.extend(file.wanted.indexes.clone());
     next.rules.extend(file.wanted.rules.clone());
     next.writers.extend(file.wanted.writers.clone());
+    found.review_indexes(&next, present.edition);
 
     let mut bench =
         Bench::new(&next, &reviewer, present.private).map_err(|why| file.mistake(0, &why))?;

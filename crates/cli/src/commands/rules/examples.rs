@@ -8,6 +8,7 @@ use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::proto::{MapWrite, WritersItem};
 use quorate_ledger::governance::maps::{RULES, WRITERS};
 use quorate_ledger::governance::{quoted, rule_value};
+use quorate_ledger::state::index::{INDEXES, Index};
 use quorate_ledger::state::{SYSTEM, State, StateView, WriteSet, number};
 use quorate_node::review::{Party, Reviewer};
 use quorate_replica::executor::access::Target;
@@ -87,6 +88,10 @@ impl<'a> Bench<'a> {
             }
             rows.put(WRITERS, coverage(keys).row(), item.encode_to_vec())
                 .map_err(|it| it.to_string())?;
+        }
+        for (number, indexed) in (0..).zip(&set.indexes) {
+            let index = Index { number, uncounted: None };
+            rows.put(INDEXES, indexed.row(), index.encode()).map_err(|it| it.to_string())?;
         }
         bench.state.apply(&rows);
         Ok(bench)

@@ -115,7 +115,7 @@ fn unescaped(text: &str) -> Cow<'_, str> {
 }
 
 /// The term at a path of names with dots between them. `None` also if the text is no JSON. Of repeated names the last
-/// counts, as in a rule.
+/// counts.
 pub(super) fn find<'a>(text: &'a str, path: &str) -> Option<Cow<'a, str>> {
     let path: SmallVec<[&str; 4]> = path.split('.').collect();
     let (mut scanner, mut found) = (Scanner { text, at: 0 }, None);

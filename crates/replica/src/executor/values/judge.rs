@@ -11,7 +11,7 @@ use quorate_ledger::encoding::proto::MapWrite;
 use quorate_ledger::governance::{self, Owners, rule_expression, visible};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::sealed::is_encrypted;
-use quorate_ledger::state::{SYSTEM, StateView, Value, WriteSet};
+use quorate_ledger::state::{SYSTEM, StateView, Value, WriteSet, index};
 use smallvec::SmallVec;
 
 use super::act::located;
@@ -96,6 +96,10 @@ pub struct Case<'a> {
 impl Store for Case<'_> {
     fn get(&self, map: &str, key: &[u8]) -> Result<Option<Cow<'_, [u8]>>, Fault> {
         if self.reads(map) { Ok(self.state.compared(map, key)) } else { Err(Fault::Unreadable) }
+    }
+
+    fn indexed_fields(&self, map: &str) -> Vec<String> {
+        index::fields_of(self.state, map).into_iter().filter_map(Option::<String>::from).collect()
     }
 }
 

@@ -263,6 +263,7 @@ impl Market for CftWorld {
             books,
             parties: &model.parties,
             me: &trader(actor.token),
+            has_strict_rules: true,
             rng: &mut self.clients,
         })
     }

@@ -330,11 +330,15 @@ fn a_chain_judges_a_trx_in_the_edition_of_its_place_whenever_it_executes_it() {
         (quorate_ledger::state::StateView::new(&base), "store".parse().expect("a title"));
     let keys = Coverage { map: "store/m".into(), prefix: String::new() };
     values::set(&mut state, (BlockId(1), 0), false, &keys, Some("true")).expect("a rule");
-    note_revision(&mut state, BlockId(5))
-        .and_then(|()| state.put(GROUP, REVISION, [1]))
-        .expect("rows");
+    for (block, revision) in [(5, 1_u8), (7, 2)] {
+        note_revision(&mut state, BlockId(block))
+            .and_then(|()| state.put(GROUP, REVISION, [revision]))
+            .expect("rows");
+    }
     let sender = quorate_crypto::member::MemberKey::from_bytes(&[7; 32]).expect("a key").public();
-    for (block, edition) in [(5, Edition::First), (6, Edition::Exact)] {
+    for (block, edition) in
+        [(5, Edition::First), (6, Edition::Exact), (7, Edition::Exact), (8, Edition::Strict)]
+    {
         let trxs = [(0, TrxId(uuid::Uuid::nil()), sender)];
         let terms = Past::since(&state, &title, BlockId(2)).terms(BlockId(block), &trxs);
         assert_eq!(values::edition(&terms[0].rows), edition);

@@ -290,7 +290,15 @@ impl<C: ObservedCore> Market for PoaWorld<C> {
         let head = self.seat(at(actor.node)).record.head;
         let model = &self.play.consortium.as_ref()?.trading.as_ref()?.model;
         let (books, me) = (model.books(head.0), &self.trader_of(actor));
-        make(&mut Desk { books, parties: &model.parties, me, rng: &mut self.clients })
+        let state = self.play.groups[GROUP].checks.states.state();
+        let has_strict_rules = governance::revision(state).has_strict_rules();
+        make(&mut Desk {
+            books,
+            parties: &model.parties,
+            me,
+            has_strict_rules,
+            rng: &mut self.clients,
+        })
     }
 
     fn send_deal(&mut self, actor: Actor, name: &'static str, writes: Vec<Write>) {
