@@ -90,6 +90,8 @@ pub struct Entries {
     pub values: BTreeMap<Vec<u8>, Vec<u8>>,
     /// Who has written them, after [`Group::with_parties`].
     pub writers: BTreeMap<Vec<u8>, WrittenBy>,
+    /// Why the conditions may miss entries that the caller expects, as `price=30.40` misses the number 30.40.
+    pub caveats: Vec<String>,
     /// The block after which the map has these and no others.
     pub position: Position,
     /// Its time, who has signed, and who could have forged it.

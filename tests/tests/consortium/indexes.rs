@@ -184,9 +184,78 @@ async fn a_cft_group_scans_and_an_older_revision_has_no_indexes() {
     let scanned = firms.at("p1", "kv list orders --where state=open");
     assert_eq!((&*keys(&scanned), &scanned["found_by"]), ("0/0 0/1000", &json!("scan")));
     firms.refused("p1", "kv index add orders state");
+    firms.at("p1", "kv put frozen k 17");
+    firms.at("p1", "kv rules set frozen new==old");
+    assert!(firms.refused("p1", "kv put frozen k 17.0").contains("must keep its stored spelling"));
     firms.at("p1", "group create --name older --consensus bft --revision 0");
     let refusal = firms.read("p1", "kv index add orders state --group older");
     assert!(refusal.contains("group upgrade"), "{refusal}");
+}
+
+#[tokio::test]
+async fn revision_1_warns_of_a_frozen_indexed_field_and_the_upgrade_keeps_its_entries_listed() {
+    let firms = Consortium::create(1, "--consortium --as Alice --revision 1").await;
+    let anchor = field(&firms.at("p1", "group anchor trade"), "anchor").to_owned();
+    let rules = "[map.orders]\nrule = 'old == null || changesOnly([\"state\"])'\nindexes = ['state', 'buyer']\n";
+    std::fs::write(firms.net.file("rules.toml"), rules).expect("a file");
+    let warnings = |line: &str| firms.read("p1", line).matches("to revision 2").count();
+    assert_eq!(warnings("kv rules apply rules.toml --check"), 1);
+    assert_eq!(warnings("kv rules apply rules.toml --wait"), 1);
+    assert_eq!(warnings("kv index add orders seller --wait"), 1);
+    assert_eq!(warnings("kv rules set orders new.buyer==old.buyer --prefix x --wait"), 1);
+    ready(&firms, "p1", 3).await;
+
+    let put = |key: &str, buyer: &str, price: &str| {
+        format!(r#"kv put orders {key} {{"buyer":{buyer},"price":{price}}}"#)
+    };
+    let padded = format!("250.{}", "0".repeat(1000));
+    firms.at("p1", &put("kept", "17", &padded));
+    firms.at("p1", &put("hidden", "17", "1"));
+    firms.at("p1", &put("hidden", "17.0", "1"));
+
+    firms.at("p1", "group upgrade trade --wait");
+    assert_eq!(warnings("kv rules apply rules.toml --check"), 0);
+    for line in [put("kept", "17.0", "250"), put("hidden", "17", "1")] {
+        assert!(firms.refused("p1", &line).contains("must keep its stored spelling"), "{line}");
+    }
+    assert!(firms.refused("p1", &put("kept", "17", &padded)).contains("a number has at most"));
+    firms.at("p1", &put("kept", "17", "250"));
+    let list = format!("kv list orders --where buyer=17 --anchor {anchor}");
+    assert_eq!(keys(&firms.at("p1", &list)), "kept");
+}
+
+#[tokio::test]
+async fn a_condition_that_misses_what_it_seems_to_mean_has_a_caveat_on_each_way() {
+    let firms = Consortium::found(1, 1).await;
+    let anchor = field(&firms.at("p1", "group anchor trade"), "anchor").to_owned();
+    firms.at("p1", r#"kv put orders 1 {"price":30.40}"#);
+    firms.at("p1", "kv index add orders price");
+    ready(&firms, "p1", 1).await;
+    let api = firms.net.api("p1");
+    let mut reader =
+        group::Group::open(api.clone(), &anchor, Options::default()).expect("an anchor");
+    for (condition, words) in [("price=30.40", "a fraction"), ("price==30", "a single =")] {
+        let conditions = vec![condition.parse().expect("a condition")];
+        let filter = Filter { conditions, ..Filter::default() };
+        let caveats = reader.entries_where("orders", &filter).await.expect("a list").caveats;
+        assert!(caveats[0].contains(words), "{caveats:?}");
+        for line in [
+            format!("kv list orders --where {condition}"),
+            format!("kv list orders --where {condition} --anchor {anchor}"),
+            format!("kv list orders --where {condition} --prove {condition}.json"),
+            format!("verify {condition}.json --anchor {anchor}"),
+        ] {
+            assert_eq!(firms.at("p1", &line)["caveats"], json!(caveats), "{line}");
+            assert!(firms.read("p1", &line).contains(&caveats[0]), "{line}");
+        }
+        for route in ["app/kv", "proof"] {
+            let path = format!("/api/v1/group/{}/{route}?map=orders&where={condition}", firms.id);
+            let answer: Value = api.get(&path).await.expect("an answer");
+            assert_eq!(answer["caveats"], json!(caveats), "{path}");
+        }
+    }
+    let empty = firms.read("p1", &format!("kv list orders --where price=30 --anchor {anchor}"));
+    assert!(empty.contains("note: a condition matches exact strings"), "{empty}");
 }
 
 #[tokio::test]

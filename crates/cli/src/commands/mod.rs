@@ -9,6 +9,7 @@ mod backup;
 pub(crate) mod block;
 #[doc(hidden)]
 mod bulk;
+mod caveats;
 pub mod cft_ledger;
 mod changes;
 mod checkpoint;

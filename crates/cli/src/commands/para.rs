@@ -83,7 +83,8 @@ pub async fn run(api: &Api, command: ParaCommand, format: Format) -> Result<Opti
             if !conditions.is_empty() {
                 crate::output::print_note(super::past::SCANNED);
             }
-            let mut report = super::kv::list(&map, &page);
+            let caveats = super::caveats::Caveats::of(&conditions, page.entries.len());
+            let mut report = caveats.note(super::kv::list(&map, &page));
             report
                 .human
                 .extend(height.filter(|_| page.token.is_some()).map(|at| format!(" --at {at}")));

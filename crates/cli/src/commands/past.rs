@@ -20,6 +20,7 @@ use quorate_ledger::state::index::{Condition, Filter};
 use serde::Serialize;
 use serde_json::Value;
 
+use super::caveats::Caveats;
 use super::changes::{WAITING, indexed};
 use super::kv::{self, KeyState, Showing, Stored, cell, explain};
 use super::proof_file;
@@ -216,7 +217,7 @@ impl Reader<'_> {
             }
             FoundBy::Scan => SCANNED,
         });
-        let mut report = kv::list(map, &listed);
+        let mut report = Caveats::of(all, listed.entries.len()).note(kv::list(map, &listed));
         report.human.extend(listed.token.is_some().then(|| format!(" --at {at}")));
         Ok(report.with(&Unproved { at, verified: false, found_by }))
     }
@@ -304,7 +305,8 @@ impl Reader<'_> {
                     (Listed { entries: rows.collect(), ..Listed::default() }, source)
                 }
             };
-        let mut report = kv::list(map, &listed);
+        let caveats = Caveats::of(&filter.conditions, listed.entries.len());
+        let mut report = caveats.note(kv::list(map, &listed));
         if listed.token.is_some() {
             report.human += &format!(" --at {}", source.at);
         }

@@ -301,6 +301,9 @@ pub struct Entries {
     /// False in the answer to `where`: that no entry is missing is the node's word.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proved: Option<bool>,
+    /// Why the conditions may miss entries that the caller expects, as `price=30.40` misses the number 30.40.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub caveats: Vec<String>,
 }
 
 /// How a node has found the entries that meet conditions.

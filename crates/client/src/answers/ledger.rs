@@ -56,6 +56,9 @@ pub struct ServedProof {
     /// Whether it only leads to a later anchor, from which the caller asks again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub more: bool,
+    /// Why the conditions may miss entries that the caller expects, as `price=30.40` misses the number 30.40.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub caveats: Vec<String>,
 }
 described_by!(ServedProof, schemas::ProofFile);
 

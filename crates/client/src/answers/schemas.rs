@@ -255,6 +255,8 @@ pub struct ProofFile {
     pub parties: Option<Base64>,
     /// The condition for which it shows the entries of a map.
     pub query: Option<Query>,
+    /// Why the conditions may miss entries that the caller expects, as `price=30.40` misses the number 30.40.
+    pub caveats: Option<Vec<String>>,
     /// A signed note with the cosignatures of witnesses.
     pub checkpoint: Option<String>,
     /// The path of the claim's block in that checkpoint.

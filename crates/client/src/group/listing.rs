@@ -19,6 +19,7 @@ impl Entries {
     pub fn filtered(mut self, filter: &Filter) -> Self {
         self.values.retain(|key, value| filter.takes(key, value));
         self.writers.retain(|key, _| self.values.contains_key(key));
+        self.caveats.extend(filter.caveats());
         self
     }
 }
@@ -28,7 +29,7 @@ impl Group {
     /// the conditions needs an index, and the client applies the others.
     ///
     /// The `proof` of the result shows all entries that meet the condition with the index. It is null if they have
-    /// taken several pages.
+    /// taken several pages. Show its `caveats` to whoever has chosen the conditions.
     ///
     /// # Errors
     /// [`Error`]. Without an index the node refuses with the code `no_index`, and names the command that adds one.

@@ -34,7 +34,7 @@ impl Entries {
             writers.extend(writer.map(|writer| (key.clone(), writer)));
             values.extend(plain(content)?.map(|value| (key, value)));
         }
-        Ok(Self { values, writers, position, standing, proof })
+        Ok(Self { values, writers, caveats: Vec::new(), position, standing, proof })
     }
 }
 

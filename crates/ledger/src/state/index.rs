@@ -4,6 +4,7 @@
 //! it, so as many distinct entries under the same root are all. Which keys have a term is each node's own table, outside
 //! the tree ([`State::keys_with`](super::State::keys_with)). `docs/spec/indexes.md` has the bytes.
 
+mod caveat;
 mod counting;
 mod json;
 mod lookup;

@@ -9,6 +9,7 @@ use axum::http::HeaderMap;
 use axum::http::request::Parts;
 use axum::response::IntoResponse as _;
 use quorate_client::answers::kv::{Entries, Entry, FoundBy, Maps};
+use quorate_ledger::state::index::Filter;
 use quorate_node::config::text;
 use quorate_node::groups::cft::unexpected;
 use quorate_node::groups::parallel::Follower;
@@ -90,8 +91,8 @@ async fn list(
     let (terms, filter) = (terms_of(store, parts)?, filter_of(query)?);
     if !filter.conditions.is_empty() {
         let (found, seen) =
-            Box::pin(store.select((op, filter), past::at_of(query)?, &terms)).await?;
-        return Ok(answer(page_of_selected(found, form)?, seen));
+            Box::pin(store.select((op, filter.clone()), past::at_of(query)?, &terms)).await?;
+        return Ok(answer(page_of_selected(found, &filter, form)?, seen));
     }
     let Some(at) = past::at_of(query)? else {
         let found = store.call(terms.read(vec![op])).await?;
@@ -108,8 +109,17 @@ fn page_of_past(Past { at, found, next }: Past, form: Form) -> Result<Entries, R
     Ok(Entries { next: next.as_deref().map(continuing), at: Some(at), ..page(&[found], form)? })
 }
 
-fn page_of_selected((found, found_by): (Past, FoundBy), form: Form) -> Result<Entries, Refusal> {
-    Ok(Entries { found_by: Some(found_by), proved: Some(false), ..page_of_past(found, form)? })
+fn page_of_selected(
+    (found, found_by): (Past, FoundBy),
+    filter: &Filter,
+    form: Form,
+) -> Result<Entries, Refusal> {
+    Ok(Entries {
+        found_by: Some(found_by),
+        proved: Some(false),
+        caveats: filter.caveats(),
+        ..page_of_past(found, form)?
+    })
 }
 
 /// Lists a map of a parallel chain after an earlier block, as [`list_state`] does.
@@ -126,7 +136,7 @@ pub async fn list_past(
     let found = past::in_chain(chain, &op, at).await?;
     let page = filter_of(query).and_then(|filter| match filter.conditions.is_empty() {
         true => page_of_past(found, form),
-        false => page_of_selected((select::filtered(found, &filter), FoundBy::Scan), form),
+        false => page_of_selected((select::filtered(found, &filter), FoundBy::Scan), &filter, form),
     });
     let page = page.map_err(Refusal::into_api)?;
     Ok(Entries { height: page.at, ..page })
@@ -145,7 +155,8 @@ pub async fn list_state(
     let listed = async {
         let ((op, form), filter) = (range_of(map, params, query)?, filter_of(query)?);
         if !filter.conditions.is_empty() {
-            return page_of_selected(select::in_plain(state, height, op, filter).await?, form);
+            let found = select::in_plain(state, height, op, filter.clone()).await?;
+            return page_of_selected(found, &filter, form);
         }
         let results: Vec<Found> = read_state(&state, &[op])?.into_iter().map(Found::from).collect();
         page(&results, form)
@@ -221,7 +232,15 @@ fn page(results: &[Found], form: Form) -> Result<Entries, Refusal> {
     let entries =
         entries.iter().map(|(key, content, version)| form.entry(key, content, version.clone()));
     let entries = entries.collect::<Result<_, _>>()?;
-    Ok(Entries { entries, next, height: None, at: None, found_by: None, proved: None })
+    Ok(Entries {
+        entries,
+        next,
+        height: None,
+        at: None,
+        found_by: None,
+        proved: None,
+        caveats: Vec::new(),
+    })
 }
 
 /// The body of `POST /app/batch`.

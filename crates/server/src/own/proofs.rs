@@ -122,7 +122,11 @@ async fn proof(
             if with_parties && !more {
                 file.parties = prover::parties(&group, proven, anchor).await?;
             }
-            Ok(Json(ServedProof { file, more }))
+            let caveats = match &subject {
+                Subject::Listing(listing) => listing.filter.caveats(),
+                _ => Vec::new(),
+            };
+            Ok(Json(ServedProof { file, more, caveats }))
         }
         Err(error) => Err(explain(&group, &subject, error).await),
     }

@@ -22,6 +22,7 @@ use super::kind::Marks;
 use super::receipt::entry_report;
 use super::{bytes_named, claim_of, name_of, other_claim, past, read, trust, typed};
 use crate::args::{VerifyArgs, WrittenArgs};
+use crate::commands::caveats::Caveats;
 use crate::commands::detached::Salted;
 use crate::commands::kv::Stored;
 use crate::error::{CliError, Result};
@@ -229,7 +230,10 @@ fn listed(found: &QueryFacts) -> Report {
         found.entries.iter().map(|fact| format!("\n  {}", with_writer(fact, has, ", "))),
     );
     let entries = found.entries.iter().map(ShownKey::of).collect();
-    Report::of(&KeysReport::Query { query: &found.query, entries }, matches(found) + &lines)
+    let caveats = Caveats::of(&[found.query.condition()], found.entries.len());
+    let notes = String::from_iter(caveats.lines.iter().map(|line| format!("\n  {line}")));
+    let human = format!("{}{notes}{lines}", matches(found));
+    Report::of(&KeysReport::Query { query: &found.query, entries }, human).with(&caveats)
 }
 
 const NOT_LATEST: &str = "the proof does not show that this is the latest write to the key";

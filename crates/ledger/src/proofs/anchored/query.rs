@@ -87,6 +87,10 @@ impl Query {
         let (Claim::Values { keys, part }, Some(_)) = (claim, block.commitments()) else {
             return wrong("its claim is not that of a query");
         };
+        // No key has such a term, so the file would deny the keys that begin with it.
+        if self.field == Field::PREFIX && self.value.contains('/') {
+            return wrong("a proved prefix ends with its first `/`");
+        }
         let part = checked(part, block)?;
         let row = |map: &str, key: &[u8]| {
             Ok::<_, ProofError>(match part.get(map, key)?.map(|found| &found.opened) {

@@ -223,6 +223,8 @@ fn the_vectors_of_queries_are_those_that_this_module_makes_and_give_their_facts(
         file(&later, &of_big, later.showing(&of_big, &later.index(&of_big), &[])),
         "not ready",
     );
+    let longer = query("orders", None, "eu/2024");
+    cases.refused("the prefix has a second part", shown(&longer, &[]), "ends with its first");
     assert_stored(&cases, "queries.json");
 }
 
