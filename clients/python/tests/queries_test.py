@@ -1,6 +1,7 @@
 """Lists by a field, from an honest node and from one that lies. `vectors/queries.json` has further lies."""
 
 import re
+import warnings
 
 import quorate
 from quorate import Write
@@ -53,6 +54,18 @@ class Queries(Case):
         self.assertEqual(len(verify_offline("value", file, group.seed)["entries"]), 1)
         self.assertEqual(len(quorate.check_proof(group.export_proof(map="orders", prefix="us/"), group.seed).values), 3)
         self.assertRaises(quorate.InvalidInput, group.export_proof, map="orders", prefix="us/3")
+
+    def test_a_condition_that_misses_numbers_gives_no_plain_empty_list(self):
+        group, where = self.indexed(), {"state": "30.4"}
+        group.put("orders", "number", {"state": 30.4})
+        for complete in (True, False):
+            with self.assertWarnsRegex(UserWarning, "a number with a fraction"):
+                self.assertEqual(keys(group.entries("orders", where=where, complete=complete)), "")
+        proved = quorate.check_proof(group.export_proof(map="orders", where=where), group.seed)
+        self.assertIn("a number with a fraction", "".join(proved.basis.warnings))
+        group.put("orders", "string", where)
+        with warnings.catch_warnings(action="error", category=UserWarning):
+            self.assertEqual(keys(group.entries("orders", where=where)), "string")
 
     def test_indexes_are_listed_and_removed_and_a_node_cannot_propose_another(self):
         group = self.indexed()

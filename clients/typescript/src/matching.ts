@@ -1,5 +1,6 @@
 /** The entries of a map that meet conditions, verified complete by an index. */
 import { compare, same, toHex } from "#verify/bytes";
+import { caveatsOf } from "#verify/caveats";
 import type { Claim } from "#verify/claim";
 import { isField, isText, strictText, termOf } from "#verify/fields";
 import { meets, type Matches, type Query as Condition } from "#verify/query";
@@ -48,7 +49,14 @@ export class Filter {
   }
 
   takes(entry: KeyValue): boolean {
+    if (this.conditions.length > 0 && entry.unreadable)
+      throw new Unverifiable("no proof shows the fields of an encrypted value", "leave out `where`", false);
     return this.conditions.every((condition) => meets(condition, entry));
+  }
+
+  explainEmptyList(): void {
+    for (const caveat of caveatsOf(this.conditions))
+      console.warn(`quorate: no entry of the map ${JSON.stringify(this.map)} matches, but ${caveat}`);
   }
 
   /** Whether a claim is about one of its conditions. */

@@ -1,5 +1,6 @@
 /** Checks a proof file without a node. */
 import { fromHex, toHex } from "#verify/bytes";
+import { warningsOfConditions } from "#verify/caveats";
 import { POST } from "#verify/content";
 import { referenceIn, saltOf } from "#verify/detached";
 import { ONE_NODE, prove, proveInService } from "#verify/file";
@@ -90,6 +91,7 @@ export function checkProof(
   const at = { view: Number(header.view), block, hash: blockHash, anchor: anchor ?? trust.anchor };
   const found = verified(header, at, withParties(basisOf(proven.standing, trust.anchor), proven));
   found.basis.warnings.push(...warningsOfTime(proven.standing.freshAt ?? header.timestamp));
+  if (claim.kind === "query") found.basis.warnings.push(...warningsOfConditions([claim.query]));
   const common = { ...placed(at), time: found.time, basis: found.basis };
   const writes = claim.kind === "history" ? claim.writes : claim.kind === "write" ? [claim] : [];
   const facts = "entries" in claim ? claim.entries.map(keyValueOf) : [];

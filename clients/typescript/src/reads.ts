@@ -77,7 +77,9 @@ export async function* entriesOf(
   let moment = momentIn(options);
   const whole = complete === false ? undefined : await completeList(ledger, call, wanted, moment).catch(tooLarge);
   if (whole) {
-    yield* whole.filter((entry) => isAsked(entry.key) && wanted.takes(entry));
+    const taken = whole.filter((entry) => isAsked(entry.key) && wanted.takes(entry));
+    if (taken.length === 0) wanted.explainEmptyList();
+    yield* taken;
     return;
   }
   if (complete) throw new Unverifiable("nothing proves that this list has all keys of the map", UPGRADE_TO_HISTORY);
@@ -108,9 +110,10 @@ export async function* entriesOf(
       call.renew();
     }
     // A page of the past or of a scan can be empty before others. The deadline ends a node that sends only such.
-    if (!page.has("next") || (keys.length === 0 && !moment && !options.where)) return;
+    if (!page.has("next") || (keys.length === 0 && !moment && !options.where)) break;
     query["from"] = page.text("next");
   }
+  if (!last) wanted.explainEmptyList();
 }
 
 export async function* historyOf(

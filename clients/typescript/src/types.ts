@@ -133,7 +133,7 @@ export interface Basis {
   signers: string[];
   /** The size of their committee; `null` without signers, and in a `cft` group. */
   producers: number | null;
-  /** Says which single parties could have forged the result. */
+  /** Says which single parties could have forged the result, and what the condition of a file misses. */
   warnings: string[];
   /** Owners that have ended a view without all of its producers. */
   takeoverBy: string[];

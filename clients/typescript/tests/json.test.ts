@@ -3,7 +3,17 @@ import { deepEqual, equal, rejects, throws } from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 
-import { Client, ConditionFailed, Decimal, InvalidInput, json, NotJson, toJson, type Json } from "quorate";
+import {
+  Client,
+  ConditionFailed,
+  Decimal,
+  InvalidInput,
+  json,
+  NotJson,
+  RefusedByRule,
+  toJson,
+  type Json,
+} from "quorate";
 
 import { all, command, M, node, setting, values } from "./servers.js";
 import { counting } from "./stand-ins.js";
@@ -69,4 +79,37 @@ test("one write has detached values, and its key repeats it without the keys of 
   for (const wrong of [{ readers: [] }, { detached: "b" }])
     await rejects(group.write([{ map: "n", key: "1", value: "a", ...wrong }]), InvalidInput);
   equal(json(await group.get("n", "1")), 1);
+});
+
+/** The field `a.b` of an object, or else the whole value, with one form for equal numbers. */
+function frozenPart(text = ""): unknown {
+  try {
+    const value = json(Buffer.from(text));
+    const part = value && typeof value === "object" ? (value as { a: { b: unknown } }).a.b : value;
+    // The vectors spell large numbers only with zeros in the fraction and the exponent.
+    if (part instanceof Decimal) return BigInt(part.text.replace(/(\.0+)?(e\+?0+)?$/i, ""));
+    return Object.is(part, -0) ? 0 : part;
+  } catch (error) {
+    if (error instanceof NotJson) return NotJson;
+    throw error;
+  }
+}
+
+test("what a rule calls unchanged reads the same", () => {
+  const vectors = readFileSync(new URL(`${setting("TEST_REPOSITORY")}/vectors/unchanged.json`), "utf8");
+  const { texts, without_index } = JSON.parse(vectors) as { texts: string[]; without_index: [number, number][] };
+  for (const pair of without_index) {
+    const [before, after] = pair.map((place) => frozenPart(texts[place]));
+    // A write may repair a value that was unreadable.
+    if (before !== NotJson) deepEqual(after, before, pair.join());
+  }
+});
+
+test("a frozen amount passes its rule in the client's own spelling", async () => {
+  const group = await node.createConsortium("trade", "Alice GmbH");
+  await group.put("orders", "1", '{"state":"open","net":250.00,"tax":47.50}');
+  await group.rules.set("orders", 'changesOnly(["state"])');
+  const order = json(await group.get("orders", "1")) as object;
+  await group.put("orders", "1", { ...order, state: "paid" });
+  await rejects(group.put("orders", "1", { ...order, net: new Decimal("250.0") }), RefusedByRule);
 });

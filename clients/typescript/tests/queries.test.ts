@@ -1,5 +1,5 @@
 /** Lists by a field, from an honest node and from one that lies. `vectors/queries.json` has further lies. */
-import { deepEqual, equal, rejects } from "node:assert/strict";
+import { deepEqual, equal, match, rejects } from "node:assert/strict";
 import { test } from "node:test";
 
 import { checkProof, Client, InvalidInput, text, Unverifiable, type Group, type Value } from "quorate";
@@ -67,6 +67,23 @@ test("an index proves a list complete", async () => {
   deepEqual([query, values.map(({ key }) => text(key))], [{ map: "orders", field: "state", value: "paid" }, ["eu/1"]]);
   equal(checkProof(await group.exportProof({ map: "orders", prefix: "us/" }), group.seed).values.length, 3);
   await rejects(group.exportProof({ map: "orders", prefix: "us/3" }), InvalidInput);
+});
+
+test("a condition that misses numbers gives no plain empty list", async (context) => {
+  const group = await indexed();
+  const warn = context.mock.method(console, "warn", () => undefined).mock;
+  const where = { state: "30.4" };
+  await group.put("orders", "number", { state: 30.4 });
+  for (const complete of [true, false]) {
+    equal(await keys(group.entries("orders", "", { where, complete })), "");
+    match(String(warn.calls[0]?.arguments[0]), /a number with a fraction/);
+    warn.resetCalls();
+  }
+  const { basis } = checkProof(await group.exportProof({ map: "orders", where }), group.seed);
+  match(basis.warnings.join(), /a number with a fraction/);
+  await group.put("orders", "string", where);
+  equal(await keys(group.entries("orders", "", { where })), "string");
+  equal(warn.callCount(), 0);
 });
 
 test("pages are of one block and lack nothing", async () => {

@@ -2,6 +2,7 @@
 import { itemText } from "./batch";
 import { describeResult, isoOf, timeOf, type Header } from "./block";
 import { toBase64, toHex } from "./bytes";
+import { warningsOfConditions, WHAT_MATCHES } from "./caveats";
 import type { Claim } from "./claim";
 import { trxReport, type TrxReport } from "./content";
 import { ofBlock, ofTrx, type Covered } from "./covered";
@@ -45,7 +46,7 @@ export interface Report {
   kind: "block" | "receipt" | "chain" | "proof" | "final" | "value" | "history" | "service receipt";
   /** One sentence. */
   says: string;
-  /** Which single parties could have forged the file. A reader must see them first. */
+  /** Which single parties could have forged the file, and what its condition misses. A reader must see them first. */
   warnings: string[];
   /** What the check of a block rests on, and the block's time in milliseconds since 1970. */
   basis?: { level: Level; time: number; signers: string[]; producers: number; cosigners: string[] };
@@ -73,7 +74,8 @@ export interface Report {
 export type Finding = Pick<
   Report,
   "kind" | "says" | "facts" | "covered" | "trxs" | "values" | "at" | "history"
->;
+> &
+  Partial<Pick<Report, "warnings">>;
 
 export const trustedOf = ({ anchor, seed, certificate }: Trust): Report["trusted"] =>
   anchor ? "anchor" : seed ? "seed" : certificate === undefined ? "nothing" : "certificate";
@@ -162,7 +164,9 @@ export function findingOf(claim: Claim, { id }: Header): Finding {
           ? `the prefix ${quoted(`${value}/`)}`
           : `${quoted(value)} in the field ${quoted(field)}`;
       const says = `With ${what}, the map ${quoted(map)} has ${allKeys(claim.count)} after block ${id}.`;
-      return aboutValues(claim.entries, `${says} ${LATER}`);
+      const warnings = warningsOfConditions([claim.query]);
+      const notes = claim.count === 0 && field !== null && warnings.length === 0 ? [WHAT_MATCHES] : [];
+      return { ...aboutValues(claim.entries, [says, ...notes, LATER].join(" ")), warnings };
     }
     case "past": {
       const { map, whole, entries, at, until } = claim;
@@ -221,7 +225,12 @@ export function withBlock(
   const { level, signers, producers, cosigners } = standing;
   return {
     ...finding,
-    warnings: [...warningsOf(standing), ...warningsAbout(parties), ...warningsOfTime(block.timestamp)],
+    warnings: [
+      ...(finding.warnings ?? []),
+      ...warningsOf(standing),
+      ...warningsAbout(parties),
+      ...warningsOfTime(block.timestamp),
+    ],
     parties,
     basis: { level, signers, producers, cosigners, time: timeOf(block) },
     covered: { ...ofBlock(block, votes), ...finding.covered },

@@ -155,6 +155,8 @@ test("a map is a table with pages, whose filters tell an index from a scan", asy
   await text("found by an index");
   expect(await page.getByRole("rowheader").allInnerTexts()).toEqual(["eu/3018", "eu/3118"]);
   await checkSizes(view);
+  await filter("state is", "30.40");
+  await text("never matches a number with a fraction");
   await filter("state is", "a=b/c&d");
   await text("No entry matches");
   await page.getByRole("link", { name: "state is" }).click();

@@ -1,6 +1,7 @@
 """The entries of a map that meet conditions, verified complete by an index."""
 
 import json
+import warnings
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import NamedTuple
@@ -9,6 +10,7 @@ from ._blocks import BlockLedger
 from ._proved import values_of
 from .errors import InvalidInput, NodeError, Unverifiable
 from .results import Value
+from .verify.caveats import caveats_of
 from .verify.codec import require
 from .verify.fields import SURROGATE, is_field
 from .verify.query import ProvedQuery
@@ -42,7 +44,15 @@ class Filter(NamedTuple):
         return cls(map, conditions, prefix)
 
     def takes(self, one: Value) -> bool:
-        return one.key.startswith(self.prefix) and all(it.takes(one.key, one.value) for it in self.conditions)
+        if not one.key.startswith(self.prefix):
+            return False
+        if self.conditions and one.unreadable:
+            raise Unverifiable("no proof shows the fields of an encrypted value", "leave out `where`")
+        return all(it.takes(one.key, one.value) for it in self.conditions)
+
+    def explain_empty_list(self) -> None:
+        for caveat in caveats_of(self.conditions):
+            warnings.warn(f"no entry of the map {self.map!r} matches, but {caveat}", stacklevel=3)
 
     def implied(self) -> list[ProvedQuery]:
         """The conditions that all its entries meet."""

@@ -168,6 +168,7 @@ class Group:
 
         `where` takes only JSON values with these strings, whole numbers or booleans in their fields, such as
         `{"state": "open", "customer.id": 17}`. One of the fields needs an index, or the call raises Unverifiable.
+        A string such as "30.40" matches no number, so an empty list for it comes with a UserWarning.
 
         In block format 5 the list is of one block, and none is missing. Without an index that takes a proof of the
         whole map, and a map above the node's limit raises Unverifiable. In other groups, and with `complete=False`, the
@@ -190,13 +191,17 @@ class Group:
             )
         source = listed(ledger, map, keys, moment, wanted.where()) if whole is None else whole
         found = (one for one in source if keys.has(one.key) and wanted.takes(one))
+        is_empty = True
         while True:
             # One deadline covers the way to the next value, so that keys without one cannot go on for ever.
             with self._ledger.http.call():
                 value = next(found, None)
             if not value:
-                return
+                break
+            is_empty = False
             yield value
+        if is_empty:
+            wanted.explain_empty_list()
 
     def history(self, map: str, key: str | bytes, *, newest_first: bool = False) -> Iterator[Change]:
         """The writes to a key, each verified.

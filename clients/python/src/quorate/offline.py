@@ -19,6 +19,7 @@ from .results import Change, Proved, ProvedHistory, Value
 from .verify import proof, service_file
 from .verify._legacy import files as legacy_files
 from .verify.basis import FUTURE
+from .verify.caveats import caveats_of
 from .verify.codec import member, require
 from .verify.detached import Hashes, Reference
 from .verify.proof import Proof
@@ -38,6 +39,8 @@ def _of_block(found: Proof, trust: Trust) -> Proved:
     if claim.item:
         written, author = claim.item.written(block.format), (claim.item.trx.id, claim.item.trx.sender)
     basis = found.named_basis
+    if claim.query:
+        basis = replace(basis, warnings=(*basis.warnings, *caveats_of([claim.query])))
     changes = [Change(*one[:3], *author, block.id, block.time, str(at), one.is_closed, basis=basis) for one in written]
     if claim.write:
         changes = [change_in(found, at, claim.write)]

@@ -9,6 +9,7 @@ import { BRIEF, Text } from "../../parts/record";
 import { canFilter, columnsOf, plain, type Fields } from "../../record";
 import { keyOf, spell } from "../../text";
 import { utf8ToBytes } from "../../verify/bytes";
+import { warningsOfConditions } from "../../verify/caveats";
 
 /** Fields without an index that the form offers. */
 const OFFERED = 200;
@@ -34,6 +35,20 @@ export const tableLink = ({ group, map, at }: Omit<Place, "key">, filters: strin
   mapLink(group, map, at) +
   (filters.length > 0 ? "/where" : "") +
   filters.map((one) => path`/${one}`).join("");
+
+/** Warns of the filters that cannot find what they seem to mean. */
+export function Caveats({ selection: { where = [] } }: { selection: Selection }): JSX.Element {
+  const conditions = where.map(partsOf).map(([field, value]) => ({ field, value }));
+  return (
+    <>
+      {warningsOfConditions(conditions).map((warning) => (
+        <p key={warning} class="banner warn" role="status">
+          {warning}
+        </p>
+      ))}
+    </>
+  );
+}
 
 interface Props {
   selection: Selection;

@@ -19,8 +19,9 @@ import { useLacks } from "../../session";
 import { fieldsIn, shapeOf, type Shape } from "../../shape";
 import { spell } from "../../text";
 import { useApi, useLive } from "../../use";
+import { WHAT_MATCHES } from "../../verify/caveats";
 import type { GroupProps } from "../group";
-import { Filters, selectionOf, type Index } from "./filter";
+import { Caveats, Filters, selectionOf, type Index } from "./filter";
 
 /** Fields in a table. One writer's value can have thousands. */
 const COLUMNS = 24;
@@ -185,6 +186,7 @@ export function MapTable({
         indexes={all?.indexes.filter((index) => index.map === map) ?? []}
         records={rows.map(({ shape }) => fieldsIn(shape))}
       />
+      <Caveats selection={selection} />
       {data ? problem && <Trouble problem={problem} /> : <Asking problem={problem} />}
       {data?.foundBy && <FoundBy how={data.foundBy} isPast={at !== undefined} />}
       {rows.length > 0 && <Rows selection={selection} rows={rows} />}
@@ -193,7 +195,7 @@ export function MapTable({
           {from || data.next
             ? "No entries in this part of the map."
             : data.foundBy
-              ? "No entry matches. A filter finds exact texts, whole numbers, true and false; no decimals, and nothing inside lists or attachments."
+              ? `No entry matches. ${WHAT_MATCHES}`
               : "No keys."}
         </p>
       )}

@@ -33,7 +33,10 @@ class Basis:
     producers: int | None = None
     """The size of their committee. None without signers, and in a `cft` group."""
     warnings: tuple[str, ...] = ()
-    """A sentence for each party that could have forged the answer alone, and in a file for a time in the future."""
+    """A sentence for each party that could have forged the answer alone.
+
+    A file also has one for a time in the future, and for a condition that cannot find what it seems to mean.
+    """
     takeover_by: tuple[str, ...] = ()
     """The owners that have signed a takeover on the way from the anchor."""
     cosigners: tuple[str, ...] = ()

@@ -1,0 +1,49 @@
+"""Recognizes the conditions that cannot find what their author probably means.
+
+All verifiers have the same sentences, and `vectors/caveats.json` compares them.
+"""
+
+import re
+from collections.abc import Sequence
+
+from .query import ProvedQuery
+
+_FRACTION = (
+    "a condition never matches a number with a fraction or an exponent, only a string with that text: store such "
+    "numbers as strings, or as whole numbers of a smaller unit"
+)
+_STRUCTURE = "a condition never matches null, a list or an object, only a string with that text"
+_OPERATOR = (
+    "the value of a condition begins with an operator, a space or a quote, and matches only a string that begins "
+    "so: write FIELD=VALUE with a single = and no quotes"
+)
+_ELEMENT = "a condition never looks into a list: brackets, * and $ in its field are parts of a name"
+_CONTRADICTION = (
+    "all conditions must hold, and no entry can meet two different ones on the same field: ask for each list separately"
+)
+_NUMBER = re.compile(r"[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]+)?")
+
+
+def _caveat_of(field: str, value: str) -> str | None:
+    if re.search(r"[\[*]|^\$\.", field):
+        return _ELEMENT
+    if re.search("[.eE]", value) and _NUMBER.fullmatch(value):
+        return _FRACTION
+    if value == "null" or value.startswith(("[", "{")):
+        return _STRUCTURE
+    return _OPERATOR if re.match("[=<>!~ \"']", value) else None
+
+
+def _excludes(one: ProvedQuery, other: ProvedQuery) -> bool:
+    """A field with a term has no second term, and no fields within it."""
+    if one.field == other.field:
+        return one.value != other.value
+    return (other.field or "").startswith(f"{one.field or ''}.")
+
+
+def caveats_of(conditions: Sequence[ProvedQuery]) -> list[str]:
+    """Why the list for these conditions may lack entries that a reader expects, as sorted sentences."""
+    found = {_caveat_of(one.field, one.value) for one in conditions if one.field}
+    if any(_excludes(one, other) for one in conditions for other in conditions):
+        found.add(_CONTRADICTION)
+    return sorted(filter(None, found))
