@@ -24,6 +24,7 @@ OF_FORMAT = "it is a limit of the format, which the tests of crates/ledger and c
 OF_RULES = "it bounds expressions and their values; crates/cel tests it"
 NOT_TRIED = [
     ("rules.md", "more than 48 levels", OF_RULES),
+    ("rules.md", "more than 900 characters", OF_RULES),
     ("rules.md", "more than 19 digits", "it is a cost, which crates/cel/golden.txt pins"),
     ("rules.md", "years 1 to 9999", "it is the range of a type of CEL, which `make test-conformance` tries"),
     ("rules.md", "at most 4,096 bytes", OF_RULES),
