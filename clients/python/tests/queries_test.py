@@ -5,7 +5,7 @@ import warnings
 
 import quorate
 from quorate import Write
-from servers import Case, M, for_each, verify_offline
+from servers import LIAR, Case, M, for_each, verify_offline
 
 OPEN = {"state": "open"}
 
@@ -66,6 +66,13 @@ class Queries(Case):
         group.put("orders", "string", where)
         with warnings.catch_warnings(action="error", category=UserWarning):
             self.assertEqual(keys(group.entries("orders", where=where)), "string")
+
+    def test_a_node_cannot_hide_an_entry_by_leaving_its_value_encrypted(self):
+        group = self.indexed()
+        written = group.put("secret", "honest", OPEN)
+        victim = self.client(f"{LIAR}/closed").group(group.seen)
+        with self.assertRaisesRegex(quorate.Unverifiable, "does not open"):
+            list(victim.entries("secret", where=OPEN, at=written.block))
 
     def test_indexes_are_listed_and_removed_and_a_node_cannot_propose_another(self):
         group = self.indexed()

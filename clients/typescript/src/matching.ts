@@ -50,7 +50,11 @@ export class Filter {
 
   takes(entry: KeyValue): boolean {
     if (this.conditions.length > 0 && entry.unreadable)
-      throw new Unverifiable("no proof shows the fields of an encrypted value", "leave out `where`", false);
+      throw new Unverifiable(
+        "the node does not open a value that may meet the conditions",
+        "ask the node of a reader",
+        false,
+      );
     return this.conditions.every((condition) => meets(condition, entry));
   }
 

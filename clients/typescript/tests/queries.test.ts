@@ -4,7 +4,7 @@ import { test } from "node:test";
 
 import { checkProof, Client, InvalidInput, text, Unverifiable, type Group, type Value } from "quorate";
 
-import { all, forEach, M, node } from "./servers.js";
+import { all, forEach, M, node, setting } from "./servers.js";
 import { json, proxy } from "./stand-ins.js";
 
 const OPEN = { where: { state: "open" } };
@@ -84,6 +84,13 @@ test("a condition that misses numbers gives no plain empty list", async (context
   await group.put("orders", "string", where);
   equal(await keys(group.entries("orders", "", { where })), "string");
   equal(warn.callCount(), 0);
+});
+
+test("a node cannot hide an entry by leaving its value encrypted", async () => {
+  const group = await indexed();
+  const { block } = await group.put("secret", "honest", OPEN.where);
+  const victim = new Client(`${setting("TEST_LIAR")}/closed`).group(group.seen);
+  await rejects(keys(victim.entries("secret", "", { ...OPEN, at: block ?? 0 })), /does not open/);
 });
 
 test("pages are of one block and lack nothing", async () => {

@@ -47,7 +47,9 @@ class Filter(NamedTuple):
         if not one.key.startswith(self.prefix):
             return False
         if self.conditions and one.unreadable:
-            raise Unverifiable("no proof shows the fields of an encrypted value", "leave out `where`")
+            raise Unverifiable(
+                "the node does not open a value that may meet the conditions", "ask the node of a reader"
+            )
         return all(it.takes(one.key, one.value) for it in self.conditions)
 
     def explain_empty_list(self) -> None:
