@@ -95,6 +95,14 @@ def the_map_gets_an_index(story: Story) -> None:
     story.agree("kv", "index", "add", MAP, "state", "--group", story.group)
 
 
+def a_rule_refuses_a_respelled_number(story: Story) -> None:
+    node, group = story.partners[0], ("--group", story.group)
+    story.agree("kv", "index", "add", "lots", "buyer", *group)
+    node.run("kv", "put", "lots", "1", '{"state": "open", "buyer": 17}', *group)
+    node.run("kv", "put", "lots", "1", '{"state": "paid", "buyer": 17.0}', *group, codes=(4,))
+    assert len(node.run("kv", "list", "lots", "--where", "buyer=17", *group)["entries"]) == 1
+
+
 def a_detached_value_is_written_and_erased(story: Story) -> None:
     story.agree("group", "quota", story.group, "1GB", "--detached")
     for key in ("kept", "erased"):
@@ -114,6 +122,7 @@ STEPS: list[Callable[[Story], None]] = [
     an_invitation_ends,
     a_key_is_replaced,
     the_map_gets_an_index,
+    a_rule_refuses_a_respelled_number,
     a_detached_value_is_written_and_erased,
 ]
 SPARE_NODES = 3
