@@ -3,6 +3,7 @@
 mod lifetime;
 mod matrix;
 mod members;
+mod protection;
 
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener};

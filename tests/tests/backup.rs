@@ -85,6 +85,10 @@ async fn a_backup_of_the_running_only_producer_waits_for_its_operator() {
     let shown = quorate(&cluster, &["group", "status", &group.id, "--api", api.url()]);
     let shown = shown.printed();
     assert!(shown.contains("orders nothing") && shown.contains(r#""works":false"#), "{shown}");
+    let made = cluster.run(&["token", "create", "--name", "hoster", "--role", "operate"]);
+    let token = made["token"].as_str().expect("a token");
+    let refused = cluster.try_run(&["restore", "--resume", &group.id, "--token", token]);
+    assert!(refused.printed().contains("right to vote"), "{refused:?}");
     quorate(&cluster, &["restore", "--resume", &group.id, "--api", api.url()]).succeeded();
     ordered(&group, &[first, second, third]).await;
     let word = quorate(&cluster, &["restore", "--resume", &group.id, "--api", api.url()]);

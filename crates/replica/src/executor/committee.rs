@@ -225,7 +225,8 @@ impl Roster {
 
     /// Size of a committee chosen from so many members. Up to three members tolerate no fault, and
     /// all of them order.
-    fn seats(&self, members: usize) -> usize {
+    #[must_use]
+    pub fn seats(&self, members: usize) -> usize {
         let possible = members.saturating_sub(1) / 3;
         let most = if self.faulty == 0 { possible } else { usize::from(self.faulty) };
         match possible.min(most).min((MAX_COMMITTEE - 1) / 3) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use axum::extract::Request;
+use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
 use libp2p::PeerId;
@@ -13,9 +13,9 @@ use quorate_client::answers::consortium::Proposed;
 use quorate_client::answers::error::Cause;
 use quorate_consensus::raft::NodeId;
 use quorate_ledger::service::ccf::maps::SINGLE;
-use quorate_node::govern::propose_nodes;
-use quorate_node::groups::AskError;
+use quorate_node::govern::{Operation, propose_nodes};
 use quorate_node::groups::cft::{CftGroup, RequestedChange, member_change};
+use quorate_node::groups::{AskError, Hosted};
 use quorate_replica::blocks::govern::{Manner, Terms};
 use quorate_replica::cft::api::{Command, ConsensusInfo, NodeInfo, NodeStatus};
 use quorate_replica::kv::{Code, Error};
@@ -24,12 +24,12 @@ use serde_json::{Value, json};
 
 use super::Typed;
 use super::target::CftTarget;
-use crate::ApiError;
 use crate::http::access::Authorization;
 use crate::http::input::JsonInput;
 use crate::http::refusal::Refusal;
 use crate::kv::key::body_of;
 use crate::own::govern::{self, DRAFT, EXPIRES_IN, MEMO};
+use crate::{ApiError, Context};
 
 /// The map whose only row is the change of the members in progress.
 const MEMBER_CHANGE: &str = "public:quorate.member_change";
@@ -316,6 +316,7 @@ fn terms(pass: &Authorization, body: &Value) -> Result<Terms, Refusal> {
 
 /// `POST /node/members`
 pub async fn start(
+    State(ctx): State<Context>,
     target: CftTarget,
     Extension(pass): Extension<Authorization>,
     request: Request,
@@ -325,6 +326,9 @@ pub async fn start(
     if target.cft.has_owners() || terms.manner == Manner::Draft {
         return Ok((StatusCode::ACCEPTED, propose(&target.cft, (&add, &remove), &terms).await?));
     }
+    let operation = Operation::Nodes { add: &add, remove: &remove };
+    govern::check_protection(&ctx, &pass, &Hosted::Cft(target.cft.clone()), operation)
+        .map_err(of_owners)?;
     let change = target.cft.start_change(add, remove).await?;
     Ok((StatusCode::ACCEPTED, latest(Some(shown(&change, ChangeProgress::at_first(&change))))))
 }

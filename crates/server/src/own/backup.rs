@@ -3,16 +3,20 @@
 
 use std::io::{self, Write};
 
-use axum::Json;
 use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse as _, Response};
+use axum::{Extension, Json};
 use quorate_client::answers::operations::{ArchiveRun, ArchiveStatus, ResumedGroup};
 use quorate_node::archive::Archive;
 use quorate_node::backup::{LEFT_OUT, Ledgers, save};
+use quorate_node::govern::Operation;
+use quorate_node::groups::Hosted;
 use tokio::sync::mpsc;
 
+use super::govern::check_protection;
+use crate::http::access::Authorization;
 use crate::http::blocking;
 use crate::http::input::{Params, one_of};
 use crate::http::route::{Endpoint, endpoint, may};
@@ -119,6 +123,7 @@ async fn archive_now(State(ctx): State<Context>) -> Result<Json<ArchiveRun>, Api
 /// `POST /api/v1/group/:gid/resume`
 async fn resume(
     State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
     Path(gid): Path<String>,
 ) -> Result<Json<ResumedGroup>, ApiError> {
     let group = ctx.group(&gid)?;
@@ -129,6 +134,7 @@ async fn resume(
              copy, set archive.to to a new place and start the node again, which gives up the blocks it lacks",
         )
     })?;
+    check_protection(&ctx, &pass, &Hosted::Group(group.clone()), Operation::Resume)?;
     group.resume().await?;
     Ok(Json(ResumedGroup { group_id: group.id().to_string() }))
 }

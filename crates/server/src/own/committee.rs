@@ -6,7 +6,7 @@ use quorate_client::answers::own::{Committee, CommitteeMember, CommitteeVote};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::trx::TrxType;
 use quorate_ledger::encoding::proto::{Admission, CommitteeAction, CommitteeItem};
-use quorate_node::govern::Governance;
+use quorate_node::govern::{Governance, Operation};
 use quorate_node::groups::Hosted;
 
 use super::govern::{self, Directory};
@@ -101,6 +101,7 @@ pub async fn vote(
             ..item
         },
     };
+    govern::check_protection(&ctx, &pass, &group, Operation::Committee(&item))?;
     let (trx_id, proposed) = govern::order(&group, TrxType::Committee, &item, terms).await?;
     let CommitteeItem { group_id, member, .. } = item;
     Ok(Json(CommitteeVote { group_id, trx_id, action, member, proposed }))

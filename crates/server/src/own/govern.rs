@@ -13,17 +13,17 @@ use quorate_client::answers::error::Cause;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::trx::{Sender, TrxType};
 use quorate_ledger::governance::{DEFAULT_LIFETIME_NS, MAX_LIFETIME_NS};
-use quorate_node::govern::{self, Governance};
+use quorate_node::govern::{self, Governance, Operation};
 use quorate_node::groups::{AskError, Hosted};
 use quorate_node::kv;
 use quorate_replica::blocks::api::{CommandError, Reply};
 use quorate_replica::blocks::govern::{Intent, Manner, Request, Terms};
 
 pub use self::members::name_of;
-use crate::ApiError;
 use crate::http::access::Authorization;
 use crate::http::input::JsonInput;
 use crate::http::route::{Endpoint, Field, Kind, may};
+use crate::{ApiError, Context};
 
 /// The field that asks for a file in place of a proposal. Each path that declares it is an act of the owners.
 pub const DRAFT: Field = may("draft", Kind::Boolean);
@@ -49,6 +49,23 @@ pub fn endpoints() -> Vec<Endpoint> {
 
 fn check_admin(pass: &Authorization) -> Result<(), ApiError> {
     if pass.is_admin() { Ok(()) } else { Err(CommandError::NeedsAdmin.into()) }
+}
+
+/// Refuses an operation that lowers the protection of a group, unless the caller may vote for this node's member.
+pub fn check_protection(
+    ctx: &Context,
+    pass: &Authorization,
+    group: &Hosted,
+    operation: Operation<'_>,
+) -> Result<(), ApiError> {
+    if pass.is_admin() {
+        return Ok(());
+    }
+    let governance = Governance::of(group).seen_from(&ctx.node, group);
+    let Some(effect) = governance.lowered_by(group, operation) else { return Ok(()) };
+    Err(ApiError::forbidden(format!("this request {effect}, so it needs the right to vote")).hint(
+        "send it without a token on the node's machine, or with a token of the role chain that belongs to no member",
+    ))
 }
 
 /// The terms of the proposal that a request may lead to.

@@ -1,12 +1,15 @@
 //! Witnesses of groups, and proofs of forks.
 
-use axum::Json;
 use axum::extract::{Path, State};
+use axum::{Extension, Json};
 use quorate_client::answers::own::{ForkProof, Witness, WitnessList};
 use quorate_ledger::encoding::ids::GroupId;
-use quorate_ledger::proofs::tlog::VerifierKey;
+use quorate_ledger::proofs::tlog::{KeyKind, VerifierKey};
+use quorate_node::govern::Operation;
 use quorate_node::witness::{DEFAULT_INTERVAL_MS, Pair, WitnessError};
 
+use super::govern::check_protection;
+use crate::http::access::Authorization;
 use crate::http::blocking;
 use crate::http::input::JsonInput;
 use crate::http::route::{Endpoint, endpoint, may, must};
@@ -64,6 +67,26 @@ fn named(input: &JsonInput) -> Result<Named, ApiError> {
     Ok(Named::Group(Pair { group_id, witness_id }))
 }
 
+impl Named {
+    /// The witness as this node has it now.
+    fn present(&self, ctx: &Context) -> Option<Witness> {
+        match self {
+            Self::Group(pair) => ctx.node.witnesses().list(|known| known == *pair).pop(),
+            Self::Server(group, key) => {
+                let id = key.clone().of_kind(KeyKind::Witness).ok()?.to_string();
+                let servers = ctx.node.witnesses().servers().list(|known| known == *group);
+                servers.into_iter().find(|server| server.witness_id == id)
+            }
+        }
+    }
+}
+
+/// Checks that the caller may let a witness see less. The witness of a group that the node has left sees nothing.
+fn check_weakening(ctx: &Context, pass: &Authorization, group: GroupId) -> Result<(), ApiError> {
+    let Some(group) = ctx.node.group(group) else { return Ok(()) };
+    check_protection(ctx, pass, &group, Operation::WeakenWitness)
+}
+
 /// `GET /api/v1/witnesses`
 async fn list(State(ctx): State<Context>) -> Result<Json<WitnessList>, ApiError> {
     let mut witnesses = ctx.node.witnesses().list(|_| true);
@@ -77,9 +100,21 @@ async fn list(State(ctx): State<Context>) -> Result<Json<WitnessList>, ApiError>
 }
 
 /// `POST /api/v1/witnesses`
-async fn add(State(ctx): State<Context>, input: JsonInput) -> Result<Json<Witness>, ApiError> {
+async fn add(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    input: JsonInput,
+) -> Result<Json<Witness>, ApiError> {
     let (named, every_ms) =
         (named(&input)?, input.number("every_ms")?.unwrap_or(DEFAULT_INTERVAL_MS));
+    if let Some(present) = named.present(&ctx) {
+        let url = input.text("url")?;
+        let moves =
+            present.url.is_some_and(|old| old.trim_end_matches('/') != url.trim_end_matches('/'));
+        if moves || every_ms > present.every_ms {
+            check_weakening(&ctx, &pass, input.group_id()?)?;
+        }
+    }
     let added = match named {
         Named::Group(_) if !input.text("url")?.is_empty() => {
             return Err(ApiError::invalid(
@@ -102,8 +137,13 @@ async fn add(State(ctx): State<Context>, input: JsonInput) -> Result<Json<Witnes
 }
 
 /// `POST /api/v1/witnesses/remove`
-async fn remove(State(ctx): State<Context>, input: JsonInput) -> Result<Json<Witness>, ApiError> {
+async fn remove(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    input: JsonInput,
+) -> Result<Json<Witness>, ApiError> {
     let named = named(&input)?;
+    check_weakening(&ctx, &pass, input.group_id()?)?;
     let removed = blocking(move || match named {
         Named::Group(pair) => ctx.node.witnesses().remove(pair),
         Named::Server(group, key) => ctx.node.witnesses().servers().remove(group, &key),

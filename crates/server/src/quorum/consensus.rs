@@ -14,7 +14,7 @@ use quorate_ledger::chain::view::Protocol;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::proto::{ChangeConsensusResult, ChangeConsensusResultBundle};
 use quorate_ledger::encoding::revision::Revision;
-use quorate_node::govern::Governance;
+use quorate_node::govern::{Governance, Operation};
 use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;
 use quorate_replica::blocks::api::CommandError;
@@ -87,6 +87,7 @@ pub async fn update(
         agreement_tick_count,
         contract,
     };
+    govern::check_protection(&ctx, &pass, &hosted, Operation::Change(&wish))?;
     let request = Request::Act(Intent::Change(wish), terms);
     let (trx_id, proposed) = govern::shown(&quorate_node::govern::request(&hosted, request).await?);
     Ok(Json(StartedChange {

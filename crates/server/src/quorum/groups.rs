@@ -12,7 +12,7 @@ use quorate_ledger::chain::view::Protocol;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance::Name;
-use quorate_node::govern::Governance;
+use quorate_node::govern::{Governance, Operation};
 use quorate_node::groups::parallel::PruneError;
 use quorate_node::groups::{Hosted, Unopened};
 use quorate_node::node::NewGroup;
@@ -174,10 +174,18 @@ pub async fn join(
 /// `POST /api/v1/group/leave`
 pub async fn leave(
     State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
     input: JsonInput,
 ) -> Result<Json<LeftGroup>, ApiError> {
     let id = input.group_id()?;
-    let ownership = ctx.node.group(id).and_then(|group| Governance::of(&group).ownership());
+    let group = ctx.node.group(id);
+    if let Some(group) = &group {
+        govern::check_protection(&ctx, &pass, group, Operation::Leave)?;
+        if !ctx.node.witnesses().list(|pair| pair.witness_id == id).is_empty() {
+            govern::check_protection(&ctx, &pass, group, Operation::WeakenWitness)?;
+        }
+    }
+    let ownership = group.and_then(|group| Governance::of(&group).ownership());
     ctx.node.leave_group(id).await?;
     Ok(Json(LeftGroup { group_id: id.to_string(), ownership }))
 }
