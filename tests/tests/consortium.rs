@@ -1,6 +1,7 @@
 //! Consortia of real nodes: what their partners can do together, and what no single one can.
 
 mod advice;
+mod approving;
 mod batches;
 mod cft;
 mod chains;

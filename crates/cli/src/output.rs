@@ -123,9 +123,15 @@ pub fn set_format(format: Format) {
     IS_JSON.store(format != Format::Human, Ordering::Relaxed);
 }
 
+/// Whether the command prints its result for a program.
+#[must_use]
+pub fn is_for_program() -> bool {
+    IS_JSON.load(Ordering::Relaxed)
+}
+
 /// As [`print_note`], for what a script gets as a field of the JSON. Many scripts read both outputs together.
 pub fn print_for_people(text: &str) {
-    if !IS_JSON.load(Ordering::Relaxed) {
+    if !is_for_program() {
         print_note(text);
     }
 }

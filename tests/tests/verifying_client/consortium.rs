@@ -5,6 +5,7 @@ use quorate_client::calls::consortium::ProposalOptions;
 use quorate_client::group::{Anchor, Error, Options, Signer, Write};
 use quorate_client::stream::{EventKind, Follower, Selection};
 use quorate_crypto::hash::Digest;
+use quorate_crypto::member::MemberKey;
 use quorate_ledger::chain::seed::Seed;
 use quorate_ledger::governance::Status;
 use quorate_tests::prelude::*;
@@ -66,6 +67,13 @@ async fn an_anchor_reads_and_writes_under_every_key_and_takes_no_other() {
     assert!(found.record.status == Status::Open && found.words[0].contains("Carol"), "{found:?}");
     assert_eq!(own.owners().await.expect("a proof").keys().len(), 2);
     own.vote(proposal, Verdict::Approve).await.expect("a vote");
+    let [dave, other] = [(); 2].map(|()| MemberKey::generate(&mut rand::rng()).public());
+    let named = dave.to_string();
+    let invited =
+        bob.invite(&id, "Dave", MemberRole::Reader, Some(&named), &options).await.expect("a text");
+    let proposal = stored(&api, &id, &invited.act).await;
+    assert!(own.approve_key(proposal, other).await.is_err(), "the inviter has named another key");
+    own.approve_key(proposal, dave).await.expect("a vote");
     let removal = api.remove_member(&id, "Bob", &options).await.expect("a proposal");
     let removal = stored(&bob, &id, &removal).await;
     bob.vote(&id, &removal.to_string(), Verdict::Approve).await.expect("a vote");

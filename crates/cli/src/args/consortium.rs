@@ -356,7 +356,8 @@ pub enum ProposalCommand {
         #[command(flatten)]
         vote: VoteArgs,
         /// Admit only this key by the proposal's invitation or replacement. Ask the newcomer for it: its `group join`
-        /// shows it. A file with the key, or `-` for standard input, also works.
+        /// shows it. A file with the key, or `-` for standard input, also works. At a terminal the command asks for the
+        /// key of a replacement, and for that of an invitation if the owners require bound ones.
         #[arg(long)]
         key: Option<String>,
     },

@@ -28,7 +28,7 @@ use super::consensus::takeover;
 use crate::args::{OwnerFlags, ProposalCommand, VoteArgs, WaitFlags};
 use crate::error::{CliError, Result};
 use crate::input;
-use crate::output::{Detail, Report, print_note, spinner};
+use crate::output::{Detail, Report, inline, print_note, spinner};
 use crate::wait::{Polled, until};
 
 /// How long a command waits until a proposal or a vote has reached this node's ledger. After that it reports them as
@@ -331,9 +331,15 @@ async fn vote(
         }
         let can = |verdict| found.own_verdicts.contains(&verdict);
         let accepts = verdict == Verdict::Approve && !can(verdict) && can(Verdict::Accept);
-        if verdict == Verdict::Approve {
-            newcomer::warn(&found, key.is_some());
-        }
+        let key = match found.newcomer.as_ref().filter(|_| wanted) {
+            Some(new) => {
+                if let Some(warning) = &new.warning {
+                    print_note(&format!("warning: {}", inline(warning)));
+                }
+                newcomer::key_to_approve(new, key, new.needs_key && can(Verdict::Approve))?
+            }
+            None => key,
+        };
         let (id, verdict) = (&found.proposal_id, if accepts { Verdict::Accept } else { verdict });
         match key {
             Some(key) => api.approve_key(&group, id, &key.to_string()).await?,

@@ -106,6 +106,10 @@ fn membership(own: &Membership, group: &str) -> String {
         lines += &format!(
             "\n{open} open, {waiting} for this node's vote: `quorate proposal list {group}`"
         );
+        if !own.awaited.is_empty() {
+            let names = Vec::from_iter(own.awaited.iter().map(ToString::to_string));
+            lines += &format!("; not voted: {}", inline(&names.join(", ")));
+        }
     }
     lines
 }

@@ -5,6 +5,7 @@
 mod difference;
 mod file;
 mod members;
+mod newcomer;
 mod outlook;
 mod proposals;
 mod shown;
@@ -19,6 +20,7 @@ use utoipa::ToSchema;
 pub use self::difference::{Difference, WriterList};
 pub use self::file::ProposalFile;
 pub use self::members::*;
+pub use self::newcomer::Newcomer;
 pub use self::outlook::Outlook;
 pub use self::proposals::*;
 pub use self::shown::name_in;

@@ -1,6 +1,7 @@
 //! Verified owners, members and proposals of a group of block format 5.
 
 use quorate_crypto::hash::Digest;
+use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::codec::{Canonical, Reader};
 use quorate_ledger::encoding::ids::TrxId;
@@ -83,14 +84,46 @@ impl Group {
     pub async fn vote(&mut self, id: Digest, verdict: Verdict) -> Result<Committed, Error> {
         self.require_blocks()?;
         let voted = self.api.vote(&self.id.to_string(), &id.to_string(), verdict).await?;
-        let (message, committed) = self.governed(&voted.trx_id).await?;
+        self.proved_vote(&voted.trx_id, id, verdict, None).await
+    }
+
+    /// As [`Self::vote`], with an approval that admits only `key` by the proposal's invitation or replacement. Get that key
+    /// from the newcomer itself, because one that the proposer names may be its own.
+    pub async fn approve_key(
+        &mut self,
+        id: Digest,
+        key: MemberPublicKey,
+    ) -> Result<Committed, Error> {
+        self.require_blocks()?;
+        let voted =
+            self.api.approve_key(&self.id.to_string(), &id.to_string(), &key.to_string()).await?;
+        self.proved_vote(&voted.trx_id, id, Verdict::Approve, Some(key)).await
+    }
+
+    /// Waits for a trx, and checks that it has its sender's vote on the proposal `id`, which admits only `newcomer`.
+    async fn proved_vote(
+        &mut self,
+        trx_id: &str,
+        id: Digest,
+        verdict: Verdict,
+        newcomer: Option<MemberPublicKey>,
+    ) -> Result<Committed, Error> {
+        let (message, committed) = self.governed(trx_id).await?;
+        let bound_to = match &message {
+            Message::Propose { proposal, .. } => {
+                proposal.sole_invitation().and_then(|it| it.bound_to)
+            }
+            _ => None,
+        };
         let votes = match &message {
             Message::Propose { votes, .. } => votes.as_slice(),
             Message::Vote { vote, .. } => std::slice::from_ref(vote),
             _ => &[],
         };
         let is_cast = |vote: &governance::Vote| {
-            Verdict::from(vote.verdict) == verdict && Some(vote.key.to_string()) == committed.sender
+            Verdict::from(vote.verdict) == verdict
+                && Some(vote.key.to_string()) == committed.sender
+                && newcomer.is_none_or(|key| vote.newcomer().or(bound_to) == Some(key))
         };
         require(message.proposal_id() == Some(id) && votes.iter().any(is_cast), OTHER_REQUEST)?;
         Ok(committed)

@@ -7,7 +7,7 @@ use quorate_client::answers::consortium::{
 };
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::governance::billing::Usage;
-use quorate_ledger::governance::{self, sponsors};
+use quorate_ledger::governance::{self, Record, sponsors};
 use quorate_ledger::state::Maps as _;
 
 use super::Governance;
@@ -145,7 +145,13 @@ impl Governance {
         }
         let Member { name, role, removed, usage, quota, deleted, deleted_allowance, .. } =
             self.member(&self.own);
-        let (proposals_open, proposals_waiting) = self.count_open();
+        let open = self.stored_open();
+        let waits_here = |record: &&Record| {
+            record.proposal.consent(&self.own).is_some() && !record.has_voted(&self.own)
+        };
+        let mut awaited = Vec::from_iter(open.iter().flat_map(|record| self.awaited(record)));
+        awaited.sort_by(|one, other| (&one.name, &one.key).cmp(&(&other.name, &other.key)));
+        awaited.dedup();
         Some(Membership {
             name,
             role,
@@ -155,8 +161,9 @@ impl Governance {
             quota,
             deleted,
             deleted_allowance,
-            proposals_open,
-            proposals_waiting,
+            proposals_open: open.len(),
+            proposals_waiting: open.iter().filter(waits_here).count(),
+            awaited,
         })
     }
 }

@@ -13,6 +13,7 @@ use quorate_ledger::governance::{self, Head, Names, ProposalFile, Record, Status
 use tokio::time::{Instant, sleep_until};
 
 use super::Governance;
+use super::awaited::{shortfall, votes_needed};
 use super::effect::Missing;
 use crate::clock::{self, now_ns};
 use crate::groups::{AskError, Hosted};
@@ -98,16 +99,10 @@ impl Governance {
         open
     }
 
-    /// How many stored proposals are open, and how many of these wait for a vote of this node's member.
-    #[must_use]
-    pub fn count_open(&self) -> (usize, usize) {
+    /// The open proposals that the ledger has.
+    pub(super) fn stored_open(&self) -> Vec<Record> {
         let open = self.heads().filter(|(_, is_open, _)| *is_open);
-        let open: Vec<_> =
-            open.filter_map(|(id, ..)| governance::proposal(&self.state, &id)).collect();
-        let waits = |record: &&Record| {
-            record.proposal.consent(&self.own).is_some() && !record.has_voted(&self.own)
-        };
-        (open.len(), open.iter().filter(waits).count())
+        open.filter_map(|(id, ..)| governance::proposal(&self.state, &id)).collect()
     }
 
     /// All open proposals, and the `ended` others with the latest expiry.
@@ -169,10 +164,7 @@ impl Governance {
             let keys = keys.filter(|key| proposal.consent(key) == Some(consent));
             keys.map(|key| self.named(key)).collect()
         };
-        let agreed = || record.voters(Verdict::Approve).chain(record.voters(Verdict::Accept));
-        let next = proposal.next_owners();
-        let next =
-            next.filter(|next| agreed().filter(|key| next.contains(key)).count() < next.needed());
+        let next = proposal.next_owners().filter(|next| shortfall(record, next) > 0);
         let is_stored = |vote| stored.as_ref().is_some_and(|stored| stored.votes.contains(vote));
         let votes = record.votes.iter();
         // While it is open, a further approval can still be one for any key.
@@ -196,6 +188,8 @@ impl Governance {
             missing: missing(proposal.owners.keys(), Verdict::Approve),
             missing_acceptances: next
                 .map_or_else(Vec::new, |next| missing(next.keys(), Verdict::Accept)),
+            votes_needed: if is_open { votes_needed(record) } else { 0 },
+            awaited: Some(if is_open { self.awaited(record) } else { Vec::new() }),
             own_verdicts: self.own_verdicts(record).filter(|_| is_open).map(Into::into).collect(),
             outlook: if is_open { self.outlook(proposal) } else { self.ended_outlook(proposal) },
             invites: proposal.invitations().map(|(_, it)| it.name.to_string()).collect(),
@@ -203,25 +197,11 @@ impl Governance {
             effect_lost,
             repeat,
             short_id: None,
-            newcomer: self.newcomer(record),
+            newcomer: Newcomer::of(record, &Names::State(&self.state)),
             file: None,
             replaced: Vec::new(),
         };
         Some((shown, record.clone()))
-    }
-
-    fn newcomer(&self, record: &Record) -> Option<Newcomer> {
-        let (state, proposal) = (&self.state, Some(&record.proposal).filter(|it| it.takes_key())?);
-        let old = proposal.replacement().and_then(|(old, _)| governance::member(state, &old));
-        let name =
-            old.as_ref().map(|old| &old.name).or(proposal.sole_invitation().map(|it| &it.name));
-        Some(Newcomer {
-            name: name?.to_string(),
-            replaces: old.map(|old| old.key.to_string()),
-            takes_key: governance::revision(state).binds_approvals(),
-            key: record.newcomer().map(|key| key.to_string()),
-            warning: governance::replacement_warning(proposal, &Names::State(state)),
-        })
     }
 
     /// The votes that this node's member can cast on an open proposal.

@@ -1,22 +1,54 @@
-//! What the commands say about the key that a proposal admits.
+//! What the commands ask and say about the key that a proposal admits.
 
 use quorate_client::answers::consortium::{Newcomer, Proposal, Verdict};
+use quorate_crypto::member::MemberPublicKey;
 
-use crate::output::{inline, print_note};
+use crate::commands::keys::has_terminal;
+use crate::error::{CliError, Result};
+use crate::output::{inline, is_for_program, print_note};
 
-/// The warning for whoever approves an unbound invitation without a key.
-pub const UNBOUND: &str = "warning: this approval names no key, so it lets any holder of the invitation join, also the inviter";
-
-/// Warns before this node approves a proposal, with or without naming a key.
-pub fn warn(proposal: &Proposal, names_key: bool) {
-    let Some(Newcomer { replaces, takes_key, warning, .. }) = &proposal.newcomer else { return };
-    if let Some(warning) = warning {
-        print_note(&format!("warning: {}", inline(warning)));
+/// The key that an approval names: the `given` one, or else, if the command `asks`, the one that a person types.
+/// It warns of an approval without a key, and lets a script go on.
+pub fn key_to_approve(
+    newcomer: &Newcomer,
+    given: Option<MemberPublicKey>,
+    asks: bool,
+) -> Result<Option<MemberPublicKey>> {
+    let key = match given {
+        None if asks && has_terminal() && !is_for_program() => ask(newcomer)?,
+        given => given,
+    };
+    if let (None, Some(risk)) = (key, newcomer.risk_without_key()) {
+        let remedy = if newcomer.takes_key {
+            "get the key from the newcomer, and add `--key KEY`"
+        } else {
+            "`quorate group invite --key` prevents that"
+        };
+        print_note(&format!("warning: {risk}; {remedy}"));
     }
-    if replaces.is_none() && !names_key {
-        let flag = if *takes_key { "proposal approve --key" } else { "group invite --key" };
-        print_note(&format!("{UNBOUND}; `quorate {flag}` prevents that"));
+    Ok(key)
+}
+
+/// Asks for the newcomer's key. It suggests none, because the key in the proposal may be the proposer's own.
+fn ask(newcomer: &Newcomer) -> Result<Option<MemberPublicKey>> {
+    let name = inline(&newcomer.name);
+    let optional = if newcomer.needs_key { "" } else { ", or nothing to approve without it" };
+    print_note(&format!(
+        "ask {name} itself, not the proposer, for the key that `quorate group join` shows on its new node\n\
+         enter that key{optional}:"
+    ));
+    let mut typed = String::new();
+    std::io::stdin()
+        .read_line(&mut typed)
+        .map_err(|error| CliError::failed(format!("cannot read the key: {error}")))?;
+    // The end of the input is no answer, so only an empty line skips the key.
+    if typed.ends_with('\n') && typed.trim().is_empty() && !newcomer.needs_key {
+        return Ok(None);
     }
+    typed.trim().parse::<MemberPublicKey>().map(Some).map_err(|_| {
+        CliError::usage("that is no key of a member; nothing was approved")
+            .hint(format!("repeat the command when {name} has told you its whole key"))
+    })
 }
 
 /// What follows the command that approves an open proposal.
@@ -39,8 +71,9 @@ pub fn named_keys(proposal: &Proposal) -> String {
     lines.collect()
 }
 
-/// Whether a replacement lacks the consent of its new key.
-pub fn awaits_join(proposal: &Proposal) -> bool {
-    proposal.newcomer.as_ref().is_some_and(|newcomer| newcomer.replaces.is_some())
-        && proposal.votes.iter().all(|vote| vote.verdict != Verdict::Accept)
+/// The name of the member whose replacement lacks the consent of its new key.
+pub fn awaited_to_join(proposal: &Proposal) -> Option<String> {
+    let newcomer = proposal.newcomer.as_ref().filter(|newcomer| newcomer.replaces.is_some())?;
+    let has_accepted = proposal.votes.iter().any(|vote| vote.verdict == Verdict::Accept);
+    (!has_accepted).then(|| inline(&newcomer.name))
 }

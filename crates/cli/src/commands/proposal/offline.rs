@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
-use quorate_client::answers::consortium::{Difference, ProposalFile, Verdict};
+use quorate_client::answers::consortium::{Difference, Newcomer, ProposalFile, Verdict};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::encoding::ids::GroupId;
 use quorate_ledger::governance::{self, Alone, FileError, Names};
 use serde::Serialize;
 
+use super::newcomer::key_to_approve;
 use crate::args::SignArgs;
 use crate::commands::consensus::takeover;
 use crate::commands::keys;
@@ -119,11 +120,14 @@ pub fn sign(args: &SignArgs) -> Result<Report> {
     }
     let mut file = read(&args.file, &text)?;
     print_note(&words(&file));
-    let proposal = &file.record.proposal;
-    let is_plain = args.key.is_none() && !args.reject && !args.withdraw;
-    if is_plain && proposal.takes_key() && proposal.replacement().is_none() {
-        print_note(&format!("{}; --key prevents that", super::newcomer::UNBOUND));
-    }
+    let approves = !args.reject && !args.withdraw;
+    let newcomer =
+        match Newcomer::of(&file.record, &Names::Claimed(&file.names)).filter(|_| approves) {
+            // A file does not say whether the owners require bound invitations, so the command asks each signer but the
+            // proposer, who signs before the newcomer has its invitation.
+            Some(new) => key_to_approve(&new, args.key, !file.record.votes.is_empty())?,
+            None => args.key,
+        };
     let key = keys::file::open(&args.key_file, args.password_file.as_deref())?;
     let (verdict, command) = match (args.reject, args.withdraw) {
         (true, _) => (governance::Verdict::Reject, "reject"),
@@ -133,7 +137,7 @@ pub fn sign(args: &SignArgs) -> Result<Report> {
     let refused = |error: FileError| {
         CliError::failed(format!("key {} cannot {command} this proposal: {error}", key.public()))
     };
-    let vote = file.sign_for(&key, verdict, args.key).map_err(refused)?;
+    let vote = file.sign_for(&key, verdict, newcomer).map_err(refused)?;
     write_json(&args.file, &file.to_json())?;
     let (group, id) = (file.record.proposal.group, file.record.proposal.digest().to_string());
     let human = format!(

@@ -12,27 +12,41 @@ fn listed<'a>(keys: impl IntoIterator<Item = &'a NamedKey>) -> String {
     inline(&Vec::from_iter(keys.into_iter().map(ToString::to_string)).join(", "))
 }
 
+/// Those for whom an open proposal waits. If an older node does not tell them, all that have not voted.
+fn awaited(proposal: &Proposal) -> Vec<NamedKey> {
+    let not_voted = || [&proposal.missing[..], &proposal.missing_acceptances[..]].concat();
+    proposal.awaited.clone().unwrap_or_else(not_voted)
+}
+
+fn open_status(proposal: &Proposal) -> String {
+    let Proposal { approvals, threshold, votes_needed, .. } = *proposal;
+    let names = listed(&awaited(proposal));
+    if votes_needed > threshold.saturating_sub(approvals) {
+        let votes = count(votes_needed as u64, "more vote");
+        format!(
+            "open, and needs {votes}, because the new owners must reach their threshold too; not voted: {names}"
+        )
+    } else if approvals < threshold {
+        format!(
+            "open, with {approvals} of {}; not voted: {names}",
+            count(threshold as u64, "approval")
+        )
+    } else if let Some(name) = newcomer::awaited_to_join(proposal) {
+        format!("open until {name} accepts it, by `quorate group join` on its new node")
+    } else if names.is_empty() {
+        "approved, and waits for its block".to_owned()
+    } else {
+        format!("open; not voted: {names}")
+    }
+}
+
 /// How far a proposal is, and for whom it waits.
 pub fn status(proposal: &Proposal) -> String {
-    let Proposal { approvals, threshold, missing, missing_acceptances, .. } = proposal;
     let voters = |verdict| {
         listed(proposal.votes.iter().filter(|vote| vote.verdict == verdict).map(|vote| &vote.voter))
     };
     match proposal.status {
-        ProposalStatus::Open if approvals < threshold => {
-            format!(
-                "open, with {approvals} of {}; not voted: {}",
-                count(*threshold as u64, "approval"),
-                listed(missing)
-            )
-        }
-        ProposalStatus::Open if !missing_acceptances.is_empty() => {
-            format!("open until enough of the new owners agree: {}", listed(missing_acceptances))
-        }
-        ProposalStatus::Open if newcomer::awaits_join(proposal) => {
-            "approved, and waits for `quorate group join` on the new node".to_owned()
-        }
-        ProposalStatus::Open => "approved, and waits for its block".to_owned(),
+        ProposalStatus::Open => open_status(proposal),
         ProposalStatus::Rejected if voters(Verdict::Reject).is_empty() => {
             "rejected, because the approvals name different keys".to_owned()
         }
@@ -127,7 +141,10 @@ pub fn whole(proposal: &Proposal, group: &str) -> String {
             "\nnot all of this is in a block yet; `quorate group status {group}` shows whether a producer is missing"
         );
     }
-    if proposal.approvals < proposal.threshold || !proposal.missing_acceptances.is_empty() {
+    let can_vote = |key: &NamedKey| {
+        proposal.missing.contains(key) || proposal.missing_acceptances.contains(key)
+    };
+    if awaited(proposal).iter().any(can_vote) {
         let until = inline(&proposal.expires_at);
         text += &format!(
             "\nuntil {until} they can approve it, each on its own node:\n  quorate proposal approve {group} {id}"

@@ -51,6 +51,9 @@ pub struct Membership {
     pub proposals_open: usize,
     /// The open proposals that wait for its vote.
     pub proposals_waiting: usize,
+    /// Those for whose consent an open proposal waits.
+    #[serde(default)]
+    pub awaited: Vec<NamedKey>,
 }
 
 /// The members of a group.

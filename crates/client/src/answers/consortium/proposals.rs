@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Difference, NamedKey, Outlook, ProposalFile};
+use super::{Difference, NamedKey, Newcomer, Outlook, ProposalFile};
 use crate::answers::Received;
 
 /// What the answer of an owner's path gains if the act is not carried out directly.
@@ -116,12 +116,19 @@ pub struct Proposal {
     pub votes: Vec<ProposalVote>,
     /// How many owners have approved it. Approvals that name different keys do not add up.
     pub approvals: usize,
-    /// How many owners must approve it.
+    /// How many of the present owners must approve it. The owners that it leaves must also reach their own threshold.
     pub threshold: usize,
     /// While it is open: the owners that have not voted.
     pub missing: Vec<NamedKey>,
     /// While it is open, and too few of the owners that it names have agreed: the new ones that have not accepted.
     pub missing_acceptances: Vec<NamedKey>,
+    /// While it is open: the fewest further votes of present or future owners that it needs.
+    #[serde(default)]
+    pub votes_needed: usize,
+    /// While it is open: those for whose consent it waits. They are present or future owners, or at last the new key of
+    /// a replacement. Empty if it lacks only a block. Nodes before release 0.6.0 do not tell it.
+    #[serde(default)]
+    pub awaited: Option<Vec<NamedKey>>,
     /// The votes that this node's member can cast now.
     pub own_verdicts: Vec<Verdict>,
     #[serde(flatten)]
@@ -142,7 +149,7 @@ pub struct Proposal {
     /// its id that fits no other shown one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub short_id: Option<String>,
-    /// Only for an invitation that its proposer has bound to no key, and for a replacement.
+    /// Only for a single invitation, and for a replacement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newcomer: Option<Newcomer>,
     /// Only if the request names the proposal: the file for an owner whose key is offline.
@@ -159,20 +166,6 @@ impl Proposal {
     pub fn waits_for_this_node(&self) -> bool {
         self.own_verdicts.iter().any(|own| matches!(own, Verdict::Approve | Verdict::Accept))
     }
-}
-
-/// Whom a proposal admits, if the approvals decide on the key.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct Newcomer {
-    pub name: String,
-    /// The key that a replacement ends. Then only approvals that name the new key count.
-    pub replaces: Option<String>,
-    /// Whether the group's revision lets an approval name the key.
-    pub takes_key: bool,
-    /// The key that most approvals name. An approver asks the newcomer, and does not copy this one.
-    pub key: Option<String>,
-    /// What an owner must know before it approves.
-    pub warning: Option<String>,
 }
 
 /// One key's vote.
@@ -212,6 +205,9 @@ pub struct Voted {
     pub group_id: String,
     pub proposal_id: String,
     pub trx_id: String,
+    /// What the vote allows, if it approves an invitation and names no key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 impl Received<Proposals> {

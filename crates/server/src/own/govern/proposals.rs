@@ -49,7 +49,8 @@ pub fn endpoints() -> Vec<Endpoint> {
             obeys(&[Term::Session, Term::Consistency, Term::Wait])),
         endpoint!(POST "/api/v1/group/{gid}/proposals/{proposal_id}", Vote, vote,
             "This node's member votes on a proposal. The id must have all its digits. An approval with `key` admits \
-             only that key by the proposal's invitation or replacement",
+             only that key by the proposal's invitation or replacement, and is refused if the proposer has bound the \
+             invitation to another key",
             [must("action", OneOf(VERDICTS)), may("key", Text)];
             act("vote on proposal")),
     ]
@@ -120,9 +121,14 @@ async fn show(
     Err(refused(Reason::NoSuchProposal, format!("this node knows no proposal {id}")))
 }
 
-async fn send(group: &Hosted, id: Digest, request: Request) -> Result<Json<Voted>, ApiError> {
+async fn send(group: &Hosted, id: Digest, request: Request) -> Result<Voted, ApiError> {
     let (trx_id, _) = shown(&govern::request(group, request).await?);
-    Ok(Json(Voted { group_id: group.id().to_string(), proposal_id: id.to_string(), trx_id }))
+    Ok(Voted {
+        group_id: group.id().to_string(),
+        proposal_id: id.to_string(),
+        trx_id,
+        warning: None,
+    })
 }
 
 /// `POST /api/v1/group/:gid/proposals/:proposal_id`
@@ -147,8 +153,17 @@ async fn vote(
     if matches!(verdict, Verdict::Approve | Verdict::Accept) {
         refuse_failed(&group, &id)?;
     }
+    let is_plain_approval = key.is_none() && matches!(verdict, Verdict::Approve | Verdict::Accept);
+    let warning = if is_plain_approval { risk_without_key(&group, &id).await } else { None };
     let request = key.map_or(Request::Vote(id, verdict), |key| Request::ApproveKey(id, key));
-    send(&group, id, request).await
+    Ok(Json(Voted { warning, ..send(&group, id, request).await? }))
+}
+
+/// The warning for an approval of this proposal that names no key, if the proposal invites somebody.
+async fn risk_without_key(group: &Hosted, id: &Digest) -> Option<String> {
+    let proposal = Governance::with_pool(group).await.ok()?.proposal(id)?;
+    let risk = proposal.newcomer?.risk_without_key()?;
+    Some(format!("{risk}; get the key from the newcomer, and approve with `key`"))
 }
 
 /// Refuses the approval of a proposal that this node shows as failed. The ledger may still have it as open.
@@ -182,5 +197,5 @@ async fn hand_in(
     if file.record.votes.is_empty() {
         return Err(wrong(&"no owner has signed this draft"));
     }
-    send(&group, file.record.proposal.digest(), Request::Send(file.into_message())).await
+    send(&group, file.record.proposal.digest(), Request::Send(file.into_message())).await.map(Json)
 }
