@@ -99,6 +99,25 @@ class Consortium(Case):
             members, [(ALICE, "partner", False), (f"{ALICE}/shop", "application", False), (BOB, "writer", True)]
         )
 
+    def test_an_approver_names_the_key_or_is_warned(self):
+        bob = self.join("partner")
+
+        def approve(id, **named):
+            bob.wait(self.group.post({"after": id}).trx_id)
+            return bob.governance.approve(id, **named)
+
+        approve(command("group", "owners", "set", self.group.id, "--bound-invitations", "required")["proposal_id"])
+        carol, dave = (quorate.Signer.generate().key for _ in range(2))
+        first = self.governance.invite("Carol", "reader", key=carol).proposal
+        self.assertEqual([one.name for one in first.awaited], [BOB])
+        self.assertRaisesRegex(quorate.QuorateError, "another key", approve, first.id, key=dave)
+        done = approve(first.id, key=carol)
+        self.assertEqual((done.status, done.awaited, done.warnings), ("done", [], []))
+        with self.assertLogs("quorate", "WARNING"):
+            done = approve(self.governance.invite("Dave", "reader", key=dave).proposal.id)
+        self.assertEqual(done.status, "done")
+        self.assertIn("the inviter has chosen", done.warnings[0])
+
     def test_two_partners_decide_together(self):
         bob = self.join("partner").governance
         owners = bob.owners()

@@ -95,13 +95,16 @@ export class Governance {
       proposalIn(await ledger.read(call, path)).status === "open" ? undefined : proposalOf(ledger, call, id),
     );
     if (ended) return ended;
-    const hint = "wait again; its `missing` names the owners that have not voted";
+    const hint = "wait again; its `awaited` names those whose votes are missing";
     throw new NotFinal("", undefined, `proposal ${id} is still open`, hint);
   }
 
-  /** Casts the vote of the node's member, and returns the proposal once that vote is final. */
-  async approve(id: string): Promise<Proposal> {
-    return this.#vote(id, "approve");
+  /**
+   * Casts the vote of the node's member, and returns the proposal once that vote is final. With the option `key` an
+   * invitation or replacement admits only that key. Get it from the newcomer, not from the proposer.
+   */
+  async approve(id: string, options: { key?: string } = {}): Promise<Proposal> {
+    return this.#vote(id, "approve", options.key);
   }
 
   async reject(id: string): Promise<Proposal> {
@@ -214,9 +217,15 @@ export class Governance {
     return proposalOf(this.#ledger, call, answer.text("proposal_id"));
   }
 
-  async #vote(id: string, action: Verdict): Promise<Proposal> {
+  async #vote(id: string, action: Verdict, key?: string): Promise<Proposal> {
     const call = new Call(this.#ledger.http);
-    await act(this.#ledger, call, `proposals/${givenId(id)}`, { action });
-    return proposalOf(this.#ledger, call, id);
+    const answer = await act(this.#ledger, call, `proposals/${givenId(id)}`, { action, key });
+    const proposal = await proposalOf(this.#ledger, call, id);
+    if (!answer.has("warning")) return proposal;
+    const warning = answer.text("warning");
+    // These owners want each key checked, and a script may never read the result.
+    if ((await this.#ledger.read(call, "owners")).has("bound_invitations"))
+      console.warn(`quorate: proposal ${id}: ${JSON.stringify(warning)}`);
+    return { ...proposal, warnings: [...proposal.warnings, warning] };
   }
 }

@@ -29,9 +29,14 @@ export const named = (one: Answer): NamedKey => ({
   name: one.has("name") ? one.text("name") : null,
 });
 
+function sentences(answer: Answer, name: string): string[] {
+  const all = answer.json[name];
+  ensure(Array.isArray(all) && all.every((one) => typeof one === "string"), `the answer has no valid "${name}"`);
+  return all;
+}
+
 export function proposalIn(answer: Answer): Proposal {
-  const words = answer.json["words"];
-  ensure(Array.isArray(words) && words.every((one) => typeof one === "string"), 'the answer has no valid "words"');
+  const words = sentences(answer, "words");
   return {
     id: answer.text("proposal_id"),
     status: answer.oneOf<ProposalStatus>([...STORED, "expired"], "status"),
@@ -40,6 +45,9 @@ export function proposalIn(answer: Answer): Proposal {
     expiresAt: new Date(answer.text("expires_at")),
     votes: answer.list("votes").map((vote) => ({ ...named(vote), verdict: vote.oneOf(VERDICTS, "verdict") })),
     ...{ threshold: answer.number("threshold"), missing: answer.list("missing").map(named), verified: false },
+    // A node before release 0.6.0 tells only who has not voted.
+    awaited: answer.list(answer.has("awaited") ? "awaited" : "missing").map(named),
+    warnings: answer.has("warnings") ? sentences(answer, "warnings") : [],
   };
 }
 

@@ -145,7 +145,7 @@ export const GOVERNANCE: Signatures<Governance> = {
   proposals: {},
   proposal: id,
   wait: { ...id, timeoutMs: timeout },
-  approve: id,
+  approve: { ...id, options: optionsOf({ key: definite }) },
   reject: id,
   withdraw: id,
   accept: id,

@@ -464,6 +464,10 @@ export interface Proposal {
   threshold: number;
   /** The owners that have not voted. */
   missing: NamedKey[];
+  /** Those for whose consent it waits: present or future owners, or the new key of a replacement. */
+  awaited: NamedKey[];
+  /** What an owner should know about it. After `approve` without a key, also what that approval allows. */
+  warnings: string[];
 }
 
 export interface Invitation {

@@ -2,7 +2,7 @@
 import { deepEqual, equal, match, ok, rejects } from "node:assert/strict";
 import { test } from "node:test";
 
-import { Client, InvalidInput, QuotaExceeded, Signer, text, type Group } from "quorate";
+import { Client, InvalidInput, QuotaExceeded, Signer, text, type Group, type Proposal } from "quorate";
 
 import { all, ask, command, node, ONCE, otherNode, setting } from "./servers.js";
 import { json, proxy } from "./stand-ins.js";
@@ -71,6 +71,27 @@ test("an anchor and a token read and write under every key of a consortium", asy
   }
   const members = (await auditor.governance.members()).map(({ name, role, removed }) => `${name} ${role} ${!removed}`);
   deepEqual(members, [`${ALICE} partner true`, `${SHOP} application true`, `${BOB} writer false`]);
+});
+
+test("an approver names the key, or is warned", async ({ mock }) => {
+  const group = await node.createConsortium("trade", ALICE);
+  const bob = await join(group, "partner");
+  const approve = async (id: string, options: { key?: string } = {}): Promise<Proposal> => {
+    await bob.wait((await group.post({ after: id })).trxId);
+    return bob.governance.approve(id, options);
+  };
+  await approve(String(command("group", "owners", "set", group.id, "--bound-invitations", "required")["proposal_id"]));
+  const carol = { key: (await Signer.generate()).key };
+  const dave = { key: (await Signer.generate()).key };
+  const first = (await group.governance.invite("Carol", "reader", carol)).proposal;
+  equal(first.awaited[0]?.name, BOB);
+  await rejects(approve(first.id, dave), /another key/);
+  const named = await approve(first.id, carol);
+  deepEqual([named.status, named.awaited, named.warnings], ["done", [], []]);
+  const warn = mock.method(console, "warn", () => {});
+  const plain = await approve((await group.governance.invite("Dave", "reader", dave)).proposal.id);
+  deepEqual([plain.status, warn.mock.callCount()], ["done", 1]);
+  match(plain.warnings.join(), /the inviter has chosen/);
 });
 
 test("two partners decide together", async () => {

@@ -1,5 +1,6 @@
 """The owners of a group, their proposals, and its members."""
 
+import logging
 import re
 from collections.abc import Callable, Generator, Iterator, Sequence
 from dataclasses import replace
@@ -51,9 +52,16 @@ def _named(answer: object) -> NamedKey:
     return NamedKey(member(answer, "key", str), _optional(answer, "name", str))
 
 
+def _sentences(answer: object, name: str) -> list[str]:
+    sentences = member(answer, name, list)
+    require(all(isinstance(sentence, str) for sentence in sentences), f'the answer has no valid "{name}"')
+    return sentences
+
+
 def _proposal(answer: object) -> Proposal:
-    words = member(answer, "words", list)
-    require(all(isinstance(sentence, str) for sentence in words), 'the answer has no valid "words"')
+    words = _sentences(answer, "words")
+    # A node before release 0.6.0 tells only who has not voted.
+    awaited = "missing" if _optional(answer, "awaited", list) is None else "awaited"
     try:
         expiry = datetime.fromisoformat(member(answer, "expires_at", str))
     except ValueError:
@@ -69,6 +77,8 @@ def _proposal(answer: object) -> Proposal:
         [Vote(_named(vote), _one_of(Verdict, vote, "verdict")) for vote in member(answer, "votes", list)],
         member(answer, "threshold", int),
         [_named(owner) for owner in member(answer, "missing", list)],
+        awaited=[_named(one) for one in member(answer, awaited, list)],
+        warnings=_sentences(answer, "warnings") if _optional(answer, "warnings", list) else [],
     )
 
 
@@ -147,12 +157,15 @@ class Governance:
                 return ledger.await_final(id, look, once)
         except NotFinal:
             error = NotFinal(f"proposal {id} is still open")
-            error.hint = "wait again; its `missing` names the owners that have not voted"
+            error.hint = "wait again; its `awaited` names those whose votes are missing"
             raise error from None
 
-    def approve(self, id: str) -> Proposal:
-        """Casts the vote of the node's member, and returns the proposal once that vote is final."""
-        return self._vote(id, "approve")
+    def approve(self, id: str, *, key: str | None = None) -> Proposal:
+        """Casts the vote of the node's member, and returns the proposal once that vote is final.
+
+        With `key` an invitation or replacement admits only that key. Get it from the newcomer, not from the proposer.
+        """
+        return self._vote(id, "approve", key)
 
     def reject(self, id: str) -> Proposal:
         return self._vote(id, "reject")
@@ -280,10 +293,16 @@ class Governance:
         with self._ledger.http.call():
             return self._proposal(member(self._act(path, **fields), "proposal_id", str))
 
-    def _vote(self, id: str, verdict: Verdict) -> Proposal:
+    def _vote(self, id: str, verdict: Verdict, key: str | None = None) -> Proposal:
         with self._ledger.http.call():
-            self._act(f"proposals/{_given_id(id)}", action=verdict)
-            return self._proposal(id)
+            answer = self._act(f"proposals/{_given_id(id)}", action=verdict, key=key)
+            proposal = self._proposal(id)
+            if not (warning := _optional(answer, "warning", str)):
+                return proposal
+            # These owners want each key checked, and a script may never read the result.
+            if _optional(self._get("owners"), "bound_invitations", bool):
+                logging.getLogger("quorate").warning("proposal %s: %r", id, warning)
+            return replace(proposal, warnings=[*proposal.warnings, warning])
 
     def _proposal(self, id: str) -> Proposal:
         require(_ID.fullmatch(id), "the answer has no valid id of a proposal")

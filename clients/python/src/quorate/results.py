@@ -281,6 +281,10 @@ class Proposal:
     """The owners that have not voted."""
     verified: bool = False
     """Whether a proof shows `status`."""
+    awaited: list[NamedKey] = field(default_factory=list)
+    """Those for whose consent it waits: present or future owners, or the new key of a replacement."""
+    warnings: list[str] = field(default_factory=list)
+    """What an owner should know about it. After `approve` without a key, also what that approval allows."""
 
 
 @dataclass(frozen=True)
