@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from harness.api import need
 from harness.node import Node
+from quorate import Signer
 
 from ..broken import Broken
 from .machines import GROUP, Machines, lasting_port, soon
@@ -71,6 +72,41 @@ class Events:
         self.owners.decide(by, "group", "uninvite", GROUP, name)
         self.invitations.append(made["invitation"])
         self._intrude(made["invitation"])
+
+    def bind_own_key(self) -> None:
+        """The owners require bound invitations, and an inviter binds one to a key of its own."""
+        self.come_back()
+        if self.model.needed == 1:
+            return
+        by = self._proposer()
+        setting = ["group", "owners", "set", GROUP, "--bound-invitations"]
+        self.owners.decide(by, *setting, "required")
+        name = f"Stranger {len(self.invitations) + 2}"
+        invite = ["group", "invite", GROUP, "--name", name, "--role", "partner", "--key", Signer.generate().key]
+        made = self.machines.do(by.node, *invite)
+        approver, *others = self._others(by)
+        approve = ["proposal", "approve", GROUP, made["proposal_id"]]
+        if not self.owners.shown(approver, made["proposal_id"]).get("newcomer", {}).get("needs_key"):
+            raise Broken("each approver is asked for the newcomer's key", made)
+        if self.machines.attempt(approver.node, *approve, "--key", Signer.generate().key)[0]:
+            raise Broken("an approval admits only the key that it names", made)
+        if not (approved := self.machines.do(approver.node, *approve)).get("warning"):
+            raise Broken("a script that approves without a key gets a warning", approved)
+        self.owners.carry(by, made["proposal_id"], others)
+        self.owners.decide(by, "group", "uninvite", GROUP, name)
+        self.owners.decide(by, *setting, "optional")
+        self.invitations.append(made["invitation"])
+
+    def operator_leaves(self) -> None:
+        """Whoever hosts a partner's node tries to take that partner out, with a token that may not vote."""
+        if len(self.model.partners) < 2:
+            return
+        node = self.random.choice(self.model.voters).node
+        token = self.machines.do(node, "token", "create", "--name", "hoster", "--role", "operate")["token"]
+        for what in ("committee", "group"):
+            succeeded, said = self.machines.attempt(node, what, "leave", GROUP, "--token", token)
+            if succeeded or "right to vote" not in str(said):
+                raise Broken("whatever lowers protection needs the right to vote", said)
 
     def reuse_invitation(self) -> None:
         self._intrude(self.random.choice(self.invitations))

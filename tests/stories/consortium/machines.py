@@ -63,7 +63,7 @@ class Machines:
         self.nodes: list[Node] = []
         self.script = [PRELUDE]
         self._origins: dict[str, str] = {}
-        """For each id, key and invitation that a command has printed, the shell's way to get it."""
+        """For each id, key, token and invitation that a command has printed, the shell's way to get it."""
 
     def add(self) -> Node:
         """A node that has not run yet."""
@@ -107,7 +107,7 @@ class Machines:
             succeeded, answer = self.probe(node, *words)
         except NotYet as why:
             raise Broken(f"`{words[0]} {words[1]}` ends", why) from None
-        for field in ("invitation", "proposal_id", "user_pubkey", "group_id"):
+        for field in ("invitation", "proposal_id", "user_pubkey", "group_id", "token"):
             if isinstance(value := answer.get(field), str):
                 self._origins.setdefault(value, f'"$(jq -r .{field} <<<"${variable}")"')
         return succeeded, answer

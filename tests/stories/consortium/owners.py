@@ -19,7 +19,11 @@ class Owners:
     def shown(self, firm: Firm, proposal: str) -> Any:
         words = ["proposal", "show", GROUP, proposal]
         shown = soon("each owner sees a proposal", lambda: self.machines.look(firm.node, *words))
-        return shown.get("proposal", shown)
+        shown = shown.get("proposal", shown)
+        is_settled = shown["stored"] and all(vote["stored"] for vote in shown["votes"])
+        if shown["status"] == "open" and is_settled and shown.get("awaited") == []:
+            raise Broken("an open proposal names whose vote is missing", shown)
+        return shown
 
     def decide(self, by: Firm, *words: object, joining: Firm | None = None) -> Any:
         """Runs an owner's command, and has its proposal approved. Returns what the approvers have read."""

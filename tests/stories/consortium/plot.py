@@ -6,6 +6,8 @@ from random import Random
 WEIGHTS = {
     "invite": 14,
     "revoke": 3,
+    "bind_own_key": 3,
+    "operator_leaves": 3,
     "remove": 6,
     "role": 5,
     "threshold": 6,
