@@ -3,6 +3,7 @@ import { createContext } from "preact";
 
 import type { Status } from "./answers";
 import { get, path, Problem } from "./api";
+import { plural } from "./format";
 import { useLive, type Polled } from "./use";
 
 export interface NamedKey {
@@ -75,7 +76,10 @@ export interface Proposal extends Outlook {
   approvals: number;
   threshold: number;
   missing: NamedKey[];
-  missing_acceptances: NamedKey[];
+  /** The fewest further votes of present or future owners that it needs. */
+  votes_needed: number;
+  /** Those for whose consent it waits. */
+  awaited: NamedKey[];
   /** The votes that this node's member can cast now. */
   own_verdicts: Verdict[];
   /** The names that it invites. */
@@ -84,8 +88,14 @@ export interface Proposal extends Outlook {
   effect_lost: string | null;
   /** The command that proposes it again. */
   repeat: string | null;
-  /** Whom it admits, if the approvals decide on the key. `replaces` is the old key of a replacement. */
-  newcomer?: { name: string; replaces: string | null; takes_key: boolean };
+  /** Whom it admits. The invitation is `bound` if its proposer has named the key. */
+  newcomer?: { name: string; takes_key: boolean; needs_key: boolean; bound: boolean };
+}
+
+/** How far an open proposal is. One that changes the owners can need more votes than the present threshold. */
+export function tally({ votes, approvals, votes_needed: needed }: Proposal): string {
+  const given = approvals + votes.filter(({ verdict }) => verdict === "accept").length;
+  return `${given} of ${plural(given + needed, "approval")}`;
 }
 
 export const waitsHere = ({ own_verdicts: verdicts }: Proposal): boolean =>

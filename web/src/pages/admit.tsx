@@ -3,10 +3,11 @@ import type { ComponentChildren, JSX } from "preact";
 import { useContext, useState } from "preact/hooks";
 
 import { path, write } from "../api";
-import { GroupOwners, type Outlook, type Proposal } from "../consortium";
+import { GroupOwners, tally, type Outlook, type Proposal } from "../consortium";
 import { proposalLink } from "../links";
 import { Asking, Foreign, Trouble, When } from "../parts/basics";
 import { Dialog } from "../parts/dialog";
+import { Awaited } from "../parts/owners";
 import { save } from "../files";
 import { Writing } from "../parts/write";
 import { useApi, usePoll } from "../use";
@@ -26,16 +27,17 @@ interface Made {
 function Progress({ group, id }: { group: string; id: string }): JSX.Element {
   const { data, problem } = useApi<Proposal>(path`api/v1/group/${group}/proposals/${id}`, 1000);
   if (!data) return <Asking problem={problem} />;
-  const { status, approvals, threshold } = data;
+  const { status } = data;
   return (
     <>
       <p class={status === "done" ? "banner good" : "banner warn"} role="status">
         <a href={proposalLink(group, id)}>The proposal</a>{" "}
         {status === "open"
-          ? `has ${approvals} of ${threshold} approvals.`
+          ? `has ${tally(data)}.`
           : status === "done"
             ? "is approved."
             : `has ended: ${status}.`}{" "}
+        <Awaited proposal={data} />
         <Foreign>{data.reason ?? data.effect_waits ?? data.effect_lost ?? ""}</Foreign>
       </p>
       {problem && <Trouble problem={problem} />}

@@ -5,6 +5,7 @@ import { useContext, useState } from "preact/hooks";
 import { get, path, problemOf, write, type Problem } from "../api";
 import {
   GroupOwners,
+  tally,
   useProposals,
   waitsHere,
   type Outlook,
@@ -15,7 +16,7 @@ import { duration, plural, short } from "../format";
 import { proposalLink } from "../links";
 import { Asking, Facts, Foreign, Key, Part, Prose, State, Trouble, When, Whole } from "../parts/basics";
 import { Dialog } from "../parts/dialog";
-import { Named, OwnersFact, Warnings } from "../parts/owners";
+import { Awaited, Named, OwnersFact, Warnings } from "../parts/owners";
 import { usePage } from "../parts/payload";
 import { save } from "../files";
 import { Difference } from "../parts/rule";
@@ -88,13 +89,17 @@ interface NewKeyProps {
 }
 
 /** The field starts empty, because a key that the page suggests may be the proposer's own. */
-function NewKey({ newcomer: { name, replaces }, value, set }: NewKeyProps): JSX.Element {
+function NewKey({ newcomer: { name, needs_key: needsKey, bound }, value, set }: NewKeyProps): JSX.Element {
+  const risk = bound
+    ? " Without it you admit the key that the inviter has chosen, which may be the inviter's own."
+    : " Without a key, any holder of the invitation can join, also the inviter.";
   return (
     <>
       <label>
         The newcomer's key (fingerprint)
         <input
-          required={replaces !== null}
+          required={needsKey}
+          pattern={String.raw`\s*\S+\s*`}
           autocomplete="off"
           spellcheck={false}
           value={value}
@@ -104,7 +109,8 @@ function NewKey({ newcomer: { name, replaces }, value, set }: NewKeyProps): JSX.
       <p class="note">
         Ask <Foreign>{name}</Foreign> itself, not the inviter, for the key that{" "}
         <code>quorate group join</code> shows on its new node.
-        {replaces === null && " Without a key, any holder of the invitation can join, also the inviter."}
+        {bound && " Do not copy the key above: the node compares the two."}
+        {!needsKey && risk}
       </p>
     </>
   );
@@ -192,10 +198,9 @@ function Brief({ group, proposal, vote }: Omit<CardProps, "own">): JSX.Element {
       </p>
       <p class="small">
         Proposed by <Key value={proposer.key} name={proposer.name} />
-        <State mood="plain">
-          {proposal.approvals} of {proposal.threshold} approvals
-        </State>{" "}
-        {warnings.length > 0 && <State mood="warn">{plural(warnings.length, "warning")}</State>}
+        <State mood="plain">{tally(proposal)}</State>{" "}
+        {warnings.length > 0 && <State mood="warn">{plural(warnings.length, "warning")}</State>}{" "}
+        <Awaited proposal={proposal} />
       </p>
       <div class="row">
         <Buttons proposal={proposal} vote={vote} />
@@ -249,15 +254,9 @@ export function OpenProposals({
 }
 
 function Card({ group, own, proposal, vote }: CardProps): JSX.Element {
-  const {
-    proposal_id: id,
-    status,
-    proposer,
-    votes,
-    memo,
-    missing,
-    missing_acceptances: newcomers,
-  } = proposal;
+  const { proposal_id: id, status, proposer, votes, memo, missing, awaited } = proposal;
+  const owners = awaited.filter((one) => missing.some(({ key }) => key === one.key));
+  const newcomers = awaited.filter((one) => !owners.includes(one));
   const [mood, word] = STATUSES[status];
   const isOpen = status === "open";
   const lacks = proposal.effect_waits ?? proposal.effect_lost;
@@ -299,7 +298,7 @@ function Card({ group, own, proposal, vote }: CardProps): JSX.Element {
           proposal.reason !== null && ["Why it has failed", <Foreign>{proposal.reason}</Foreign>],
           lacks !== null && ["What is missing", <Foreign>{lacks}</Foreign>],
           proposal.repeat !== null && ["To propose it again", <code>{proposal.repeat}</code>],
-          isOpen && ["Approvals", `${proposal.approvals} of ${proposal.threshold} needed`],
+          isOpen && ["So far", tally(proposal)],
           ...ORDER.map((verdict) => {
             // An owner whose approval lacks the key that it needs is still missing.
             const voters = votes.filter(
@@ -312,7 +311,7 @@ function Card({ group, own, proposal, vote }: CardProps): JSX.Element {
               named !== undefined &&
               ([`Key named by ${name ?? short(key)}`, <Whole value={named} />] as const),
           ),
-          missing.length > 0 && ["Not voted yet", <Named keys={missing} own={own} />],
+          owners.length > 0 && ["Not voted yet", <Named keys={owners} own={own} />],
           newcomers.length > 0 && ["Not accepted yet", <Named keys={newcomers} own={own} />],
           (isOpen || status === "expired") && ["Expiry", <Expiry at={Date.parse(proposal.expires_at)} />],
           memo !== "" && [

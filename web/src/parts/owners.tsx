@@ -2,8 +2,8 @@
 import type { JSX } from "preact";
 
 import type { Status } from "../answers";
-import type { NamedKey, Owners } from "../consortium";
-import { plural } from "../format";
+import type { NamedKey, Owners, Proposal } from "../consortium";
+import { plural, short } from "../format";
 import { proposalLink } from "../links";
 import { Foreign, Key, Prose, Whole } from "./basics";
 
@@ -15,6 +15,12 @@ export function Named({ keys, own }: { keys: readonly NamedKey[]; own: string })
       ))}
     </span>
   );
+}
+
+/** A sentence that names those for whom a proposal waits; nothing if it lacks only a block. */
+export function Awaited({ proposal: { awaited } }: { proposal: Proposal }): JSX.Element {
+  const names = awaited.map(({ key, name }) => name ?? short(key)).join(", ");
+  return <Foreign>{names && `It waits for ${names}.`}</Foreign>;
 }
 
 export function Warnings({ all }: { all: readonly string[] }): JSX.Element {

@@ -1,4 +1,5 @@
 /** A consortium: a partner votes in the browser, and the pages have names, members and the state of a join. */
+import { createECDH } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -194,6 +195,36 @@ test("history and transactions have names and open under each key, and a removed
   const removed = await look(browser, carol.api);
   await text("The owners have removed this node's member.", removed);
   await checkPage(removed);
+});
+
+test("an approver must enter the key that the inviter has named, and sees whose vote is missing", async () => {
+  const newKey = (): string => createECDH("secp256k1").generateKeys("base64url", "compressed");
+  await at(alice, "owners", { bound_invitations: true });
+  await view.open(`group/${group}/proposals`);
+  await vote("Allow only invitations", "Approve");
+  await text("Each invitation must be bound to a key.");
+  const key = newKey();
+  const { proposal_id: id } = await at<Invited>(alice, "invitations", { name: "Frank", role: "reader", key });
+  await card("Frank").getByRole("button", { name: "Approve" }).click();
+  const dialog = view.page.getByRole("dialog");
+  const approve = async (typed: string): Promise<void> => {
+    await dialog.getByLabel("The newcomer's key").fill(typed);
+    await dialog.getByRole("button", { name: "Approve" }).click();
+  };
+  for (const blank of ["", " "]) {
+    await approve(blank);
+    await dialog.locator("input:invalid").waitFor();
+  }
+  await approve(newKey());
+  await text("has bound the invitation to another key");
+  expect(await statusOf(id)).toBe("open");
+  await approve(key);
+  await card("Frank").getByText("approved", { exact: true }).waitFor();
+
+  await at(alice, "owners", { owners: [ALICE, BOB, newKey()], threshold: 3 });
+  await vote("Make the owners", "Approve");
+  await text("2 of 3 approvals");
+  await text("Not accepted yet");
 });
 
 test("a node of a cft group accepts to become an owner", async () => {

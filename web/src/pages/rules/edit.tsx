@@ -3,11 +3,11 @@ import type { JSX } from "preact";
 import { useContext, useEffect, useRef, useState } from "preact/hooks";
 
 import { path, problemOf, write } from "../../api";
-import { GroupOwners, type Proposal } from "../../consortium";
+import { GroupOwners, tally, type Proposal } from "../../consortium";
 import { number, plural } from "../../format";
 import { proposalLink } from "../../links";
 import { Foreign, Prose, Table, Trouble } from "../../parts/basics";
-import { Warnings } from "../../parts/owners";
+import { Awaited, Warnings } from "../../parts/owners";
 import { usePage } from "../../parts/payload";
 import { PRESETS } from "../../parts/rule";
 import { Writing } from "../../parts/write";
@@ -38,7 +38,7 @@ export function Proposed({ group, id, done }: { group: string; id: string; done:
           <p class="banner good">{done}</p>
         ) : (
           <p class="banner warn">
-            Nothing has changed yet. {link} has {data.approvals} of {plural(data.threshold, "approval")}.
+            Nothing has changed yet. {link} has {tally(data)}. <Awaited proposal={data} />
           </p>
         )}
         <Warnings all={data.warnings} />
