@@ -103,8 +103,8 @@ class Events:
             return
         node = self.random.choice(self.model.voters).node
         token = self.machines.do(node, "token", "create", "--name", "hoster", "--role", "operate")["token"]
-        for what in ("committee", "group"):
-            succeeded, said = self.machines.attempt(node, what, "leave", GROUP, "--token", token)
+        for words in (["committee", "leave", GROUP], ["group", "leave", GROUP, "--yes"]):
+            succeeded, said = self.machines.attempt(node, *words, "--token", token)
             if succeeded or "right to vote" not in str(said):
                 raise Broken("whatever lowers protection needs the right to vote", said)
 

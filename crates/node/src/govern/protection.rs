@@ -11,6 +11,7 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::certificate::Takeover;
 use quorate_ledger::encoding::proto::{Admission, CommitteeAction, CommitteeItem};
 use quorate_ledger::governance;
+use quorate_replica::blocks::admission::Removal;
 use quorate_replica::blocks::change::Wish;
 use quorate_replica::cft::api::NodeStatus;
 use quorate_replica::executor::parallel::chains;
@@ -121,6 +122,10 @@ impl Governance {
 
     /// Whether this node owns or orders the group together with others, or shares one of its chains with them.
     fn shares_a_duty(&self, group: &Hosted) -> bool {
+        // The ledger of a removed member can end before its removal.
+        if group.blocks().is_some_and(|it| it.live().status.removal == Some(Removal::Complete)) {
+            return false;
+        }
         let is_shared =
             |keys: &BTreeSet<MemberPublicKey>| keys.len() > 1 && keys.contains(&self.own);
         let mut deciders =
