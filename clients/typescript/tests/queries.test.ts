@@ -90,7 +90,7 @@ test("a node cannot hide an entry by leaving its value encrypted", async () => {
   const group = await indexed();
   const { block } = await group.put("secret", "honest", OPEN.where);
   const victim = new Client(`${setting("TEST_LIAR")}/closed`).group(group.seen);
-  await rejects(keys(victim.entries("secret", "", { ...OPEN, at: block ?? 0 })), /does not open/);
+  await rejects(keys(victim.entries("secret", "", { ...OPEN, at: block })), /does not open/);
 });
 
 test("pages are of one block and lack nothing", async () => {
