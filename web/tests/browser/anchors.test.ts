@@ -174,3 +174,24 @@ test("a stranger checks a file against the proof of a detached value, in a page 
   await checkSizes(auditor);
   await auditor.close();
 });
+
+test("an auditor never reads a plain empty list for a number with a fraction", async () => {
+  const node = await startNode();
+  const run = (...words: string[]): Promise<string> =>
+    quorate(...words, "--output", "json", "--api", node.api);
+  const created = await run("group", "create", "--name", "trade", "--consortium", "--as", "Alice GmbH");
+  const { anchor } = JSON.parse(created) as { anchor: string };
+  await run("kv", "index", "add", "orders", "price", "--wait", "--group", "trade");
+  await run("kv", "put", "orders", "1001", '{"price": 30.00}', "--group", "trade");
+
+  const auditor = await look(browser, pathToFileURL(PAGE).href);
+  for (const [condition, says] of [
+    ["price=30.00", "never matches a number with a fraction"],
+    ["price=30", "no decimals"],
+  ] as const) {
+    const proof = join(folder, `${condition}.json`);
+    await run("kv", "list", "orders", "--where", condition, "--prove", proof, "--group", "trade");
+    expect(await checkFile(auditor, proof, anchor)).toContain(says);
+  }
+  await Promise.all([auditor.close(), node.stop()]);
+});
