@@ -69,10 +69,10 @@ class Queries(Case):
 
     def test_a_node_cannot_hide_an_entry_by_leaving_its_value_encrypted(self):
         group = self.indexed()
-        written = group.put("secret", "honest", OPEN)
+        group.put("orders", "uk/honest", {"late": True})
         victim = self.client(f"{LIAR}/closed").group(group.seen)
         with self.assertRaisesRegex(quorate.Unverifiable, "does not open"):
-            list(victim.entries("secret", where=OPEN, at=written.block))
+            list(victim.entries("orders", "uk/", where={"late": True}))
 
     def test_indexes_are_listed_and_removed_and_a_node_cannot_propose_another(self):
         group = self.indexed()

@@ -88,9 +88,9 @@ test("a condition that misses numbers gives no plain empty list", async (context
 
 test("a node cannot hide an entry by leaving its value encrypted", async () => {
   const group = await indexed();
-  const { block } = await group.put("secret", "honest", OPEN.where);
+  await group.put("orders", "uk/honest", { late: true });
   const victim = new Client(`${setting("TEST_LIAR")}/closed`).group(group.seen);
-  await rejects(keys(victim.entries("secret", "", { ...OPEN, at: block })), /does not open/);
+  await rejects(keys(victim.entries("orders", "uk/", { where: { late: true } })), /does not open/);
 });
 
 test("pages are of one block and lack nothing", async () => {
