@@ -59,6 +59,7 @@ async fn an_operator_cannot_make_the_other_partner_the_only_producer() {
 async fn the_operator_of_a_sole_owner_removes_neither_a_producer_nor_a_witness() {
     let mut net = peers(2).await;
     let group = net.group("poa", "poa", &["p1", "p2"]).await;
+    group.produce(&["p1", "p2"]).await.expect("two producers");
     let witness = CftGroup::create(net.node("p1"), "witness").await.expect("a service").id;
     let operator = Caller::with_role(&net, "operate");
 
