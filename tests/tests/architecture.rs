@@ -440,8 +440,6 @@ fn commands_read_files_anchors_and_times_only_through_the_common_readers() {
         "cli/src/commands/backup.rs: File::open",
         // It syncs a directory.
         "cli/src/commands/keys/file.rs: File::open",
-        // It asks a question on the terminal.
-        "cli/src/commands/member.rs: stdin()",
         // It waits for the end of its parent's pipe.
         "cli/src/commands/node.rs: stdin()",
     ];

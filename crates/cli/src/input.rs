@@ -6,6 +6,7 @@
 //! | a binary file | [`bytes`]; [`open`] for one of any length |
 //! | a text or a file with it | [`text_or_file`], and on top of it [`anchor`] and [`seed`] |
 //! | a member's key or a file with it | [`member_key`] |
+//! | the answer to a question at the terminal | [`answer`] |
 //! | a duration or a time | the module [`time`] |
 //!
 //! All take `-` for standard input. Passwords and settings have their readers in `quorate_node`.
@@ -40,6 +41,13 @@ pub fn is_stdin(path: impl AsRef<Path>) -> bool {
 #[must_use]
 pub fn is_file(argument: impl AsRef<Path>) -> bool {
     is_stdin(&argument) || argument.as_ref().metadata().is_ok_and(|found| !found.is_dir())
+}
+
+/// The line that a person types after a question, without spaces around it; `None` if the input ends or fails.
+#[must_use]
+pub fn answer() -> Option<String> {
+    let line = io::stdin().lines().next()?.ok()?;
+    Some(line.trim().to_owned())
 }
 
 /// How many bytes standard input has left, if it is a file.

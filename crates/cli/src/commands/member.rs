@@ -1,6 +1,6 @@
 //! `quorate member`: lets operators show and change the nodes of a `cft` group.
 
-use std::io::{BufRead as _, IsTerminal as _};
+use std::io::IsTerminal as _;
 use std::time::Duration;
 
 use quorate_client::answers::Received;
@@ -13,6 +13,7 @@ use super::proposal::{self, Outcome};
 use super::{peer, standing};
 use crate::args::{ChangeFlags, Format, MemberCommand, OwnerFlags};
 use crate::error::{CliError, ErrorKind, Result};
+use crate::input;
 use crate::output::{Report, count, inline, or_blank, print_note, spinner, table};
 use crate::wait::{Polled, until};
 
@@ -309,10 +310,8 @@ pub fn confirm(question: &str, format: Format) -> Result<()> {
         .hint("look at the plan above, then repeat the command with --yes"));
     }
     print_note(&format!("{question} [y/N]"));
-    let mut answer = String::new();
-    let read = std::io::stdin().lock().read_line(&mut answer);
-    match read {
-        Ok(_) if matches!(answer.trim(), "y" | "Y" | "yes") => Ok(()),
+    match input::answer().as_deref() {
+        Some("y" | "Y" | "yes") => Ok(()),
         _ => Err(CliError::new(ErrorKind::Interrupted, "not confirmed; nothing was done")),
     }
 }

@@ -5,6 +5,7 @@ use quorate_crypto::member::MemberPublicKey;
 
 use crate::commands::keys::has_terminal;
 use crate::error::{CliError, Result};
+use crate::input;
 use crate::output::{inline, is_for_program, print_note};
 
 /// The key that an approval names: the `given` one, or else, if the command `asks`, the one that a person types.
@@ -37,15 +38,11 @@ fn ask(newcomer: &Newcomer) -> Result<Option<MemberPublicKey>> {
         "ask {name} itself, not the proposer, for the key that `quorate group join` shows on its new node\n\
          enter that key{optional}:"
     ));
-    let mut typed = String::new();
-    std::io::stdin()
-        .read_line(&mut typed)
-        .map_err(|error| CliError::failed(format!("cannot read the key: {error}")))?;
-    // The end of the input is no answer, so only an empty line skips the key.
-    if typed.ends_with('\n') && typed.trim().is_empty() && !newcomer.needs_key {
+    let typed = input::answer();
+    if typed.as_deref() == Some("") && !newcomer.needs_key {
         return Ok(None);
     }
-    typed.trim().parse::<MemberPublicKey>().map(Some).map_err(|_| {
+    typed.unwrap_or_default().parse::<MemberPublicKey>().map(Some).map_err(|_| {
         CliError::usage("that is no key of a member; nothing was approved")
             .hint(format!("repeat the command when {name} has told you its whole key"))
     })
