@@ -18,7 +18,7 @@ _OBJECTION = re.compile(r'the rule.*? key "(?:\\.|[^"\\])*" of map "(?:\\.|[^"\\
 
 
 def _by_rule(message: str, refusal: Refusal, receipt: Receipt | None) -> RefusedByRule:
-    error = RefusedByRule(message, verified=bool(receipt))
+    error = RefusedByRule(message, verified=bool(receipt and receipt.verified))
     (error.map, error.key, error.rule, error.cause), error.receipt = refusal, receipt
     return error
 
@@ -49,7 +49,7 @@ def require_effect(receipt: Receipt, objection: str = "") -> None:
     reason = receipt.reason
     message = f"{refuses}: {REASONS[reason]}" if reason is not None and reason < len(REASONS) else refuses
     if reason == _NOT_A_MEMBER:
-        raise Rejected(message, "let a partner or writer register the signer", True)
+        raise Rejected(message, "let a partner or writer register the signer", receipt.verified)
     raise (QuotaExceeded if reason == _OVER_QUOTA else NotANumber if reason == _NOT_A_NUMBER else Rejected)(
-        message, verified=True
+        message, verified=receipt.verified
     )
