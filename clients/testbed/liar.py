@@ -208,7 +208,7 @@ class Handler(BaseHTTPRequestHandler):
                 self.server.first_answers[question] = status, content
             self.answer(status, b"<html>" if lie == "garbage" else content)
 
-    do_POST = do_GET
+    do_POST = do_PUT = do_GET
 
     def answer(self, status, content):
         self.send_response(status)
