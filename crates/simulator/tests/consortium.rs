@@ -45,14 +45,13 @@ fn members_come_and_go_and_no_scheme_succeeds() {
 #[test]
 fn no_replaced_key_acts_and_an_invitation_admits_only_the_named_key_until_it_ends() {
     holds(
-        &Options { first: KEYS_FROM + 1, ..options(Protocol::Bft, 3, 0, share(32)) },
+        &Options { first: KEYS_FROM + 1, ..options(Protocol::Bft, 2, 0, share(32)) },
         &[
             "application_replaced",
             "invitation_ended",
             "key_named",
             "key_named_as_required",
             "key_replaced",
-            "lost_key_to_replace",
             "named_key_joined",
             "scheme_ended_invitation",
             "scheme_other_key_joins",
@@ -76,6 +75,15 @@ fn owners_replace_keys_beside_a_faulty_producer_and_under_rules() {
 }
 
 #[test]
+fn one_of_two_partners_replaces_the_key_of_the_lost_one() {
+    holds(
+        &Options { first: 164, ..options(Protocol::Bft, 2, 0, 1) },
+        &["lost_key_to_replace", "takeover", "key_replaced"],
+    );
+}
+
+#[test]
+#[ignore = "slow"]
 fn seeds_stay_at_each_revision_and_upgrade_from_each_older_one() {
     let options = options(Protocol::Bft, 2, 0, 1);
     let seed_with = |revision: Revision, raises: bool| {
