@@ -174,12 +174,12 @@ test("postMany splits a long list, and serves every kind of group and node", asy
   const long = numbered(5).map(({ n }) => ({ n, filler: "x".repeat(100_000) }));
   const signer = await Signer.generate();
   for (const [creation, options, isOld, posts, paths] of [
-    [{}, {}, false, long, ["posts", "posts", "posts"]],
+    [{}, {}, false, long, ["idempotency", "posts", "posts", "posts"]],
     [{}, { signer }, false, long, ["trx", "trx", "trx"]],
-    [{ private: true }, {}, false, numbered(2), ["posts"]],
-    [FORMAT_4, {}, false, numbered(2), ["posts"]],
+    [{ private: true }, {}, false, numbered(2), ["idempotency", "posts"]],
+    [FORMAT_4, {}, false, numbered(2), ["idempotency", "posts"]],
     [FORMAT_4, { signer }, false, numbered(2), ["trx", "trx"]],
-    [FORMAT_4, {}, true, numbered(2), ["posts", "content", "content"]],
+    [FORMAT_4, {}, true, numbered(2), ["idempotency", "posts", "content", "content"]],
   ] as const) {
     const group = await node.createGroup("a test", creation);
     const handler: Handler = (request, pass) => (isOld && isBulk(request) ? refusal(404, "no_such_path") : pass());
