@@ -34,12 +34,12 @@ caught! {
     owners_whose_keys_are_lost: GovernNoAcceptance, (2, 7), "owners_remain" | "owners_decide";
     an_old_key_after_a_removal: GovernOldKeyStays, (2, 1), "removed_reads_nothing";
     a_new_key_for_a_removed_member: KeysForRemoved, (2, 7), "removed_reads_nothing";
-    a_leader_whose_clock_is_slow: GovernTimeLags, (3, 1), "time_bounded";
+    a_leader_whose_clock_is_slow: GovernTimeLags, (3, 14), "time_bounded";
     a_write_beyond_the_quota: GovernQuotaIgnored, (2, 1), "quota_holds";
     a_value_that_is_paid_for_ever: GovernNoRefund, (2, 1), "usage_counted";
     a_replaced_key_that_writes: GovernReplacedKeyActs, (2, KEYS_FROM + 2), "replaced_key_is_void";
     a_join_with_an_ended_invitation: GovernEndedInvitationAdmits, (2, KEYS_FROM + 2), "invitations_hold";
     a_join_with_a_key_that_nobody_has_named: GovernAnyKeyJoins, (2, KEYS_FROM + 1), "invitations_hold";
-    approvals_that_bind_nothing: GovernApprovalsBindNothing, (2, KEYS_FROM + 1), "owners_decide";
+    approvals_that_bind_nothing: GovernApprovalsBindNothing, (2, KEYS_FROM + 2), "owners_decide";
     an_unbound_invitation_against_the_setting: GovernUnboundAllowed, (2, KEYS_FROM + 1), "invitations_hold";
 }
