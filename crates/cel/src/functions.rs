@@ -90,7 +90,8 @@ impl Function {
     }
 
     pub(crate) fn apply(self, value: &Value, budget: &mut Budget) -> Result<Value, Fault> {
-        let value = if self == Self::Dyn { value } else { value.plain() };
+        let plain = value.plain();
+        let value = if self == Self::Dyn { value } else { &*plain };
         budget.charge(self.cost(value))?;
         let count = |count: usize| Some(Ok(Value::Int(count as i64)));
         let result = match (self, value) {

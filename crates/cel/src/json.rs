@@ -259,7 +259,7 @@ impl fmt::Display for Value {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let comma = |place| if place == 0 { "" } else { "," };
         match self {
-            Self::Spelled(spelled) => write!(out, "{}", spelled.value),
+            Self::Spelled(..) | Self::SpelledInt(..) => write!(out, "{}", self.plain()),
             Self::Null => out.write_str("null"),
             Self::Bool(value) => write!(out, "{value}"),
             Self::Int(value) => write!(out, "{value}"),

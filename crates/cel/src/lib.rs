@@ -113,7 +113,7 @@ impl Rule {
         budget: &mut Budget,
     ) -> Result<Value, Error> {
         let value = eval::Evaluation::new(scope, write, budget).eval(&self.root)?;
-        Ok(value.plain().clone())
+        Ok(value.plain().into_owned())
     }
 
     /// Accepts a write if the expression is `true` for it.

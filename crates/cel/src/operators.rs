@@ -107,7 +107,8 @@ impl Operator {
     ) -> Result<Value, Fault> {
         use Value::{Bool, Decimal, Double, Duration, Int, List, Map, String, Timestamp};
         let spelled = [left, right];
-        let [left, right] = spelled.map(Value::plain);
+        let plain = spelled.map(Value::plain);
+        let [left, right] = [&*plain[0], &*plain[1]];
         budget.charge(self.cost(left, right))?;
         let types = || Fault::Types(self.name(), left.kind(), Some(right.kind()));
         let order = |holds: fn(Ordering) -> bool| {

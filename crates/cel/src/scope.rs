@@ -297,7 +297,8 @@ impl<'a> Scope<'a> {
     ) -> Result<Value, Fault> {
         self.has_read_ledger.set(true);
         budget.charge(GET + map.size() + key.size())?;
-        let (map, key) = match (map.plain(), key.plain()) {
+        let [map, key] = [map, key].map(Value::plain);
+        let (map, key) = match (&*map, &*key) {
             (Value::String(map), Value::String(key)) => (map.as_str(), key.as_bytes()),
             (Value::String(map), Value::Bytes(key)) => (map.as_str(), &key[..]),
             _ => return Err(Fault::Types("get", map.kind(), Some(key.kind()))),

@@ -79,24 +79,26 @@ impl Origin<'_> {
         let may_become_digits = self.side == Side::Old
             && matches!(&value, Value::Decimal(number) if number.is_whole())
             && !(self.is_indexed)(place);
-        let spelled = Spelled { value, side: self.side, place, spelling, may_become_digits };
-        Value::Spelled(Arc::new(spelled))
+        let mark = Mark { side: self.side, place, spelling, may_become_digits };
+        match value {
+            Value::Int(int) => Value::SpelledInt(int, mark),
+            other => Value::Spelled(Arc::new(other), mark),
+        }
     }
 }
 
-/// A stored number or text, with its place and its spelling.
-#[derive(Debug)]
-pub struct Spelled {
-    pub(crate) value: Value,
+/// The place and the spelling of a stored number or text.
+#[derive(Clone, Copy, Debug)]
+pub struct Mark {
     side: Side,
     place: Place,
     spelling: Spelling,
-    /// JavaScript and Go write `250.00` back as `250`. Whoever reads the first also reads the second as that number, so
+    /// JavaScript and Go write `250.00` back as `250`. A client that reads the first also reads the second as that number, so
     /// only an index on the field forbids it.
     may_become_digits: bool,
 }
 
-impl Spelled {
+impl Mark {
     fn is_respelled_as(&self, new: &Self) -> bool {
         let is_same_field =
             self.side == Side::Old && new.side == Side::New && self.place == new.place;
@@ -127,9 +129,10 @@ pub(crate) fn contains(items: &[Value], wanted: &Value) -> Result<bool, Fault> {
 /// Fails if one of two equal values respells a part of the other. The fault names the innermost `field` around that part.
 pub(crate) fn require_kept(field: Option<&Value>, one: &Value, other: &Value) -> Result<(), Fault> {
     match (one, other) {
-        (Value::Spelled(one), Value::Spelled(other))
-            if one.is_respelled_as(other) || other.is_respelled_as(one) =>
-        {
+        (
+            Value::Spelled(_, one) | Value::SpelledInt(_, one),
+            Value::Spelled(_, other) | Value::SpelledInt(_, other),
+        ) if one.is_respelled_as(other) || other.is_respelled_as(one) => {
             Err(Fault::Respelled(field.and_then(Value::as_text).cloned()))
         }
         (Value::List(one), Value::List(other)) => {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use smol_str::SmolStr;
 
 use crate::limits::MAX_DEPTH;
-use crate::spelling::Spelled;
+use crate::spelling::Mark;
 use crate::{Decimal, Fault, budget};
 
 /// 2^63, the first double above all ints.
@@ -45,7 +45,9 @@ pub enum Value {
     /// What `type` returns.
     Type(Type),
     /// A number or a string that remembers how it was stored. Only equality tells it from the plain value.
-    Spelled(Arc<Spelled>),
+    Spelled(Arc<Value>, Mark),
+    /// The same for an int. Most stored numbers are ints, and reading one so allocates nothing.
+    SpelledInt(i64, Mark),
 }
 
 /// The elements of a list or a map. It knows its size, so that an operator can pay before it works.
@@ -136,8 +138,7 @@ impl Value {
     }
 
     pub(crate) fn map(mut items: Vec<(Self, Self)>) -> Result<Self, Fault> {
-        let is_key =
-            |key: &Self| matches!(key.plain(), Self::Bool(_) | Self::Int(_) | Self::String(_));
+        let is_key = |key: &Self| matches!(key.kind(), Type::Bool | Type::Int | Type::String);
         if let Some((key, _)) = items.iter().find(|(key, _)| !is_key(key)) {
             return Err(Fault::Types("a map's key", key.kind(), None));
         }
@@ -157,22 +158,26 @@ impl Value {
     }
 
     /// The value without its spelling.
-    pub(crate) fn plain(&self) -> &Self {
-        if let Self::Spelled(spelled) = self { &spelled.value } else { self }
+    pub(crate) fn plain(&self) -> Cow<'_, Self> {
+        match self {
+            Self::Spelled(value, _) => Cow::Borrowed(&**value),
+            Self::SpelledInt(int, _) => Cow::Owned(Self::Int(*int)),
+            _ => Cow::Borrowed(self),
+        }
     }
 
     pub(crate) fn as_text(&self) -> Option<&SmolStr> {
-        if let Self::String(text) = self.plain() { Some(text) } else { None }
+        if let Cow::Borrowed(Self::String(text)) = self.plain() { Some(text) } else { None }
     }
 
     /// The type.
     #[must_use]
     pub fn kind(&self) -> Type {
         match self {
-            Self::Spelled(spelled) => spelled.value.kind(),
+            Self::Spelled(value, _) => value.kind(),
             Self::Null => Type::Null,
             Self::Bool(_) => Type::Bool,
-            Self::Int(_) => Type::Int,
+            Self::Int(_) | Self::SpelledInt(..) => Type::Int,
             Self::Double(_) | Self::Decimal(_) => Type::Double,
             Self::String(_) => Type::String,
             Self::Bytes(_) => Type::Bytes,
@@ -186,7 +191,7 @@ impl Value {
 
     /// One unit, and those of its text or its elements.
     pub(crate) fn size(&self) -> u64 {
-        match self.plain() {
+        match &*self.plain() {
             Self::String(text) => 1 + budget::of_bytes(text.len()),
             Self::Bytes(bytes) => 1 + budget::of_bytes(bytes.len()),
             Self::Decimal(number) => DECIMAL + budget::of_bytes(number.digits().len()),
@@ -208,8 +213,11 @@ impl Value {
 
     /// A number as a decimal; `None` for other types.
     pub(crate) fn as_decimal(&self) -> Option<Result<Cow<'_, Decimal>, Fault>> {
-        match self.plain() {
-            Self::Int(int) => Some(Ok(Cow::Owned(Decimal::of_int(*int)))),
+        match self {
+            Self::Spelled(value, _) => value.as_decimal(),
+            Self::Int(int) | Self::SpelledInt(int, _) => {
+                Some(Ok(Cow::Owned(Decimal::of_int(*int))))
+            }
             Self::Double(double) => Some(Decimal::of_double(*double).map(Cow::Owned)),
             Self::Decimal(number) => Some(Ok(Cow::Borrowed(number))),
             _ => None,
@@ -269,7 +277,7 @@ impl Value {
 
     /// `Ok(None)` beside NaN, and `Err` for types without a common order.
     pub(crate) fn order(&self, other: &Self) -> Result<Option<Ordering>, ()> {
-        Ok(match (self.plain(), other.plain()) {
+        Ok(match (&*self.plain(), &*other.plain()) {
             (Self::Bool(one), Self::Bool(other)) => Some(one.cmp(other)),
             (Self::Int(one), Self::Int(other)) | (Self::Duration(one), Self::Duration(other)) => {
                 Some(one.cmp(other))
