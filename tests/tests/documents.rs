@@ -140,7 +140,15 @@ fn commands(text: &str) -> Vec<Vec<String>> {
 fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
     let mut checked = std::collections::BTreeSet::new();
     for name in files(
-        &["docs/start", "docs/concepts", "docs/apps", "docs/govern", "docs/operate", "docs/older"],
+        &[
+            "docs/start",
+            "docs/concepts",
+            "docs/apps",
+            "docs/govern",
+            "docs/operate",
+            "docs/older",
+            "docs/origins",
+        ],
         &["md"],
     ) {
         let text = std::fs::read_to_string(&name).expect("a document can be read");

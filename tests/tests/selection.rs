@@ -6,19 +6,29 @@ use quorate_tests::prelude::*;
 
 /// Tests of the promises, which `make test` must not leave out.
 const GUARDS: &[&str] = &[
+    "access::protection::an_operator_cannot_make_the_other_partner_the_only_producer",
     "audit::faulty_producers_change_nothing",
     "cft::the_same_seed_gives_the_same_digest",
+    "consortium::approving::an_approver_is_asked_for_the_key_that_the_inviter_has_named",
+    "consortium::detached::erasing::no_file_has_a_trace_also_on_nodes_that_were_down_or_restored",
+    "consortium::detached::others::a_partner_that_is_no_reader_gets_nothing_and_a_removed_one_no_more",
     "consortium::generations::a_newcomer_reads_all_generations_also_alone_and_from_its_backup",
+    "consortium::indexes::lists_are_proved_complete_while_indexes_come_and_go_and_nodes_join_by_a_state",
     "consortium::invitations::an_invitation_admits_one_key_that_the_owners_want",
     "consortium::members_come_and_go_and_no_scheme_succeeds",
     "consortium::offline::owners_whose_keys_are_offline_govern_by_files",
+    "consortium::proofs::with_an_anchor_a_lying_node_changes_nothing_that_a_command_prints_or_writes",
     "consortium::two_or_three_partners_survive_the_loss_of_one",
+    "database::rights::the_token_of_a_member_passes_no_rule_as_its_host",
     "items::killed::no_acknowledged_post_is_lost_when_all_producers_are_killed",
     "load::no_acknowledged_post_is_lost_when_all_producers_are_killed",
+    "rules::no_member_and_no_faulty_producer_breaks_a_rule",
     "seeds::one_traitor_too_many_is_seen",
     "seeds::the_same_seed_gives_the_same_digest",
     "treasons::one_of_four_of_each_kind",
     "treasons::one_of_four_of_each_kind_where_somebody_leads",
+    "unchanged::from_revision_2_on_no_write_moves_a_frozen_field_to_another_list",
+    "verifying_client::cases::a_repetition_counts_once_with_and_without_the_keys_of_the_group",
 ];
 
 /// The name of a function, or of a row in a macro that makes a test of each row.
