@@ -48,6 +48,11 @@ class Repetitions(Case):
         command("kv", "add", "totals", "paid", "250", "--idempotency-key", "pay-1", "--group", self.own.id)
         self.assertEqual((self.total(), len(list(self.own.posts(live=False)))), (500, 6))
 
+    def test_an_error_names_the_form_of_the_key_that_gives_the_same_id_at_every_node(self):
+        with self.assertRaises(quorate.ConditionFailed) as raised:
+            self.keyless.put("orders", "1", "paid", expected="open", idempotency_key="once")
+        self.assertEqual(raised.exception.idempotency_key, as_open("once"))
+
     def test_a_refusal_repeats_and_other_content_is_refused(self):
         self.own.rules.set("orders", "old != null")
         for group in (self.keyless, self.own):

@@ -103,9 +103,7 @@ async function isUsed(ledger: BlockLedger, call: Call, keys: object): Promise<bo
  * them post by post, under other ids.
  */
 async function earlierForm(ledger: BlockLedger, call: Call, { sent, plain }: RequestKey): Promise<string> {
-  if (plain && (await isUsed(ledger, call, { bulk: keyOfPart(plain, "request 0"), lines: 1 }))) {
-    throw new Unverifiable(`${USED_WITH_KEYS} for a list, so this call has posted nothing`, NEEDS_KEYS, false);
-  }
+  if (plain && (await isUsed(ledger, call, { bulk: keyOfPart(plain, "request 0"), lines: 1 }))) return plain;
   if (isOpen(sent)) return sent;
   // A call sends no later post before the node has taken one of these.
   const singles = Array.from({ length: CONCURRENCY }, (_, at) => keyOfPart(asOpen(sent), `post ${at}`));
@@ -124,7 +122,7 @@ export async function postMany(
   await ledger.requireKeys(call, "posts");
   const requestKey = new RequestKey(ledger, chosen, givenKey);
   let key = requestKey.sent;
-  const identity: Pick<Identity, "idempotencyKey"> = { idempotencyKey: requestKey.toRepeat };
+  const identity: Pick<Identity, "idempotencyKey"> = { idempotencyKey: key };
   const oneByOne = async (): Promise<Confirm[]> => {
     const isKeyed = ledger.options.signer ?? givenKey ?? (await PostKeys.of(ledger.http).areObeyed(call));
     if (!isKeyed) identity.idempotencyKey = undefined;
@@ -134,12 +132,16 @@ export async function postMany(
   return naming(identity, async () => {
     await ledger.beforeWrite(call);
     if (givenKey !== undefined && !ledger.options.signer) key = await earlierForm(ledger, call, requestKey);
+    identity.idempotencyKey = key;
+    if (key === requestKey.plain) {
+      throw new Unverifiable(`${USED_WITH_KEYS} for a list, so this call has posted nothing`, NEEDS_KEYS, false);
+    }
     const signsEach = ledger.options.signer && (!ledger.hasHistory || ledger.isPrivate);
     // The ids of a request's lines follow from the group's key, which an open key avoids.
     const confirms =
       (signsEach || isOpen(key) ? undefined : await sendInBulk(ledger, call, { posts, starts, key })) ??
       (await oneByOne());
     const receipts = await eachOf(call, confirms, (confirm) => confirm(call));
-    return receipts.map((receipt) => keyed(receipt, identity.idempotencyKey && key));
+    return receipts.map((receipt) => keyed(receipt, identity.idempotencyKey));
   });
 }

@@ -15,9 +15,12 @@ export class RequestKey {
     this.plain = given === this.sent ? undefined : given;
   }
 
-  /** The key with which the caller repeats the request after an error. */
-  get toRepeat(): string {
-    return this.plain ?? this.sent;
+  /**
+   * The key with which the caller repeats the request after an error. It has the form that gives this id, because another
+   * node may not know the transaction yet.
+   */
+  toRepeat(trxId: string): string {
+    return this.plain === undefined || this.#derives(trxId) ? this.sent : this.plain;
   }
 
   get headers(): Record<string, string> {

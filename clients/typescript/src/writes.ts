@@ -237,10 +237,10 @@ export async function write(
   const chosen = (shares && givenKey === undefined ? "shared:" : "") + (await keyOf(givenKey));
   await ledger.requireKeys(call, "writes");
   const requestKey = new RequestKey(ledger, chosen, givenKey);
-  const { sent: key, toRepeat, headers } = requestKey;
+  const { sent: key, headers } = requestKey;
   const [{ isPrivate }, { signer }] = [ledger, ledger.options];
   const ownId = ledger.idOf(key);
-  const identity = { trxId: ownId ?? "", idempotencyKey: toRepeat };
+  const identity = { trxId: ownId ?? "", idempotencyKey: key };
   return naming(identity, async () => {
     const closed = asked.filter(({ map }) => isPrivate && isEncrypted(map));
     const comparesClosed = closed.some(({ expected }) => expected);
@@ -277,7 +277,7 @@ export async function write(
       const unverified = { ...receipt, verified: false, basis: null };
       requireEffect(isClaimed ? unverified : receipt, said ?? (await objectionTo(ledger, call, receipt)));
       const shown = hides || isClaimed ? unverified : receipt;
-      return outcomeOf({ receipt: shown, left }, asked, isClaimed ? toRepeat : key, results);
+      return outcomeOf({ receipt: shown, left }, asked, requestKey.toRepeat(receipt.trxId), results);
     };
     if (signer && ownId && ledger instanceof BlockLedger) {
       const readers = closed.length > 0 ? await readersOf(call, ledger.id) : undefined;
@@ -290,9 +290,13 @@ export async function write(
     // After this time the group may have forgotten the key, and would execute a repetition again.
     const sending = call.lasting(Math.min(call.left, ledger.keepsKeysMs));
     const body = bodyOf(asked);
+    const adopt = (trxId: string): void => {
+      identity.trxId = trxId;
+      identity.idempotencyKey = requestKey.toRepeat(trxId);
+    };
     const refused = async (error: unknown): Promise<undefined> => {
       const named = error instanceof QuorateError ? error.namedTrxId : undefined;
-      if (ownId && named && ledger.idPattern.test(named) && requestKey.mayHave(named)) identity.trxId = named;
+      if (ownId && named && ledger.idPattern.test(named) && requestKey.mayHave(named)) adopt(named);
       if (error instanceof RefusedByRule && ownId && (error.isOrdered || (await isFinal(ledger, sending, ownId)))) {
         said = error.bare;
         return;
@@ -316,7 +320,7 @@ export async function write(
       const trxId = answer ? answeredId(ledger, answer, "transaction_id") : identity.trxId;
       if (!trxId) throw new ConditionFailed(false);
       ensure(requestKey.mayHave(trxId), "the transaction has another idempotency key");
-      identity.trxId = trxId;
+      adopt(trxId);
       results = hides && answer?.has("results") ? answer.list("results") : undefined;
       return accepted(
         trxId,
@@ -393,9 +397,9 @@ export async function submit(ledger: BlockLedger, call: Call, json: string, give
   const chosen = await keyOf(givenKey);
   await ledger.requireKeys(call, "posts");
   const requestKey = new RequestKey(ledger, chosen, givenKey);
-  const { sent: key, toRepeat, headers } = requestKey;
+  const { sent: key, headers } = requestKey;
   const [ownId, keys] = [ledger.idOf(key), PostKeys.of(ledger.http)];
-  const identity: Identity = { trxId: ownId, idempotencyKey: toRepeat };
+  const identity: Identity = { trxId: ownId, idempotencyKey: key };
   const [floor, { signer }] = [ledger.newest.block, ledger.options];
   const meanwhile = await naming(identity, async (): Promise<Meanwhile | undefined> => {
     await ledger.beforeWrite(call);
@@ -408,10 +412,7 @@ export async function submit(ledger: BlockLedger, call: Call, json: string, give
     const attempt = async (): Promise<void> => {
       const obeys = await keys.areObeyed(call, isInDoubt);
       if (!obeys && isInDoubt) return;
-      Object.assign(
-        identity,
-        obeys ? { trxId: ownId, idempotencyKey: toRepeat } : { trxId: "", idempotencyKey: undefined },
-      );
+      Object.assign(identity, obeys ? { trxId: ownId, idempotencyKey: key } : { trxId: "", idempotencyKey: undefined });
       if (!obeys && givenKey !== undefined) {
         throw new InvalidInput("this node ignores the idempotency keys of posts", "upgrade the node, or pass no key");
       }
@@ -425,7 +426,7 @@ export async function submit(ledger: BlockLedger, call: Call, json: string, give
       const isOwn = requestKey.mayHave(trxId);
       const isOld = !isOwn && givenKey === undefined && !(obeys && (await keys.areObeyed(call, true)));
       ensure(isOwn || isOld, "the transaction has another idempotency key");
-      Object.assign(identity, { trxId, idempotencyKey: isOwn ? toRepeat : undefined });
+      Object.assign(identity, { trxId, idempotencyKey: isOwn ? requestKey.toRepeat(trxId) : undefined });
     };
     await call.repeat(attempt, (error) => mayPass(error) && (!isInDoubt || identity.idempotencyKey !== undefined));
     return undefined;

@@ -153,6 +153,9 @@ test("a repetition counts once, with and without the group's keys", async () => 
     const reset = by.put("totals", "paid", "0", { expected: null, idempotencyKey: "reset" });
     await rejects(reset, { name: "ConditionFailed", verified: true });
   }
+  // Only the open form gives the same id at a node that does not know the transaction yet.
+  const failing = keyless.put("totals", "paid", "0", { expected: null, idempotencyKey: "again" });
+  await rejects(failing, { idempotencyKey: /^open:/ });
   equal(text((await own.get("totals", "paid")).value), "500");
   equal((await all(own.posts({ live: false }))).length, 6);
 });

@@ -96,6 +96,7 @@ class ManyPosts:
         """A client with the group's keys sends a list in bulk, and one without them post by post, under other ids."""
         call = self._call
         if call.plain_key and self._is_used({"bulk": call.plain_key, "lines": 1}):
+            call.is_id_claimed = True
             raise Unverifiable(f"{USED_WITH_KEYS} for a list, so this call has posted nothing", NEEDS_KEYS)
         if not is_open(call.key) and self._is_used({"singles": [_derived(as_open(call.key), "post", 0)]}):
             call.rename(as_open(call.key))

@@ -52,9 +52,9 @@ class Request:
         self.shares = not isinstance(ledger, BlockLedger) and (share or bool(_SHARED_KEY.fullmatch(key or "")))
         self.key = key or f"{'shared:' if self.shares else ''}{secrets.token_hex(16)}"
         self.plain_key: str | None = None
-        """The caller's key, if `key` is its open form. The node looks for the ids of both, so errors name this one."""
-        self._is_id_claimed = False
-        """Whether only the node's word ties `trx_id` to the key."""
+        """The caller's key, if `key` is its open form. The node looks for the ids of both."""
+        self.is_id_claimed = False
+        """Whether the node says that an earlier request has used `plain_key`, whose id the client cannot derive."""
         if isinstance(ledger, BlockLedger) and ledger.keys.is_keyless:
             if ITEM_KEY.fullmatch(self.key):
                 raise InvalidInput("this key names a batch, which needs the group's keys", "use the first call's token")
@@ -78,21 +78,26 @@ class Request:
 
     @property
     def idempotency_key(self) -> str | None:
-        """The key with which the caller repeats the write after an error."""
-        return (self.plain_key or self.key) if self.is_keyed else None
+        """The key with which the caller repeats the write after an error.
+
+        It has the form that gives the transaction's id, because another node may not know that transaction yet.
+        """
+        if self.is_id_claimed:
+            return self.plain_key
+        return self.key if self.is_keyed else None
 
     def adopt(self, trx_id: str) -> bool:
         """Takes the id that the node names if a form of the key can have it, and returns whether it has."""
         if trx_id != self.ledger.id_of(self.key) and trx_id != self.ledger.id_of(as_open(self.key)):
             if not self.plain_key:
                 return False
-            self._is_id_claimed = True
+            self.is_id_claimed = True
         self.trx_id = trx_id
         return True
 
     def tied(self, receipt: Receipt) -> Receipt:
         """Adds the key to a receipt with the request's content. Under a claimed id it could be of an equal request."""
-        if not self._is_id_claimed:
+        if not self.is_id_claimed:
             return replace(receipt, idempotency_key=self.key if self.is_keyed else None)
         why = f"{USED_WITH_KEYS} for transaction {receipt.trx_id}, which is final and has the same content"
         self.ledger.unverifiable(why, NEEDS_KEYS)
