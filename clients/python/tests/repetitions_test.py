@@ -74,6 +74,16 @@ class Repetitions(Case):
         self.assertEqual(self.total(), 10)
         self.assertEqual(send({"Idempotency-Key": as_open("a"), "x-quorate-plain-key": "b"}).status_code, 400)
 
+    def test_bulk_requests_count_once_in_either_order_of_the_forms(self):
+        write = {"ops": [{"op": "add", "map": "totals", "key": "paid", "amount": "1"}]}
+        for path, line in (("posts", {"n": 1}), ("app/writes", write)):
+            for order in (1, -1):
+                key, url = f"{path}{order}", f"{NODE}/api/v1/group/{self.own.id}/{path}"
+                forms = {"Idempotency-Key": key}, {"Idempotency-Key": as_open(key), "x-quorate-plain-key": key}
+                for headers in forms[::order]:
+                    httpx.post(url, json=line, headers=headers, timeout=60).raise_for_status()
+        self.assertEqual((self.total(), len(list(self.own.posts(live=False)))), (2, 2))
+
     def test_another_node_finds_the_first_transaction(self):
         bob = self.client(OTHER_NODE).join_group(self.own.governance.invite("Bob", "writer").text)
         first = pay(self.keyless, "payment")

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_ledger::encoding::proto::TrxType;
 use tokio::time::{Instant, timeout};
 
 use super::blocks::together::{Writes, has_lacked_budget};
@@ -29,12 +30,17 @@ impl<C: Caller + Clone + 'static> Store<C> {
     /// would be single trxs. Nothing was written then.
     pub async fn write_all(
         &self,
-        terms: Terms,
+        mut terms: Terms,
         lines: Vec<Vec<Op>>,
         Packing { must_batch, may_share }: Packing,
     ) -> Result<Vec<Result<Answer, Error>>, Error> {
         if lines.iter().flatten().any(|op| matches!(op, Op::Get { .. })) {
             return Err(Error::new(Code::InvalidInput, "independent writes take no get"));
+        }
+        if let Hosted::Group(group) = &self.group
+            && let Some(key) = terms.idempotency.take()
+        {
+            terms.idempotency = Some(key.for_bulk(group, TrxType::MapWrite, lines.len()).await?);
         }
         let key = terms.idempotency.as_deref();
         let call = |(line, ops)| {

@@ -46,10 +46,31 @@ impl IdempotencyKey {
         Self { sent: line_key(self, line), plain: None }
     }
 
-    /// The id that the other form of this key gives; `None` for an open key whose plain key is not known.
-    pub fn twin(&self, group: &Group) -> Option<TrxId> {
+    /// The other form of this key; `None` for an open key whose plain key is not known.
+    fn other_form(&self) -> Option<Vec<u8>> {
         let other = self.plain.clone().unwrap_or_else(|| TrxId::open_key_for(self).into_bytes());
-        (other != self.sent).then(|| trx_id(group, Some(&other)))
+        (other != self.sent).then_some(other)
+    }
+
+    /// The id that the other form of this key gives.
+    pub fn twin(&self, group: &Group) -> Option<TrxId> {
+        self.other_form().map(|other| trx_id(group, Some(&other)))
+    }
+
+    /// The key of a bulk request with so many lines: the other form if an earlier request has used only that one.
+    pub async fn for_bulk(
+        self,
+        group: &Group,
+        kind: TrxType,
+        lines: usize,
+    ) -> Result<Self, AskError> {
+        if let Some(other) = self.other_form()
+            && group.earlier_form(kind, &other, lines).await?.is_some()
+            && group.earlier_form(kind, &self, lines).await?.is_none()
+        {
+            return Ok(Self { sent: other, plain: None });
+        }
+        Ok(self)
     }
 }
 

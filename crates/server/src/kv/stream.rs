@@ -217,7 +217,7 @@ impl PostsRequest<'_> {
         let key = key.transpose().map_err(Refusal::into_api)?;
         let posts = Posts::read((1..).zip(self.posts.iter().map(|post| post.get().as_bytes())))?;
         let (id, pass) = (self.id, store.caller.clone());
-        Ok(async move { (id, posts.order(&group, &pass, key.as_deref()).await) })
+        Ok(async move { (id, posts.order(&group, &pass, key).await) })
     }
 }
 

@@ -27,7 +27,7 @@ pub async fn post(
     let key = idempotency_key(request.headers()).map_err(Refusal::into_api)?;
     require_sender(Some(&group), request.uri().query())?;
     let posts = Posts::read(lines(&input::body(request).await?))?;
-    let Accepted { ids, replayed } = posts.order(&group, &pass, key.as_deref()).await?;
+    let Accepted { ids, replayed } = posts.order(&group, &pass, key).await?;
     let header = replayed.then_some([(REPLAYED, "true")]);
     Ok((header, Json(AcceptedPosts { trx_ids: ids, replayed })).into_response())
 }

@@ -9,6 +9,7 @@ use quorate_ledger::chain::trx::batch::MAX_ITEM_PAYLOAD;
 use quorate_ledger::encoding::limits::MAX_POST_DEPTH;
 use quorate_ledger::encoding::proto::TrxType;
 use quorate_node::groups::blocks::{Accepted, Group, PostError};
+use quorate_node::kv::IdempotencyKey;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
@@ -72,13 +73,19 @@ impl Posts {
         self,
         group: &Arc<Group>,
         pass: &Authorization,
-        key: Option<&[u8]>,
+        key: Option<IdempotencyKey>,
     ) -> Result<Accepted, ApiError> {
+        let key = match key {
+            Some(key) => Some(key.for_bulk(group, TrxType::Post, self.payloads.len()).await?),
+            None => None,
+        };
         let permitted = members::check_sender(pass, group, TrxType::Post, &[]);
-        group.post_all(self.payloads, key, permitted).await.map_err(|error| match error {
-            PostError::TooLong(index, _) => refusal(group, error).in_line(self.lines[index]),
-            error => refusal(group, error),
-        })
+        group.post_all(self.payloads, key.as_deref(), permitted).await.map_err(
+            |error| match error {
+                PostError::TooLong(index, _) => refusal(group, error).in_line(self.lines[index]),
+                error => refusal(group, error),
+            },
+        )
     }
 }
 
