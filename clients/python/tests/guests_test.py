@@ -67,6 +67,12 @@ class InConsortium(Guest):
         wait_for("the withdrawals", lambda: not api(self.alice, "/proposals?status=open")["proposals"])
         self.assertEqual(self.statuses(token, "approvals", "prices"), [200, 200])
 
+    def test_an_expired_proposal_binds_no_token_in_an_idle_group(self):
+        token = self.join("partner")
+        command("kv", "rules", "set", "approvals", ONLY_ALICE, "--expires-in", "5s", "--group", self.alice.id)
+        wait_for("the expiry", lambda: not api(self.alice, "/proposals?status=open")["proposals"])
+        self.assertEqual(self.statuses(token, "approvals"), [200])
+
     def test_the_token_neither_spends_nor_erases_what_is_alices(self):
         token = self.join("writer")
         self.alice.wait(api(self.alice, "/assets", {"action": "issue", "asset": "gold", "amount": 5})["trx_id"])

@@ -65,7 +65,7 @@ impl TwoSenders<'_, '_, '_> {
         }
     }
 
-    /// Whether the expression reads a part of `sender` in which the two differ.
+    /// Whether the expression may have different values for the two senders.
     fn may_differ(&mut self, expr: &Expr) -> bool {
         if self.budget.charge(1).is_err() {
             return true;
@@ -77,7 +77,23 @@ impl TwoSenders<'_, '_, '_> {
                     _ => true,
                 }
             }
-            node => is_sender(node) || node.children().any(|child| self.may_differ(child)),
+            node => {
+                let reads_difference =
+                    is_sender(node) || node.children().any(|child| self.may_differ(child));
+                reads_difference && !self.has_same_truth(expr)
+            }
+        }
+    }
+
+    /// Whether the expression has one truth value for both senders, in every state.
+    fn has_same_truth(&mut self, expr: &Expr) -> bool {
+        // The variable of a macro has no value outside the macro.
+        if expr.any(&|node| matches!(node, Node::Local(_)) || self.depends_on_state(node)) {
+            return false;
+        }
+        match (self.value(expr, Who::Signer), self.value(expr, Who::Asker)) {
+            (Ok(Value::Bool(one)), Ok(Value::Bool(other))) => one == other,
+            _ => false,
         }
     }
 
@@ -152,6 +168,8 @@ mod tests {
             "get('limits', sender.role) > new",
             "sender.member in ['Alice', 'Bob'] && old == null",
             "sender.member == 'Carol' || old == null",
+            "sender.member == 'Carol' ? old == null : new != null",
+            "!(sender.member == 'Carol' && old != null)",
             "sender.member == 'Alice' || new < 10",
             "key == 'other' ? sender.member == 'Alice' : old == null",
         ] {
@@ -173,6 +191,7 @@ mod tests {
             "old.owner == sender.member",
             "[sender].all(it, it.key == 'Alice')",
             "old == null",
+            "sender.member == 'Carol'",
             "new > 1",
             "new.missing",
         ];

@@ -28,11 +28,12 @@ use quorate_replica::executor::values::{self, Asker, Case};
 use quorate_replica::executor::writers;
 use quorate_replica::limits::MAX_TRX_UNITS;
 
-use super::rules::proposed_acts;
+use super::rules::{open_proposals, proposed_acts};
 use super::{
     Answer, COMMIT_WAIT_MS, Caller, Code, Consistency, Error, Local, Op, Position, Wait,
     await_commit, blocks, deadline,
 };
+use crate::clock::now_ns;
 use crate::groups::Hosted;
 use crate::groups::blocks::Group;
 use crate::groups::cft::CftGroup;
@@ -42,10 +43,16 @@ const MAX_UNITS: u64 = 8 * MAX_TRX_UNITS;
 
 /// Whether the caller's token belongs to another member of the group than this node's.
 pub(super) fn is_guest(group: &Hosted, caller: &dyn Caller) -> bool {
-    caller.holder(group.id()).is_some_and(|holder| match group {
+    caller.holder(group.id()).is_some_and(|holder| is_other_member(group, holder))
+}
+
+/// Whether the [holder](Caller::holder) of a token is another member of the group than this node's.
+#[must_use]
+pub fn is_other_member(group: &Hosted, holder: &str) -> bool {
+    match group {
         Hosted::Group(group) => holder != group.keys().member.public().to_string(),
         Hosted::Cft(service) => holder != service.live().status.node_id.to_string(),
-    })
+    }
 }
 
 /// The host and its guest, as rules see them.
@@ -91,9 +98,15 @@ impl Guest {
             let level = Some(Consistency::Linearizable);
             blocks::catch_up(group, &Local, level, None, deadline(None)).await?;
         }
-        let read =
-            group.read(|ledger| Ok((ledger.state()?.system_maps(), ledger.waiting_proposals()?)));
-        let (state, waiting) = read.await?;
+        let read = || {
+            group.read(|ledger| Ok((ledger.state()?.system_maps(), ledger.waiting_proposals()?)))
+        };
+        let (mut state, mut waiting) = read().await?;
+        // Only a block ends an expired proposal, and a group whose writers are all refused makes none.
+        if open_proposals(&state).iter().any(|proposal| proposal.expiry < now_ns()) {
+            blocks::barrier(group, deadline(None)).await?;
+            (state, waiting) = read().await?;
+        }
         let mut acts = proposed_acts(&state);
         acts.extend(waiting.into_values().flat_map(|record| record.proposal.acts));
         Ok(Self {

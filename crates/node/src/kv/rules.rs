@@ -446,9 +446,14 @@ fn may_change(state: &dyn Maps) -> bool {
 
 /// The acts of the open proposals in a state.
 pub(super) fn proposed_acts(state: &dyn Maps) -> Vec<Act> {
+    open_proposals(state).into_iter().flat_map(|proposal| proposal.acts).collect()
+}
+
+/// The proposals that no block has ended, also if their time is over.
+pub(super) fn open_proposals(state: &dyn Maps) -> Vec<governance::Proposal> {
     let open = governance::retention::open(state);
     let open = open.filter_map(|(id, _)| {
         governance::proposal(state, &quorate_crypto::hash::Digest::from_slice(&id)?)
     });
-    open.flat_map(|record| record.proposal.acts).collect()
+    open.map(|record| record.proposal).collect()
 }

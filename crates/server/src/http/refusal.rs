@@ -215,8 +215,8 @@ impl From<Error> for Refusal {
             Error::ReadWouldWrite => forbidden(message, "use a token of the role post, or a session"),
             Error::NeedsSigner(_) => forbidden(
                 message,
-                "nothing was written; open the group with a signer that the token's member has registered as its \
-                 application. For chains, assets and cft groups, ask that member's own node",
+                "this attempt has written nothing; open the group with a signer that the token's member has registered \
+                 as its application. For chains, assets and cft groups, ask that member's own node",
             ),
             Error::SystemMap(_) => {
                 forbidden(message, "use a map whose name does not begin with quorate.").cause(Cause::ReservedMap)
