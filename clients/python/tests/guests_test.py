@@ -82,6 +82,18 @@ class InConsortium(Guest):
         guest = self.client(f"{LIAR}/remote", token=token).group(self.alice.seen)
         self.assertRaises(quorate.NodeError, guest.erase, "files", "1")
 
+    def test_a_token_that_administers_the_node_decides_nothing_for_a_sole_owner(self):
+        self.join("writer")
+        token = self.token("Bob", "chain")
+        for path, act in {
+            "/rules": {"action": "set", "map": "approvals", "expression": "true"},
+            "/members": {"action": "role", "member": "Bob", "role": "partner"},
+            "/committee": {"action": "rotate"},
+        }.items():
+            self.assertEqual(self.send(token, path, act).status_code, 403, path)
+        hers = self.client(f"{LIAR}/remote", token=token).group(self.alice.seen).governance
+        self.assertRaises(quorate.NodeError, hers.register, quorate.Signer.generate(), "shop")
+
     def test_a_signer_cannot_write_a_reference_without_an_upload(self):
         signer = quorate.Signer.generate()
         self.alice.governance.register(signer, "shop")

@@ -87,6 +87,21 @@ async fn the_operator_of_a_sole_owner_removes_neither_a_producer_nor_a_witness()
 }
 
 #[tokio::test]
+async fn the_operator_of_a_witness_neither_drops_a_log_nor_gives_it_another_key() {
+    let mut firms = Consortium::found(1, 1).await;
+    firms.at("p1", "group create --name other --consortium --as Alice");
+    let [key, other] = ["trade", "other"]
+        .map(|name| firms.at("p1", &format!("witness key {name}"))["key"].clone());
+    let log = |key: &Value| json!({ "origin": "example.org/log", "key": key });
+    let operator = Caller::with_role(&firms.net, "operate");
+    operator.may("/api/v1/witnesses/logs", log(&key)).await;
+    operator.may_not("/api/v1/witnesses/logs", log(&other)).await;
+    operator.may_not("/api/v1/witnesses/logs/remove", log(&key)).await;
+    Caller::with_role(&firms.net, "chain").may("/api/v1/witnesses/logs/remove", log(&key)).await;
+    firms.net.stop().await;
+}
+
+#[tokio::test]
 async fn an_operator_grows_a_cft_group_and_cannot_shrink_it() {
     let mut net = peers(2).await;
     let mut group = CftGroup::create(net.node("p1"), "trade").await.expect("a service");

@@ -29,6 +29,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::MethodRouter;
 use quorate_ledger::encoding::ids::GroupId;
+use quorate_node::kv::guest::is_other_member;
 use quorate_node::tokens::{Grant, Role, TokenError};
 use serde_json::Map;
 
@@ -54,6 +55,7 @@ pub struct Authorization {
     source: RequestOrigin,
     /// Whether the node would have admitted the caller without a token.
     is_trusted: bool,
+    is_guest: bool,
 }
 
 impl Authorization {
@@ -100,6 +102,11 @@ impl Authorization {
             matches!(grant.claims.role, Role::Chain | Role::Vote | Role::Govern)
                 && grant.holder.is_none()
         })
+    }
+
+    /// Whether the caller's token belongs to another member than this node's.
+    pub const fn is_guest(&self) -> bool {
+        self.is_guest
     }
 
     /// Whether the caller's token is still valid.
@@ -287,8 +294,13 @@ pub fn allowed(
                 "call 127.0.0.1 there, not through a proxy; a token of the role backup takes backups from elsewhere",
             ))
         }
-        Some(Ok(token)) => Ok(Authorization { token: Some(token), source, is_trusted }),
-        _ if needs_none => Ok(Authorization { token: None, source, is_trusted }),
+        Some(Ok(token)) => {
+            let is_guest = token.1.holder.as_ref().is_some_and(|holder| {
+                context.node.group(holder.group).is_none_or(|group| is_other_member(&group, &holder.member))
+            });
+            Ok(Authorization { token: Some(token), source, is_trusted, is_guest })
+        }
+        _ if needs_none => Ok(Authorization { token: None, source, is_trusted, is_guest: false }),
         Some(Err(error)) => Err(error),
         None => Err(no_token(access, source)),
     }

@@ -62,14 +62,22 @@ pub fn check_protection(
         return Ok(());
     }
     let governance = Governance::of(group).seen_from(&ctx.node, group);
-    let Some(effect) = governance.lowered_by(group, operation) else { return Ok(()) };
-    Err(ApiError::forbidden(format!("this request {effect}, so it needs the right to vote")).hint(
+    governance.lowered_by(group, operation).map_or(Ok(()), |effect| Err(needs_vote(effect)))
+}
+
+/// The refusal of a request that lowers protection. `effect` continues the words "this request".
+pub fn needs_vote(effect: &str) -> ApiError {
+    ApiError::forbidden(format!("this request {effect}, so it needs the right to vote")).hint(
         "send it without a token on the node's machine, or with a token of the role chain that belongs to no member",
-    ))
+    )
 }
 
 /// The terms of the proposal that a request may lead to.
 pub fn terms(pass: &Authorization, input: &JsonInput) -> Result<Terms, ApiError> {
+    // An owner that may act alone needs no proposal, so the group would take the act as that owner's.
+    if pass.is_guest() {
+        return Err(needs_vote("decides for this node's member with the token of another"));
+    }
     let manner = match input.flag(DRAFT.name, false)? {
         true => check_admin(pass).map(|()| Manner::Draft)?,
         false if pass.is_admin() => Manner::Propose,

@@ -1,10 +1,10 @@
 //! Transparency logs: a group's checkpoints, and this node as a witness of other logs.
 
-use axum::Json;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
+use axum::{Extension, Json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_client::answers::own::{SignedCheckpoint, WitnessedLog};
@@ -18,6 +18,8 @@ use quorate_node::groups::blocks::Group;
 use quorate_node::kv::prover::Unproved;
 use quorate_node::witness::NotCosigned;
 
+use super::govern::needs_vote;
+use crate::http::access::Authorization;
 use crate::http::blocking;
 use crate::http::group::PathGroup;
 use crate::http::input::{JsonInput, Params};
@@ -138,17 +140,30 @@ fn log_of(input: &JsonInput) -> Result<(String, VerifierKey), ApiError> {
 }
 
 /// `POST /api/v1/witnesses/logs`
-async fn add(State(ctx): State<Context>, input: JsonInput) -> Result<Json<WitnessedLog>, ApiError> {
+async fn add(
+    State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
+    input: JsonInput,
+) -> Result<Json<WitnessedLog>, ApiError> {
     let (origin, key) = log_of(&input)?;
+    let has_other_keys =
+        |log: &WitnessedLog| log.origin == origin && !log.keys.contains(&key.to_string());
+    if !pass.is_admin() && ctx.node.cosigner().list().iter().any(has_other_keys) {
+        return Err(needs_vote("lets another key sign the checkpoints of a witnessed log"));
+    }
     Ok(Json(blocking(move || ctx.node.cosigner().add(&origin, key)).await??))
 }
 
 /// `POST /api/v1/witnesses/logs/remove`
 async fn remove(
     State(ctx): State<Context>,
+    Extension(pass): Extension<Authorization>,
     input: JsonInput,
 ) -> Result<Json<WitnessedLog>, ApiError> {
     let (origin, key) = log_of(&input)?;
+    if !pass.is_admin() {
+        return Err(needs_vote("takes a witness away from a log"));
+    }
     Ok(Json(blocking(move || ctx.node.cosigner().remove(&origin, &key)).await??))
 }
 
