@@ -256,6 +256,10 @@ async fn a_condition_that_misses_what_it_seems_to_mean_has_a_caveat_on_each_way(
     }
     let empty = firms.read("p1", &format!("kv list orders --where price=30 --anchor {anchor}"));
     assert!(empty.contains("note: a condition matches exact strings"), "{empty}");
+    firms.at("p1", "kv list orders --where price=30 --prove empty.json");
+    assert!(
+        firms.at("p1", &format!("verify empty.json --anchor {anchor}"))["what_matches"].is_string()
+    );
 }
 
 #[tokio::test]
