@@ -112,7 +112,7 @@ test-build:
 	.ci/setup build
 	$(TEST_CARGO) build --locked --workspace --bins --tests --examples --message-format json-render-diagnostics | \
 	    sed -nE '/quorate-tests@.*"name":"suite"/s/.*"executable":"([^"]+)".*/\1/p' | \
-	    xargs -d '\n' -I {} ln -sf {} $(SUITE)
+	    grep . | xargs -d '\n' -I {} ln -sf {} $(SUITE)
 
 # One more test runs at a time than there are cores, because many tests wait for timers.
 RUST_TESTS = QUORATE_BIN=$(TESTED) $(WITH_SEED) $(TEST_CARGO)
