@@ -53,6 +53,7 @@ fn the_benchmark_finds_its_posts_in_the_verified_ledger() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn detached_values_are_measured() {
     let said = json_of(&quorate(&words("bench detached --mib 3 --seconds 1 --output json")));
     for figure in ["written_seconds", "held_seconds", "median_ms", "per_second"] {

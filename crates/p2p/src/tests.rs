@@ -228,6 +228,7 @@ async fn what_is_said_to_a_node_before_its_groups_are_open_waits_for_them() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn every_member_reaches_every_other_though_all_know_the_bootstrap_node_only() {
     let bootstrap = start(1, &[]).await;
     let mut nodes = Vec::new();

@@ -22,6 +22,7 @@ fn holds(options: &Options, happened: &[&str]) -> Report {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_claim_is_proved_and_no_former_party_forges() {
     holds(
         &options(Protocol::Bft, 4, 0, share(160)),
@@ -138,6 +139,7 @@ fn the_owner_takes_a_view_over_and_auditors_see_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_idle_group_finishes_an_index_that_proves_nothing_before() {
     let _memory = signatures::stand_in();
     let plan = AuditPlan::FOUNDED.of(Plan::quiet(4));

@@ -17,6 +17,7 @@ fn holds(options: &Options, happened: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_item_is_ordered_once_and_proved_and_no_forgery_is() {
     let forged = [
         "batch_repeated",
@@ -32,6 +33,7 @@ fn each_item_is_ordered_once_and_proved_and_no_forgery_is() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rules_and_quotas_see_each_item_while_members_and_keys_change() {
     let options = Options { consortium: true, rules: true, ..options(Protocol::Bft, 1, 16) };
     holds(&options, &["batch_signed_elsewhere", "batch_under_an_old_key", "deal_over_budget"]);

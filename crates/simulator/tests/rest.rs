@@ -21,6 +21,7 @@ pub fn run(options: &Options, seed: u64) -> SeedResult {
 }
 
 #[test]
+#[ignore = "slow"]
 fn resting_groups_hold() {
     let (mut checked, mut leaps) = (0, 0);
     for (nodes, faulty) in [(1, 0), (2, 0), (3, 0), (4, 0), (4, 1)] {

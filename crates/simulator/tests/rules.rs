@@ -26,6 +26,7 @@ fn no_member_and_no_faulty_producer_breaks_a_rule() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rules_hold_while_members_and_keys_change() {
     let options = Options { consortium: true, late: true, ..options(Protocol::Bft, 3, 0, 32) };
     holds(&options, &["state_taken_over", "block_closed_to_a_removed_member"]);

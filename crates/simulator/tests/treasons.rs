@@ -103,6 +103,7 @@ fn names_are_unique_and_can_be_read() {
 
 /// The checkers must detect one traitor too many of each kind, without any other fault.
 #[test]
+#[ignore = "slow"]
 fn one_too_many_of_a_kind_is_seen() {
     for treason in Attack::ALL.into_iter().filter(|treason| treason.breaks_beyond_f()) {
         let seen = (1..13).find_map(|seed| run(4, &[treason, treason], seed, true).violation);

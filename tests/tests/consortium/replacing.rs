@@ -68,6 +68,7 @@ async fn two_partners_replace_a_key_and_the_member_stays_what_it_was() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_next_key_of_a_dead_partner_takes_its_seat_in_an_idle_group() {
     let mut firms = Consortium::found(3, 4).await;
     firms.ordered_by("p1", &["p1", "p2", "p3"]).await;

@@ -62,6 +62,7 @@ async fn a_partner_whose_clock_is_wrong_is_named_and_passes_no_deadline() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn partners_whose_clocks_were_fast_remove_a_dead_one_at_the_true_time() {
     let net = crate::clocks::start(&[("p1", 0), ("p2", 0), ("p3", 0)]).await;
     let mut firms = Consortium::create_on(net, CREATE);

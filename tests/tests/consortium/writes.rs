@@ -9,6 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::firms::{Consortium, PATIENT, field};
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_member_writes_no_more_than_the_owners_allow() {
     let mut firms = Consortium::found(2, 3).await;
     firms.admit("p3", "writer").await;

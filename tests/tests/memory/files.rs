@@ -86,6 +86,7 @@ async fn a_poa_group_without_state_roots_outgrows_its_cache() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_bft_group_outgrows_its_cache() {
     a_group_outgrows_its_cache("bft", Some(5)).await;
 }

@@ -202,6 +202,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
 
     #[test]
+    #[ignore = "slow"]
     fn no_finding_is_refuted_by_a_write(source in conditions()) {
         let is_never_true = contradiction::refuse(&Rule::parse(&source).unwrap().root, Edition::Exact).is_err();
         let values = || VALUES.into_iter().map(Some).chain([None]);

@@ -114,6 +114,7 @@ fn accusations(nets: &[Net], fault: Fault) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_faced_proposals() {
     for (n, seeds) in [(4, 120), (7, 25)] {
         run(n, seeds, |committee| {

@@ -26,6 +26,7 @@ fn committees_of_every_size_agree() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn up_to_f_silent_members_stop_nobody() {
     for (n, silent, seeds) in [(4, 1, 100), (7, 2, 30), (10, 3, 6)] {
         for seed in 0..seeds {

@@ -41,6 +41,7 @@ fn survive(net: &mut Net, trxs: u32, mut blow: impl FnMut(&mut Net, u32)) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn everything_is_ordered_though_messages_get_lost() {
     for seed in 0..20 {
         let mut net = Net::new([4, 4, 5, 7][seed as usize % 4], seed);

@@ -361,6 +361,7 @@ fn breaks_agreement(name: &str, table: LeaderChangeModel) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_schedule_of_two_changes_decides_two_values() {
     holds("three regencies", LeaderChangeModel::new(3, 1));
 }

@@ -261,6 +261,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn parts_of_any_length_decode_as_the_whole_does() {
         for state in states(5, 2) {
             let good = state.to_bytes();

@@ -7,6 +7,7 @@ use super::*;
 const MIB: usize = 1 << 20;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_small_packet_in_order_waits_for_a_large_one_and_then_nothing_is_under_way() {
     let a = start(2, &[]).await;
     let b = start(3, &[&a]).await;

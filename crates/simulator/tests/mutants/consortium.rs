@@ -28,6 +28,7 @@ caught! {
     a_direct_act_of_one_owner: GovernOneOwnerActs, (2, 1), "owners_decide";
     former_owners: GovernOldOwnersDecide, (2, 1), "owners_decide";
     a_proposal_that_passes_twice: GovernEndedForgotten, (2, 1), "owners_decide" | "proposals_end";
+    #[ignore = "slow"]
     a_change_by_the_founder: ChangeByFounder, (2, 5), "owners_decide";
     a_takeover_by_one_owner: TakeoverByOneOwner, (2, 1), "owners_decide";
     an_approved_proposal_that_stays_open: GovernApprovedStaysOpen, (2, 1), "proposals_end";

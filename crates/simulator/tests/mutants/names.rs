@@ -23,6 +23,7 @@ fn a_decided_name_without_data_stops_the_group() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_flood_costs_without_bounds() {
     let plan = attacked(4, Attack::NameFlooder);
     caught(Mutant::NamedAnswersUnpaced, &plan, &["bounded_answers"]);

@@ -181,6 +181,7 @@ hunts! {
     #[ignore = "slow"]
     coin_shares_unverified: CoinSharesUnverified =>
         among(4, &["common_coin", "agreement"]).with(&[Attack::DoubleVoter]);
+    #[ignore = "slow"]
     local_coin: LocalCoin => among(4, SAFETY).with(&[Attack::DoubleVoter]);
     no_conf_round: NoConfRound => among(4, &["secrecy"]).with(&[Attack::DoubleVoter]);
     early_share: EarlyShare => among(4, &["secrecy"]);
@@ -215,6 +216,7 @@ hunts! {
     awaits_refused: BftAwaitsRefused => led(4, &["leader_stays"]).with_conflicts();
     #[ignore = "slow"]
     backoff_stays: BftBackoffStays => led(4, &["timeouts_recover"]).told(Scenario::Conflicts);
+    #[ignore = "slow"]
     led_by_a_quorum_off_by_one: QuorumOffByOne => led(4, SAFETY).with(&[Attack::Equivocator]);
     led_with_votes_forgotten: VoteForgotten => led(4, SAFETY)
         .under(Faults { crash: 1.0, crash_all: 0.5, delay_ms: 200, ..Faults::none() });

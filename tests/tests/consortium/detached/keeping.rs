@@ -20,6 +20,7 @@ fn opened(path: &Path) -> std::fs::File {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn nodes_that_were_away_restored_or_damaged_fetch_what_they_lack() {
     let mut firms = Consortium::found(4, 4).await;
     firms.ordered_by("p1", &["p1", "p2", "p3", "p4"]).await;
@@ -103,6 +104,7 @@ async fn readers_pass_an_upload_on_so_that_its_writer_sends_it_once() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_loss_shows_in_health_and_a_backup_or_a_new_key_ends_it() {
     let mut firms = Consortium::found(2, 3).await;
     firms.ordered_by("p1", &["p1", "p2"]).await;

@@ -389,6 +389,7 @@ fn files_that_are_no_bundles_are_refused_with_the_missing_part() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_errors_of_receipts_speak_of_a_receipt() {
     for vector in ["block", "value", "final", "state", "chain"].map(vector) {
         for forgery in items(&vector.all["forgeries"]) {

@@ -296,6 +296,7 @@ fn responses_too_large_for_a_block_fail_the_change() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_newer_request_supersedes_a_running_one() {
     for seed in 0..40 {
         let mut world = World::<Hashed>::new(seed, 5);

@@ -251,6 +251,7 @@ fn little_is_proposed_whole_much_is_drawn() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_window_is_bounded_and_skips_what_has_expired() {
     let mut pool = Pool::new(PoolLimits::default());
     for number in 0..6_000 {

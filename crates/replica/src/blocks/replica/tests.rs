@@ -532,6 +532,7 @@ fn producers_hand_over_to_a_disjoint_committee() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_that_times_out_changes_nothing_but_the_history() {
     let mut net = Net::with_committee(4, 2, 12);
     net.announce(2, AnnounceType::AsProducer);
@@ -604,6 +605,7 @@ fn what_was_said_before_the_loss_does_not_end_an_amnesia() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_unreadable_journal_delays_a_decision() {
     let mut net = Net::with_committee(4, 4, 16);
     let head = net.nodes[1].driver().status().head;

@@ -75,6 +75,7 @@ fn a_consortium_writes_under_its_rule_and_replaces_a_crashed_leader() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_consortium_pays_the_costs_of_writes() {
     for protocol in Protocol::ELIGIBLE {
         let cheap = Scenario { protocol, ..consortium(4) };

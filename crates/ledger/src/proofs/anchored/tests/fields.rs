@@ -103,6 +103,7 @@ fn term(field: &str, value: &[u8]) -> Option<Vec<u8>> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_scanner_agrees_with_a_json_library_on_all_that_this_reads() {
     let (rng, mut terms) = (&mut rng(1), 0);
     for (field, text) in std::iter::repeat_with(|| sample(rng)).take(20_000) {

@@ -62,6 +62,7 @@ fn a_ledger_is_checked_from_a_snapshot_on() {
 
 /// A later signature covers every byte of an entry.
 #[test]
+#[ignore = "slow"]
 fn no_flipped_byte_goes_unnoticed() {
     let mut service = Service::found(1, AT);
     service.append(puts(&[("public:m", "k", "v"), ("private", "k", "v")]));

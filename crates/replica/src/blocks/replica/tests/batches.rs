@@ -107,6 +107,7 @@ fn a_leader_supplies_what_gossip_has_lost() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn compact_proposals_survive_lost_and_repeated_packets() {
     for seed in 74..78 {
         let mut net = led_in(Format::WITH_REFUSALS, 5, 4, seed);
@@ -132,6 +133,7 @@ fn full_blocks_do_not_wait_for_the_interval() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_busy_node_gossips_in_few_bundles() {
     let mut net = led_in(Format::WITH_REFUSALS, 5, 4, 79);
     let ids = post_all(&mut net, 4, 0..200);

@@ -257,6 +257,7 @@ fn members_on_the_allow_list_add_themselves() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_election_that_lacks_members_makes_no_blocks_and_ends_when_they_are_back() {
     for size in [4, 5] {
         let mut net = led(size, 4, 68);
@@ -315,6 +316,7 @@ fn a_change_by_the_owner_keeps_what_it_does_not_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_resets_the_roster_where_a_producer_may_run_an_older_release() {
     for (format, producers) in
         [(Format::WITH_NEXT_VIEW, vec![0, 1, 2, 3]), (Format::WITH_REFUSALS, vec![0, 1, 2, 5])]

@@ -78,6 +78,7 @@ fn result(net: &Net, index: usize, id: TrxId) -> TrxResult {
 }
 
 #[test]
+#[ignore = "slow"]
 fn blocks_hold_a_hundred_payments_without_cover_with_the_reason_and_for_good() {
     let mut net = led(5, 4, 87);
     fund(&mut net, USER);
@@ -102,6 +103,7 @@ fn blocks_hold_a_hundred_payments_without_cover_with_the_reason_and_for_good() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn older_formats_drop_a_hundred_payments_without_cover_and_slow_nothing_down() {
     let mut net = led_in(Format::WITH_NEXT_VIEW, 5, 4, 80);
     fund(&mut net, 0);

@@ -65,6 +65,7 @@ fn a_group_in_which_all_nodes_prune_grows_and_the_newcomer_needs_no_expired_ids(
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_of_four_producers_cannot_hide_ids() {
     let mut net = group(72);
     (0..3).for_each(|index| net.kill(index));

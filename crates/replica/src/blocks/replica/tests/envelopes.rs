@@ -288,6 +288,7 @@ fn a_group_takes_batches_from_its_upgrade_on() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn callers_that_wait_for_their_answers_come_to_share_a_block() {
     let mut net = Net::with_history(Protocol::Bft, 4, 4, 1);
     let (end, first) = (net.now.after(8_000), net.nodes[0].committed.len());

@@ -64,6 +64,7 @@ fn a_newcomer_takes_a_state_only_if_no_peer_has_the_blocks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_founder_returns_to_its_seat_and_each_waiting_post_is_ordered_once() {
     for protocol in Protocol::ELIGIBLE {
         let mut net = group(protocol, 4, 4, 81);

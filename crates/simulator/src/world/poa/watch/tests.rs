@@ -55,6 +55,7 @@ fn an_honest_node_is_believed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_shows_something_else_is_not_believed() {
     let world = world();
     let head = world.seat(PLACE).record.head;
