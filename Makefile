@@ -141,9 +141,11 @@ test-nodes: test-build ## The slow tests with real processes.
 test-seeds: test-build ## The simulator's seeds and deliberate bugs, the slow ones included.
 	$(call with_slow_tests,all,binary(=simulation))
 
+# The tables of modules link private modules too, for readers of the source.
 rustdoc: ## Document the crates, in target/doc. Warnings are errors.
 	.ci/setup build
-	RUSTDOCFLAGS='-D warnings' cargo doc --locked --workspace --no-deps --lib --keep-going
+	RUSTDOCFLAGS='-D warnings -A rustdoc::private_intra_doc_links' \
+	    cargo doc --locked --workspace --no-deps --lib --keep-going
 
 test-rustdoc: test-build ## The examples in the crates' documentation.
 	$(RUST_TESTS) test --locked --workspace --doc

@@ -25,7 +25,7 @@ pub fn bytes(input: impl Read) -> Result<Vec<u8>> {
     bytes_up_to(input, MAX_TEXT)
 }
 
-/// As [`bytes`], with a limit of `most` bytes.
+/// As [`bytes()`], with a limit of `most` bytes.
 pub fn bytes_up_to(input: impl Read, most: u64) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if input.take(most + 1).read_to_end(&mut bytes)? as u64 > most {

@@ -216,7 +216,7 @@ pub async fn record(job: &Job<'_>) -> Result<u64, Error> {
     }
 }
 
-/// The statements that [`record`] would run in the database now. It changes nothing.
+/// The statements that [`record()`] would run in the database now. It changes nothing.
 pub async fn statements(job: &Job<'_>) -> Result<Vec<String>, Error> {
     job.check_names()?;
     let plan = async {

@@ -128,7 +128,7 @@ impl BlsKeys {
         Some(Self(Arc::new(Keys { sharing, order, share })))
     }
 
-    /// An observer's keys, from the public key material ([`Threshold::public`]) in the record of a
+    /// An observer's keys, from the public key material in the record of a
     /// view of `n` members; `None` if it is malformed or for another number of members.
     #[must_use]
     pub fn from_public(bytes: &[u8], n: usize) -> Option<Self> {

@@ -3,7 +3,7 @@
 //! | module | what it holds |
 //! |---|---|
 //! | [`limits`] | the limits of the formats |
-//! | [`format`] | the formats of blocks with their properties, and who knows them |
+//! | [`mod@format`] | the formats of blocks with their properties, and who knows them |
 //! | [`revision`] | the revisions of the execution with their properties |
 //! | [`ids`] | newtypes of counters and identifiers |
 //! | [`txid`] | the ids of the entries of a `cft` group, `view.seqno` |

@@ -1,7 +1,7 @@
 //! Parallel chains: derived from the ledger of a main group, with results that their members commit back to it.
 //!
 //! The main group orders PARALLEL trxs and executes only what concerns itself. A node that follows a parallel
-//! chain takes the parts of its title from each main block ([`derive`]), executes them, and tells the main group
+//! chain takes the parts of its title from each main block ([`mod@derive`]), executes them, and tells the main group
 //! the outcome of each block. What more than two thirds of the members agree on is final.
 
 pub mod derive;

@@ -9,7 +9,7 @@
 //! From format 5 on, the tree has an [`entry`] in place of each value, and a write set has [`records`]. Readers of
 //! values see no difference, except that they open them with [`entry::open_stored`].
 //!
-//! A state that outgrows its share of the memory keeps rows and tree in a [`file`]. So readers get rows of their own.
+//! A state that outgrows its share of the memory keeps rows and tree in a [`mod@file`]. So readers get rows of their own.
 
 mod ahead;
 pub mod blob;

@@ -3,7 +3,7 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | [`file`] | the format of the file |
+//! | [`mod@file`] | the format of the file |
 //! | [`save`] | collects: from a running node, or from the data directory of a stopped one |
 //! | `cft` | the ledger of a `cft` group of one node |
 //! | `detached` | the bytes of detached values |

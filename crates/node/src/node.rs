@@ -178,7 +178,7 @@ impl Claim {
     /// Creates the directory if there is none, and locks it.
     ///
     /// # Errors
-    /// [`NodeError::Locked`], or the directory cannot be used.
+    /// If another process has locked the directory, or it cannot be used.
     pub fn new(config: NodeConfig) -> Result<Self, NodeError> {
         Ok(Self { lock: data_dir::claim(&config.data_dir)?, config })
     }

@@ -9,7 +9,6 @@
 //! | [`traitor`] | Byzantine members |
 //! | [`properties`] | the table of properties and its checker |
 //! | [`conduct`] | checks on the messages of correct members |
-//! | [`keyed`] | threshold cryptography and signatures by keyed hashes, for speed |
 //! | [`shrink`] | minimises a failing seed |
 //! | [`cft`] | the properties of `cft` groups and their checkers |
 //! | [`trade`] | a bank and an order book under rules, with members that cheat |

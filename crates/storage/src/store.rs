@@ -1,4 +1,4 @@
-//! All durable data of one group, behind the [`Journal`] trait.
+//! All durable data of one group, behind the `Journal` trait.
 //!
 //! # An append
 //! 1. The store removes what is left of an earlier failed append: from the journal first, durably,

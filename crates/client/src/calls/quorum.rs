@@ -158,7 +158,7 @@ impl Api {
         self.get(&format!("/api/v1/group/{group}/seed?include_chain_url={chain_url}")).await
     }
 
-    /// Posts an object and returns the id of its trx. A [`RawValue`](serde_json::value::RawValue) is posted
+    /// Posts an object and returns the id of its trx. A [`RawValue`] is posted
     /// exactly as written.
     pub async fn post_content(
         &self,

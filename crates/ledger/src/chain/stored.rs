@@ -1,6 +1,6 @@
 //! What a node reads of its own stored blocks without checking them again.
 //!
-//! Reading a whole block ([`Block`](crate::chain::block::Block)) checks the spelling of every trx and hashes them all.
+//! Reading a whole block ([`Block`]) checks the spelling of every trx and hashes them all.
 //! That was done before the block was stored, and the store has a checksum, so searches and indexes do without.
 
 use prost::Message as _;

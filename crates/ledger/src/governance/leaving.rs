@@ -15,7 +15,7 @@ pub(super) fn plain_name(state: &dyn Maps, sponsor: &Address) -> Option<Name> {
 pub struct Leaving {
     /// The block that has removed it.
     pub block: BlockId,
-    /// The key in [`NAMES`] of the last application whose row has the removal; empty for none.
+    /// The key in [`NAMES`](super::maps::NAMES) of the last application whose row has the removal; empty for none.
     pub done: Vec<u8>,
 }
 

@@ -195,7 +195,7 @@ impl Author {
         self.sign_together(vec![draft]).remove(0)
     }
 
-    /// Signs drafts as a [batch], and keeps their order. The group must have block format 4 or later.
+    /// Signs drafts as a batch, and keeps their order. The group must have block format 4 or later.
     #[must_use]
     pub fn sign_together(&self, drafts: Vec<Draft>) -> Vec<CheckedTrx> {
         let mut trxs: Vec<Trx> = drafts.into_iter().map(|draft| draft.0).collect();

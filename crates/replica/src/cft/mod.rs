@@ -9,7 +9,6 @@
 //! | [`api`] | inputs, outputs, commands, queries: the whole interface |
 //! | [`wire`] | packets between nodes |
 //! | [`keys`] | what a member needs keys for |
-//! | [`log`] | what a member needs from the log on its disk |
 //! | `kv`, `execute` | committed state and the writes after it; which of them a request reads |
 //! | `effort` | how much a turn may compute for requests |
 //! | `chain` | entries, Merkle tree, chunks, and what is not signed yet |

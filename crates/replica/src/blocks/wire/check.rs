@@ -33,7 +33,7 @@ use crate::blocks::compact::CompactMessage;
 use crate::executor::CheckedTrx;
 use crate::limits::{MAX_BUNDLE_TRXS, MAX_FETCH_BLOCKS, MAX_FRAME_PAYLOADS, MAX_PACKET};
 
-/// Tells whether a trx with this [leaf hash](DecodedTrx::leaf) has been verified before.
+/// Tells whether a trx with this leaf hash has been verified before.
 pub type VerifiedLookup = Arc<dyn Fn(&Digest) -> bool + Send + Sync>;
 
 /// What [`verify`] needs to know.
