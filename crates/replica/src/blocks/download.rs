@@ -68,6 +68,11 @@ impl Download {
         self.sources.keys()
     }
 
+    /// Adds a member that has said since that it has the state.
+    pub fn add_source(&mut self, peer: PeerRef) {
+        self.sources.entry(peer).or_default();
+    }
+
     /// Gives up a member.
     pub fn drop_source(&mut self, peer: &PeerRef) {
         self.sources.remove(peer);

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | BST-1 | The node asks its peers for the links between the views of the group, and checks each link with the keys of the view before it. |
 //! | BST-2 | The node asks the producers of the last view which states they have stored. A producer signs its answer with its key of that view. A state counts when `f + 1` producers name the same hashes, because one of them is correct. |
-//! | BST-3 | The node collects the segments of the latest such state from these producers, and checks each alone ([`crate::blocks::download`]). It asks a producer that sends a wrong segment for no more. |
+//! | BST-3 | The node collects the segments of the latest such state from all producers that name it, also later, and checks each alone ([`crate::blocks::download`]). It asks a producer that sends a wrong segment for no more. |
 //! | BST-4 | The node fetches the last block in the state with its certificate, and stores block, state and links in one step. From there on it follows the ledger like any other member. |
 //! | BST-5 | If the producers have stored no state, the node begins with the first block. If they do not answer, it also tries that for a while, and then asks for a state again. |
 //! | BST-6 | From block format 4 on the node compares the state with the root in the block's certified header. So while no state counts by BST-2, it tries those that single peers offer ([`super::offers`]). |
@@ -326,14 +326,23 @@ impl Bootstrap {
         }
     }
 
-    /// BST-2: notes what a producer has stored.
+    /// BST-2, BST-3: notes what a producer has stored.
     pub(crate) fn offered(&mut self, peer: &PeerRef, mut offer: Offer) {
         let may_take = !self.skips_ahead() || self.view().format.has_state_root();
-        if offer.view == self.view().number && !self.has_agreed_target() && self.pruned_by.is_none()
-        {
-            offer.checkpoints.retain(|checkpoint| may_take && checkpoint.block > self.head);
-            self.offers.insert(offer.sender, (peer.clone(), offer.checkpoints));
+        if offer.view != self.view().number || self.pruned_by.is_some() {
+            return;
         }
+        offer.checkpoints.retain(|checkpoint| may_take && checkpoint.block > self.head);
+        if let Some(agreed) = self.target.as_mut().filter(|target| target.untrusted.is_empty()) {
+            // A producer becomes a source once, so that it cannot come back after a wrong segment.
+            let earlier = self.offers.get(&offer.sender);
+            let was_source = earlier.is_some_and(|(_, named)| named.contains(&agreed.checkpoint));
+            if was_source || !offer.checkpoints.contains(&agreed.checkpoint) {
+                return;
+            }
+            agreed.download.add_source(peer.clone());
+        }
+        self.offers.insert(offer.sender, (peer.clone(), offer.checkpoints));
     }
 
     /// BST-6: notes the latest state of any peer, or asks the peer for the views that it needs.
@@ -497,20 +506,4 @@ impl Bootstrap {
 }
 
 #[cfg(test)]
-mod tests {
-    use quorate_ledger::state::checkpoint::Segments;
-
-    use super::*;
-
-    #[test]
-    fn a_state_that_no_longer_arrives_is_given_up() {
-        let (segments, hash) = (Segments::of(b"a state"), Digest::default());
-        let peer = PeerRef(Arc::from([1]));
-        let checkpoint = Checkpoint { block: BlockId(9), hash, segments };
-        let mut target = TargetState::new(Time(0), checkpoint, vec![peer.clone()], true);
-        target.until = Time(100);
-        assert!(!target.is_lost(Time(99)) && target.is_lost(Time(100)));
-        target.download.drop_source(&peer);
-        assert!(target.is_lost(Time(0)));
-    }
-}
+mod tests;
