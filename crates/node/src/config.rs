@@ -326,7 +326,7 @@ impl NodeConfig {
     fn set(&mut self, place: &str, key: &str, value: Value) -> Result<(), ConfigError> {
         let (place, key) = (place.to_owned(), key.to_owned());
         let Some(row) = ROWS.iter().find(|row| row.key == key) else {
-            let suggestion = closest(&key, keys().map(str::to_owned)).map(|(name, _)| name);
+            let suggestion = intended_key(&key);
             return Err(ConfigError::UnknownKey { place, key, suggestion });
         };
         (row.read)(self, value).map_err(|why| ConfigError::Value { place, key, why })
@@ -436,6 +436,16 @@ fn closest(word: &str, candidates: impl Iterator<Item = String>) -> Option<(Stri
             (candidate, distance)
         })
         .min_by_key(|(_, distance)| *distance)
+}
+
+/// The setting that an unknown key probably stands for. The right name in another section counts for more than a
+/// similar name in the given one.
+fn intended_key(unknown: &str) -> Option<String> {
+    let name = unknown.rsplit('.').next();
+    let namesakes = keys().filter(|key| key.rsplit('.').next() == name);
+    closest(unknown, namesakes.map(str::to_owned))
+        .or_else(|| closest(unknown, keys().map(str::to_owned)))
+        .map(|(key, _)| key)
 }
 
 #[cfg(test)]

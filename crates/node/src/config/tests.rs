@@ -56,6 +56,13 @@ fn an_unknown_key_names_the_closest() {
 }
 
 #[test]
+fn a_key_in_the_wrong_section_names_the_right_one() {
+    let (_dir, path) = file("[consensus]\nelection_timeout = \"4s\"\n");
+    let error = NodeConfig::load(Some(&path), [], Overrides::default()).expect_err("refused");
+    assert!(error.to_string().contains("did you mean `service.election_timeout`?"), "{error}");
+}
+
+#[test]
 fn a_mistyped_variable_is_an_error_and_a_foreign_one_is_not() {
     let error =
         NodeConfig::load(None, env(&[("QUORATE_API_LISTN", "127.0.0.1:1")]), Overrides::default())
