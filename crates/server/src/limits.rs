@@ -187,6 +187,8 @@ pub const MAX_WRITTEN_LINES: usize = 1024;
 
 /// Most applications on one page of their list. An answer then has half a megabyte.
 pub const MAX_LISTED_APPLICATIONS: usize = 1000;
+/// Most elections in the history of a group's consensus. A committee that rotates has them without end.
+pub const MAX_LISTED_ELECTIONS: usize = 100;
 /// Most proposals of which the node remembers that it has shown them: 2 MiB of ids. Further ones get no short id.
 pub const MAX_SHOWN_PROPOSALS: usize = 65_536;
 

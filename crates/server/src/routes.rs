@@ -214,7 +214,7 @@ fn of_consensus() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/consensus/proof/last", Status, consensus::last,
             "The result of the latest consensus change"),
         endpoint!(GET "/api/v1/group/{gid}/consensus/proof/history", Status, consensus::history,
-            "The results of all consensus changes, by nonce"),
+            "The results of all consensus changes, by nonce, and the latest elections"),
         endpoint!(GET "/api/v1/group/{gid}/consensus/proof/{req_id}", Status, consensus::by_request,
             "The result of one consensus change"),
     ]

@@ -172,6 +172,15 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
         self.chain().map(Chain::view)
     }
 
+    /// The last `most` views that a committee has elected, oldest first.
+    pub fn elected_views(&self, most: usize) -> Result<Vec<Arc<View>>, QueryError> {
+        let newest_first = self.chain()?.views.iter().rev();
+        let elected = newest_first.filter(|view| view.req_id.is_empty()).take(most);
+        let mut views: Vec<_> = elected.cloned().collect();
+        views.reverse();
+        Ok(views)
+    }
+
     /// Whether the group was founded in block format 5 or later.
     pub fn began_with_history(&self) -> Result<bool, QueryError> {
         let first = self.chain()?.views.first();

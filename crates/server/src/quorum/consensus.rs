@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
 use quorate_client::answers::error::Cause;
-use quorate_client::answers::quorum::{ChangeProof, ChangeProofs, ConsensusInfo, StartedChange};
+use quorate_client::answers::quorum::{
+    ChangeProof, ChangeProofs, ConsensusInfo, ElectedView, StartedChange,
+};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::consensus_change::{
     ChangeResult, Contract, MAX_NUMBER, MAX_TICK_COUNT, MAX_TICK_MS,
@@ -26,6 +28,7 @@ use quorate_replica::executor;
 use crate::http::access::Authorization;
 use crate::http::group::PathGroup;
 use crate::http::input::JsonInput;
+use crate::limits::MAX_LISTED_ELECTIONS;
 use crate::own::govern::{self, Directory};
 use crate::{ApiError, Context};
 
@@ -214,13 +217,19 @@ pub async fn last(PathGroup(group): PathGroup) -> Result<Json<ChangeProof>, ApiE
 
 /// `GET /api/v1/group/:gid/consensus/proof/history`
 pub async fn history(PathGroup(group): PathGroup) -> Result<Json<ChangeProofs>, ApiError> {
+    let elected = group.read(|ledger| ledger.elected_views(MAX_LISTED_ELECTIONS)).await?;
     let proofs: Vec<_> =
         group.read(|ledger| Ok(executor::proofs(ledger.state()?).collect())).await?;
     let proofs = proofs.into_iter().map(|(_, proof)| {
         let shown = shown(&group, &proof.bundle);
         ChangeProof { trx_id: (!shown.is_success()).then_some(proof.trx_id), ..shown }
     });
-    Ok(Json(ChangeProofs { proofs: proofs.collect() }))
+    let elections = elected.iter().map(|view| ElectedView {
+        view: view.number.0,
+        after_block: view.parent.0.0,
+        producers: view.producers.iter().map(|producer| producer.member.to_string()).collect(),
+    });
+    Ok(Json(ChangeProofs { proofs: proofs.collect(), elections: elections.collect() }))
 }
 
 /// `GET /api/v1/group/:gid/consensus/proof/:req_id`

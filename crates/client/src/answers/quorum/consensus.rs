@@ -19,7 +19,8 @@ pub struct ConsensusInfo {
     pub producers: Vec<ProducerItem>,
     /// Milliseconds.
     pub trx_epoch_interval: u64,
-    /// The request that has made this configuration.
+    /// The request of the last successful consensus change. In a `bft` group, elections may have changed the
+    /// producers since; `consensus/proof/history` lists them.
     pub proof_req_id: String,
     pub curr_epoch: u64,
     pub curr_block_id: u64,
@@ -113,4 +114,17 @@ impl ChangeProof {
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct ChangeProofs {
     pub proofs: Vec<ChangeProof>,
+    /// The last 100 committees that a `bft` group has elected, oldest first. They have no request and no such proof.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub elections: Vec<ElectedView>,
+}
+
+/// A view whose producers the committee before it has elected.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct ElectedView {
+    pub view: u64,
+    /// The block that has ended the view before it.
+    pub after_block: u64,
+    /// The producers' keys, in their order.
+    pub producers: Vec<String>,
 }
