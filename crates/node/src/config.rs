@@ -244,7 +244,13 @@ impl NodeConfig {
         let text = text::read(path)
             .map_err(|error| ConfigError::Read { path: path.to_owned(), why: error.to_string() })?;
         let table: toml::Table = text.parse().map_err(|error: toml::de::Error| {
-            ConfigError::Syntax { path: path.to_owned(), why: error.to_string() }
+            // The library's own text quotes the line, which may have a password.
+            let before = text.bytes().take(error.span().map_or(0, |span| span.start));
+            let line = 1 + before.filter(|byte| *byte == b'\n').count();
+            ConfigError::Syntax {
+                path: path.to_owned(),
+                why: format!("line {line}: {}", error.message()),
+            }
         })?;
         self.apply_table(&path.display().to_string(), "", table)
     }

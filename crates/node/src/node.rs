@@ -268,6 +268,7 @@ impl Node {
             &config.data_dir,
             Arc::clone(&groups),
             Arc::clone(&keystore),
+            config.network.proxy.clone(),
             stop.clone(),
         )?;
         let cosigner = Cosigner::open(&config.data_dir, keystore.witness_signer())?;
@@ -499,6 +500,7 @@ fn settings(config: &NodeConfig, kind: NodeKind) -> Settings {
         listen: network.listen.clone(),
         external: network.external.clone(),
         bootstrap: network.bootstrap.clone(),
+        proxy: network.proxy.clone(),
         max_peers: match kind {
             NodeKind::Full => network.max_peers,
             NodeKind::Bootstrap => network.max_peers.max(MIN_BOOTSTRAP_PEERS),

@@ -28,7 +28,7 @@ use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::group::Encryption;
 use quorate_ledger::encoding::ids::GroupId;
 use quorate_ledger::proofs::tlog::KeyError;
-use quorate_p2p::Network;
+use quorate_p2p::{Network, Proxy};
 use quorate_storage::private_file;
 use serde::{Deserialize, Serialize};
 use tokio::task::AbortHandle;
@@ -177,6 +177,7 @@ impl Witnesses {
         dir: &Path,
         groups: Arc<Registry>,
         keystore: Arc<Keystore>,
+        proxy: Option<Proxy>,
         stop: Stop,
     ) -> Result<Self, DataDirError> {
         let failed = |source| DataDirError::Io { path: dir.join(FILE), source };
@@ -197,7 +198,8 @@ impl Witnesses {
         }
         let entry = |stored: Stored| (stored.pair, Entry { stored, failure: None, task: None });
         let entries = Mutex::new(file.witnesses.into_iter().map(entry).collect());
-        let servers = Arc::new(Servers::open(dir, Arc::clone(&groups), keystore, stop.clone())?);
+        let servers =
+            Arc::new(Servers::open(dir, Arc::clone(&groups), keystore, proxy, stop.clone())?);
         Ok(Self { dir: dir.to_owned(), entries, writing: Mutex::new(()), servers, groups, stop })
     }
 

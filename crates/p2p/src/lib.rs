@@ -24,6 +24,7 @@
 //! | other modules | what they do |
 //! |---|---|
 //! | `transport`, `behaviour`, `frame` | connections, the libp2p protocols, and the frames on a stream |
+//! | `proxy` | dials through an HTTP proxy |
 //! | `flow` | tells the groups which bytes are under way |
 //! | `relays`, `circuits` | reach nodes that accept no connections |
 //! | `arrivals`, `score`, `refused`, [`budget`], [`limits`] | bound what peers can cost this node |
@@ -51,6 +52,7 @@ mod links;
 mod peers;
 #[doc(hidden)]
 pub mod presence;
+mod proxy;
 mod reach;
 mod refused;
 mod relays;
@@ -87,6 +89,7 @@ use inbound::{Budget, Budgets};
 use links::{Links, Protocols};
 pub use peers::Added;
 use presence::PresenceTable;
+pub use proxy::Proxy;
 use reach::Contacts;
 pub use reach::{Reachability, Unreachable};
 use refused::Refused;
@@ -120,6 +123,8 @@ pub struct Settings {
     pub external: Vec<Multiaddr>,
     /// Nodes to which this one connects first.
     pub bootstrap: Vec<Multiaddr>,
+    /// The proxy through which this node connects to other machines.
+    pub proxy: Option<Proxy>,
     /// Largest number of connected peers.
     pub max_peers: u32,
     /// Whether to look for nodes in the local network.
@@ -313,6 +318,7 @@ pub struct Network {
     /// Addresses that the node announces besides those it listens on.
     external: Arc<[Multiaddr]>,
     public_key: Vec<u8>,
+    proxy: Option<Arc<Proxy>>,
     shared: Arc<Shared>,
     links: Arc<Links>,
     heartbeats: Arc<heartbeats::Heartbeats>,
@@ -407,6 +413,7 @@ impl Network {
 
         let control = swarm.behaviour().streams.new_control();
         let transfers = Arc::new(transfers::Transfers::start(control, &settings.name)?);
+        let proxy = settings.proxy.clone().map(Arc::new);
         let (end, ended) = watch::channel(false);
         let (name, external) = (settings.name.as_str().into(), settings.external.as_slice().into());
         let task = swarm::Task::new(
@@ -422,6 +429,7 @@ impl Network {
             name,
             external,
             public_key: keypair.public().encode_protobuf(),
+            proxy,
             shared,
             links,
             heartbeats,

@@ -173,6 +173,9 @@ pub const MAX_RELAYS: usize = 8;
 /// Largest number of addresses of one host name that are tried.
 pub const MAX_RESOLVED: usize = 8;
 
+/// Longest status line and headers of a proxy's answer, in bytes. Proxies send a few hundred.
+pub const MAX_PROXY_ANSWER: usize = 16 * 1024;
+
 /// Most titles of failing parallel chains in one report. With the longest titles and addresses, report and
 /// presence item still fit into [`MAX_ITEM`].
 pub const MAX_REPORTED_CHAINS: usize = 64;

@@ -13,7 +13,7 @@ use quorate_ledger::encoding::ids::GroupId;
 
 use crate::limits::{MAX_CONTACTS, MAX_ERROR_TEXT};
 use crate::transport::UNRESOLVED;
-use crate::{Network, now_ms};
+use crate::{Network, now_ms, proxy};
 
 /// Why a member or peer is not connected.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +30,10 @@ pub enum Unreachable {
     NoRoute,
     /// The host name in its address cannot be resolved.
     NoSuchName,
+    /// This node's proxy forbids the connection, or wants another password. The text says which.
+    ProxyRefused(String),
+    /// This node cannot reach its proxy, or the proxy cannot reach the peer. The text says which.
+    ProxyFailed(String),
     /// Another peer answers at its address.
     WrongPeer(PeerId),
     /// It belongs to a network of another name (`network.name`).
@@ -55,6 +59,8 @@ impl Unreachable {
             Self::TimedOut => "timed_out",
             Self::NoRoute => "no_route",
             Self::NoSuchName => "no_such_name",
+            Self::ProxyRefused(_) => "proxy_refused",
+            Self::ProxyFailed(_) => "proxy_failed",
             Self::WrongPeer(_) => "wrong_peer_id",
             Self::OtherNetwork(_) => "other_network",
             Self::Banned => "banned",
@@ -106,6 +112,8 @@ impl Unreachable {
         let kind = number.map_or(error.kind(), |n| std::io::Error::from_raw_os_error(n).kind());
         let lower = text.to_lowercase();
         match kind {
+            _ if text.starts_with(proxy::REFUSES) => Self::ProxyRefused(printable(&text)),
+            _ if text.starts_with(proxy::CANNOT) => Self::ProxyFailed(printable(&text)),
             ErrorKind::ConnectionRefused => Self::Refused,
             ErrorKind::TimedOut => Self::TimedOut,
             ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable => Self::NoRoute,
@@ -116,7 +124,7 @@ impl Unreachable {
     }
 
     fn other(text: &str) -> Self {
-        Self::Other(text.chars().filter(|c| !c.is_control()).take(MAX_ERROR_TEXT).collect())
+        Self::Other(printable(text))
     }
 
     /// Whether another attempt soon would fail for the same reason.
@@ -127,14 +135,19 @@ impl Unreachable {
     const fn rank(&self) -> u8 {
         match self {
             Self::WrongPeer(_) => 0,
-            Self::Refused => 1,
+            Self::Refused | Self::ProxyFailed(_) => 1,
             Self::NoSuchName => 2,
             Self::TimedOut => 3,
-            Self::NoRoute => 4,
+            // A proxy may allow only one of a peer's addresses, and the failure at that one says more.
+            Self::NoRoute | Self::ProxyRefused(_) => 4,
             Self::Other(_) => 5,
             _ => 6,
         }
     }
+}
+
+fn printable(text: &str) -> String {
+    text.chars().filter(|c| !c.is_control()).take(MAX_ERROR_TEXT).collect()
 }
 
 impl fmt::Display for Unreachable {
@@ -151,7 +164,9 @@ impl fmt::Display for Unreachable {
             Self::Banned => f.write_str("this node banned it for breaking the protocol"),
             Self::Forbidden => f.write_str("its operator told this node to refuse it"),
             Self::Lost => f.write_str("the connection was lost"),
-            Self::Other(text) => f.write_str(text),
+            Self::ProxyRefused(text) | Self::ProxyFailed(text) | Self::Other(text) => {
+                f.write_str(text)
+            }
         }
     }
 }

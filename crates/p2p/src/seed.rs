@@ -1,7 +1,7 @@
 //! Lets a node join with a seed alone: the seed names URLs of nodes of the group, with a token. While the
 //! group has no peers, this node asks those nodes where the members are.
 //!
-//! It calls only the seed's URLs, without redirects and proxies, and reads only small answers. A member's own
+//! It calls only the seed's URLs, without redirects, and reads only small answers. A member's own
 //! signature proves at which peer it is. This node tries all other addresses in an answer, and the handshake
 //! shows which peer is there.
 
@@ -22,7 +22,7 @@ use tokio::time::timeout;
 use crate::limits::{MAX_SEED_ADDRESSES, MAX_SEED_ANSWER, MAX_SEED_MEMBERS};
 use crate::presence::Presence;
 use crate::swarm::{SwarmCommand, split_peer};
-use crate::{Network, is_loopback, known, now_ms};
+use crate::{Network, Proxy, is_loopback, known, now_ms};
 
 /// First and longest pause between rounds while no peer of the group is connected; doubled each time.
 const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
@@ -87,9 +87,8 @@ impl Network {
         let mark = self.shared.groups.read().get(&group).map(|member| Arc::clone(&member.stay));
         let Some(mark) = mark.filter(|_| !urls.is_empty()) else { return };
         let client = || {
-            Client::builder()
+            Proxy::for_requests(self.proxy.as_deref(), Client::builder())
                 .redirect(redirect::Policy::none())
-                .no_proxy()
                 .timeout(TIMEOUT)
                 .user_agent(concat!("quorate/", env!("CARGO_PKG_VERSION")))
         };

@@ -154,7 +154,7 @@ pub fn build(
 ) -> Result<Swarm<Behaviour>, NetworkError> {
     let (relayed, relay_client) = relay::client::new(key.public().to_peer_id());
     let behaviour = Behaviour::new(key, settings, relay_client)?;
-    let transport = transport::build(key, arrivals, relayed)?;
+    let transport = transport::build(key, arrivals, relayed, settings.proxy.clone())?;
     let config =
         swarm::Config::with_tokio_executor().with_idle_connection_timeout(Duration::from_secs(120));
     Ok(Swarm::new(transport, behaviour, key.public().to_peer_id(), config))

@@ -1,5 +1,6 @@
 mod audience;
 mod flow;
+mod proxy;
 mod relays;
 mod returning;
 
@@ -34,6 +35,7 @@ fn settings(listen: Vec<Multiaddr>, bootstrap: Vec<Multiaddr>) -> Settings {
         listen,
         external: Vec::new(),
         bootstrap,
+        proxy: None,
         max_peers: 50,
         mdns: false,
         relay: false,

@@ -7,7 +7,8 @@
 //! * libp2p-tcp listens with `SO_REUSEPORT`: two nodes with the same port would share its connections.
 //!   [`refuse_shared`] finds out before.
 //! * libp2p-dns reads the name servers once and fails without one. Here the operating system resolves
-//!   names, each time anew; `/dnsaddr`, which it does not know, goes through libp2p-dns.
+//!   names, each time anew; `/dnsaddr`, which it does not know, goes through libp2p-dns. A node with a
+//!   [`Proxy`] leaves the names of other machines to it, also those of relays.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -31,6 +32,7 @@ use crate::NetworkError;
 use crate::arrivals::Arrivals;
 use crate::circuits::{self, Circuits};
 use crate::limits::MAX_RESOLVED;
+use crate::proxy::{self, Proxy, Tunnels};
 use crate::traffic::{Counted, Traffic};
 
 /// A TCP connection is closed when the other end has acknowledged nothing for this long. That is
@@ -54,6 +56,7 @@ type Muxed = (PeerId, StreamMuxerBox);
 pub struct Transport {
     inner: Arc<Mutex<Boxed<Muxed>>>,
     circuits: Arc<Circuits>,
+    has_proxy: bool,
 }
 
 /// Builds the transport of a node.
@@ -64,6 +67,7 @@ pub fn build(
     key: &Keypair,
     arrivals: Arc<Arrivals>,
     relayed: relay::client::Transport,
+    proxy: Option<Proxy>,
 ) -> Result<Boxed<Muxed>, NetworkError> {
     let security = noise::Config::new(key).map_err(|e| NetworkError::Setup(e.to_string()))?;
     // Only this one takes addresses that lead through a relay. Its bytes travel on the connection to
@@ -75,8 +79,11 @@ pub fn build(
         .boxed();
     let of_tcp = Traffic::of("tcp");
     let sockets = tcp::tokio::Transport::new(tcp::Config::default().nodelay(true));
-    let tcp = TransportTimeout::with_outgoing_timeout(sockets, CONNECT)
-        .map(move |stream, point| {
+    let has_proxy = proxy.is_some();
+    let tcp = Tunnels(proxy)
+        .or_transport(TransportTimeout::with_outgoing_timeout(sockets, CONNECT))
+        .map(move |either, point| {
+            let stream = either.into_inner();
             notice_silence(&stream.0);
             Counted::new(arrivals.begin(stream, &point), of_tcp.clone())
         })
@@ -90,7 +97,7 @@ pub fn build(
     });
     let direct = tcp.or_transport(quic).map(|either, _| either.into_inner()).boxed();
     let all = relayed.or_transport(direct).map(|either, _| either.into_inner()).boxed();
-    let named = Transport { inner: Arc::new(Mutex::new(all)), circuits: Arc::default() };
+    let named = Transport { inner: Arc::new(Mutex::new(all)), circuits: Arc::default(), has_proxy };
     Ok(TransportTimeout::new(named, SETUP).boxed())
 }
 
@@ -245,7 +252,8 @@ impl libp2p::Transport for Transport {
         address: Multiaddr,
         opts: DialOpts,
     ) -> Result<Self::Dial, TransportError<Self::Error>> {
-        match host_name(&address) {
+        let is_proxied = self.has_proxy && proxy::remote_host(&address).is_some();
+        match host_name(&address).filter(|_| !is_proxied) {
             None if circuits::route(&address).is_some() => {
                 Ok(Box::pin(self.clone().dial_at(address, opts)))
             }

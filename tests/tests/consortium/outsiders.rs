@@ -54,6 +54,7 @@ async fn eavesdropper(seed: &Seed, nodes: &[&NodeProcess]) -> (Network, Arc<Mute
             .iter()
             .map(|it| it.info().listen[0].parse().expect("an address"))
             .collect(),
+        proxy: None,
         max_peers: 50,
         mdns: false,
         relay: false,

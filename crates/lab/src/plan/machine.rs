@@ -325,6 +325,7 @@ impl Peer {
             listen: vec!["/ip4/127.0.0.1/tcp/0".parse().expect("an address")],
             external: Vec::new(),
             bootstrap: first.map(|peer| peer.network.listen_addresses()).unwrap_or_default(),
+            proxy: None,
             max_peers: 50,
             mdns: false,
             relay: false,

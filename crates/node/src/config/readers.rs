@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use libp2p::Multiaddr;
-use quorate_p2p::relay_of;
+use quorate_p2p::{Proxy, relay_of};
 use reqwest::Url;
 use toml::Value;
 
@@ -122,6 +122,11 @@ pub fn addresses(value: Value) -> Read<Vec<Multiaddr>> {
 
 pub fn relays(value: Value) -> Read<Vec<Multiaddr>> {
     list("multiaddrs", value, |relay| Ok(relay_of(parsed(relay)?)?))
+}
+
+/// Unlike [`parsed`], it does not repeat a wrong value, which may have a password.
+pub fn proxy(value: Value) -> Read<Option<Proxy>> {
+    place(value)?.map(|text| text.parse::<Proxy>().map_err(str::to_owned)).transpose()
 }
 
 /// Origins in the spelling of the header `Origin`: lower case, without a default port or a slash.

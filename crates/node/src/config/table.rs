@@ -5,12 +5,13 @@ use std::path::PathBuf;
 
 use libp2p::Multiaddr;
 use quorate_ledger::encoding::ids::GroupId;
+use quorate_p2p::Proxy;
 use quorate_replica::cft::api::Settings as MemberSettings;
 use quorate_replica::parallel::commits::Settings as CommitSettings;
 
 use super::readers::{
     addresses, bytes, cache_size, flag, long_time, number, origins, parsed, path, paths, place,
-    relays, restart, ring_size, some, text, texts, time,
+    proxy, relays, restart, ring_size, some, text, texts, time,
 };
 use super::rows::{Row, Writer, settings};
 use super::{Restart, Secret, password};
@@ -104,6 +105,8 @@ settings! {
         external: Vec<Multiaddr> = Vec::new() => ("network.external", addresses, Plain);
         /// Nodes to which the node connects first (`--peer`).
         bootstrap: Vec<Multiaddr> = Vec::new() => ("network.bootstrap", addresses, Plain);
+        /// The HTTP proxy through which the node reaches peers, the nodes of seeds, and witnesses.
+        proxy: Option<Proxy> = None => ("network.proxy", proxy, Never);
         /// Largest number of connected peers.
         max_peers: u32 = 50 => ("network.max_peers", number, Plain, incidents);
         /// Whether the node looks for others in the local network by mDNS.

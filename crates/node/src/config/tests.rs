@@ -302,6 +302,26 @@ fn a_backup_gives_back_every_setting_or_names_it() {
 }
 
 #[test]
+fn nothing_shows_the_password_of_the_proxy() {
+    let load = |value: &str| {
+        let (_dir, path) = file(&format!("[network]\nproxy = {value}\n"));
+        NodeConfig::load(Some(&path), [], Overrides::default())
+    };
+    let config = load("'http://dave:secret@proxy.example:3128'").expect("good");
+    let shown = format!("{config:?} {:?} {}", config.for_backup(), config.for_incidents());
+    assert!(shown.contains("proxy.example:3128") && !shown.contains("secret"), "{shown}");
+    for (wrong, named) in [
+        ("'socks5://dave:secret@proxy.example'", "network.proxy"),
+        ("'dave:secret@proxy.example:3128'", "network.proxy"),
+        ("'http://dave:1/secret@proxy.example'", "%2F"),
+        ("'http://dave:secret@proxy.example", "line 2"),
+    ] {
+        let error = load(wrong).expect_err(wrong).to_string();
+        assert!(error.contains(named) && !error.contains("secret"), "{error}");
+    }
+}
+
+#[test]
 fn a_backup_keeps_tls_on() {
     let mut config = NodeConfig::default();
     config.api.tls_cert = Some("/etc/quorate/api.pem".to_owned());

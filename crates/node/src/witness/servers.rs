@@ -23,6 +23,7 @@ use quorate_client::answers::own::Witness;
 use quorate_client::calls::ledger::Cosignatures;
 use quorate_ledger::encoding::ids::{BlockId, GroupId};
 use quorate_ledger::proofs::tlog::{Cosigned, KeyKind, VerifierKey};
+use quorate_p2p::Proxy;
 use quorate_replica::blocks::query::prover::ProveError;
 use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
@@ -80,6 +81,7 @@ pub struct Servers {
     news: watch::Sender<()>,
     groups: Arc<Registry>,
     keystore: Arc<Keystore>,
+    proxy: Option<Proxy>,
     stop: Stop,
 }
 
@@ -88,6 +90,7 @@ impl Servers {
         dir: &Path,
         groups: Arc<Registry>,
         keystore: Arc<Keystore>,
+        proxy: Option<Proxy>,
         stop: Stop,
     ) -> Result<Self, DataDirError> {
         let panels = list_file::read(dir, FILE).map_err(|error| DataDirError::Io {
@@ -104,6 +107,7 @@ impl Servers {
             news: watch::Sender::default(),
             groups,
             keystore,
+            proxy,
             stop,
         })
     }

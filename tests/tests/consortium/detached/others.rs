@@ -42,6 +42,7 @@ impl Own {
             listen: Vec::new(),
             external: Vec::new(),
             bootstrap: vec![firms.net.node("p1").info().listen[0].parse().expect("an address")],
+            proxy: None,
             max_peers: 50,
             mdns: false,
             relay: false,

@@ -10,6 +10,7 @@ use quorate_ledger::encoding::limits::MAX_NOTE;
 use quorate_ledger::proofs::tlog::{
     Note, SignatureLine, Submission, VerifierKey, size_in_conflict,
 };
+use quorate_p2p::Proxy;
 use reqwest::redirect::Policy;
 use reqwest::{StatusCode, Url};
 
@@ -54,9 +55,11 @@ pub(super) struct Asker {
 }
 
 impl Asker {
-    pub fn new(server: Server) -> Self {
+    pub fn new(server: Server, proxy: Option<&Proxy>) -> Self {
         // Only the operator names where the node sends requests.
-        let http = http_client(&server.url, |builder| builder.redirect(Policy::none()));
+        let http = http_client(&server.url, |builder| {
+            Proxy::for_requests(proxy, builder).redirect(Policy::none())
+        });
         Self { key: server.key, url: format!("{}{PATH}", server.url), http }
     }
 

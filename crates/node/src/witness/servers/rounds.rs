@@ -27,7 +27,11 @@ pub(super) async fn run(servers: Arc<Servers>, group: GroupId, demand: Arc<Notif
     let Some(panel) = servers.panels.lock().get(&group).cloned() else { return };
     let every_ms = panel.servers.iter().map(|server| server.every_ms).min().unwrap_or(0);
     let every = Duration::from_millis(every_ms.max(MIN_WITNESS_INTERVAL_MS));
-    let askers = panel.servers.into_iter().map(|server| (server.key.clone(), Asker::new(server)));
+    let proxy = servers.proxy.clone();
+    let askers = panel
+        .servers
+        .into_iter()
+        .map(|server| (server.key.clone(), Asker::new(server, proxy.as_ref())));
     let rounds = Rounds { servers, group, askers: askers.collect() };
     loop {
         let began = Instant::now();

@@ -1,0 +1,211 @@
+//! Outgoing connections through an HTTP proxy, by the method CONNECT (RFC 9110, section 9.3.6).
+//!
+//! The proxy resolves the host names, because a machine behind one often has no name server for the world. It sees
+//! only encrypted bytes, and the handshake inside the tunnel shows which peer has answered.
+
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::str::FromStr;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use std::{fmt, io};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use futures::future::BoxFuture;
+use libp2p::core::transport::{DialOpts, ListenerId, TransportError, TransportEvent};
+use libp2p::multiaddr::Protocol;
+use libp2p::{Multiaddr, tcp};
+use percent_encoding::percent_decode_str;
+use reqwest::{ClientBuilder, Url};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use crate::limits::MAX_PROXY_ANSWER;
+
+/// The beginning of the error when the proxy's rules forbid a connection.
+pub const REFUSES: &str = "the proxy refuses";
+/// The beginning of the error when the proxy or the way behind it fails.
+pub const CANNOT: &str = "the proxy cannot";
+/// How long the proxy may take to accept a connection. The limit of the whole dial is longer, so that the error
+/// names the proxy and not the peer.
+const ACCEPT: Duration = Duration::from_secs(4);
+
+/// An HTTP proxy, written as `http://[USER:PASSWORD@]HOST:PORT`. No output of this type has the user or the password.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Proxy {
+    /// `HOST:PORT`.
+    address: String,
+    url: Url,
+}
+
+impl FromStr for Proxy {
+    /// The message does not repeat the text, which may have a password.
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        const FORM: &str = "must be like http://proxy.example:3128 or http://USER:PASSWORD@proxy.example:3128; \
+                            in a password, write / ? # % as %2F %3F %23 %25";
+        let url = Url::parse(text).map_err(|_| FORM)?;
+        // After an unescaped `/`, `?` or `#`, the parser takes the beginning of a password for the port.
+        let has_more = url.path() != "/" || url.query().is_some() || url.fragment().is_some();
+        let host = url.host_str().filter(|_| url.scheme() == "http" && !has_more).ok_or(FORM)?;
+        let address = format!("{host}:{}", url.port().unwrap_or(80));
+        Ok(Self { address, url })
+    }
+}
+
+impl fmt::Debug for Proxy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Proxy({})", self.address)
+    }
+}
+
+impl serde::Serialize for Proxy {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.address)
+    }
+}
+
+impl Proxy {
+    /// Makes an HTTP client use this proxy for other machines. The client ignores the proxies of the environment.
+    pub fn for_requests(proxy: Option<&Self>, client: ClientBuilder) -> ClientBuilder {
+        let client = client.no_proxy();
+        let Some(url) = proxy.map(|proxy| proxy.url.clone()) else { return client };
+        client.proxy(reqwest::Proxy::custom(move |target| {
+            target.host_str().filter(|host| !is_this_machine(host)).map(|_| url.clone())
+        }))
+    }
+
+    fn request(&self, target: &str) -> String {
+        let login = format!("{}:{}", self.url.username(), self.url.password().unwrap_or_default());
+        let authorization = if login == ":" {
+            String::new()
+        } else {
+            let login = STANDARD.encode(percent_decode_str(&login).collect::<Vec<u8>>());
+            format!("Proxy-Authorization: Basic {login}\r\n")
+        };
+        format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{authorization}\r\n")
+    }
+
+    /// Sends the request, and returns the status of the answer with the connection.
+    async fn ask(&self, target: &str) -> io::Result<(u16, TcpStream)> {
+        let connected = timeout(ACCEPT, TcpStream::connect(self.address.as_str())).await;
+        let mut stream = connected.map_err(|_| io::Error::other("no answer"))??;
+        stream.set_nodelay(true)?;
+        stream.write_all(self.request(target).as_bytes()).await?;
+        // Byte by byte, because whatever follows the headers comes from the peer.
+        let mut head = Vec::new();
+        while !head.ends_with(b"\r\n\r\n") && !head.ends_with(b"\n\n") {
+            if head.len() == MAX_PROXY_ANSWER {
+                return Err(io::Error::other("its answer is too long"));
+            }
+            head.push(stream.read_u8().await?);
+        }
+        let status = status_in(&head).ok_or_else(|| io::Error::other("it does not speak HTTP"))?;
+        Ok((status, stream))
+    }
+
+    /// Opens a tunnel to `HOST:PORT`. An error repeats only the status of the answer, whose text may quote the request.
+    async fn tunnel(self, target: String) -> io::Result<tcp::tokio::TcpStream> {
+        let why = match self.ask(&target).await {
+            Ok((200..=299, stream)) => return Ok(tcp::tokio::TcpStream(stream)),
+            // Tinyproxy answers a wrong password with 401.
+            Ok((status @ (401 | 407), _)) => format!(
+                "{REFUSES} this node with status {status}: give the right user and password in network.proxy"
+            ),
+            Ok((status @ 500.., _)) => {
+                format!("{CANNOT} connect to {target}, and answers with status {status}")
+            }
+            Ok((status, _)) => format!(
+                "{REFUSES} {target} with status {status}: let it allow CONNECT to this host and port"
+            ),
+            Err(error) => format!("{CANNOT} be used at {}: {error}", self.address),
+        };
+        Err(io::Error::other(why))
+    }
+}
+
+fn status_in(head: &[u8]) -> Option<u16> {
+    let status = head.strip_prefix(b"HTTP/1.")?.split(u8::is_ascii_whitespace).nth(1)?;
+    std::str::from_utf8(status).ok()?.parse().ok()
+}
+
+/// Whether a host of a URL is this machine. A proxy would take it for its own.
+fn is_this_machine(host: &str) -> bool {
+    match host.trim_matches(['[', ']']).parse::<IpAddr>().map(|ip| ip.to_canonical()) {
+        Ok(ip) => ip.is_loopback() || ip.is_unspecified(),
+        Err(_) => host.trim_end_matches('.').rsplit('.').next() == Some("localhost"),
+    }
+}
+
+/// The host of an address as a URL has it, unless the host is this machine.
+pub fn remote_host(address: &Multiaddr) -> Option<String> {
+    let host = match address.iter().next()? {
+        Protocol::Ip4(ip) => ip.to_string(),
+        Protocol::Ip6(ip) => format!("[{ip}]"),
+        Protocol::Dns(name) | Protocol::Dns4(name) | Protocol::Dns6(name) => name.to_lowercase(),
+        _ => return None,
+    };
+    Some(host).filter(|host| !is_this_machine(host))
+}
+
+/// What CONNECT names for a TCP address with this host.
+fn target(host: &str, address: &Multiaddr) -> Option<String> {
+    // Peers choose their names. One with a space or a line end could add to the request, and `127.1` is loopback.
+    let url = Url::parse(&format!("http://{host}")).ok()?;
+    let is_plain = url.host_str() == Some(host);
+    match address.iter().collect::<Vec<_>>()[..] {
+        [_, Protocol::Tcp(port)] | [_, Protocol::Tcp(port), Protocol::P2p(_)] if is_plain => {
+            Some(format!("{host}:{port}"))
+        }
+        _ => None,
+    }
+}
+
+/// The transport that takes every dial to another machine if the node has a proxy. It never listens.
+pub struct Tunnels(pub Option<Proxy>);
+
+impl libp2p::Transport for Tunnels {
+    type Output = tcp::tokio::TcpStream;
+    type Error = io::Error;
+    type ListenerUpgrade = BoxFuture<'static, io::Result<Self::Output>>;
+    type Dial = BoxFuture<'static, io::Result<Self::Output>>;
+
+    fn listen_on(
+        &mut self,
+        _: ListenerId,
+        address: Multiaddr,
+    ) -> Result<(), TransportError<io::Error>> {
+        Err(TransportError::MultiaddrNotSupported(address))
+    }
+
+    fn remove_listener(&mut self, _: ListenerId) -> bool {
+        false
+    }
+
+    fn dial(
+        &mut self,
+        address: Multiaddr,
+        _: DialOpts,
+    ) -> Result<Self::Dial, TransportError<io::Error>> {
+        let Some((proxy, host)) = self.0.clone().zip(remote_host(&address)) else {
+            return Err(TransportError::MultiaddrNotSupported(address));
+        };
+        match target(&host, &address) {
+            Some(target) => Ok(Box::pin(proxy.tunnel(target))),
+            // This kind of error keeps the other transports from dialing past the proxy.
+            None => Err(TransportError::Other(io::Error::other(
+                "with network.proxy this node dials only TCP addresses with a valid host",
+            ))),
+        }
+    }
+
+    fn poll(
+        self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+    ) -> Poll<TransportEvent<Self::ListenerUpgrade, io::Error>> {
+        Poll::Pending
+    }
+}
