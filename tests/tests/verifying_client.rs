@@ -82,7 +82,8 @@ impl World {
             groups.push(group.expect("a group"));
         }
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let proxy = Api::new(&listener.local_addr().expect("an address").to_string(), None);
+        let proxy = Api::new(&listener.local_addr().expect("an address").to_string(), None)
+            .with_patience(std::time::Duration::ZERO);
         let lie = Arc::new(Mutex::new(Lie::None));
         let (node, told) = (node.api().url().replace("http://", ""), Arc::clone(&lie));
         tokio::spawn(async move {

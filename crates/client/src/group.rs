@@ -63,7 +63,7 @@ pub use self::signer::Signer;
 pub(crate) use self::trail::Trail;
 pub use self::write::Write;
 use crate::answers::kv::{ProvedValue, Written};
-use crate::http::if_found;
+use crate::http::{if_found, key_or_random};
 use crate::{Api, ApiError};
 
 /// A verified value.
@@ -153,10 +153,6 @@ pub struct Group {
     cft: cft::Known,
 }
 
-fn key_or_random(idempotency_key: Option<&str>) -> String {
-    idempotency_key.map_or_else(|| hex::encode(rand::random::<[u8; 16]>()), str::to_owned)
-}
-
 impl Group {
     /// [`Self::open`] with no other option than `seen`.
     pub fn new(api: Api, seed: &str, seen: Option<Position>) -> Result<Self, Error> {
@@ -189,7 +185,7 @@ impl Group {
         let (blocks, cft) = (blocks::Known::default(), cft::Known::after(seen));
         let (keys, roll) = (Keys::of(trail.trust()).with_signer(signer.clone()), Roll::default());
         Ok(Self {
-            api,
+            api: api.patient_by_default(),
             id,
             is_service,
             trail,

@@ -1,16 +1,21 @@
 //! Requests to a node's HTTP API, and how they fail.
 
+mod retry;
+
 use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub(crate) use self::retry::Retry;
 use crate::answers::error::{Cause, ErrorBody, NestedError};
-use crate::tls;
+use crate::{proxy, tls};
 
 /// Timeout for the start of a response, and between two parts of it. It exceeds the node's own
 /// timeout of 30 s, so that the node's error arrives first.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(35);
+/// How long the clients of a group repeat a read or an upload by default. A node restarts in a few seconds.
+const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Why a request has failed.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -62,6 +67,15 @@ impl ApiError {
         Self::Refused { status, message, code, cause, hint, details: details.map(Box::new) }
     }
 
+    /// Whether the node, or a proxy in front of it, may answer the same request later.
+    #[must_use]
+    pub const fn may_pass(&self) -> bool {
+        matches!(
+            self,
+            Self::Unreachable { tls: None, .. } | Self::Refused { status: 429 | 502..=504, .. }
+        )
+    }
+
     /// Whether the node has dropped the trx that was asked for, so that waiting does not help.
     #[must_use]
     pub fn is_dropped(&self) -> bool {
@@ -105,6 +119,11 @@ pub(crate) fn if_found<T>(answer: Result<T, ApiError>) -> Result<Option<T>, ApiE
     }
 }
 
+/// The caller's idempotency key, or a new one.
+pub(crate) fn key_or_random(idempotency_key: Option<&str>) -> String {
+    idempotency_key.map_or_else(|| hex::encode(rand::random::<[u8; 16]>()), str::to_owned)
+}
+
 /// The error in a node's answer.
 pub fn refusal(path: &str, status: reqwest::StatusCode, body: &[u8]) -> ApiError {
     let nested = serde_json::from_slice(body).map(|NestedError { error }| error);
@@ -145,7 +164,7 @@ pub struct RawResponse {
 /// If the client cannot be built, which does not depend on the environment.
 pub fn http_client(
     url: &str,
-    adjust: fn(reqwest::ClientBuilder) -> reqwest::ClientBuilder,
+    adjust: impl Fn(reqwest::ClientBuilder) -> reqwest::ClientBuilder,
 ) -> reqwest::Client {
     // The pool drops an idle connection before the node closes it, which it does after 30 s.
     let client = || {
@@ -177,19 +196,54 @@ pub struct Api {
     base: String,
     token: Option<String>,
     http: reqwest::Client,
+    /// Whether requests go through the proxy of the environment, or why that proxy cannot be used.
+    is_proxied: Result<bool, &'static str>,
+    /// `None` until somebody has chosen.
+    patience: Option<Duration>,
 }
 
 impl Api {
-    /// The API at a URL. It may lack `http://`, as the addresses in a node's settings do.
+    /// The API at a URL. It may lack `http://`, as the addresses in a node's settings do. Requests for an `https:` URL
+    /// on another machine obey `HTTPS_PROXY` and `NO_PROXY`.
     ///
     /// # Panics
     /// If the HTTP client cannot be built, which does not depend on the environment.
     #[must_use]
     pub fn new(base: &str, token: Option<String>) -> Self {
         let base = base.trim().trim_end_matches('/');
-        let http = http_client(base, |builder| builder);
+        let is_proxied = match reqwest::Url::parse(base) {
+            Ok(url) => proxy::for_url(&url).map(|proxy| proxy.is_some()),
+            Err(_) => Ok(false),
+        };
+        let http = http_client(base, |builder| match is_proxied {
+            // A redirect may lead to a host that is exempt.
+            Ok(true) => {
+                builder.proxy(reqwest::Proxy::custom(|url| proxy::for_url(url).ok().flatten()))
+            }
+            _ => builder,
+        });
         let scheme = if base.contains("://") { "" } else { "http://" };
-        Self { base: format!("{scheme}{base}"), token, http }
+        Self { base: format!("{scheme}{base}"), token, http, is_proxied, patience: None }
+    }
+
+    /// Sets for how long after its first failure the client repeats a read or an upload whose error
+    /// [may pass](ApiError::may_pass), as during a restart of the node. With zero it sends each request once.
+    ///
+    /// By default a [`Group`](crate::group::Group) and a [`KvApi`](crate::KvApi) repeat for 30 s. An `Api` alone
+    /// does not, because its callers also ask whether the node runs.
+    #[must_use]
+    pub const fn with_patience(mut self, patience: Duration) -> Self {
+        self.patience = Some(patience);
+        self
+    }
+
+    pub(crate) fn patient_by_default(mut self) -> Self {
+        self.patience.get_or_insert(PATIENCE);
+        self
+    }
+
+    pub(crate) fn retry(&self) -> Retry {
+        Retry::new(self.patience.unwrap_or_default())
     }
 
     /// Its URL.
@@ -204,7 +258,8 @@ impl Api {
 
     /// Sends a GET request and parses the JSON response.
     pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ApiError> {
-        self.run(path, self.http.get(format!("{}{path}", self.base))).await
+        let request = self.http.get(format!("{}{path}", self.base));
+        parse(path, &self.send_patiently(path, request).await?)
     }
 
     /// Sends a POST request with a JSON body and parses the JSON response.
@@ -213,19 +268,22 @@ impl Api {
         path: &str,
         body: &impl Serialize,
     ) -> Result<T, ApiError> {
-        self.run(path, self.http.post(format!("{}{path}", self.base)).json(body)).await
+        let request = self.http.post(format!("{}{path}", self.base)).json(body);
+        parse(path, &self.send(path, request).await?)
     }
 
-    async fn run<T: DeserializeOwned>(
+    /// As [`Self::post`], for a read or an upload, which the client may repeat.
+    pub(crate) async fn post_patiently<T: DeserializeOwned>(
         &self,
         path: &str,
-        request: reqwest::RequestBuilder,
+        body: &impl Serialize,
+        headers: &[(&str, &str)],
     ) -> Result<T, ApiError> {
-        let answer = self.send(path, request).await?;
-        serde_json::from_slice(&answer.body).map_err(|error| ApiError::Unexpected {
-            path: path.to_owned(),
-            reason: error.to_string(),
-        })
+        let mut request = self.http.post(format!("{}{path}", self.base)).json(body);
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        parse(path, &self.send_patiently(path, request).await?)
     }
 
     /// Sends any request to a path, with a body that need not be JSON.
@@ -236,20 +294,29 @@ impl Api {
         body: Vec<u8>,
         headers: &[(&str, &str)],
     ) -> Result<RawResponse, ApiError> {
+        let is_read = method == reqwest::Method::GET;
         let mut request = self.http.request(method, format!("{}{path}", self.base)).body(body);
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        self.send(path, request).await
+        if is_read {
+            self.send_patiently(path, request).await
+        } else {
+            self.send(path, request).await
+        }
     }
 
     pub(crate) fn unreachable(&self, error: &reqwest::Error) -> ApiError {
-        let (reason, tls) = (innermost(error), tls::Failure::among(error));
+        let way =
+            if self.is_proxied == Ok(true) { " (through the proxy of HTTPS_PROXY)" } else { "" };
+        let reason = innermost(error) + way;
+        let tls = tls::Failure::among(error);
         ApiError::Unreachable { url: self.base.clone(), reason, tls }
     }
 
     /// Sends a request with the token, and returns when the response headers have arrived.
     async fn open(&self, request: reqwest::RequestBuilder) -> Result<reqwest::Response, ApiError> {
+        self.is_proxied.map_err(|why| ApiError::lost(&self.base, why))?;
         let request = match &self.token {
             Some(token) => request.bearer_auth(token),
             None => request,
@@ -312,6 +379,23 @@ impl Api {
         }
     }
 
+    /// Sends a request that may be repeated, until the node answers or the patience ends.
+    async fn send_patiently(
+        &self,
+        path: &str,
+        request: reqwest::RequestBuilder,
+    ) -> Result<RawResponse, ApiError> {
+        let mut retry = self.retry();
+        // Only a malformed request has no copy, and sending it returns its error.
+        while let Some(copy) = request.try_clone() {
+            match self.send(path, copy).await {
+                Err(error) => retry.after(error).await?,
+                answer => return answer,
+            }
+        }
+        self.send(path, request).await
+    }
+
     async fn send(
         &self,
         path: &str,
@@ -340,6 +424,11 @@ impl Api {
         }
         Err(refusal(path, status, &body))
     }
+}
+
+fn parse<T: DeserializeOwned>(path: &str, answer: &RawResponse) -> Result<T, ApiError> {
+    serde_json::from_slice(&answer.body)
+        .map_err(|error| ApiError::Unexpected { path: path.to_owned(), reason: error.to_string() })
 }
 
 /// The root cause of an error: "connection refused" says more than "error sending request".

@@ -7,6 +7,7 @@
 //! | [`calls`] | one method for each call, on [`Api`] or [`KvApi`] |
 //! | [`group`] | reads, writes and posts, and verifies each answer from an anchor or a seed |
 //! | [`http`] | requests, timeouts and errors |
+//! | `proxy` | which proxy the environment names for a URL |
 //! | [`stream`] | follows the events of a group |
 //! | [`text`] | reads text files, however an editor has saved them |
 //! | [`tls`] | which servers a client trusts |
@@ -17,6 +18,7 @@ pub mod calls;
 pub mod group;
 pub mod http;
 pub mod limits;
+mod proxy;
 pub mod stream;
 pub mod text;
 pub mod tls;

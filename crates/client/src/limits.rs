@@ -49,3 +49,6 @@ pub const MAX_NAMELESS: usize = 4096;
 
 /// Entries that a client asks for in one page of a verified list. With small values that is a few megabytes.
 pub const MAX_LISTED_AT_ONCE: usize = 10_000;
+
+/// Bytes of a stream that an upload keeps in memory, so that it can send them again. Most documents are smaller.
+pub const MAX_KEPT_UPLOAD: usize = 16 * 1024 * 1024;

@@ -3,6 +3,7 @@
 mod erasing;
 mod keeping;
 mod others;
+mod restarts;
 mod writing;
 
 use std::collections::BTreeMap;

@@ -104,6 +104,7 @@ impl Trade {
 
     fn remote(&self, world: &World) -> Api {
         Api::new(world.proxy.url(), Some(self.token.clone()))
+            .with_patience(std::time::Duration::ZERO)
     }
 
     async fn check_proves(&self, world: &World, receipt: &Committed, proves: &Value) {

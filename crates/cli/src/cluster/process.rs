@@ -316,7 +316,7 @@ impl NodeProcess {
     /// # Panics
     /// If it never was ready.
     pub fn api(&self) -> Api {
-        Api::new(&self.info().api, None)
+        Api::new(&self.info().api, None).with_patience(Duration::ZERO)
     }
 
     /// File of its log.

@@ -74,7 +74,9 @@ use crate::{cluster, dev, programs};
 /// # Errors
 /// The command's error, whose kind sets the exit code.
 pub async fn run(mut cli: Cli) -> Result<Option<Report>> {
-    let api = Api::new(&cli.global.api, cli.global.token.clone());
+    // The user of a command wants to hear at once that no node runs.
+    let api = Api::new(&cli.global.api, cli.global.token.clone())
+        .with_patience(std::time::Duration::ZERO);
     let (anchor, token) = (cli.anchor.as_deref(), cli.global.token.as_deref());
     let group = ids::complete(&api, &mut cli.command, anchor, token).await?;
     match (dispatch(api.clone(), cli).await, group) {

@@ -174,7 +174,8 @@ impl InNode {
             IpAddr::V6(Ipv6Addr::UNSPECIFIED) => address.set_ip(Ipv6Addr::LOCALHOST.into()),
             _ => {}
         }
-        let (api, mut said) = (Api::new(&address.to_string(), token), None);
+        let (api, mut said) =
+            (Api::new(&address.to_string(), token).with_patience(Duration::ZERO), None);
         loop {
             // The group may not exist yet.
             let mut command = Command::Source(SourceCommand::Postgres(args.clone()));

@@ -69,7 +69,7 @@ impl Api {
         group: &str,
         keys: &KeysOfList,
     ) -> Result<bool, ApiError> {
-        match self.post(&format!("/api/v1/group/{group}/idempotency"), keys).await {
+        match self.post_patiently(&format!("/api/v1/group/{group}/idempotency"), keys, &[]).await {
             Ok(UsedKeys { used }) => Ok(used),
             // A node that lacks the path answers 403 to some tokens.
             Err(error) if matches!(error.status(), Some(403..=405)) => Ok(false),
@@ -150,10 +150,10 @@ impl KvApi {
         consistency: Consistency,
     ) -> Result<Written, ApiError> {
         let get = |key: &[u8]| json!({ "op": "get", "map": map, "key": STANDARD.encode(key) });
-        let body = line_of(keys.iter().map(|key| get(key.as_ref())).collect());
-        let path = format!("/app/batch?{}", level(Some(consistency)));
-        let answer = self.call(Method::POST, &path, body.into(), &[]).await?;
-        let read: Written = parse(&path, &answer.body)?;
+        let ops: Vec<Value> = keys.iter().map(|key| get(key.as_ref())).collect();
+        let body = json!({ "ops": ops, "encoding": "base64" });
+        let path = format!("{}/app/batch?{}", self.root(), level(Some(consistency)));
+        let read: Written = self.api().post_patiently(&path, &body, &[]).await?;
         Ok(Written { results: one_for_each(path, read.results, keys.len())?, ..read })
     }
 }

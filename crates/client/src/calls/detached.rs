@@ -1,6 +1,8 @@
 //! Uploads, downloads and erasures of detached values. Bytes stream in both directions, and are checked against the
 //! reference. Whether the ledger has that reference is for the caller to verify, as [`Group`](crate::group::Group) does.
 
+mod source;
+
 use std::io::{self, Read};
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -20,11 +22,15 @@ pub use quorate_ledger::governance::detached::{Readers, Reference};
 use reqwest::Method;
 use serde_json::json;
 use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
 
+use self::source::Source;
 use super::kv::{WriteOptions, escape};
 use crate::answers::Received;
 use crate::answers::detached::{Copies, Upload, Uploads};
 use crate::answers::kv::Written;
+use crate::http::key_or_random;
+use crate::limits::MAX_KEPT_UPLOAD;
 use crate::{Api, ApiError, KvApi};
 
 /// Why a detached value was not sent or received.
@@ -90,7 +96,7 @@ impl Destination<'_> {
 }
 
 /// How long a node may take for a value of this size, which it passes on or fetches over a slow link first.
-const fn patience(size: u64) -> Duration {
+const fn time_for(size: u64) -> Duration {
     Duration::from_secs(60 + size / (64 << 10))
 }
 
@@ -134,6 +140,24 @@ impl http_body::Body for Piped {
     }
 }
 
+/// A thread that reads a source. It gives the source back, with the hashes of what it has read.
+type Reading<R> = JoinHandle<Result<(R, PieceHashes), TransferError>>;
+
+/// Makes a request's body of a source.
+fn pipe<R: Read + Send + 'static>(mut source: R) -> (reqwest::Body, Reading<R>) {
+    let (pieces, body) = mpsc::channel(2);
+    let reading = tokio::task::spawn_blocking(move || {
+        let hashed =
+            hash_pieces(&mut source, |piece| pieces.blocking_send(Ok(piece.into())).is_ok());
+        if hashed.is_err() {
+            // The node must not take the bytes so far for the value.
+            drop(pieces.blocking_send(Err(io::ErrorKind::Interrupted.into())));
+        }
+        hashed.map(|hashes| (source, hashes))
+    });
+    (reqwest::Body::wrap(Piped(body)), reading)
+}
+
 /// The bytes of a detached value as they arrive.
 #[derive(Debug)]
 pub struct Download {
@@ -142,27 +166,49 @@ pub struct Download {
     next: u32,
 }
 
+/// The body of an answer. When the connection fails, it asks again and passes over the bytes that it has.
 #[derive(Debug)]
 struct Body {
     api: Api,
-    response: reqwest::Response,
+    path: String,
+    /// How long the node may take to begin its answer.
+    limit: Duration,
+    /// The open response, and how many bytes it has given.
+    response: Option<(reqwest::Response, usize)>,
+    /// The most bytes that any response has given.
+    received: usize,
     rest: Bytes,
 }
 
 impl Body {
     async fn take(&mut self, length: usize) -> Result<Vec<u8>, ApiError> {
         let mut taken = Vec::with_capacity(length);
+        let mut retry = self.api.retry();
         while taken.len() < length {
-            if self.rest.is_empty() {
-                // The node may have to repair a piece first.
-                let part = self.api.within(patience(PIECE as u64), self.response.chunk()).await?;
-                let part = part.map_err(|error| self.api.unreachable(&error))?;
-                self.rest =
-                    part.ok_or_else(|| ApiError::lost(self.api.url(), "the value ends early"))?;
+            if self.rest.is_empty()
+                && let Err(error) = self.receive().await
+            {
+                retry.after(error).await?;
             }
             taken.extend_from_slice(&self.rest.split_to(self.rest.len().min(length - taken.len())));
         }
         Ok(taken)
+    }
+
+    /// Reads the next part of the response, and puts its new bytes into `rest`. An error closes the response.
+    async fn receive(&mut self) -> Result<(), ApiError> {
+        let (mut response, position) = match self.response.take() {
+            Some(open) => open,
+            None => (self.api.download(&self.path, self.limit).await?, 0),
+        };
+        // The node may have to repair a piece first.
+        let part = self.api.within(time_for(PIECE as u64), response.chunk()).await?;
+        let part = part.map_err(|error| self.api.unreachable(&error))?;
+        let part = part.ok_or_else(|| ApiError::lost(self.api.url(), "the value ends early"))?;
+        self.rest = part.slice(part.len().min(self.received - position)..);
+        self.received += self.rest.len();
+        self.response = Some((response, position + part.len()));
+        Ok(())
     }
 }
 
@@ -199,6 +245,9 @@ impl Download {
 impl KvApi {
     /// Sends the bytes of a value, and returns the reference that a write of its key must have within an hour. `size`
     /// lets the node refuse before anything is sent. With the same idempotency key and bytes it is the same reference.
+    ///
+    /// The client repeats a failed upload from its first byte, if the source is a [`File`](std::fs::File) or has given at
+    /// most [`MAX_KEPT_UPLOAD`] bytes. Otherwise it returns the error.
     pub async fn upload(
         &self,
         to: Destination<'_>,
@@ -209,32 +258,42 @@ impl KvApi {
             return Err(TransferError::TooLarge);
         }
         let path = format!("{}/app/uploads?{}", self.root(), to.query());
-        let headers = Vec::from_iter(idempotency_key.map(|key| ("idempotency-key", key)));
+        // With a key the node stores a repeated upload only once.
+        let key = key_or_random(idempotency_key);
+        let headers = [("idempotency-key", key.as_str())];
         // A refusal in the middle of a long body would reach this client only as a broken connection.
         if size.is_none_or(|size| size > 64 << 10) {
             let asked = format!("{path}&size={}", size.unwrap_or_default());
             self.api().call(Method::GET, &asked, Vec::new(), &headers).await?;
         }
-        let (pieces, body) = mpsc::channel(2);
-        let hashed = tokio::task::spawn_blocking(move || {
-            let hashed =
-                hash_pieces(source, |piece| pieces.blocking_send(Ok(piece.into())).is_ok());
-            if hashed.is_err() {
-                // The node must not take the bytes so far for the value.
-                drop(pieces.blocking_send(Err(io::ErrorKind::Interrupted.into())));
+        let limit = time_for(size.unwrap_or(MAX_DETACHED_VALUE));
+        let mut retry = self.api().retry();
+        let kept = if retry.left().is_zero() { 0 } else { MAX_KEPT_UPLOAD };
+        let mut source = Source::new(source, kept);
+        loop {
+            let (body, reading) = pipe(source);
+            let answer = match self.api().put_stream(&path, body, &headers, limit).await {
+                // The thread may wait for a slow source, and a refusal needs nothing from it.
+                Err(error) if error.status().is_some() && !retry.follows(&error) => {
+                    return Err(error.into());
+                }
+                answer => answer,
+            };
+            let read = self.api().within(limit, reading).await?;
+            let (used, hashes) =
+                read.map_err(|error| TransferError::Source(error.to_string()))??;
+            match answer {
+                Ok(answer) => {
+                    let upload = serde_json::from_slice(&answer)
+                        .map_err(|_| TransferError::False(OTHER_REFERENCE))?;
+                    return to.check(&upload, hashes);
+                }
+                Err(error) => {
+                    source = used.rewound().ok_or_else(|| error.clone())?;
+                    retry.after(error).await?;
+                }
             }
-            hashed
-        });
-        let limit = patience(size.unwrap_or(MAX_DETACHED_VALUE));
-        let answer =
-            self.api().put_stream(&path, reqwest::Body::wrap(Piped(body)), &headers, limit).await;
-        if answer.as_ref().is_err_and(|error| error.status().is_some()) {
-            return Err(answer.expect_err("it is a refusal").into());
         }
-        let hashes = hashed.await.map_err(|error| TransferError::Source(error.to_string()))??;
-        let upload =
-            serde_json::from_slice(&answer?).map_err(|_| TransferError::False(OTHER_REFERENCE))?;
-        to.check(&upload, hashes)
     }
 
     /// [`Self::upload`] for values of up to 60 KiB: at most 1,024, in a request of at most 1 MiB.
@@ -247,7 +306,10 @@ impl KvApi {
             json!({ "map": map, "key": key, "value": value, "readers": readers })
         });
         let body = json!({ "values": Vec::from_iter(listed), "encoding": "base64" });
-        let Uploads { uploads } = self.post("/app/uploads", &body).await?;
+        let path = format!("{}/app/uploads", self.root());
+        let key = key_or_random(None);
+        let Uploads { uploads } =
+            self.api().post_patiently(&path, &body, &[("idempotency-key", key.as_str())]).await?;
         if uploads.len() != values.len() {
             return Err(TransferError::False(OTHER_REFERENCE));
         }
@@ -271,8 +333,14 @@ impl KvApi {
         let path = format!(
             "{root}/app/detached?{name}&writer={writer}&commitment={commitment}&manifest=true"
         );
-        let response = self.api().download(&path, patience(*size)).await?;
-        let mut body = Body { api: self.api().clone(), response, rest: Bytes::new() };
+        let mut body = Body {
+            api: self.api().clone(),
+            path,
+            limit: time_for(*size),
+            response: None,
+            received: 0,
+            rest: Bytes::new(),
+        };
         let manifest = body.take(Manifest::encoded_length(*size)).await?;
         let manifest = Manifest::read(&mut Reader::new(&manifest), *size).ok();
         let manifest = manifest.filter(|manifest| reference.commits_to(manifest));

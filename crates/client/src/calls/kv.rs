@@ -108,7 +108,7 @@ impl KvApi {
     #[must_use]
     pub fn new(api: Api, group: Option<&str>) -> Self {
         let root = group.map(|g| format!("/api/v1/group/{g}")).unwrap_or_default();
-        Self { api, root }
+        Self { api: api.patient_by_default(), root }
     }
 
     /// The node's API.

@@ -261,7 +261,7 @@ impl Api {
         let signature = member.sign(&keys_request(group, self.token().unwrap_or_default().trim()));
         let body =
             json!({ "member": member.public().to_string(), "signature": hex::encode(signature.0) });
-        self.post(&format!("/api/v1/group/{group}/keys"), &body).await
+        self.post_patiently(&format!("/api/v1/group/{group}/keys"), &body, &[]).await
     }
 }
 

@@ -87,7 +87,7 @@ impl Api {
         group: &str,
         write: &TestedWrite,
     ) -> Result<Received<RuleTest>, ApiError> {
-        self.post(&format!("/api/v1/group/{group}/rules/test"), &json!(write)).await
+        self.post_patiently(&format!("/api/v1/group/{group}/rules/test"), &json!(write), &[]).await
     }
 
     /// One page of the entries that a draft would refuse. `from` is `next` of the page before.
@@ -99,6 +99,6 @@ impl Api {
     ) -> Result<RuleCheck, ApiError> {
         let mut body = json!(draft);
         body["from"] = from.into();
-        self.post(&format!("/api/v1/group/{group}/rules/check"), &body).await
+        self.post_patiently(&format!("/api/v1/group/{group}/rules/check"), &body, &[]).await
     }
 }

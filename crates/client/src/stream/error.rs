@@ -58,8 +58,7 @@ impl FollowError {
     #[must_use]
     pub fn may_pass(&self) -> bool {
         match self {
-            Self::Api(ApiError::Unreachable { tls, .. }) => tls.is_none(),
-            Self::Api(error) => matches!(error.status(), Some(429 | 502..=504)),
+            Self::Api(error) => error.may_pass(),
             other => matches!(other, Self::Interrupted(_)),
         }
     }

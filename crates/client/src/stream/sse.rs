@@ -56,9 +56,15 @@ impl Api {
     /// Opens a stream of events.
     pub async fn events(&self, path: &str) -> Result<Events, ApiError> {
         let base = self.url().to_owned();
-        match tokio::time::timeout(SILENCE, self.download(path, Duration::MAX)).await {
-            Ok(response) => Ok(Events { response: response?, read: Vec::new(), base }),
-            Err(_) => Err(ApiError::lost(&base, "it is silent")),
+        let mut retry = self.retry();
+        loop {
+            let error =
+                match tokio::time::timeout(SILENCE, self.download(path, Duration::MAX)).await {
+                    Ok(Ok(response)) => return Ok(Events { response, read: Vec::new(), base }),
+                    Ok(Err(error)) => error,
+                    Err(_) => ApiError::lost(&base, "it is silent"),
+                };
+            retry.after(error).await?;
         }
     }
 }

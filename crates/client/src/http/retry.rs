@@ -1,0 +1,47 @@
+//! Decides whether and when the client repeats a read or an upload.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::ApiError;
+
+/// The first pause is short, because the node may only have closed an idle connection.
+const FIRST_PAUSE: Duration = Duration::from_millis(20);
+/// The longest pause, which is what a node asks for in `Retry-After`.
+const LAST_PAUSE: Duration = Duration::from_secs(1);
+
+/// The attempts of one request. The caller passes each error to [`Retry::after`], and tries again if that succeeds.
+pub(crate) struct Retry {
+    patience: Duration,
+    /// The patience counts from here, because a large transfer may have taken longer than that before it failed.
+    first_failure: Option<Instant>,
+    pause: Duration,
+}
+
+impl Retry {
+    pub(super) const fn new(patience: Duration) -> Self {
+        Self { patience, first_failure: None, pause: FIRST_PAUSE }
+    }
+
+    /// How much of the patience is left.
+    pub(crate) fn left(&self) -> Duration {
+        self.patience.saturating_sub(self.first_failure.map_or(Duration::ZERO, |at| at.elapsed()))
+    }
+
+    /// Whether another attempt follows this error.
+    pub(crate) fn follows(&self, error: &ApiError) -> bool {
+        error.may_pass() && !self.left().is_zero()
+    }
+
+    /// Waits until the next attempt is due, or gives the error back if none follows.
+    pub(crate) async fn after(&mut self, error: ApiError) -> Result<(), ApiError> {
+        if !self.follows(&error) {
+            return Err(error);
+        }
+        self.first_failure.get_or_insert_with(Instant::now);
+        sleep(self.pause.min(self.left())).await;
+        self.pause = LAST_PAUSE.min(2 * self.pause);
+        Ok(())
+    }
+}

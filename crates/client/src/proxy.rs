@@ -1,0 +1,89 @@
+//! The proxy that the variables `HTTPS_PROXY` and `NO_PROXY` name for a URL.
+//!
+//! Only `https:` requests use it, because a proxy could read the token of any other.
+
+use std::net::IpAddr;
+
+use reqwest::Url;
+
+/// The message does not repeat the variable, which may have a password.
+const INVALID: &str =
+    "HTTPS_PROXY is not like http://proxy.example:3128: correct it, or add the host to NO_PROXY";
+
+/// The proxy for a URL; `None` if requests go there directly.
+pub(crate) fn for_url(url: &Url) -> Result<Option<Url>, &'static str> {
+    let variable = |name: &str| {
+        let values = [name.to_lowercase(), name.to_owned()].map(std::env::var);
+        values.into_iter().flatten().find(|value| !value.is_empty()).unwrap_or_default()
+    };
+    choose(url, variable("HTTPS_PROXY").trim(), &variable("NO_PROXY").to_lowercase())
+}
+
+fn choose(url: &Url, proxy: &str, exempt: &str) -> Result<Option<Url>, &'static str> {
+    let this_machine = ["localhost", "127.0.0.0/8", "0.0.0.0", "::1", "::"];
+    let mut exempt = exempt.split([',', ' ']).chain(this_machine);
+    if url.scheme() != "https" || proxy.is_empty() || exempt.any(|entry| covers(entry, url)) {
+        return Ok(None);
+    }
+    let scheme = if proxy.contains("://") { "" } else { "http://" };
+    let proxy = Url::parse(&format!("{scheme}{proxy}")).map_err(|_| INVALID)?;
+    let has_more = proxy.path() != "/" || proxy.query().is_some() || proxy.fragment().is_some();
+    if has_more || !matches!(proxy.scheme(), "http" | "https") {
+        return Err(INVALID);
+    }
+    Ok(Some(proxy))
+}
+
+/// Whether an entry of `NO_PROXY` covers a URL: `*`, a network, or an address or domain with an optional port.
+fn covers(entry: &str, url: &Url) -> bool {
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']', '.']);
+    let port = format!(":{}", url.port().unwrap_or(443));
+    let name = entry.strip_suffix(&port).unwrap_or(entry).trim_matches(['[', ']', '*', '.']);
+    match host.parse::<IpAddr>() {
+        _ if entry == "*" => true,
+        Ok(ip) => is_in(ip.to_canonical(), name),
+        Err(_) => format!(".{host}").ends_with(&format!(".{name}")),
+    }
+}
+
+fn is_in(ip: IpAddr, network: &str) -> bool {
+    let whole = if ip.is_ipv4() { "32" } else { "128" };
+    let (first, length) = network.split_once('/').unwrap_or((network, whole));
+    let common_bits = match (ip, first.parse::<IpAddr>()) {
+        (IpAddr::V4(ip), Ok(IpAddr::V4(first))) => (ip.to_bits() ^ first.to_bits()).leading_zeros(),
+        (IpAddr::V6(ip), Ok(IpAddr::V6(first))) => (ip.to_bits() ^ first.to_bits()).leading_zeros(),
+        _ => return false,
+    };
+    length.parse::<u32>().is_ok_and(|length| common_bits >= length)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_encrypted_requests_for_other_machines_use_the_proxy() {
+        for (url, exempt, is_proxied) in [
+            ("https://ledger.example", "", true),
+            ("https://ledger.example", "ample, ledger.example:1,fd00::/8", true),
+            ("https://192.0.2.1", "192.0.3.0/24,2.1", true),
+            ("http://ledger.example", "", false),
+            ("https://ledger.example", "other, .example", false),
+            ("https://ledger.example:8002", "*.example:8002", false),
+            ("https://192.0.2.1", "192.0.2.0/24", false),
+            ("https://192.0.2.1", "*", false),
+            ("https://[fd00::1]", "fd00::/8", false),
+            ("https://node.localhost.", "", false),
+            ("https://127.0.0.2", "", false),
+            ("https://[::1]", "", false),
+            ("https://[::ffff:127.0.0.1]", "", false),
+        ] {
+            let url = Url::parse(url).expect("a URL");
+            let chosen = choose(&url, "proxy.example:3128", exempt).expect("a proxy");
+            assert_eq!(chosen.is_some(), is_proxied, "{url} with {exempt}");
+            for wrong in ["socks5://proxy.example", "http://", "http://dave:12/34@proxy.example"] {
+                assert_eq!(choose(&url, wrong, exempt).is_err(), is_proxied, "{url} with {wrong}");
+            }
+        }
+    }
+}
