@@ -35,6 +35,8 @@ pub struct Peer {
     pub acked_at: Time,
     /// The last heartbeat round it confirmed.
     pub round: u64,
+    /// Since when all its answers have denied entries that it had acknowledged.
+    pub denies_since: Option<Time>,
 }
 
 impl Raft {
@@ -79,7 +81,8 @@ impl Raft {
                 continue;
             }
             let next = self.log.last_idx + 1;
-            let peer = Peer { sent: next, matched: 0, acked_at: turn.now(), round: 0 };
+            let peer =
+                Peer { sent: next, matched: 0, acked_at: turn.now(), round: 0, denies_since: None };
             self.peers.insert(node, peer);
             if self.role == Some(Role::Leader) {
                 self.send_append_entries(turn, node, next);

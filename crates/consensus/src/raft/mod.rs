@@ -93,8 +93,10 @@
 //! * **RAFT-28** The batch size follows a moving average: 20000 bytes divided by the size of an
 //!   entry.
 //! * **RAFT-29** Any answer of a peer shows that the peer is there. An ACK of this view raises what
-//!   the peer has, and RAFT-15 follows. A NACK moves back what it is sent next, never what it has.
-//!   Both sides skip whole views to find where two logs agree.
+//!   the peer has, and RAFT-15 follows. A NACK moves back what it is sent next, not what it has.
+//!   Both sides skip whole views to find where two logs agree. A peer that denies acknowledged
+//!   entries for an election timeout runs from an old copy of its disk. A leader with a window then
+//!   forgets what that peer has, which can only delay a commit, and sends the entries again.
 //!
 //! Commit (`commit.rs`):
 //! * **RAFT-15** A leader commits the highest signature *of its view* that a quorum of every active

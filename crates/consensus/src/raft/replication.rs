@@ -385,8 +385,18 @@ impl Raft {
         if answer.term > self.view {
             return self.become_aware(turn, answer.term);
         }
+        let denied_since = peer.denies_since.take().unwrap_or(now);
         if !answer.success {
             let probe = self.log.highest_possible_match(answer.term, answer.last_log_idx);
+            if probe < peer.matched && self.config.window > 0 {
+                // A single NACK may only be late.
+                if now < denied_since.after(self.config.election_timeout_ms) {
+                    peer.denies_since = Some(denied_since);
+                } else {
+                    turn.trace("RAFT-29", || format!("{from} has lost entries"));
+                    peer.matched = 0;
+                }
+            }
             peer.sent = probe.min(peer.sent).max(peer.matched);
             if mutated(Mutant::RaftNackCounts) {
                 peer.matched = probe;

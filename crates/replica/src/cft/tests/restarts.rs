@@ -225,3 +225,21 @@ fn a_member_whose_disk_has_changed_an_entry_before_its_snapshot_stops() {
     let stopped = world.hosts["a"].stopped.as_deref().expect("it stops");
     assert!(stopped.contains("has changed on the disk"), "{stopped}");
 }
+
+#[test]
+fn a_follower_on_a_snapshot_of_its_machine_gets_its_entries_again_from_the_same_leader() {
+    let (mut world, leader) = World::led(310, quiet);
+    let follower = other_than(&leader);
+    world.kill(follower);
+    let snapshot = world.hosts[follower].log.clone();
+    world.resume(follower);
+    world.put(&leader, "k", "1");
+    world.assert_alike_after(2_000);
+
+    world.kill(follower);
+    world.hosts.get_mut(follower).expect("a host").log = snapshot;
+    world.resume(follower);
+    assert_eq!(world.value(follower, "k"), None);
+    world.run_until(20_000, |world| world.value(follower, "k").is_some());
+    assert_eq!(world.leader(), Some(leader));
+}
