@@ -413,6 +413,11 @@ pub const MAX_WORDS: usize = 4_096;
 /// delivers its blocks (REC-3).
 pub const LISTEN_SYNC_MS: u64 = 10_000;
 
+/// How many elections a producer supports in a day for one member that has lost its keys (SUC-6). An operator may need
+/// several attempts at a restore. But each view adds a link to the proofs from earlier anchors, so no member may cause
+/// views at will.
+pub const MAX_DAILY_RENEWALS: usize = 4;
+
 /// How long a stalled driver waits before it tries to write to its disk again.
 pub const STALL_RETRY_MS: u64 = 500;
 

@@ -8,7 +8,7 @@
 //! | SUC-3 | If keys of other members are missing after the deadline, a producer has the committee elected anew. Producers try this one after the other, so that usually only one of them sends a trx. |
 //! | SUC-4 | A producer asks for no election that cannot succeed because too few members could stand in. In an idle group it also counts out the members that were silent in earlier elections of the view. So an idle group makes no blocks while it waits. The election ends when the missing keys arrive. |
 //! | SUC-5 | For a committee of up to three a member [derives](KeySource) its key. A restored member derives the same key when it passes an old election, and may have voted with it. So the key counts as unused only if a block has ordered a COMMITTEE trx that this journal has sent. |
-//! | SUC-6 | In a closed group a producer of four or more that has lost its keys asks for an election. The other producers support that, once a day for each member. |
+//! | SUC-6 | In a closed group a producer of four or more that has lost its keys asks for an election. The other producers support that, [`MAX_DAILY_RENEWALS`](crate::limits::MAX_DAILY_RENEWALS) times a day for each member. |
 
 mod renewal;
 

@@ -4,6 +4,7 @@
 //! that names the voter, and the ledger counts it like any other vote.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use quorate_consensus::committee::Committee;
 use quorate_consensus::core::Time;
@@ -17,16 +18,16 @@ use quorate_ledger::governance;
 use super::item;
 use crate::blocks::parts::local::Local;
 use crate::executor::committee::{Roster, vote_of};
+use crate::limits::MAX_DAILY_RENEWALS;
 
-/// How long a producer supports no further request of the same member, in milliseconds. Each view adds a link to the
-/// proofs from earlier anchors, so no single member may cause views at will.
-const PAUSE_MS: u64 = 24 * 3_600_000;
+/// How long a request counts against [`MAX_DAILY_RENEWALS`], in milliseconds.
+const DAY_MS: u64 = 24 * 3_600_000;
 
 /// The requests that this member has made or supported since its start.
 #[derive(Default, Image)]
 pub(super) struct Renewal {
     asked_in: Option<ViewNumber>,
-    supported: BTreeMap<MemberPublicKey, Time>,
+    supported: BTreeMap<(MemberPublicKey, ViewNumber), Time>,
 }
 
 fn request(view: &View, member: &MemberPublicKey) -> CommitteeItem {
@@ -57,10 +58,16 @@ impl Renewal {
             let is_new = self.asked_in.replace(view.number) != Some(view.number);
             return (is_new && !asks(&me)).then(|| request(view, &me));
         }
-        self.supported.retain(|_, at| local.now < at.after(PAUSE_MS));
-        let mut voters = roster.votes.keys();
-        let member = *voters.find(|it| !self.supported.contains_key(it) && asks(it))?;
-        self.supported.insert(member, local.now);
+        self.supported.retain(|_, at| local.now < at.after(DAY_MS));
+        let may_ask = |member: &MemberPublicKey| {
+            let earlier =
+                self.supported.keys().filter(|(of, at)| of == member && *at != view.number);
+            earlier.count() < MAX_DAILY_RENEWALS
+        };
+        // A producer has one vote (COM-1), so all support the first of several requests. Its election serves the others, too.
+        let member = *roster.votes.keys().find(|it| may_ask(it) && asks(it))?;
+        let Entry::Vacant(entry) = self.supported.entry((member, view.number)) else { return None };
+        entry.insert(local.now);
         Some(request(view, &member))
     }
 }

@@ -13,6 +13,7 @@ use crate::blocks::govern::{Admission, Intent};
 use crate::blocks::parts::succession::item;
 use crate::blocks::seen::{Offered, Seen, archive_peer};
 use crate::blocks::wire::{Inbound, InboundBlock, VerifyContext};
+use crate::limits::MAX_DAILY_RENEWALS;
 use crate::testing::config;
 
 impl Net {
@@ -50,7 +51,12 @@ impl Net {
     }
 
     /// Starts a node from this journal and this anchor.
-    fn restore_from(&mut self, index: usize, journal: MemoryJournal, seen: Option<Seen>) {
+    pub(super) fn restore_from(
+        &mut self,
+        index: usize,
+        journal: MemoryJournal,
+        seen: Option<Seen>,
+    ) {
         self.kill(index);
         let node = &mut self.nodes[index];
         (node.journal, node.config.seen, node.config.create) = (journal, seen, false);
@@ -288,7 +294,7 @@ fn only_the_operator_gives_up_blocks_that_no_peer_has() {
 }
 
 #[test]
-fn a_consortium_of_four_elects_new_keys_for_a_restored_producer_once_a_day() {
+fn a_consortium_of_four_elects_new_keys_for_a_restored_producer_a_few_times_a_day() {
     let mut net = Net::owned(Protocol::Bft, 4, 4, &[0, 1], 77);
     let partner = |at: usize| Admission {
         key: net.nodes[at].key(),
@@ -301,15 +307,17 @@ fn a_consortium_of_four_elects_new_keys_for_a_restored_producer_once_a_day() {
     let produces = |net: &Net| net.nodes[3].driver().status().producing;
 
     let (seen, view) = (net.seen_by(3), net.nodes[0].chain().view().number);
-    net.restore(3, Some(seen));
-    net.run_until("new keys", produces);
+    for _ in 0..MAX_DAILY_RENEWALS {
+        net.restore(3, Some(seen));
+        net.run_until("new keys", produces);
+    }
     net.kill(2);
     net.order_posts(0, 0..1);
     net.start(2);
 
     let seen = net.seen_by(3);
     net.restore(3, Some(seen));
-    net.assert_view_stays(view.0 + 1);
+    net.assert_view_stays(view.0 + MAX_DAILY_RENEWALS as u64);
     assert!(!produces(&net));
     net.nodes.iter_mut().for_each(|node| node.ahead_ms = 24 * 3_600_000);
     net.post(0, "{}");
