@@ -21,6 +21,7 @@ mod proofs;
 mod protection;
 mod replacing;
 mod restores;
+mod returns;
 mod revisions;
 mod rules;
 mod time;

@@ -114,6 +114,13 @@ mutants! {
         /// A producer follows the mark of a single other one, however high.
         RestFollowsOneMark,
     }
+    /// Those of producers that return with old data.
+    RETURNS {
+        /// A producer that sits out epochs waits for the writes of clients to end them.
+        ReturnAwaitsWrites,
+        /// A producer that sits out epochs says that it votes.
+        ReturnCountedEarly,
+    }
     /// Those of maps, of the state tree and of the proofs of values.
     STATE {
         /// State tree: a deleted key keeps its leaf.

@@ -58,6 +58,8 @@ pub enum Absence {
     NoKeys,
     /// It runs from old data, and waits until it is safe to vote.
     HeldBack,
+    /// Its node has started, and does not know yet whether its data are old.
+    Starting,
     /// Its node runs under another id now, which has no vote.
     NewIdentity,
     /// The group or chain has failed on its node for another reason.
@@ -66,8 +68,8 @@ pub enum Absence {
 
 impl Absence {
     /// What a node can report about itself. The number in a report is the place in this list, from 1.
-    const REPORTED: [Self; 5] =
-        [Self::Failing, Self::Stalled, Self::Behind, Self::NoKeys, Self::HeldBack];
+    const REPORTED: [Self; 6] =
+        [Self::Failing, Self::Stalled, Self::Behind, Self::NoKeys, Self::HeldBack, Self::Starting];
 
     /// Its number in a report.
     pub(super) fn number(&self) -> u32 {
@@ -184,6 +186,8 @@ pub struct Facts {
     pub keeps_blocks: Option<&'static str>,
     /// Why this producer sends no protocol messages.
     pub silent: Option<String>,
+    /// Whether this producer still checks with the others that its data are not old.
+    pub starting: bool,
     /// The keys of the producers that may not order any more, and still do.
     pub barred: Vec<String>,
     /// The generation of the group's key that is not in force yet, and the keys of the producers for which it waits.

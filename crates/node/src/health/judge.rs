@@ -293,6 +293,11 @@ fn of_voter(facts: &Facts, voter: &Voter) -> Option<Finding> {
             ) + facts.renewal.caveat(),
         ),
         Absence::HeldBack => ("voter_held_back", "cannot vote: it runs from old data", ask_it()),
+        Absence::Starting => (
+            "voter_starting",
+            "cannot vote yet: it checks that its data are the newest",
+            "wait: that takes a moment once it reaches the other producers".to_owned(),
+        ),
         Absence::NewIdentity => (
             "voter_replaced",
             "cannot vote: its machine runs as a new node, as after a restore",

@@ -141,6 +141,8 @@ fn of_blocks(group: &Group, network: &Network) -> Local {
         ..Facts::default()
     };
     let seats: Vec<Seat> = seats.collect();
+    // A sole producer listens for a fixed time, and no other voter may stop because of its word.
+    facts.starting = status.silence == Some(Silence::Listening) && seats.len() > 1;
     let state = group.permissions();
     if view.zip(state).is_some_and(|(view, known)| time::is_bounded(view, known.state())) {
         let nodes = seats.iter().map(|seat| (seat.key.as_str(), &seat.reach));
@@ -229,6 +231,7 @@ fn obstacle(facts: &Facts) -> Option<Absence> {
         (facts.joining || facts.behind.is_some(), Absence::Behind),
         (facts.regaining.is_some(), Absence::Behind),
         (facts.silent.is_some(), Absence::HeldBack),
+        (facts.starting, Absence::Starting),
     ];
     obstacles.into_iter().find_map(|(holds, absence)| holds.then_some(absence))
 }
@@ -244,7 +247,9 @@ fn absence_in_group(seat: &Seat, report: &Report) -> Option<Absence> {
 fn absence_in_chain(title: &str, report: &Report) -> Option<Absence> {
     let in_main = Absence::of_number(report.obstacle);
     let fails = report.failing_chains.iter().any(|failing| failing == title);
-    let in_main = in_main.filter(|absence| !matches!(absence, Absence::NoKeys | Absence::HeldBack));
+    let in_main = in_main.filter(|absence| {
+        !matches!(absence, Absence::NoKeys | Absence::HeldBack | Absence::Starting)
+    });
     in_main.or(fails.then_some(Absence::Failing))
 }
 

@@ -30,7 +30,7 @@ impl Governance {
                 let (Ok(key), Some(absence)) = (voter.key.parse(), voter.absence) else { continue };
                 match absence {
                     // These pass by themselves.
-                    Absence::Behind | Absence::HeldBack => absent.remove(&key),
+                    Absence::Behind | Absence::HeldBack | Absence::Starting => absent.remove(&key),
                     Absence::NoKeys => absent.insert(key, Absent::WithoutKeys),
                     _ => absent.insert(key, Absent::Away),
                 };

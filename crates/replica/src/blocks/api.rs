@@ -482,7 +482,7 @@ pub struct GroupStatus {
     /// The leader of the committee, as far as this node knows. `None` if this node is no producer
     /// or the protocol has no leader.
     pub leadership: Option<Leadership>,
-    /// Why this node, though a producer, sends no protocol messages in its view. `None` if it takes part.
+    /// Why this node, though a producer, does not vote in its view. `None` if it takes part.
     pub silence: Option<Silence>,
     /// What the group waits for, if it makes no progress.
     pub waiting_for: Option<WaitingFor>,
@@ -511,7 +511,7 @@ impl GroupStatus {
 pub const REFUSED: &str = "the group's permissions do not let this member fetch blocks; its owner can change that \
                            (REQ_BLOCK)";
 
-/// Why a producer that has the keys of its view sends no protocol messages in it.
+/// Why a producer that has the keys of its view does not vote in it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
 pub enum Silence {
     /// The node has just started and checks with other members that its journal is not an old copy.
@@ -522,6 +522,8 @@ pub enum Silence {
     Returning(BlockId),
     /// The group's only producer has older data than it had before: it waits for the operator's confirmation.
     Unsure,
+    /// The node has lost its votes: it waits until the other producers have decided the epochs before this one.
+    SitsOut(Epoch),
 }
 
 impl Silence {
@@ -544,6 +546,10 @@ impl Silence {
                                 says nothing more until enough other producers have answered"
                     .to_owned()
             }
+            Self::SitsOut(first) => format!(
+                "this node has lost the record of its last votes, so it cannot vote before epoch \
+                 {first}; it waits for the other producers to decide the epochs until then"
+            ),
             Self::Returning(last) => format!(
                 "this node is the group's only producer and lost its data; it goes on when it has \
                  the ledger back up to block {last}"

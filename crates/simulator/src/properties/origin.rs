@@ -6,6 +6,7 @@ use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::block::{Block, Item};
 use quorate_ledger::chain::generation::{Generation, Generations};
+use quorate_ledger::chain::map_write::marker;
 use quorate_ledger::chain::trx::{self, Sender};
 use quorate_ledger::encoding::ids::TrxId;
 use quorate_ledger::encoding::proto::TrxType;
@@ -147,6 +148,10 @@ impl Origins {
         let asked = self.others.contains(&(sender, kind as i32))
             || (kind == TrxType::Committee && self.others.iter().any(voted));
         if asked || self.traitors.contains(&sender) {
+            return Ok(None);
+        }
+        // AMN-3: a producer that has lost its votes sends markers without a command.
+        if kind == TrxType::MapWrite && item.open(&InForce(&self.cipher)) == Some(marker()) {
             return Ok(None);
         }
         if kind != TrxType::Post {

@@ -326,6 +326,7 @@ impl<C: Core> Ordering<C> {
         assert!(!self.awaits_certificate(), "BLK-5: one block at a time waits for votes");
         if let Some(producing) = &mut self.producing {
             producing.barren = 0;
+            producing.has_made_block = true;
         }
         self.pending = Some(pending);
         self.vote_for_pending(head, out);

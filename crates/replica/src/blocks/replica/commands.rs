@@ -366,21 +366,28 @@ impl<C: Core> Replica<C> {
         }
     }
 
-    /// IDX-6: orders a block for the indexes that are being built.
-    pub(super) fn build_indexes<J: Journal<Error: Display>>(
+    /// Makes an idle group order a block: for the indexes that are being built (IDX-6), or to end an epoch that this
+    /// producer sits out (AMN-3).
+    pub(super) fn order_marker<J: Journal<Error: Display>>(
         &mut self,
         env: &mut Env,
         journal: &J,
         out: &mut Out,
     ) {
-        let is_due = self.pool.is_empty()
-            && self.local.chain().is_some_and(|chain| indexes::is_building(&chain.state))
-            && self.ordering.is_producer()
+        let Some(chain) = self.local.chain().filter(|_| self.pool.is_empty()) else { return };
+        let rule = if self.ordering.needs_marker() {
+            "AMN-3"
+        } else if indexes::is_building(&chain.state) {
+            "IDX-6"
+        } else {
+            return;
+        };
+        let is_due = self.ordering.is_producer()
             && !self.ordering.is_behind(self.local.head_id())
             && self.local.ledger.missing_ids().is_none();
         if is_due && let Err(error) = self.send_own(env, journal, TrxType::MapWrite, &marker(), out)
         {
-            out.trace(Trace::said("IDX-6", format!("cannot order a block for an index: {error}")));
+            out.trace(Trace::said(rule, format!("cannot order a marker: {error}")));
         }
     }
 

@@ -25,6 +25,7 @@ mod refusal;
 mod removals;
 mod replacing;
 mod restored;
+mod returns;
 mod revisions;
 mod seeds;
 mod skipping;

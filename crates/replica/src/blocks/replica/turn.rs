@@ -312,7 +312,7 @@ impl<C: Core> Replica<C> {
         // So may this, a GOVERN trx. A key of this turn's packets or blocks counts.
         self.confirm_key(env, journal, out);
         // This adds a trx only if the lines above have left the pool empty.
-        self.build_indexes(env, journal, out);
+        self.order_marker(env, journal, out);
     }
 
     /// Proposes trxs of the pool, and acts on a block that this makes at once.
@@ -333,7 +333,7 @@ impl<C: Core> Replica<C> {
         // That block may refuse further trxs, and no timer would bring a turn for them.
         self.drop_refused(out);
         // That block may leave an index unfinished.
-        self.build_indexes(env, journal, out);
+        self.order_marker(env, journal, out);
     }
 
     /// Asks for named trxs, and sends the status and own trxs again, where the pause is over.

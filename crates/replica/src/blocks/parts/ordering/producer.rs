@@ -64,6 +64,8 @@ pub(super) struct Producing<C: Core> {
     pub(super) barren: u32,
     /// When this process began to take part in the view.
     pub(super) opened: Time,
+    /// Whether this process has made a block of the view and voted for it.
+    pub(super) has_made_block: bool,
     proposed_at: Option<Time>,
     pub(super) gathering: Gathering,
     progress_at: Time,
@@ -230,6 +232,7 @@ impl<C: Core> Ordering<C> {
             told: Backlog::Empty,
             barren: 0,
             opened: env.now,
+            has_made_block: false,
             proposed_at: None,
             gathering: Gathering::default(),
             progress_at: env.now,

@@ -12,6 +12,8 @@
 //! | REC-4 | A sole producer that may have sent more than its journal holds cannot learn it from other nodes: the last blocks may be known only to a member that is away. It goes on by itself only if the node's last orderly stop was recorded with the keys, the ledger has reached exactly that block, and no peer claims a later one. Otherwise it waits for the operator's confirmation ([`crate::blocks::api::Command::Resume`]). |
 //! | AMN-1 | A producer of a committee that has lost its record of what it sent stays silent until `n - f` others (with `f = 0` all others) have reported their epochs, and then begins two epochs later. With `f = 0` its ledger must first have reached their heads. Its statuses carry a challenge, drawn when it began to wait, and only answers to this challenge count: they were sent after the loss. |
 //! | AMN-2 | It begins two epochs after the second highest epoch reported, which at least two of the others have reached (with `f = 0` after the highest). It may have voted in epoch e only if `n - f` producers proposed in the epoch before. At least `n - 2f` correct others are among them (it is one of the `f` faulty itself), and at least two of these are among the `n - f` that answered. A single producer that reports a false epoch cannot hold it back for ever. |
+//! | AMN-3 | With `f > 0` the others decide the epochs that it sits out, and it makes them do so at once. In `bft` it submits a [marker](quorate_ledger::chain::map_write::marker) whenever its pool is empty, until its own first epoch is over: that epoch shows it the leader, and gives it a vote that it remembers (FRS-2). If it was the leader, the waiting marker makes the others replace it. In `poa` its statuses keep the others from resting (RST-2). Any producer may send markers and statuses at any time, so a faulty one gains nothing. A producer submits no marker while more than [`EPOCHS_SAT_OUT`] epochs remain, so false reports cannot make it fill the ledger. |
+//! | AMN-4 | A producer tells its host that it cannot vote while it is silent or sits out epochs. It does the same while it lacks blocks of `f + 1` others and has made none since it opened, because these blocks may still show that its journal is old. |
 //!
 //! The producer records the epoch in which it begins anew, and never takes part in an earlier one, whatever
 //! it sent there before; this holds after later restarts too.
@@ -32,6 +34,7 @@ use quorate_ledger::encoding::ids::{BlockId, Epoch, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
 use rand_core::Rng as _;
 
+use super::producer::Producing;
 use super::{Ordering, RecoveredProducer, read_epoch};
 use crate::blocks::api::{CommandError, Reply, Silence};
 use crate::blocks::block_maker::Head;
@@ -49,6 +52,9 @@ pub(crate) const ANEW_NOTE: &[u8] = b"anew";
 /// Value for a journal that does not say how far this member has gone. No answer of another
 /// producer can be higher, so none can prove that the journal is old.
 pub(crate) const UNKNOWN: Spoken = Spoken { epoch: Epoch(u64::MAX), words: u64::MAX };
+
+/// AMN-2: how many epochs a producer leaves out, beginning with the one that the others have reported.
+pub(super) const EPOCHS_SAT_OUT: u64 = 2;
 
 /// The last block of a node when it was stopped properly. The node has made no block after it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
@@ -228,7 +234,7 @@ impl Hold {
         // With f = 0 every producer counts as correct, so the highest epoch reported is true.
         let vouched = said.len().checked_sub(if committee.faulty() == 0 { 1 } else { 2 });
         let said = vouched.map(|place| said[place]);
-        Epoch(said.unwrap_or_default().max(next).0.saturating_add(2))
+        Epoch(said.unwrap_or_default().max(next).0.saturating_add(EPOCHS_SAT_OUT))
     }
 }
 
@@ -252,6 +258,34 @@ impl<C: Core> Ordering<C> {
             Silence::Returning(last) if head > last => Some(Silence::Unsure),
             silence => Some(silence),
         }
+    }
+
+    /// AMN-4: why the group cannot count on this producer's vote.
+    pub(crate) fn absence(&self, head: BlockId) -> Option<Silence> {
+        let producing = self.producing.as_ref()?;
+        if let Some(silence) = self.silence(head) {
+            return Some(silence);
+        }
+        let left = self.epochs_to_sit_out().unwrap_or(0);
+        if left > 0 && !mutated(Mutant::ReturnCountedEarly) {
+            return Some(Silence::SitsOut(Epoch(self.number().0.saturating_add(left))));
+        }
+        (!producing.has_made_block && producing.is_behind(head)).then_some(Silence::Listening)
+    }
+
+    /// How many epochs the others have to decide before this producer begins anew. `None` unless it has lost its votes
+    /// and its first epoch is not over.
+    fn epochs_to_sit_out(&self) -> Option<u64> {
+        let others_decide = self.producing.as_ref()?.committee.faulty() > 0;
+        let left = self.remembered.0.checked_sub(self.next_epoch.0)?;
+        (others_decide && self.remembered > Epoch(0)).then_some(left)
+    }
+
+    /// AMN-3: whether this producer needs a trx that ends the epoch in progress.
+    pub(crate) fn needs_marker(&self) -> bool {
+        self.producing.as_ref().is_some_and(Producing::has_leader)
+            && self.epochs_to_sit_out().is_some_and(|left| left <= EPOCHS_SAT_OUT)
+            && !mutated(Mutant::ReturnAwaitsWrites)
     }
 
     /// The last block that this member, the only producer, has made, if that is certain.
@@ -309,6 +343,7 @@ impl<C: Core> Ordering<C> {
                 let enough = hold.said.len() >= needed && !lags;
                 enough.then(|| SilenceEnd::Anew(hold.after(committee, self.next_epoch)))
             }
+            Silence::SitsOut(_) => unreachable!("a producer that sits out epochs has no hold"),
             Silence::Returning(_) | Silence::Unsure => {
                 let head = LastWord { block: head.id, hash: head.hash };
                 let free = quiet && (hold.last == Some(head) || hold.resumed);

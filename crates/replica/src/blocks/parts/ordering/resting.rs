@@ -12,6 +12,7 @@ use quorate_ledger::encoding::codec::{CodecError, Reader, Writer};
 use quorate_ledger::encoding::ids::{BlockId, Epoch};
 
 use super::producer::Producing;
+use super::recall::EPOCHS_SAT_OUT;
 use super::{Ordering, read_epoch};
 use crate::blocks::block_maker::Head;
 use crate::blocks::parts::Out;
@@ -272,7 +273,7 @@ impl<C: Core> Ordering<C> {
         }
         // With f = 0 the producer has gone to its floor at once, and has taken the others along.
         let leads = committee.faulty() == 0;
-        let reported = if leads { Some(floor.0) } else { floor.0.checked_sub(2) };
+        let reported = if leads { Some(floor.0) } else { floor.0.checked_sub(EPOCHS_SAT_OUT) };
         if floor == Epoch(0) || has_begun || next < floor || Some(self.next_epoch.0) > reported {
             return next;
         }

@@ -18,7 +18,7 @@ impl Net {
     }
 
     /// Lets the first `n` nodes rest for a thousand epochs. Returns their instance and their number.
-    fn rest(&mut self, n: usize) -> (Epoch, Epoch) {
+    pub(super) fn rest(&mut self, n: usize) -> (Epoch, Epoch) {
         (0..n).for_each(|index| self.report(index, n, Epoch(0)));
         self.run_for(5_000);
         let instance = self.nodes[0].instance();
