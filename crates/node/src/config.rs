@@ -324,7 +324,7 @@ impl NodeConfig {
         self.network.bootstrap.extend(flags.network_bootstrap);
         put(&mut self.network.max_peers, flags.network_max_peers);
         put(&mut self.network.mdns, flags.network_mdns);
-        put(&mut self.network.relay, flags.network_relay);
+        put(&mut self.network.relay, flags.network_relay.map(Some));
         put(&mut self.log.level, flags.log_level);
         put(&mut self.log.json, flags.log_json);
     }
@@ -367,7 +367,6 @@ impl NodeConfig {
             ),
             ("network.name", is_name, "must be 1 to 32 letters, digits or `-`"),
             ("network.max_peers", network.max_peers > 0, "must be at least 1"),
-            ("network.listen", !network.listen.is_empty(), "needs at least one address"),
             ("api.public_url", url.is_none_or(is_web_address), no_url.as_str()),
             (
                 "api.public_url",

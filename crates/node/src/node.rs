@@ -24,7 +24,7 @@ use quorate_ledger::chain::seed::{ChainUrl, Seed, SeedError};
 use quorate_ledger::chain::view::Protocol;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::GroupId;
-use quorate_p2p::{Network, NetworkError, Settings};
+use quorate_p2p::{Network, NetworkError, Relaying, Settings};
 use tokio::sync::{SetOnce, broadcast};
 
 pub use self::address::address_of;
@@ -506,7 +506,11 @@ fn settings(config: &NodeConfig, kind: NodeKind) -> Settings {
             NodeKind::Bootstrap => network.max_peers.max(MIN_BOOTSTRAP_PEERS),
         },
         mdns: network.mdns && !network.listen.is_empty(),
-        relay: network.relay,
+        relay: match network.relay {
+            None => Relaying::Members,
+            Some(true) => Relaying::Anybody,
+            Some(false) => Relaying::Off,
+        },
         relays: network.relays.clone(),
         closed: true,
         threads: config.connection_threads(),

@@ -19,7 +19,7 @@ use quorate_crypto::hash::sha256;
 
 use crate::limits::{MAX_HANDSHAKES, MAX_TOPICS, MAX_WAITING_GOSSIP};
 use crate::swarm::{PING, PING_TIMEOUT};
-use crate::{NetworkError, Settings, relays};
+use crate::{NetworkError, Relaying, Settings, relays};
 
 // A peer that receives more than it accepts in one gossipsub RPC drops the stream, and after five lost
 // streams neither side gossips to the other until they connect again. So this node sends only RPCs that every
@@ -98,6 +98,7 @@ impl Behaviour {
         key: &Keypair,
         settings: &Settings,
         relayed: relay::client::Behaviour,
+        relay: Option<relay::Config>,
     ) -> Result<Self, NetworkError> {
         let setup = |error: String| NetworkError::Setup(error);
         let peer = key.public().to_peer_id();
@@ -121,10 +122,13 @@ impl Behaviour {
             identify::Config::new(protocol(&settings.name, "id/1").to_string(), key.public())
                 .with_agent_version(format!("quorate/{}", settings.version))
                 .with_push_listen_addr_updates(true)
+                // Only the announced addresses, because peers refuse a message of more than 4 KiB.
+                .with_hide_listen_addrs(true)
                 // No cache, because the swarm task has better addresses: a peer also names some at which only
                 // its own machine reaches it, and one wrong answer ends a dial.
                 .with_cache_size(0);
-        let relayed_peers = if settings.relay { relays::MAX_RESERVATIONS } else { 0 };
+        let relayed_peers =
+            if settings.relay == Relaying::Anybody { relays::MAX_RESERVATIONS } else { 0 };
         let peers = settings.max_peers.saturating_add(relayed_peers);
         let limits = ConnectionLimits::default()
             .with_max_pending_incoming(Some(MAX_HANDSHAKES))
@@ -143,7 +147,7 @@ impl Behaviour {
             mdns: mdns.into(),
             streams: libp2p_stream::Behaviour::new(),
             relayed,
-            relay: settings.relay.then(|| relay::Behaviour::new(peer, relays::limits())).into(),
+            relay: relay.map(|config| relay::Behaviour::new(peer, config)).into(),
         })
     }
 }

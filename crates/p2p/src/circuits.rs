@@ -36,6 +36,33 @@ pub fn route(address: &Multiaddr) -> Option<Route> {
     }
 }
 
+/// Whether an address leads through a relay.
+pub fn is_relayed(address: &Multiaddr) -> bool {
+    address.iter().any(|part| part == Protocol::P2pCircuit)
+}
+
+/// The relay through which an address leads, if the address names it.
+pub fn relay_in(address: &Multiaddr) -> Option<PeerId> {
+    address.iter().zip(address.iter().skip(1)).find_map(|parts| match parts {
+        (Protocol::P2p(relay), Protocol::P2pCircuit) => Some(relay),
+        _ => None,
+    })
+}
+
+/// Stands for the existing connection to a relay. libp2p demands an address of the relay, and ignores it while there
+/// is a connection. No transport dials or resolves this one.
+const CONNECTED: Protocol<'static> = Protocol::Memory(0);
+
+/// The address that leads through a connected member.
+pub fn bridge_through(relay: PeerId) -> Multiaddr {
+    Multiaddr::from(CONNECTED).with(Protocol::P2p(relay)).with(Protocol::P2pCircuit)
+}
+
+/// Whether an address comes from [`bridge_through`].
+pub fn is_bridge(address: &Multiaddr) -> bool {
+    address.iter().next() == Some(CONNECTED)
+}
+
 #[derive(Clone, Copy)]
 struct RelayRefusal {
     why: &'static str,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use libp2p::PeerId;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::governance::audience::Audience;
 
 use crate::{Network, Shared};
 
@@ -21,6 +22,24 @@ pub(super) enum Expected {
 }
 
 impl Shared {
+    /// Whether this node takes part in a closed group, and does not know the peer of one of its producers.
+    pub(super) fn misses_a_producer(&self, group: GroupId) -> bool {
+        let groups = self.groups.read();
+        let Some(local) = groups.get(&group).filter(|it| !it.peers.is_empty()) else {
+            return false;
+        };
+        let expected = self.expected.lock();
+        match (&local.door.rule.audience, expected.get(&group)) {
+            (Audience::Members(members), Some(Expected::AllBut(_, producers))) => {
+                members.contains(&local.key)
+                    && producers
+                        .iter()
+                        .any(|key| *key != local.key && local.table.get(key).is_none())
+            }
+            _ => false,
+        }
+    }
+
     /// Whether a member should run. `peer` is its node, if known.
     pub(super) fn expects(
         &self,

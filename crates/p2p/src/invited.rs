@@ -1,5 +1,6 @@
 //! The addresses in an invitation: which ones a member names, and how the invited node uses them.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,15 +37,22 @@ fn named(peer: PeerId, addresses: &[Multiaddr]) -> Vec<String> {
 }
 
 impl Network {
-    /// Addresses of this node, and then of the members to which it is connected.
+    /// Addresses of this node and of other members: the best one of each, then the second of each, and so on. An
+    /// invitation takes only the first of them, and any node may lack an open port or be down at the join.
     #[must_use]
     pub fn addresses_of_members(&self, group: GroupId) -> Vec<String> {
-        let mut all = named(self.local, &self.announced_addresses());
+        let connected = self.peers();
+        let mut nodes = vec![named(self.local, &self.announced_addresses())];
         if let Some(member) = self.shared.groups.read().get(&group) {
-            let connected = member.table.iter().filter(|item| member.peers.contains(&item.peer));
-            all.extend(connected.flat_map(|item| named(item.peer, &item.addresses)));
+            let mut items = Vec::from_iter(member.table.iter());
+            // A member that this node has dialed has an open port.
+            items.sort_by_key(|item| {
+                Reverse(connected.get(&item.peer).map(|it| it.dialed.is_some()))
+            });
+            nodes.extend(items.iter().map(|item| named(item.peer, &item.addresses)));
         }
-        all
+        let of_rank = |rank: usize| nodes.iter().filter_map(move |node| node.get(rank).cloned());
+        (0..OF_ONE).flat_map(of_rank).collect()
     }
 
     /// Dials these addresses whenever this node knows no connected member of the group, until it leaves the group. Must be

@@ -93,7 +93,7 @@ pub use proxy::Proxy;
 use reach::Contacts;
 pub use reach::{Reachability, Unreachable};
 use refused::Refused;
-pub use relays::relay_of;
+pub use relays::{Relaying, relay_of};
 pub use reports::{Report, Said};
 pub use seed::{Introduction, SeedLookup};
 use swarm::SwarmCommand;
@@ -129,8 +129,8 @@ pub struct Settings {
     pub max_peers: u32,
     /// Whether to look for nodes in the local network.
     pub mdns: bool,
-    /// Whether this node passes on connections to others, within limits.
-    pub relay: bool,
+    /// Whose connections this node passes on.
+    pub relay: Relaying,
     /// Relays at which this node reserves a place ([`relay_of`]).
     pub relays: Vec<Multiaddr>,
     /// Whether incoming streams wait for [`Network::open`].
@@ -259,8 +259,10 @@ pub struct PeerInfo {
     pub protocols: BTreeSet<String>,
     /// The program that it runs, with its release.
     pub agent: String,
-    /// Its remote address.
+    /// Its remote address; `/p2p/RELAY/p2p-circuit` if it has only relayed connections.
     pub address: Option<Multiaddr>,
+    /// The relay of its oldest connection, if it has no direct one.
+    pub through: Option<PeerId>,
     /// The address that this node dialed, if it did.
     pub dialed: Option<Multiaddr>,
 }
@@ -297,6 +299,10 @@ pub(crate) struct Shared {
     /// Locked while the address book is written. True if the last write failed.
     saving: Mutex<bool>,
     listen: RwLock<Vec<Multiaddr>>,
+    /// The addresses that this node announces, the most useful first.
+    announced: RwLock<Vec<Multiaddr>>,
+    /// The relays that have given this node a place.
+    places: RwLock<BTreeSet<PeerId>>,
     refused: Refused,
     budgets: Budgets,
     /// Whether streams are read.
@@ -315,8 +321,6 @@ impl Shared {
 pub struct Network {
     local: PeerId,
     name: Arc<str>,
-    /// Addresses that the node announces besides those it listens on.
-    external: Arc<[Multiaddr]>,
     public_key: Vec<u8>,
     proxy: Option<Arc<Proxy>>,
     shared: Arc<Shared>,
@@ -374,9 +378,6 @@ impl Network {
     ) -> Result<(Self, swarm::Task, watch::Sender<bool>), NetworkError> {
         let local = keypair.public().to_peer_id();
         let arrivals = Arc::<arrivals::Arrivals>::default();
-        let mut swarm = swarm::build(keypair, &settings, Arc::clone(&arrivals))?;
-        swarm::listen(&mut swarm, &settings, LISTEN_TIMEOUT).await?;
-
         let protocols = Protocols {
             acknowledged: behaviour::protocol(&settings.name, "packets/2"),
             plain: behaviour::protocol(&settings.name, "packets/1"),
@@ -391,12 +392,17 @@ impl Network {
             contacts: Mutex::default(),
             book: Mutex::default(),
             saving: Mutex::default(),
-            listen: RwLock::new(swarm.listeners().cloned().collect()),
+            listen: RwLock::default(),
+            announced: RwLock::default(),
+            places: RwLock::default(),
             refused: Refused::default(),
             budgets: Budgets::new(budget.clone()),
             open: watch::Sender::new(!settings.closed),
             stopped: watch::Sender::new(false),
         });
+        let mut swarm = swarm::build(keypair, &settings, Arc::clone(&arrivals), &shared)?;
+        swarm::listen(&mut swarm, &settings, LISTEN_TIMEOUT).await?;
+
         let mut control = swarm.behaviour().streams.new_control();
         let links = Links::new(control.clone(), protocols.clone(), commands.clone(), budget);
         let links = Arc::new(links);
@@ -415,7 +421,7 @@ impl Network {
         let transfers = Arc::new(transfers::Transfers::start(control, &settings.name)?);
         let proxy = settings.proxy.clone().map(Arc::new);
         let (end, ended) = watch::channel(false);
-        let (name, external) = (settings.name.as_str().into(), settings.external.as_slice().into());
+        let name = settings.name.as_str().into();
         let task = swarm::Task::new(
             swarm,
             settings,
@@ -427,7 +433,6 @@ impl Network {
         let network = Self {
             local,
             name,
-            external,
             public_key: keypair.public().encode_protobuf(),
             proxy,
             shared,
@@ -464,16 +469,18 @@ impl Network {
     /// `--peer`.
     #[must_use]
     pub fn listen_addresses(&self) -> Vec<Multiaddr> {
-        let listen = self.shared.listen.read();
+        self.with_own_id(&self.shared.listen.read())
+    }
+
+    fn with_own_id(&self, addresses: &[Multiaddr]) -> Vec<Multiaddr> {
         // An address that leads through a relay ends with the id already.
-        let bare = listen.iter().map(|address| swarm::split_peer(address).0);
+        let bare = addresses.iter().map(|address| swarm::split_peer(address).0);
         bare.map(|address| address.with(Protocol::P2p(self.local))).collect()
     }
 
     /// The addresses at which others can reach this node, with its peer id.
     fn announced_addresses(&self) -> Vec<Multiaddr> {
-        let external = self.external.iter().map(|a| a.clone().with(Protocol::P2p(self.local)));
-        external.chain(self.listen_addresses()).collect()
+        self.with_own_id(&self.shared.announced.read())
     }
 
     /// The node's budget of bytes, which the network shares with the API.
@@ -579,6 +586,16 @@ impl Network {
         {
             let _ = self.commands.try_send(SwarmCommand::Connect(peer));
         }
+    }
+
+    /// Returns the peer of a member if it is connected. Otherwise dials it, or looks for it.
+    pub fn seek_member(&self, group: GroupId, member: &MemberPublicKey) -> Option<PeerId> {
+        match self.peer_of_member(group, member) {
+            Some(peer) if self.shared.peers.read().contains_key(&peer) => return Some(peer),
+            Some(peer) => self.connect(&peer.to_bytes()),
+            None => self.look_up(group, *member),
+        }
+        None
     }
 
     /// Sends a packet to one connected peer of the group, chosen at random. If there is none, a peer will do that

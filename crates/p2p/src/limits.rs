@@ -117,10 +117,10 @@ pub const MAX_ERROR_TEXT: usize = 200;
 /// Most peers in the list of refused ones. Its file stays below 1 MB.
 pub const MAX_REFUSED_PEERS: usize = 10_000;
 
-/// Most nodes that have a place at this relay.
+/// Most nodes that have a place at a relay for anybody.
 pub const MAX_RESERVATIONS: u32 = 256;
 
-/// Most connections that this relay passes on at the same time.
+/// Most connections that a relay for anybody passes on at the same time.
 pub const MAX_CIRCUITS: usize = 256;
 
 /// Most of them that one node has. A node has one to each member that it cannot reach directly, and two
@@ -130,11 +130,27 @@ pub const MAX_CIRCUITS_OF_ONE: usize = 64;
 /// Most places of one node: one for each connection that it may have.
 pub const MAX_RESERVATIONS_OF_ONE: usize = 4;
 
-/// A circuit ends after this time.
+/// A relay for anybody ends a circuit after this time.
 pub const MAX_CIRCUIT_DURATION: Duration = Duration::from_secs(3600);
 
-/// A circuit ends after so many bytes in one direction.
+/// A relay for anybody ends a circuit after so many bytes, in both directions together.
 pub const MAX_CIRCUIT_BYTES: u64 = 1024 * 1024 * 1024;
+
+/// Most connections between members that this node passes on at the same time. It is enough for 60 members without an
+/// open port, of which each wants 16 peers.
+pub const MAX_MEMBER_CIRCUITS: usize = 1024;
+
+/// Most of them that one member has. Each is a stream, and a connection ends when it has 512.
+pub const MAX_MEMBER_CIRCUITS_OF_ONE: usize = 128;
+
+/// Most members at which this node has places. It is enough for ten groups that share no member.
+pub const MAX_MEMBER_RELAYS: usize = 32;
+
+/// Most peers that this node dials through members at once. libp2p drops an eleventh request to one relay.
+pub const MAX_BRIDGE_DIALS: usize = 8;
+
+/// Most members that one such dial asks. libp2p tries so many addresses at once.
+pub const MAX_BRIDGE_RELAYS: usize = 8;
 
 /// Largest number of peers with points. A new one replaces the one with the fewest points.
 pub const MAX_SCORED_PEERS: usize = 4096;
@@ -166,7 +182,7 @@ pub const MAX_AVOIDED_ADDRESSES: usize = 1024;
 /// configuration.
 pub const MAX_BOOTSTRAP: usize = 8;
 
-/// Most relays at which this node has places. Each adds some addresses to those that it announces, of
+/// Most relays that the operator can name. Each adds some addresses to those that it announces, of
 /// which others take a limited number.
 pub const MAX_RELAYS: usize = 8;
 

@@ -2,8 +2,11 @@
 //!
 //! [`discovery`] finds peers, [`places`] exchanges where members are, [`members`] keeps members
 //! connected, [`connections`] closes dead connections, [`gossip`] publishes and receives messages
-//! and scores peers.
+//! and scores peers. [`addresses`] chooses what this node announces, [`relays`] keeps its places at relays, and
+//! [`bridges`] dials through other members.
 
+mod addresses;
+mod bridges;
 mod connections;
 mod discovery;
 mod gossip;
@@ -109,6 +112,8 @@ struct SwarmGroup {
     item: Arc<[u8]>,
     /// Subscribed peers not reported as connected yet, since when.
     waiting: BTreeMap<PeerId, Instant>,
+    /// While this node does not know where a producer is: when it publishes its item next, and the pause after that.
+    calling: Option<(Instant, Duration)>,
 }
 
 struct Bootstrap {
@@ -140,7 +145,8 @@ pub struct Task {
     connections: Connections,
     lookups: Lookups,
     members: Members,
-    relays: Vec<relays::Relay>,
+    relays: relays::Relays,
+    bridges: bridges::Bridges,
     /// Peers that the operator does not want.
     refused: BTreeSet<PeerId>,
     next_tick: Instant,
@@ -151,9 +157,11 @@ pub fn build(
     key: &Keypair,
     settings: &Settings,
     arrivals: Arc<Arrivals>,
+    shared: &Arc<Shared>,
 ) -> Result<Swarm<Behaviour>, NetworkError> {
     let (relayed, relay_client) = relay::client::new(key.public().to_peer_id());
-    let behaviour = Behaviour::new(key, settings, relay_client)?;
+    let behaviour =
+        Behaviour::new(key, settings, relay_client, crate::relays::config(settings, shared))?;
     let transport = transport::build(key, arrivals, relayed, settings.proxy.clone())?;
     let config =
         swarm::Config::with_tokio_executor().with_idle_connection_timeout(Duration::from_secs(120));
@@ -189,7 +197,6 @@ pub async fn listen(
             match swarm.select_next_some().await {
                 SwarmEvent::NewListenAddr { listener_id, address } => {
                     tracing::info!(%address, "listening");
-                    swarm.add_external_address(address);
                     open.remove(&listener_id);
                 }
                 SwarmEvent::ListenerClosed { listener_id, reason, .. } => {
@@ -212,9 +219,6 @@ pub async fn listen(
             let address = settings.listen.first().cloned().unwrap_or_else(Multiaddr::empty);
             return Err(NetworkError::Listen { address, why: "no answer".to_owned() });
         }
-    }
-    for address in &settings.external {
-        swarm.add_external_address(address.clone());
     }
     Ok(())
 }
@@ -255,7 +259,7 @@ impl Task {
                 reported: false,
             })
             .collect();
-        Self {
+        let mut task = Self {
             swarm,
             settings,
             commands,
@@ -272,10 +276,13 @@ impl Task {
             connections: Connections::default(),
             lookups: Lookups::default(),
             members: Members::default(),
-            relays: Vec::new(),
+            relays: relays::Relays::default(),
+            bridges: bridges::Bridges::default(),
             refused: BTreeSet::new(),
             next_tick: now,
-        }
+        };
+        task.listeners_changed();
+        task
     }
 
     /// Runs until the network is stopped.
@@ -369,6 +376,11 @@ impl Task {
         self.make_room(now);
         self.redial(now);
         self.keep_places(now);
+        self.call_unknown_producers(now);
+        self.dial_bridges(now);
+        self.dial_past_relays(now);
+        self.close_detours(now);
+        self.expel_former_members(now);
         self.report_members(now);
         self.save_book(now);
     }
@@ -486,7 +498,8 @@ impl Task {
         if let Some(member) = self.shared.groups.write().get_mut(&id) {
             member.item = Some(Arc::clone(&item));
         }
-        let group = SwarmGroup { joined: now, key, topic, item, waiting: BTreeMap::new() };
+        let group =
+            SwarmGroup { joined: now, key, topic, item, waiting: BTreeMap::new(), calling: None };
         self.groups.insert(id, group);
         self.lookups.begin(id, now);
         self.remember_members(id);
@@ -513,6 +526,7 @@ impl Task {
                 let dialed = endpoint.is_dialer();
                 tracing::debug!(peer = %peer_id, %address, dialed, "connected");
                 self.connected(peer_id, &address, endpoint.is_dialer());
+                self.bridges.dial_ended(connection_id);
                 self.opened(peer_id, connection_id, &endpoint);
                 if let Some((_, done)) = self.dials.remove(&connection_id) {
                     let _ = done.send(Ok(peer_id));
@@ -532,6 +546,7 @@ impl Task {
                 if let Some(peer) = peer_id {
                     self.dial_failed(peer, &error);
                 }
+                self.bridges.dial_ended(connection_id);
                 self.report_bootstrap(connection_id, &error);
                 if let Some((address, done)) = self.dials.remove(&connection_id) {
                     let why = match &error {
@@ -542,31 +557,19 @@ impl Task {
                 }
             }
             SwarmEvent::NewListenAddr { listener_id, address } => {
-                self.swarm.add_external_address(address);
-                self.listeners_changed();
-                self.placed(listener_id);
+                self.placed(listener_id, address);
+                self.places_changed();
             }
-            SwarmEvent::ListenerClosed { listener_id, addresses, reason } => {
-                for address in &addresses {
-                    self.swarm.remove_external_address(address);
-                }
-                if !addresses.is_empty() {
-                    self.listeners_changed();
-                }
+            SwarmEvent::ListenerClosed { listener_id, reason, .. } => {
                 let refusal = reason.err().map(|error| error.to_string());
                 self.displaced(listener_id, refusal.as_deref());
+                self.places_changed();
             }
-            SwarmEvent::ExpiredListenAddr { address, .. } => {
-                self.swarm.remove_external_address(&address);
-                self.listeners_changed();
+            SwarmEvent::ExpiredListenAddr { .. } | SwarmEvent::ExternalAddrConfirmed { .. } => {
+                self.listeners_changed()
             }
             _ => {}
         }
-    }
-
-    fn listeners_changed(&mut self) {
-        *self.shared.listen.write() = self.swarm.listeners().cloned().collect();
-        self.announce_again();
     }
 
     fn behaviour_event(&mut self, event: BehaviourEvent) {

@@ -1,4 +1,5 @@
 mod audience;
+mod bridges;
 mod flow;
 mod proxy;
 mod relays;
@@ -15,7 +16,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use crate::{Delivery, Network, Settings, Sink, Verdict};
+use crate::{Delivery, Network, Relaying, Settings, Sink, Verdict};
 
 /// A test that takes longer than this has failed.
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -38,7 +39,7 @@ fn settings(listen: Vec<Multiaddr>, bootstrap: Vec<Multiaddr>) -> Settings {
         proxy: None,
         max_peers: 50,
         mdns: false,
-        relay: false,
+        relay: Relaying::Members,
         relays: Vec::new(),
         closed: false,
         threads: 3,

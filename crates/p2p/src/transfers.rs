@@ -197,12 +197,7 @@ impl Network {
         group: GroupId,
         member: &MemberPublicKey,
     ) -> io::Result<Transfer> {
-        let peer = self.peer_of_member(group, member);
-        let Some(peer) = peer.filter(|peer| self.shared.peers.read().contains_key(peer)) else {
-            match peer {
-                Some(peer) => self.connect(&peer.to_bytes()),
-                None => self.look_up(group, *member),
-            }
+        let Some(peer) = self.seek_member(group, member) else {
             return Err(io::Error::new(ErrorKind::NotConnected, "its node is not connected"));
         };
         let (mut control, protocol) =

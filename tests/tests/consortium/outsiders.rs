@@ -57,7 +57,7 @@ async fn eavesdropper(seed: &Seed, nodes: &[&NodeProcess]) -> (Network, Arc<Mute
         proxy: None,
         max_peers: 50,
         mdns: false,
-        relay: false,
+        relay: quorate_p2p::Relaying::Off,
         relays: Vec::new(),
         closed: false,
         threads: 1,

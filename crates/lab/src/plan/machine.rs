@@ -328,7 +328,7 @@ impl Peer {
             proxy: None,
             max_peers: 50,
             mdns: false,
-            relay: false,
+            relay: quorate_p2p::Relaying::Off,
             relays: Vec::new(),
             closed: false,
             threads: 1,

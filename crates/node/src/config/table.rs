@@ -98,8 +98,8 @@ settings! {
     NetworkConfig [network] {
         /// The network's name. Nodes with different names do not talk to each other.
         name: String = "staten".into() => ("network.name", text, Plain);
-        /// The addresses on which the node listens; by default TCP and QUIC on 127.0.0.1:7002. A program that embeds
-        /// a node may empty the list.
+        /// The addresses on which the node listens; by default TCP and QUIC on 127.0.0.1:7002. With an empty list
+        /// the node only dials.
         listen: Vec<Multiaddr> = loopback() => ("network.listen", addresses, Plain);
         /// Further addresses to announce, for a node behind a NAT or in a container.
         external: Vec<Multiaddr> = Vec::new() => ("network.external", addresses, Plain);
@@ -111,8 +111,9 @@ settings! {
         max_peers: u32 = 50 => ("network.max_peers", number, Plain, incidents);
         /// Whether the node looks for others in the local network by mDNS.
         mdns: bool = false => ("network.mdns", flag, Plain);
-        /// Whether the node passes on connections to others that cannot be reached directly.
-        relay: bool = false => ("network.relay", flag, Plain, incidents);
+        /// Whether the node passes on connections for anybody, or for nobody. By default it does for the members of its
+        /// groups.
+        relay: Option<bool> = None => ("network.relay", some(flag), Plain, incidents);
         /// Relays at which the node reserves a place, so that others reach it through them.
         relays: Vec<Multiaddr> = Vec::new() => ("network.relays", relays, Plain);
     }

@@ -6,7 +6,9 @@
 //!
 //! * a connection without an answer to a ping for [`PONG_LIMIT`] is closed;
 //! * a peer dials only when it has no connection. If it does although this node has had one for a
-//!   while, that one is dead: all are closed, and the next one is the first for both;
+//!   while, that one is dead: all are closed, and the next one is the first for both. The exception is a direct
+//!   connection beside relayed ones, which it replaces;
+//! * a relayed connection is closed when the connection to its relay has ended;
 //! * a peer that should be in a group and has not subscribed [`SETTLED`] after it connected is asked where
 //!   its member is. If it answers, its subscription was lost, and it is disconnected, a few times. If it does
 //!   not, it has left the group. This also repairs an announcement lost with one of several connections that
@@ -16,11 +18,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use libp2p::core::ConnectedPoint;
+use libp2p::multiaddr::Protocol;
 use libp2p::swarm::ConnectionId;
-use libp2p::{PeerId, ping};
+use libp2p::{Multiaddr, PeerId, ping};
 use quorate_ledger::encoding::ids::GroupId;
 
 use super::{Task, topic};
+use crate::Relaying;
+use crate::circuits::relay_in;
 use crate::limits::MAX_TRIES;
 use crate::relays::MAX_RESERVATIONS;
 use crate::transport::SETUP;
@@ -50,6 +55,15 @@ struct Connection {
     since: Instant,
     /// When it last answered a ping.
     answered: Instant,
+    point: ConnectedPoint,
+    /// The peer through which it runs.
+    relay: Option<PeerId>,
+}
+
+impl Connection {
+    fn is_direct(&self) -> bool {
+        !self.point.is_relayed()
+    }
 }
 
 /// A connected peer whose subscriptions are still to be checked.
@@ -113,20 +127,59 @@ impl SubscriptionCheck {
 pub struct Connections {
     open: BTreeMap<PeerId, Vec<Connection>>,
     checks: BTreeMap<PeerId, SubscriptionCheck>,
-    /// Connected peers that use this node as their relay.
-    relayed: BTreeSet<PeerId>,
+    /// Connected peers that use this node as their relay, each with the last time at which it had the right to.
+    relayed: BTreeMap<PeerId, Instant>,
+}
+
+impl Connections {
+    fn of(&self, peer: &PeerId) -> &[Connection] {
+        self.open.get(peer).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether a peer has a connection without a relay.
+    pub fn is_direct(&self, peer: &PeerId) -> bool {
+        self.of(peer).iter().any(Connection::is_direct)
+    }
+
+    /// Whether this node has dialed such a connection.
+    pub fn is_dialed(&self, peer: &PeerId) -> bool {
+        self.of(peer).iter().any(|it| it.is_direct() && it.point.is_dialer())
+    }
+
+    /// The connected peers that have no direct connection.
+    pub fn only_relayed(&self) -> BTreeSet<PeerId> {
+        self.open.keys().filter(|peer| !self.is_direct(peer)).copied().collect()
+    }
+
+    /// The peer through which a new connection runs.
+    fn relay_of(&self, point: &ConnectedPoint) -> Option<PeerId> {
+        match point {
+            ConnectedPoint::Dialer { address, .. } => relay_in(address),
+            // libp2p names the remote address of the relay's connection, which lacks the id if the relay has dialed.
+            ConnectedPoint::Listener { local_addr, .. } => {
+                let mut remote = local_addr.clone();
+                remote.pop().filter(|last| *last == Protocol::P2pCircuit)?;
+                let is_there = |it: &Connection| *it.point.get_remote_address() == remote;
+                self.open.iter().find(|(_, all)| all.iter().any(is_there)).map(|(peer, _)| *peer)
+            }
+        }
+    }
 }
 
 impl Task {
     pub(super) fn opened(&mut self, peer: PeerId, id: ConnectionId, point: &ConnectedPoint) {
         let now = Instant::now();
         let mut lost = false;
+        let relay = self.connections.relay_of(point);
         let connections = self.connections.open.entry(peer).or_default();
         if let ConnectedPoint::Listener { send_back_addr, .. } = point {
             self.arrivals.admitted(send_back_addr);
-            lost = connections.iter().any(|old| now.duration_since(old.since) >= LOST);
+            let mut unreplaced =
+                connections.iter().filter(|old| old.is_direct() || point.is_relayed());
+            lost = unreplaced.any(|old| now.duration_since(old.since) >= LOST);
         }
-        connections.push(Connection { id, since: now, answered: now });
+        connections.push(Connection { id, since: now, answered: now, point: point.clone(), relay });
+        self.publish_route(&peer);
         self.connections
             .checks
             .entry(peer)
@@ -139,11 +192,42 @@ impl Task {
     }
 
     pub(super) fn closed(&mut self, peer: PeerId, id: ConnectionId) {
-        if let Some(connections) = self.connections.open.get_mut(&peer) {
-            connections.retain(|connection| connection.id != id);
-            if connections.is_empty() {
-                self.connections.open.remove(&peer);
-                self.connections.relayed.remove(&peer);
+        let Some(connections) = self.connections.open.get_mut(&peer) else { return };
+        let was_direct = connections.iter().any(Connection::is_direct);
+        connections.retain(|connection| connection.id != id);
+        if connections.is_empty() {
+            self.connections.open.remove(&peer);
+            self.connections.relayed.remove(&peer);
+            if !was_direct {
+                self.bridges.plan(peer, Instant::now());
+            }
+        }
+        self.publish_route(&peer);
+    }
+
+    /// Tells the other threads how a peer is connected.
+    fn publish_route(&self, peer: &PeerId) {
+        let best = self.connections.of(peer).iter().min_by_key(|it| !it.is_direct());
+        if let Some((info, best)) = self.shared.peers.write().get_mut(peer).zip(best) {
+            info.through = best.relay;
+            info.address = Some(match best.relay {
+                Some(relay) => Multiaddr::from(Protocol::P2p(relay)).with(Protocol::P2pCircuit),
+                None => best.point.get_remote_address().clone(),
+            });
+        }
+    }
+
+    /// Closes the relayed connections whose relay is gone, and those that a direct connection has replaced.
+    pub(super) fn close_detours(&mut self, now: Instant) {
+        for (peer, all) in &self.connections.open {
+            for relayed in all.iter().filter(|it| !it.is_direct()) {
+                let has_relay = relayed.relay.is_some_and(|it| self.connections.is_direct(&it));
+                // The peer's subscriptions arrive only on its first connection.
+                let is_replaced =
+                    self.connections.is_direct(peer) && now >= relayed.since + SETTLED;
+                if is_replaced || !has_relay {
+                    self.swarm.close_connection(relayed.id);
+                }
             }
         }
     }
@@ -151,8 +235,27 @@ impl Task {
     /// Notes that a peer uses this node as its relay, so that [`Task::make_room`] keeps it.
     pub(super) fn relays_for(&mut self, peer: PeerId) {
         let Connections { open, relayed, .. } = &mut self.connections;
-        if open.contains_key(&peer) && relayed.len() < MAX_RESERVATIONS as usize {
-            relayed.insert(peer);
+        let has_room =
+            self.settings.relay == Relaying::Members || relayed.len() < MAX_RESERVATIONS as usize;
+        if open.contains_key(&peer) && has_room {
+            relayed.insert(peer, Instant::now());
+        }
+    }
+
+    /// Ends the places and circuits of peers that are members no more. libp2p can only end them with the connection,
+    /// so a removed member first has [`SETTLED`] to hear of its removal.
+    pub(super) fn expel_former_members(&mut self, now: Instant) {
+        if self.settings.relay != Relaying::Members {
+            return;
+        }
+        for (peer, entitled) in &mut self.connections.relayed {
+            if self.shared.is_member_node(peer) {
+                *entitled = now;
+            } else if now >= *entitled + SETTLED {
+                tracing::debug!(%peer, "a former member loses its place at this relay");
+                // An error means that the peer is disconnected already.
+                let _ = self.swarm.disconnect_peer_id(*peer);
+            }
         }
     }
 
@@ -257,8 +360,8 @@ impl Task {
             let known = |peer: &PeerId| {
                 groups.values().any(|member| member.peers.contains(peer))
                     || self.bootstrap.iter().any(|node| node.peer == Some(*peer))
-                    || self.is_relay(peer)
-                    || self.connections.relayed.contains(peer)
+                    || self.relays.contains(peer)
+                    || self.connections.relayed.contains_key(peer)
                     || book.get(peer).is_some()
             };
             let all = self.connections.open.iter().filter(|(peer, _)| !known(peer));

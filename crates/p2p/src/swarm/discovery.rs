@@ -6,13 +6,15 @@ use libp2p::kad::RecordKey;
 use libp2p::kad::store::RecordStore as _;
 use libp2p::swarm::dial_opts::{DialOpts, PeerCondition};
 use libp2p::swarm::{ConnectionId, DialError};
-use libp2p::{Multiaddr, PeerId, StreamProtocol, identify};
+use libp2p::{Multiaddr, PeerId, StreamProtocol, identify, relay};
 use quorate_crypto::hash::Hasher;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::encoding::ids::GroupId;
 
+use super::bridges::HEAD_START;
 use super::{REDIAL, Task, split_peer};
 use crate::book::PeerKind;
+use crate::circuits::is_bridge;
 use crate::{Shared, Unreachable, behaviour, is_loopback, now_ms};
 
 /// A node dials peers of a group until it has so many.
@@ -158,7 +160,9 @@ impl Task {
             let mut peers = self.shared.peers.write();
             let Some(known) = peers.get_mut(&peer) else { return };
             first = known.protocols.is_empty();
-            known.protocols = info.protocols.iter().map(ToString::to_string).collect();
+            // A relayed connection lacks the protocols of a relay, which a direct one to the same peer has.
+            known.protocols.retain(|protocol| protocol == relay::HOP_PROTOCOL_NAME.as_ref());
+            known.protocols.extend(info.protocols.iter().map(ToString::to_string));
             known.agent = info.agent_version;
             near = known.address.as_ref().is_some_and(is_loopback);
             dialed = known.dialed.clone();
@@ -178,6 +182,7 @@ impl Task {
             return;
         }
         self.shared.contacts.lock().admitted(&peer);
+        self.relays.choose_again();
         // Only now is it certain that the connection lasts. A bootstrap node that is full, has
         // banned this node or belongs to another network ends each connection at once.
         for node in self.bootstrap.iter_mut().filter(|node| node.peer == Some(peer)) {
@@ -219,6 +224,7 @@ impl Task {
         let right = addresses.into_iter().filter(|address| !self.is_wrong(peer, address));
         let addresses: Vec<Multiaddr> = right.take(16).collect();
         tracing::debug!(%peer, ?addresses, "dialing");
+        self.bridges.plan(peer, Instant::now() + HEAD_START);
         let opts = DialOpts::peer_id(peer)
             .condition(PeerCondition::DisconnectedAndNotDialing)
             .addresses(addresses)
@@ -236,8 +242,7 @@ impl Task {
         {
             let mut peers = self.shared.peers.write();
             let info = peers.entry(peer).or_default();
-            info.address.get_or_insert_with(|| address.clone());
-            if dialed {
+            if dialed && !is_bridge(address) {
                 info.dialed.get_or_insert_with(|| split_peer(address).0);
             }
         }

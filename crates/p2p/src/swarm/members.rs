@@ -16,6 +16,7 @@ use rand::RngExt as _;
 use super::discovery::ENOUGH_PEERS;
 use super::{Bootstrap, REDIAL, Task, split_peer};
 use crate::book::{self, Book, MAX_ITEMS, PeerKind};
+use crate::circuits::is_bridge;
 use crate::limits::{MAX_AVOIDED_ADDRESSES, MAX_BOOTSTRAP, MAX_DIALS, MAX_REDIALS};
 use crate::presence::Presence;
 use crate::reach::Unreachable;
@@ -159,6 +160,14 @@ impl Task {
         }
     }
 
+    /// Ends the pauses of all absent peers, because there is a new way to them.
+    pub(super) fn redial_now(&mut self) {
+        let now = Instant::now();
+        for redial in self.members.redials.values_mut() {
+            *redial = Redial { pause: FIRST_PAUSE, next: now };
+        }
+    }
+
     /// Stops connecting to a peer, and closes its connections.
     pub(super) fn forget(&mut self, peer: PeerId) {
         self.members.redials.remove(&peer);
@@ -236,7 +245,7 @@ impl Task {
             error,
             DialError::DialPeerConditionFalse(_) | DialError::Aborted | DialError::Denied { .. }
         );
-        if !failed || self.swarm.is_connected(&peer) {
+        if !failed {
             return;
         }
         if let DialError::WrongPeerId { address, .. } = error {
@@ -252,13 +261,18 @@ impl Task {
                 redial.next = Instant::now();
             }
         }
+        if self.swarm.is_connected(&peer) {
+            return;
+        }
         // A peer that listens on all interfaces also names its loopback address. That leads to this
         // machine, so a failure there says nothing about the peer, unless the address has worked.
         let only_local = self.addresses_of(&peer).iter().all(is_loopback);
         let worked =
             self.shared.book.lock().get(&peer).and_then(|entry| entry.addresses.first().cloned());
         let counts = |address: &Multiaddr| {
-            only_local || !is_loopback(address) || worked == Some(split_peer(address).0)
+            // The operator can mend the direct way, so a failed bridge does not hide its reason.
+            !is_bridge(address)
+                && (only_local || !is_loopback(address) || worked == Some(split_peer(address).0))
         };
         if let Some((reason, address)) = Unreachable::at_address(error, counts) {
             let address = address.map(|address| split_peer(&address).0);

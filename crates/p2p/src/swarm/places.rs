@@ -3,18 +3,18 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use libp2p::{Multiaddr, PeerId};
+use libp2p::PeerId;
 use quorate_crypto::member::MemberKey;
 use quorate_ledger::encoding::ids::GroupId;
 
-use super::{PRESENCE_WAIT, Task};
+use super::{PRESENCE_WAIT, REDIAL, Task};
 use crate::frame::{Frame, FrameKind};
 use crate::presence::{Presence, PresenceUpdate, with_clock, with_report};
 use crate::{Delivery, now_ms};
 
 impl Task {
     pub(super) fn sign(&self, id: GroupId, key: &MemberKey) -> Arc<[u8]> {
-        let addresses: Vec<Multiaddr> = self.swarm.external_addresses().cloned().collect();
+        let addresses = self.shared.announced.read().clone();
         let peer = *self.swarm.local_peer_id();
         Presence::sign(id, key, peer, &addresses, now_ms()).into()
     }
@@ -32,6 +32,26 @@ impl Task {
             if let Some(member) = self.shared.groups.write().get_mut(&id) {
                 member.item = Some(Arc::clone(&item));
             }
+            self.publish(id, FrameKind::Presence, &item);
+        }
+    }
+
+    /// Publishes this node's item, with growing pauses, in each closed group that has a producer whose peer it does not
+    /// know. The other members pass the item on, and that producer then connects, if necessary through one of them.
+    pub(super) fn call_unknown_producers(&mut self, now: Instant) {
+        let mut due = Vec::new();
+        for (id, group) in &mut self.groups {
+            if !self.shared.misses_a_producer(*id) {
+                group.calling = None;
+                continue;
+            }
+            let (next, pause) = *group.calling.get_or_insert((now + REDIAL.0, REDIAL.0));
+            if next <= now {
+                group.calling = Some((now + pause, (pause * 2).min(REDIAL.1)));
+                due.push((*id, Arc::clone(&group.item)));
+            }
+        }
+        for (id, item) in due {
             self.publish(id, FrameKind::Presence, &item);
         }
     }
@@ -159,6 +179,7 @@ impl Task {
             }
             return;
         }
+        self.relays.choose_again();
         if let Some(sink) = self.shared.sink(id) {
             tracing::debug!(group = %id, %peer, "a peer of the group is connected");
             sink(Delivery::Connected(peer));

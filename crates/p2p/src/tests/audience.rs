@@ -5,13 +5,13 @@ use quorate_ledger::governance::audience::Audience;
 
 use super::*;
 
-const CIPHER_KEY: SymmetricKey = SymmetricKey([9; 32]);
+pub(super) const CIPHER_KEY: SymmetricKey = SymmetricKey([9; 32]);
 
-fn members(nodes: &[u8]) -> Audience {
+pub(super) fn members(nodes: &[u8]) -> Audience {
     Audience::Members(Arc::new(nodes.iter().map(|n| key(10 + n).public()).collect()))
 }
 
-async fn join_with(
+pub(super) async fn join_with(
     network: &Network,
     n: u8,
     cipher_key: &SymmetricKey,

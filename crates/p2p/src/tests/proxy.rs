@@ -62,7 +62,7 @@ fn named(name: &str, network: &Network) -> Multiaddr {
 
 #[tokio::test]
 async fn the_proxy_gets_the_name_and_the_password_also_under_a_relayed_connection() {
-    let serving = Settings { relay: true, ..settings(anywhere(), Vec::new()) };
+    let serving = Settings { relay: crate::Relaying::Anybody, ..settings(anywhere(), Vec::new()) };
     let relay = Network::start(serving, &key(1)).await.expect("the network starts");
     let hidden =
         Network::start(settings(Vec::new(), Vec::new()), &key(2)).await.expect("it starts");

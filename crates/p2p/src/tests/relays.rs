@@ -2,7 +2,7 @@
 
 use super::{Settings, anywhere, group, join_both, key, packet, settings, sink};
 use crate::swarm::SETTLED;
-use crate::{Network, NetworkError, relay_of};
+use crate::{Network, NetworkError, Relaying, relay_of};
 
 /// A node that other nodes cannot dial directly, because it does not listen.
 async fn behind_nat(n: u8, relay: &Network) -> Network {
@@ -10,7 +10,7 @@ async fn behind_nat(n: u8, relay: &Network) -> Network {
     Network::start(settings, &key(n)).await.expect("the network starts")
 }
 
-async fn relay(n: u8, serves: bool) -> Network {
+async fn relay(n: u8, serves: Relaying) -> Network {
     // The places of a relay come on top of `max_peers`.
     let settings = Settings { max_peers: 1, relay: serves, ..settings(anywhere(), Vec::new()) };
     Network::start(settings, &key(n)).await.expect("the network starts")
@@ -18,7 +18,7 @@ async fn relay(n: u8, serves: bool) -> Network {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_nodes_without_listeners_talk_through_a_relay() {
-    let relay = relay(1, true).await;
+    let relay = relay(1, Relaying::Anybody).await;
     let (a, b) = (behind_nat(2, &relay).await, behind_nat(3, &relay).await);
     let through = relay_of(relay.listen_addresses()[0].clone()).expect("a whole address");
     a.reserve(through.clone()).await.expect("the relay has room");
@@ -38,7 +38,7 @@ async fn two_nodes_without_listeners_talk_through_a_relay() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_is_no_relay_gives_no_place() {
-    let other = relay(1, false).await;
+    let other = relay(1, Relaying::Off).await;
     let node = behind_nat(2, &other).await;
     let through = relay_of(other.listen_addresses()[0].clone()).expect("a whole address");
     let error = node.reserve(through).await.expect_err("it is no relay");
@@ -51,7 +51,7 @@ async fn a_node_that_is_no_relay_gives_no_place() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn a_relay_with_groups_keeps_more_nodes_than_max_peers() {
-    let relay = relay(1, true).await;
+    let relay = relay(1, Relaying::Anybody).await;
     relay.join(group(), key(11), sink().0).await.expect("joined");
     let through = relay_of(relay.listen_addresses()[0].clone()).expect("a whole address");
     let mut nodes = Vec::new();
@@ -74,7 +74,7 @@ async fn a_relay_with_groups_keeps_more_nodes_than_max_peers() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_understands_that_its_relay_lacks_a_peer() {
-    let relay = relay(1, true).await;
+    let relay = relay(1, Relaying::Anybody).await;
     let node = behind_nat(2, &relay).await;
     let through = relay_of(relay.listen_addresses()[0].clone()).expect("a whole address");
     node.reserve(through.clone()).await.expect("the relay has room");

@@ -93,7 +93,8 @@ async fn ready(
         None => HealthCheck::good("memory", "ok"),
     });
     let peers = network.peers().len();
-    checks.push(if network.listen_addresses().is_empty() {
+    let should_listen = !ctx.node.config().network.listen.is_empty();
+    checks.push(if should_listen && network.listen_addresses().is_empty() {
         HealthCheck::bad("network", "listens nowhere")
     } else {
         HealthCheck::good("network", format!("ok, peers: {peers}"))

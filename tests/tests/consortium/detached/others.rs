@@ -45,7 +45,7 @@ impl Own {
             proxy: None,
             max_peers: 50,
             mdns: false,
-            relay: false,
+            relay: quorate_p2p::Relaying::Off,
             relays: Vec::new(),
             closed: false,
             threads: 1,
