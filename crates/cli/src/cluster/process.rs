@@ -186,7 +186,10 @@ impl NodeProcess {
         command.args(["--keystore-cost", "4", "--log", &spec.log]);
         command.arg("--data-dir").arg(&spec.dir);
         command.arg("--api-listen").arg(self.api_listen());
-        command.arg("--listen").arg(self.p2p_listen());
+        // The flag would override the setting.
+        if spec.settings.iter().all(|(key, _)| key != "network.listen") {
+            command.arg("--listen").arg(self.p2p_listen());
+        }
         for peer in &spec.peers {
             command.arg("--peer").arg(peer);
         }

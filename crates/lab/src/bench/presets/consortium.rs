@@ -5,6 +5,7 @@
 
 mod past;
 mod readers;
+mod relayed;
 mod subject;
 
 use std::time::Duration;
@@ -19,6 +20,7 @@ use self::subject::{Partners, Spent, etcd_takes, filled_etcd};
 use crate::bench::measured::turns;
 use crate::bench::report::{Figures, command, round};
 use crate::bench::subject::etcd::Etcd;
+use crate::bench::subject::network::Links;
 
 const COLUMNS: [&str; 9] = [
     "load",
@@ -63,9 +65,9 @@ const LOADS: [(&str, Calls, usize); 8] = [
 pub async fn run(args: &ConsortiumBenchArgs) -> Result<Report> {
     let etcd_version = args.etcd.as_deref().map(Etcd::version).transpose()?;
     let bar = spinner("writing all keys");
-    let mut groups = vec![Partners::filled(None, args).await?];
+    let mut groups = vec![Partners::filled(None, Links::Direct, args).await?];
     if let Some(earlier) = &args.against {
-        groups.push(Partners::filled(Some(earlier), args).await?);
+        groups.push(Partners::filled(Some(earlier), Links::Direct, args).await?);
     }
     let etcd = match &args.etcd {
         Some(program) => Some(filled_etcd(program, args.keys).await?),
@@ -118,6 +120,8 @@ pub async fn run(args: &ConsortiumBenchArgs) -> Result<Report> {
     }
     bar.set_message("proving the past");
     let [quiet, busy] = past::proof_ms(partners).await?;
+    bar.set_message("writing through relays");
+    let relayed = relayed::compare(args).await?;
     bar.finish_and_clear();
     let mut verdict = format!(
         "All partners were then killed under load. The verified ledger has all {writes} acknowledged writes."
@@ -141,8 +145,9 @@ pub async fn run(args: &ConsortiumBenchArgs) -> Result<Report> {
     }
     let figures = Figures::of(json!({
         "runs": runs, "verified_writes": writes, "bytes_by_readers": sent, "past_ms": [quiet, busy], "clients": clients,
-        "etcd_version": etcd_version,
+        "etcd_version": etcd_version, "relayed": Vec::from_iter(relayed.iter().map(relayed::Rates::json)),
     }));
-    let figures = figures.table(COLUMNS, rows).paragraph(verdict);
+    let relayed = Vec::from_iter(relayed.iter().map(relayed::Rates::row));
+    let figures = figures.table(COLUMNS, rows).paragraph(verdict).table(relayed::COLUMNS, relayed);
     figures.publish(args.write.as_deref(), "consortium", &command())
 }

@@ -39,6 +39,8 @@ const BACK_OFF: Duration = Duration::from_millis(200);
 pub enum Links {
     /// Each node dials the earlier ones.
     Direct,
+    /// As [`Self::Direct`], but the last two nodes do not listen, so they reach each other only through the others.
+    Relayed,
     /// The nodes find each other through a bootstrap node.
     Bootstrap,
     /// Each node dials the earlier ones through such a line.
@@ -93,8 +95,11 @@ impl<'a> Site<'a> {
         cluster.set_settings(self.settings);
         let names = Vec::from_iter((1..=self.nodes).map(|n| format!("p{n}")));
         match self.links {
-            Links::Direct => {
-                for name in &names {
+            Links::Direct | Links::Relayed => {
+                for (index, name) in names.iter().enumerate() {
+                    if self.links == Links::Relayed && index + 2 == self.nodes {
+                        cluster.set_settings(&[self.settings, &[("network.listen", "")]].concat());
+                    }
                     cluster.spawn_wrapped(name, Role::Producer, self.wrapper)?;
                     cluster.ready().await?;
                 }

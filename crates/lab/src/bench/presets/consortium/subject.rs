@@ -17,8 +17,8 @@ use crate::bench::generator::{Load, Window};
 use crate::bench::measured::Measured;
 use crate::bench::process_usage::{cpu_of, named_threads_ns, written_bytes};
 use crate::bench::subject::etcd::{self, Etcd};
-use crate::bench::subject::network::{Network, Site, restart_all};
-use crate::bench::subject::rest;
+use crate::bench::subject::network::{Links, Network, PATIENCE, POLL, Site, restart_all};
+use crate::bench::subject::{poll, rest};
 use crate::bench::wire::{Request, Transport};
 use crate::bench::workload::maps::{Writes, key, path_in};
 use crate::bench::workload::{BACK_OFF, Reaction, Workload};
@@ -97,8 +97,12 @@ pub struct Partners {
 }
 
 impl Partners {
-    pub async fn filled(program: Option<&Path>, args: &ConsortiumBenchArgs) -> Result<Self> {
-        let site = Site { program, groups: 0, ..Site::new("bft", args.nodes.into()) };
+    pub async fn filled(
+        program: Option<&Path>,
+        links: Links,
+        args: &ConsortiumBenchArgs,
+    ) -> Result<Self> {
+        let site = Site { program, links, groups: 0, ..Site::new("bft", args.nodes.into()) };
         let mut network = site.start().await?;
         let firms = network.found().await?;
         let (founder, options) = (&firms.partners[0], ProposalOptions::default());
@@ -109,6 +113,23 @@ impl Partners {
         let first = (anchor, network.idle().await?);
         rest(&network.pids(), AT_REST).await?;
         Ok(Self { network, keys: args.keys, first, written: Vec::new(), in_bulk: Vec::new() })
+    }
+
+    /// Waits until so many links between the partners run through a relay, and all others are direct.
+    pub async fn has_relayed_links(&self, count: usize) -> Result<()> {
+        let partners = &self.network.group().members;
+        let late = "the partners lack a link, or other links than planned run through a relay";
+        poll(POLL, PATIENCE, late, async || {
+            let mut ends = Vec::new();
+            for partner in partners {
+                let peers = partner.api.peers().await?.answer.peers;
+                ends.extend(peers.into_iter().filter_map(|peer| peer.address));
+            }
+            let relayed = ends.iter().filter(|address| address.ends_with("/p2p-circuit")).count();
+            let is_whole = ends.len() == partners.len() * (partners.len() - 1);
+            Ok((is_whole && relayed == 2 * count).then_some(()))
+        })
+        .await
     }
 
     async fn workload(&self, calls: Calls) -> Result<Workload<'_>> {
