@@ -19,6 +19,7 @@ mod offline;
 mod outsiders;
 mod proofs;
 mod protection;
+mod relays;
 mod replacing;
 mod restores;
 mod returns;

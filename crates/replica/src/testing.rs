@@ -96,6 +96,7 @@ pub fn config(index: u64) -> GroupConfig {
         anchor_head: Default::default(),
         anchor_hash: None,
         snapshot_blocks: SNAPSHOT_BLOCKS,
+        checks_links: false,
         seen: None,
         key_source: None,
     }

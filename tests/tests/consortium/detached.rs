@@ -16,7 +16,7 @@ use super::firms::{Consortium, PATIENT};
 const MIB: usize = 1 << 20;
 const FOR_BOB: &str = "--reader 'Bob Ltd'";
 
-fn random(length: usize) -> Vec<u8> {
+pub(super) fn random(length: usize) -> Vec<u8> {
     let mut bytes = vec![0; length];
     rand::rng().fill_bytes(&mut bytes);
     bytes
@@ -45,13 +45,13 @@ impl Consortium {
 
     /// Writes a key of the map `files`.
     #[track_caller]
-    fn attach(&self, node: &str, key: &str, bytes: &[u8], flags: &str) {
+    pub(super) fn attach(&self, node: &str, key: &str, bytes: &[u8], flags: &str) {
         self.fed(node, &format!("kv put files {key} - --detached {flags} {PATIENT}"), bytes)
             .succeeded();
     }
 
     #[track_caller]
-    fn gives(&self, node: &str, key: &str, bytes: &[u8]) {
+    pub(super) fn gives(&self, node: &str, key: &str, bytes: &[u8]) {
         let read = self.command(node, &format!("kv get files {key}")).output().expect("it starts");
         assert!(read.status.success(), "{node}: {key}: {}", read.errors());
         assert!(read.stdout == bytes, "{node} gives other bytes for {key}");

@@ -150,6 +150,8 @@ pub struct Facts {
     /// Whether this node may get the group's ledger through other peers than the voters. Then it does not show
     /// much that it cannot reach them.
     pub relayed: bool,
+    /// The elected members that this node does not reach, while its member waits with its seat for that.
+    pub seat_awaits: Vec<String>,
     /// Whether this node has a proof of a fork.
     pub forked: bool,
     /// Whether this node's ledger does not pass through the anchor of its seed.

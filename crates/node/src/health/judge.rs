@@ -11,7 +11,7 @@ use quorate_replica::api::Awaited;
 use quorate_replica::blocks::admission::{Admission, Removal};
 use quorate_replica::blocks::api::REFUSED;
 
-use super::removal::{after_removal, of_barred, of_election, of_removed, retired};
+use super::removal::{after_removal, of_barred, of_election, of_removed, of_seat, retired};
 use super::{Absence, Behind, Facts, Kind, Voter, Wait};
 
 const AT_RISK: &str = "works, but is at risk";
@@ -331,7 +331,10 @@ fn notes(facts: &Facts) -> impl Iterator<Item = Finding> {
     let change = facts.waiting.as_ref().filter(|wait| !wait.what.stops_group());
     let clock = |what| finding("wrong_clock", Warning, NEEDS_ATTENTION, what);
     let change = change.map(|wait| of_wait(facts, wait));
-    let removal = of_barred(facts).or_else(|| of_election(facts)).or_else(|| of_waiting_key(facts));
+    let removal = of_seat(facts)
+        .or_else(|| of_barred(facts))
+        .or_else(|| of_election(facts))
+        .or_else(|| of_waiting_key(facts));
     // `still_needed` says the same to the removed member.
     let removal = removal.filter(|_| facts.removal != Some(Removal::Pending));
     [change, removal, facts.clock.as_deref().map(clock), of_quota(facts)].into_iter().flatten()

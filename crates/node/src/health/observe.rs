@@ -135,6 +135,12 @@ fn of_blocks(group: &Group, network: &Network) -> Local {
             || group.invitation.is_some()
             || view.is_some_and(|view| view.format.has_full_quorum()),
         keeps_blocks: group.keeps_blocks(),
+        seat_awaits: status
+            .seat_awaits
+            .iter()
+            .filter(|member| !network.reachability(group.id(), member).connected)
+            .map(ToString::to_string)
+            .collect(),
         wrong_seed: status.wrong_seed.map(|error| error.to_string()),
         silent: status.silence.and_then(Silence::reason),
         clock: clocks::wrong(status.last_update),

@@ -117,3 +117,18 @@ pub(super) fn of_election(facts: &Facts) -> Option<Finding> {
         finding("election_waits", Warning, NEEDS_ATTENTION, &message).remedy(remedy)
     })
 }
+
+/// The finding of a newcomer that reaches too few of the committee to which it is elected.
+pub(super) fn of_seat(facts: &Facts) -> Option<Finding> {
+    (!facts.seat_awaits.is_empty()).then(|| {
+        let who = facts.members.listed(&facts.seat_awaits);
+        let message = format!(
+            "this node waits with its seat among the producers, because it does not reach {who} and could stop the group"
+        );
+        finding("seat_waits", Warning, NEEDS_ATTENTION, &message).remedy(
+            "check that the missing nodes run. Then open the port of one end in the firewalls, or let a partner that \
+             both ends reach relay: its node needs this release, and no `network.relay = false`. This node then takes \
+             its seat by itself",
+        )
+    })
+}

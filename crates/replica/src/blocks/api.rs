@@ -62,6 +62,8 @@ pub struct GroupConfig {
     pub seen: Option<Seen>,
     /// From what the member derives its keys of small views. Without a source it draws them.
     pub key_source: Option<KeySource>,
+    /// Whether the host sends [`Input::Reached`]. Otherwise the member assumes that it reaches everybody.
+    pub checks_links: bool,
 }
 
 impl GroupConfig {
@@ -110,6 +112,9 @@ pub enum Input<M> {
     /// Whether this node must not give its blocks up for a state. The host tells it in each turn while
     /// [`GroupStatus::needs_state`] holds.
     KeepsBlocks(bool),
+    /// Those members of [`GroupStatus::seat_awaits`] whose nodes are connected now. The host tells it in each turn while
+    /// that list is not empty.
+    Reached(Vec<MemberPublicKey>),
 }
 
 impl<M> Input<M> {
@@ -497,6 +502,8 @@ pub struct GroupStatus {
     pub removal: Option<Removal>,
     /// Whether this node looks for a state, or peers offer one in place of its next block.
     pub needs_state: bool,
+    /// The other elected members, while this member waits with its seat because it reaches too few of them.
+    pub seat_awaits: Vec<MemberPublicKey>,
 }
 
 impl GroupStatus {

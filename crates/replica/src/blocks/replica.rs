@@ -120,6 +120,7 @@ impl<C: Core> Replica<C> {
             admission: self.joining.admission(&self.local),
             removal: self.joining.removal(&self.local, self.ordering.is_producer()),
             needs_state: self.fetching.sync.needs_state(),
+            seat_awaits: self.succession.awaited().to_vec(),
         };
         if let Some(chain) = self.local.chain() {
             status.head = chain.head.id;

@@ -10,7 +10,7 @@ use quorate_ledger::chain::anchor::Anchor;
 use serde::Serialize;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{HINT, LIMIT, finding, pruning};
+use super::{HINT, LIMIT, finding, in_words, pruning};
 use crate::commands::consortium;
 use crate::error::{CliError, Result};
 use crate::output::{Detail, Report, inline, or_blank, print_note};
@@ -124,6 +124,9 @@ async fn obstacle(api: &Api, status: &GroupStatus, waited: Duration) -> Result<O
     }
     if role != Some(MemberRole::Partner) || status.producing {
         return Ok(None);
+    }
+    if let Some(missing_link) = finding(status, &["seat_waits"]) {
+        return Ok(Some(in_words(missing_link)));
     }
     // A committee has 3f + 1 members, so it may have no place for this partner.
     let (own, roster) = (api.group(group).await?.user_pubkey, api.committee(group).await?.answer);

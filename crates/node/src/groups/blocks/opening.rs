@@ -186,6 +186,7 @@ impl Group {
             anchor_head: with_history.map_or(BlockId(0), |anchor| anchor.head),
             anchor_hash: with_history.map(|anchor| anchor.head_hash),
             snapshot_blocks: SNAPSHOT_BLOCKS,
+            checks_links: true,
             seen: seen.found(),
             key_source: Some(key_source),
         };

@@ -79,6 +79,11 @@ impl Worker for BlockWorker {
             if self.live.load().status.needs_state {
                 inputs.push(Input::KeepsBlocks(self.block_users.need().is_some()));
             }
+            let mut awaited = self.live.load().status.seat_awaits.clone();
+            if !awaited.is_empty() {
+                awaited.retain(|member| self.network.seek_member(self.group, member).is_some());
+                inputs.push(Input::Reached(awaited));
+            }
             self.take_turn(inputs);
             self.limit_ledger();
         }

@@ -59,6 +59,7 @@ impl<C: Recordable, J: Journal<Error: Display>> Observed for BlockDriver<C, J> {
                 Input::Lag(_) => "lag of the node",
                 Input::SetBack(_) => "clock set back",
                 Input::KeepsBlocks(_) => "need for all blocks",
+                Input::Reached(_) => "reached members",
                 Input::Links(_) => "load of the links",
                 Input::Marks(_) => "marks of producers",
                 Input::Connected(_) => "connection",

@@ -9,11 +9,13 @@
 //! | SUC-4 | A producer asks for no election that cannot succeed because too few members could stand in. In an idle group it also counts out the members that were silent in earlier elections of the view. So an idle group makes no blocks while it waits. The election ends when the missing keys arrive. |
 //! | SUC-5 | For a committee of up to three a member [derives](KeySource) its key. A restored member derives the same key when it passes an old election, and may have voted with it. So the key counts as unused only if a block has ordered a COMMITTEE trx that this journal has sent. |
 //! | SUC-6 | In a closed group a producer of four or more that has lost its keys asks for an election. The other producers support that, [`MAX_DAILY_RENEWALS`](crate::limits::MAX_DAILY_RENEWALS) times a day for each member. |
+//! | SUC-7 | An elected member that is no producer names its key only when it reaches a quorum of the elected committee: everybody, in a committee of up to three. It does not wait for silent members that a new election can replace. The present committee orders meanwhile. |
 
 mod renewal;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_consensus::committee::Committee;
 use quorate_consensus::core::{Env, Record, Time};
 use quorate_consensus::image::Image;
 use quorate_crypto::member::MemberPublicKey;
@@ -36,6 +38,8 @@ use crate::executor::{Payload, read_payload, revising};
 const NEXT_SECRET: &str = "next-view-";
 /// How long a producer waits for the one before it to act, in nanoseconds (SUC-3).
 const TURN_NS: i64 = 2_000_000_000;
+/// How often a member that waits with its seat hears from its host whom it reaches, in milliseconds (SUC-7).
+const LINKS_MS: u64 = 500;
 
 fn secret(number: ViewNumber) -> String {
     format!("{NEXT_SECRET}{number}")
@@ -60,6 +64,10 @@ pub(crate) struct Succession {
     quiet_until_ns: i64,
     /// When this member has to act if no block arrives before.
     wake: Option<Time>,
+    /// SUC-7: the other elected members, while this member reaches too few of them.
+    awaited: Vec<MemberPublicKey>,
+    /// Those of them that it reaches, as its host has told it in this election.
+    reached: Vec<MemberPublicKey>,
 }
 
 impl Succession {
@@ -85,6 +93,19 @@ impl Succession {
         self.wake = Some(now.after((TURN_NS / 1_000_000) as u64));
     }
 
+    /// SUC-7: the members about which the host has to tell whether it reaches them.
+    pub(crate) fn awaited(&self) -> &[MemberPublicKey] {
+        &self.awaited
+    }
+
+    /// SUC-7: takes the host's answer.
+    pub(crate) fn note_reached(&mut self, reached: Vec<MemberPublicKey>) {
+        if self.reached != reached {
+            self.reached = reached;
+            self.seen = None;
+        }
+    }
+
     /// Notes that a COMMITTEE trx of this member waits.
     pub(crate) fn sent(&mut self, id: TrxId) {
         self.sent.insert(id);
@@ -102,6 +123,7 @@ impl Succession {
     pub(crate) fn take_next_key(&mut self, view: &View, out: &mut Out) -> Option<ViewKey> {
         self.silent.clear();
         self.derived = None;
+        self.reached.clear();
         let (number, key) = self.key.take_if(|(number, _)| *number <= view.number)?;
         out.record(Record::Secret { name: secret(number), bytes: None });
         let public = key.public();
@@ -123,6 +145,7 @@ impl Succession {
         if !chain.view().protocol.elects_committees() || local.ledger.missing_ids().is_some() {
             // An expired time would wake this replica again and again.
             self.wake = None;
+            self.awaited.clear();
             return None;
         }
         let due = self.wake.is_some_and(|at| at <= env.now);
@@ -131,16 +154,26 @@ impl Succession {
         }
         self.seen = Some(head);
         self.wake = None;
+        let has_asked = !std::mem::take(&mut self.awaited).is_empty();
         self.sent.retain(|id| pool.is_own(id));
         let view = chain.view();
         let roster = Roster::of(&chain.state, view);
         let me = local.me();
         let Some(elected) = &roster.elected else {
             self.silent.clear();
+            self.reached.clear();
             return self.renewal.due_vote(local, &roster, has_keys);
         };
         if roster.silent().any(|member| member == me) {
             self.derive_next_key(local, view, elected.committee.len());
+            let others = Vec::from_iter(elected.committee.iter().copied().filter(|it| *it != me));
+            let is_newcomer = view.index_of(&me).is_none();
+            if is_newcomer && local.config.checks_links && !self.reaches_enough(&roster, &others) {
+                self.awaited = others;
+                // The host answers in the next turn.
+                self.wake = Some(env.now.after(if has_asked { LINKS_MS } else { 1 }));
+                return None;
+            }
             let next = view.number.next();
             let key = self.next_key(env, next, out).public();
             let (view_key, weight) = (key.0.to_vec(), revising::said_with_key(&chain.state));
@@ -173,6 +206,16 @@ impl Succession {
             self.wake = Some(env.now.after(due.saturating_sub(clock.0)));
             None
         }
+    }
+
+    /// SUC-7: whether this member reaches enough of the `others` that are elected with it.
+    fn reaches_enough(&self, roster: &Roster, others: &[MemberPublicKey]) -> bool {
+        let committee = Committee::new(others.len() + 1);
+        let unreached = || others.iter().filter(|member| !self.reached.contains(member));
+        // A new election leaves out all silent members. If this one were among them, too few might be left.
+        let silent = unreached().filter(|member| !roster.keys.contains_key(*member)).count();
+        let replaceable = silent.min(roster.members.len().saturating_sub(committee.size()));
+        unreached().count() - replaceable <= committee.faulty()
     }
 
     /// The key that this member has made for the next view.

@@ -69,6 +69,7 @@ impl<C: Core> Replica<C> {
                 Input::Lag(ms) => self.ordering.note_lag(ms),
                 Input::SetBack(ms) => self.local.set_back_ms = ms,
                 Input::Marks(report) => self.take_marks(&report),
+                Input::Reached(members) => self.succession.note_reached(members),
                 Input::KeepsBlocks(keeps) => self.fetching.sync.keep_blocks(keeps),
             }
         }

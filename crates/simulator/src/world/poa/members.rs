@@ -162,6 +162,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             anchor_head: BlockId(0),
             anchor_hash: None,
             snapshot_blocks: if self.plan.late { LATE_SNAPSHOT_BLOCKS } else { SNAPSHOT_BLOCKS },
+            checks_links: false,
             seen: None,
             key_source: None,
         };

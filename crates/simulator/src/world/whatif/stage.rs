@@ -142,6 +142,7 @@ pub(super) fn config(
         anchor_head: BlockId(0),
         anchor_hash: None,
         snapshot_blocks: SNAPSHOT_BLOCKS,
+        checks_links: false,
         seen: None,
         key_source: None,
     }

@@ -364,3 +364,37 @@ fn producers_cannot_call_off_the_election_by_which_a_member_leaves() {
         say(&mut net, 0, &cancel).expect_err("needed").to_string().contains("no member any more")
     );
 }
+
+/// A committee of `n`, which has elected one more member. That member's host tells it whom it reaches.
+fn with_newcomer(n: usize) -> Net {
+    let mut net = led(n + 1, n, 75);
+    net.kill(n);
+    net.nodes[n].config.checks_links = true;
+    net.start(n);
+    vote_on(&mut net, &Vec::from_iter(0..n), CommitteeAction::Add, n);
+    net
+}
+
+fn reaches(net: &mut Net, newcomer: usize, others: std::ops::Range<usize>) {
+    let reached = others.map(|other| net.nodes[other].key()).collect();
+    net.input(newcomer, Input::Reached(reached));
+}
+
+#[test]
+fn a_newcomer_takes_its_seat_when_it_reaches_a_quorum() {
+    for n in [2, 3] {
+        let mut net = with_newcomer(n);
+        reaches(&mut net, n, 0..1);
+        net.run_for(15_000);
+        net.kill(n);
+        net.start(n);
+        net.order_posts(0, 0..2);
+        assert_eq!(committee(&net).len(), n);
+        assert_eq!(net.nodes[n].driver().status().seat_awaits.len(), n);
+
+        reaches(&mut net, n, 0..2);
+        in_view(&mut net, 2);
+        assert_eq!(committee(&net).len(), n + 1);
+        assert_eq!(net.nodes[n].driver().status().seat_awaits, []);
+    }
+}

@@ -1,0 +1,63 @@
+//! Partners whose nodes accept no connections.
+
+use quorate_tests::prelude::*;
+
+use super::detached::random;
+use super::firms::{Consortium, PATIENT, field, name_of};
+
+type Settings = &'static [(&'static str, &'static str)];
+
+const OPEN: Settings = &[];
+const CLOSED: Settings = &[("network.listen", "")];
+
+/// Starts the nodes `p1`.., which know each other only from invitations, and lets `p1` found the group.
+async fn founded(nodes: &[Settings]) -> Consortium {
+    let mut net = network();
+    for (index, settings) in nodes.iter().enumerate() {
+        net.set_settings(settings);
+        let name = format!("p{}", index + 1);
+        net.spawn_with_peers(&name, Role::Producer, &[], Vec::new()).expect("it starts");
+    }
+    net.ready().await.expect("all are ready");
+    Consortium::create_on(net, "--consortium --as 'Alice GmbH'")
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn two_open_ports_serve_four_partners_while_any_node_is_down() {
+    let mut firms = founded(&[OPEN, OPEN, CLOSED, CLOSED]).await;
+    firms.admit("p2", "partner").await;
+    firms.admit("p3", "partner").await;
+    // The last invitation comes from a node that the newcomer cannot dial.
+    firms.partners.swap(0, 2);
+    firms.admit("p4", "partner").await;
+    for (down, writer, reader) in
+        [("p1", "p3", "p4"), ("p3", "p4", "p1"), ("p4", "p2", "p3"), ("p2", "p4", "p3")]
+    {
+        firms.net.kill(down);
+        firms.at(writer, &format!("kv put orders {down} open {PATIENT}"));
+        let file = random(2 << 20);
+        firms.attach(writer, down, &file, &format!("--reader '{}'", name_of(reader)));
+        firms.net.restart(down).await;
+        firms.level(&[]).await;
+        firms.gives(reader, down, &file);
+    }
+}
+
+#[tokio::test]
+async fn a_join_that_would_stop_the_group_waits_for_the_link() {
+    let mut firms = founded(&[&[("network.relay", "false")], CLOSED, CLOSED, OPEN]).await;
+    firms.admit("p2", "partner").await;
+    let invited = firms.agree("group invite trade --name 'Carol SA' --role partner");
+    let join = format!("group join {}", field(&invited, "invitation"));
+    let attempt = async || firms.read("p3", &format!("{join} --timeout 1"));
+    wait_for("the reason", attempt, |said| said.contains("does not reach Bob Ltd and")).await;
+    assert!(firms.read("p3", "group status trade").contains("waits with its seat"));
+    firms.at("p1", &format!("kv put orders 1 open {PATIENT}"));
+    firms.ordered_by("p1", &["p1", "p2"]).await;
+
+    // Any member with an open port can be the link.
+    firms.admit("p4", "reader").await;
+    firms.ordered_by("p3", &["p1", "p2", "p3"]).await;
+    firms.at("p3", &format!("kv put orders 2 open {PATIENT}"));
+}
