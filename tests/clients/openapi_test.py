@@ -14,7 +14,8 @@ from harness.api import wait_for
 from harness.network import Network
 
 GROUP = "/api/v1/group/{gid}"
-MAX_MODELS = 360
+# Schemas that are repeated inline, and not shared, make several times as many.
+MAX_MODELS_PER_OPERATION = 2
 """Model files of the generated client. Without shared schemas it has about 1,900."""
 
 
@@ -136,8 +137,8 @@ class Document(unittest.TestCase):
         options = "--meta none --output-path generated --config settings.json".split()
         done = subprocess.run(generate + options, cwd=folder, capture_output=True, text=True)
         self.assertEqual(done.returncode, 0, done.stderr)
-        self.assertLess(len(list(folder.glob("generated/models/*.py"))), MAX_MODELS)
         operations = sum(len(path) for path in self.document["paths"].values())
+        self.assertLess(len(list(folder.glob("generated/models/*.py"))), MAX_MODELS_PER_OPERATION * operations)
         # The generator sends no plain text, which `add-checkpoint` takes.
         self.assertEqual(len(list(folder.glob("generated/api/*/[a-z]*.py"))), operations - 1, done.stderr)
         sys.path.insert(0, str(folder))
