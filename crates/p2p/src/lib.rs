@@ -94,7 +94,7 @@ use reach::Contacts;
 pub use reach::{Reachability, Unreachable};
 use refused::Refused;
 pub use relays::{Relaying, relay_of};
-pub use reports::{Report, Said};
+pub use reports::{Hearing, LinkFailure, Report, ReportedLink, Said, report_tag};
 pub use seed::{Introduction, SeedLookup};
 use swarm::SwarmCommand;
 pub use transfers::Transfer;
@@ -323,6 +323,8 @@ pub struct Network {
     name: Arc<str>,
     public_key: Vec<u8>,
     proxy: Option<Arc<Proxy>>,
+    /// Whether this node relays for nobody.
+    relaying_off: bool,
     shared: Arc<Shared>,
     links: Arc<Links>,
     heartbeats: Arc<heartbeats::Heartbeats>,
@@ -422,6 +424,7 @@ impl Network {
         let proxy = settings.proxy.clone().map(Arc::new);
         let (end, ended) = watch::channel(false);
         let name = settings.name.as_str().into();
+        let relaying_off = settings.relay == Relaying::Off;
         let task = swarm::Task::new(
             swarm,
             settings,
@@ -435,6 +438,7 @@ impl Network {
             name,
             public_key: keypair.public().encode_protobuf(),
             proxy,
+            relaying_off,
             shared,
             links,
             heartbeats,

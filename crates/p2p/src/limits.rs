@@ -196,6 +196,10 @@ pub const MAX_PROXY_ANSWER: usize = 16 * 1024;
 /// presence item still fit into [`MAX_ITEM`].
 pub const MAX_REPORTED_CHAINS: usize = 64;
 
+/// Most voters of a group whose nodes report their links: the largest committee of a `poa` or `bft` group. Many more
+/// links would not fit into [`MAX_ITEM`].
+pub const MAX_REPORTED_VOTERS: usize = 50;
+
 /// The node's budget for bytes in transit to and from clients and peers. The most that one purpose can take
 /// fits into 256 MB beside the program.
 pub const MAX_BUFFERED_BYTES: usize = 160 * 1024 * 1024;

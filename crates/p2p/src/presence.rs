@@ -341,7 +341,15 @@ mod tests {
     fn the_largest_report_fits_beside_an_item_and_is_not_passed_on() {
         use crate::limits::{MAX_ADDRESS, MAX_ITEM_ADDRESSES, MAX_REPORTED_CHAINS};
         let title = "t".repeat(quorate_ledger::parallel::MAX_TITLE);
+        let link = crate::ReportedLink { voter: u64::MAX, relay: Some(u64::MAX), failure: None };
+        let place = crate::peer_of(&key(1)).expect("a key").to_bytes();
+        let hearing = crate::Hearing {
+            links: vec![link; crate::limits::MAX_REPORTED_VOTERS],
+            places: vec![place; crate::limits::MAX_RELAYS],
+            relaying_off: true,
+        };
         let report = super::Report {
+            hearing: Some(hearing),
             obstacle: u32::MAX,
             head: u64::MAX,
             first: u64::MAX,

@@ -18,7 +18,7 @@ use crate::{Network, now_ms, proxy};
 /// Why a member or peer is not connected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unreachable {
-    /// No node has announced that it has the member's key.
+    /// No node has told this one that it has the member's key. Other nodes may know more.
     NotHeardOf,
     /// The peer is known, but none of its addresses.
     NoAddress,
@@ -153,7 +153,7 @@ fn printable(text: &str) -> String {
 impl fmt::Display for Unreachable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotHeardOf => f.write_str("no node has said that it holds this member's key"),
+            Self::NotHeardOf => f.write_str("this node has not learnt where the member's node is"),
             Self::NoAddress => f.write_str("no address of it is known"),
             Self::Refused => f.write_str("connection refused: no node listens at its address"),
             Self::TimedOut => f.write_str("no answer: it is off, or a firewall is in the way"),
@@ -178,6 +178,8 @@ pub struct Reachability {
     pub connected: bool,
     /// The peer that holds its key, if known.
     pub peer: Option<PeerId>,
+    /// The relay through which it is connected, if it has no direct connection.
+    pub through: Option<PeerId>,
     /// When it was last connected, milliseconds since the Unix epoch; the present time if it is connected.
     /// `None` if it never was since this node's address book began.
     pub last_seen: Option<u64>,
@@ -335,7 +337,9 @@ impl Network {
 
     /// Whether the node reaches this peer, and why not.
     pub fn peer_reachability(&self, peer: PeerId) -> Reachability {
-        let connected = peer == self.local || self.shared.peers.read().contains_key(&peer);
+        let connection = self.shared.peers.read().get(&peer).map(|info| info.through);
+        let connected = peer == self.local || connection.is_some();
+        let through = connection.flatten();
         let worked =
             self.shared.book.lock().get(&peer).and_then(|entry| entry.addresses.first().cloned());
         if connected {
@@ -343,13 +347,21 @@ impl Network {
             return Reachability {
                 connected,
                 peer: Some(peer),
+                through,
                 last_seen,
                 reason: None,
                 address: worked,
             };
         }
         let Contact { last_seen, reason, tried } = self.shared.contacts.lock().get(&peer);
-        Reachability { connected, peer: Some(peer), last_seen, reason, address: tried.or(worked) }
+        Reachability {
+            connected,
+            peer: Some(peer),
+            through,
+            last_seen,
+            reason,
+            address: tried.or(worked),
+        }
     }
 }
 

@@ -1,8 +1,10 @@
-//! What connected peers say about their own part in a group: how far their ledger goes, and what keeps them
-//! from voting.
+//! What connected peers say about their own part in a group: how far their ledger goes, what keeps them
+//! from voting, and which voters they hear.
 //!
 //! A [`Report`] travels beside the presence item that a peer sends about itself by stream, so the connection
 //! tells who has made it. Nodes never pass a report on, and use it only to judge a group's health.
+
+mod hearing;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -10,6 +12,7 @@ use std::time::{Duration, Instant};
 use libp2p::PeerId;
 use quorate_ledger::encoding::ids::GroupId;
 
+pub use self::hearing::{Hearing, LinkFailure, ReportedLink, report_tag};
 use crate::limits::MAX_REPORTED_CHAINS;
 use crate::swarm::SwarmCommand;
 use crate::{Network, PacketSource, Shared};
@@ -18,6 +21,9 @@ use crate::{Network, PacketSource, Shared};
 const REPEAT: Duration = Duration::from_secs(10);
 /// How long a peer's report of trouble counts. The frame that ends the trouble can be lost, too.
 const VALID: Duration = REPEAT.saturating_mul(3);
+/// A node repeats changed links after [`REPEAT`], and once more after this pause. Then an idle group is quiet: its
+/// peers get the report with each new connection, and whenever they compare clocks.
+const LAST_REPEAT: Duration = Duration::from_secs(60);
 
 /// What a node says about its own part in a group.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -37,6 +43,9 @@ pub struct Report {
     /// The parallel chains of the group that fail on the node.
     #[prost(string, repeated, tag = "5")]
     pub failing_chains: Vec<String>,
+    /// Its links to the other voters. A node that is no voter sends none, and neither does release 0.5.0.
+    #[prost(message, optional, tag = "6")]
+    pub hearing: Option<Hearing>,
 }
 
 impl Report {
@@ -98,6 +107,10 @@ impl Said {
 pub(super) struct Reports {
     /// This node's report, and when all peers got it last.
     own: Option<(Report, Instant)>,
+    /// The pause after which the peers get this node's links again.
+    repeat_links: Option<Duration>,
+    /// This node's links to the voters, by their tags.
+    watched: BTreeMap<u64, hearing::Watched>,
     /// Only connected peers stay in this map, so the limit on connections bounds it.
     peers: BTreeMap<PeerId, Said>,
 }
@@ -115,11 +128,17 @@ impl Reports {
 
     /// Stores this node's report. Returns whether all peers should get it now.
     fn set_own(&mut self, report: Report, now: Instant) -> bool {
+        let pause = if report.has_trouble() { Some(REPEAT) } else { self.repeat_links };
         let still_valid = |(earlier, at): &(Report, Instant)| {
-            let repeats = report.has_trouble() && now >= *at + REPEAT;
+            let repeats = pause.is_some_and(|pause| now >= *at + pause);
             (!repeats && !report.is_news(earlier)).then_some(*at)
         };
         let sent = self.own.as_ref().and_then(still_valid);
+        if self.own().and_then(|earlier| earlier.hearing.as_ref()) != report.hearing.as_ref() {
+            self.repeat_links = Some(REPEAT);
+        } else if sent.is_none() {
+            self.repeat_links = (self.repeat_links == Some(REPEAT)).then_some(LAST_REPEAT);
+        }
         self.own = Some((report, sent.unwrap_or(now)));
         sent.is_none()
     }
@@ -129,8 +148,9 @@ impl Reports {
         self.peers.entry(peer).or_default().claim(head, own, now);
     }
 
-    fn hear(&mut self, peer: PeerId, report: Option<Report>, now: Instant) {
-        if let Some(report) = &report {
+    fn hear(&mut self, peer: PeerId, mut report: Option<Report>, now: Instant) {
+        if let Some(report) = &mut report {
+            report.hearing.iter_mut().for_each(Hearing::truncate);
             self.claim(peer, report.head, now);
         }
         self.peers.entry(peer).or_default().report = report.map(|report| (report, now));
@@ -187,7 +207,7 @@ mod tests {
 
     use libp2p::PeerId;
 
-    use super::{REPEAT, Report, Reports, Said, VALID};
+    use super::{Hearing, REPEAT, Report, Reports, Said, VALID};
 
     #[test]
     fn only_news_and_lasting_trouble_are_sent() {
@@ -201,6 +221,18 @@ mod tests {
         assert!(!sends(3, 9, VALID + REPEAT / 2));
         assert!(sends(3, 9, VALID + REPEAT));
         assert!(sends(0, 9, VALID + REPEAT));
+    }
+
+    #[test]
+    fn changed_links_are_sent_three_times() {
+        let mut reports = Reports::default();
+        let start = Instant::now();
+        let sends = |second: &u64| {
+            let hearing = Some(Hearing { relaying_off: *second >= 500, ..Hearing::default() });
+            let report = Report { hearing, ..Report::default() };
+            reports.set_own(report, start + Duration::from_secs(*second))
+        };
+        assert_eq!(Vec::from_iter((0..1000).filter(sends)), [0, 10, 70, 500, 510, 570]);
     }
 
     #[test]

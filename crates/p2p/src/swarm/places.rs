@@ -180,6 +180,9 @@ impl Task {
             return;
         }
         self.relays.choose_again();
+        if self.shared.mend_link(id, peer) {
+            self.tell_all(id);
+        }
         if let Some(sink) = self.shared.sink(id) {
             tracing::debug!(group = %id, %peer, "a peer of the group is connected");
             sink(Delivery::Connected(peer));

@@ -31,6 +31,10 @@ async fn two_nodes_without_listeners_talk_through_a_relay() {
     assert_eq!(packet(&mut at_a).await.0, b"through the relay");
     a.send_to_member(group(), &key(13).public(), b"and back"[..].into());
     assert_eq!(packet(&mut at_b).await.0, b"and back");
+    for (node, other) in [(&a, &b), (&b, &a)] {
+        assert_eq!(node.peer_reachability(other.peer_id()).through, Some(relay.peer_id()));
+        assert_eq!(node.peer_reachability(relay.peer_id()).through, None);
+    }
     for network in [&a, &b, &relay] {
         network.stop().await;
     }
