@@ -7,6 +7,9 @@
 //! | `lag` | decides whether the heads that peers claim show that this node is behind |
 //! | `clocks` | names the producers of a consortium whose clocks are wrong |
 //! | `judge` | turns [`Facts`] into the answer `Health` |
+//! | `mesh` | combines the voters' reports into who reaches whom |
+//! | `margin` | computes how many nodes may stop before no connected quorum remains |
+//! | `links` | the findings about missing links, and about nodes that must not stop |
 //! | `members` | the group's members as advice needs them, and what to do about missing ones |
 //! | `removal` | judges a removal, for the removed member and for those that stay |
 //! | `upkeep` | the findings about a restore, backups and tokens |
@@ -22,7 +25,10 @@ mod facts;
 mod gauges;
 mod judge;
 mod lag;
+mod links;
+mod margin;
 mod members;
+mod mesh;
 mod observe;
 mod removal;
 mod upkeep;
@@ -33,6 +39,7 @@ pub use facts::{Absence, Behind, Facts, Kind, Voter, Wait};
 pub use gauges::gauges;
 pub use judge::judge;
 pub use members::{Election, Members};
+pub use mesh::Mesh;
 pub use observe::Observer;
 pub(crate) use upkeep::Upkeep;
 pub use upkeep::{Due, Renewal};

@@ -261,6 +261,13 @@ pub const MAX_RELAYS: usize = 4;
 /// Most batches of small detached values that one group copies at once. Values that arrive meanwhile share the next one.
 pub const MAX_SMALL_COPIES: usize = 4;
 
+/// Most links and nodes that one search for a group's margin looks at. They take a few milliseconds, and each status
+/// searches anew.
+pub const MAX_MARGIN_STEPS: usize = 1_000_000;
+
+/// Most missing links that get a finding of their own. All links of six voters fit.
+pub const MAX_LINK_FINDINGS: usize = 15;
+
 /// Most detached values in one message between nodes.
 pub const MAX_PARCELS: usize = 2048;
 

@@ -3,7 +3,7 @@
 
 use std::io::IsTerminal as _;
 
-use quorate_client::answers::own::{GroupStatus, Voters, command_line};
+use quorate_client::answers::own::{Connectivity, GroupStatus, Voters, command_line};
 use quorate_client::answers::quorum::LeftGroup;
 use quorate_client::{Api, KvApi};
 use serde::Serialize;
@@ -64,20 +64,24 @@ struct Seats {
     others: u64,
     /// Whether this node can vote.
     votes: bool,
+    /// Whether the others have no connected quorum without this node.
+    must_not_stop: bool,
 }
 
 impl Seats {
     /// `None` if the node counts no voters.
     fn of(status: &GroupStatus) -> Option<Self> {
-        let Voters { total, available, own, .. } = status.health.as_ref()?.voters?;
+        let health = status.health.as_ref()?;
+        let Voters { total, available, own, .. } = health.voters?;
+        let must_not_stop = health.connectivity.as_ref().is_some_and(Connectivity::needs_this_node);
         let votes = own.unwrap_or(status.producing);
         let others = available.saturating_sub(votes.into()) as u64;
-        Some(Self { total: total as u64, others, votes })
+        Some(Self { total: total as u64, others, votes, must_not_stop })
     }
 
     /// A committee whose producers can all vote.
     const fn whole(total: u64) -> Self {
-        Self { total, others: total - 1, votes: true }
+        Self { total, others: total - 1, votes: true, must_not_stop: false }
     }
 
     /// How many of the others may fail after this node has left; `None` if they are too few.
@@ -90,7 +94,8 @@ impl Seats {
 fn stops_consortium(status: &GroupStatus) -> bool {
     let membership = status.membership.as_ref().filter(|own| own.closed);
     membership.zip(Seats::of(status)).is_some_and(|(own, seats)| {
-        seats.votes && seats.spare().is_none() && (seats.total > 1 || own.removed)
+        let is_needed = seats.must_not_stop || (seats.votes && seats.spare().is_none());
+        is_needed && (seats.total > 1 || own.removed)
     })
 }
 
@@ -166,6 +171,11 @@ fn group_loses(seats: Seats) -> String {
             format!(
                 "one of {n}, and only {} of the others can vote now: the group stops",
                 seats.others
+            )
+        }
+        (n, Some(_)) if seats.must_not_stop => {
+            format!(
+                "one of {n}, and without it too few of the others reach each other: the group stops"
             )
         }
         (n, Some(0)) => {

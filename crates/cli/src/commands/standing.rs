@@ -2,7 +2,9 @@
 
 use quorate_client::answers::consortium::Membership;
 use quorate_client::answers::operations::KnownMember;
-use quorate_client::answers::own::{GroupStatus, Health, KindStatus, Level, Standstill, Voters};
+use quorate_client::answers::own::{
+    Connectivity, GroupStatus, Health, KindStatus, Level, LinkState, Standstill, Voters,
+};
 use quorate_node::health::{Facts, Kind, Wait, judge};
 
 use super::{consortium, peer};
@@ -57,6 +59,34 @@ fn missing(waiting: &Standstill) -> String {
     lines
 }
 
+/// What the count of the voters rests on, unless all links are direct. Each line begins with a line break.
+fn links(graph: &Connectivity) -> String {
+    let mut lines = String::new();
+    for (index, relay) in graph.nodes.iter().enumerate() {
+        let carried = graph.links.iter().filter(|link| link.through == Some(index)).count();
+        if carried > 0 {
+            lines += &format!("\n{} relays {}", relay.id, count(carried as u64, "link"));
+        }
+    }
+    let needed = graph.ids(|node| node.must_not_stop);
+    if !needed.is_empty() && graph.links.iter().any(|link| link.state != LinkState::Unknown) {
+        lines += &format!("\nmust not stop: {}", needed.join(", "));
+    }
+    let unknown = graph.links_in(LinkState::Unknown).count();
+    if unknown > 0 {
+        let links = count(unknown as u64, "link");
+        lines += &format!("\nnot known, and counted as working: {links} between voters");
+        let silent = graph.ids(|node| node.voter && node.running && !node.reports);
+        if !silent.is_empty() {
+            lines += &format!(
+                "\n  no report of links from {}; only connected nodes of releases after 0.5.0 send one",
+                silent.join(", ")
+            );
+        }
+    }
+    lines
+}
+
 /// The count of the voters and all findings with their remedies. Each line begins with a line break. `absent` is
 /// what [`peer::absent`] knows about the group's voters.
 pub fn findings(
@@ -75,6 +105,7 @@ pub fn findings(
         if unknown > 0 {
             lines += &format!(" (this node is not connected to {unknown} of them)");
         }
+        lines.extend(health.and_then(|of| of.connectivity.as_ref()).map(links));
     } else if waiting.is_none() {
         // A node of an earlier release counts no voters.
         lines.extend(absent.iter().map(peer::warning));
@@ -199,6 +230,19 @@ mod tests {
             assert!(text.contains(part), "{part} is not in\n{text}");
         }
         assert!(shown(&json!({ "waiting_for": null })).starts_with("group G works\n"));
+    }
+
+    #[test]
+    fn the_status_says_which_links_it_cannot_know() {
+        let node = |id: &str| {
+            json!({ "id": id, "voter": true, "own": false, "running": true,
+            "reports": id == "new", "relaying_off": false, "places": [], "must_not_stop": true })
+        };
+        let link = json!({ "ends": [1, 2], "state": "unknown", "through": null, "fallbacks": [] });
+        let graph = json!({ "nodes": [node("new"), node("old"), node("older")], "links": [link] });
+        let text = super::links(&serde_json::from_value(graph).expect("a graph"));
+        assert!(text.starts_with("\nnot known, and counted as working: 1 link "), "{text}");
+        assert!(text.contains("no report of links from old, older;"), "{text}");
     }
 
     #[test]

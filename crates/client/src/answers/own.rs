@@ -4,6 +4,7 @@
 #![allow(missing_docs, reason = "a field has a comment where its name and type do not say it all")]
 
 mod checkpoints;
+mod connectivity;
 mod health;
 mod members;
 mod parallel;
@@ -11,6 +12,7 @@ mod status;
 mod witnesses;
 
 pub use self::checkpoints::*;
+pub use self::connectivity::*;
 pub use self::health::*;
 pub use self::members::*;
 pub use self::parallel::*;

@@ -145,6 +145,8 @@ pub struct Facts {
     pub kind: Kind,
     /// Empty while this node does not know them.
     pub voters: Vec<Voter>,
+    /// The links between these voters, if they need and report them.
+    pub mesh: Option<super::Mesh>,
     /// What advice has to know about members and owners.
     pub members: Members,
     /// Whether this node may get the group's ledger through other peers than the voters. Then it does not show

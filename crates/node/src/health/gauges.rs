@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use quorate_client::answers::consortium::Membership;
-use quorate_client::answers::own::Health;
+use quorate_client::answers::own::{Health, LinkState};
 
 use super::Observer;
 use crate::govern::Governance;
@@ -12,15 +12,26 @@ use crate::groups::Hosted;
 /// Reads a gauge's value; `None` if there is none.
 type Reader = fn(&Health) -> Option<f64>;
 
-const GAUGES: [(&str, Reader); 7] = [
+const GAUGES: [(&str, Reader); 12] = [
     ("quorate_works", |health| Some(health.works.into())),
     ("quorate_ready", |health| Some(health.ready.into())),
     ("quorate_at_risk", |health| Some(health.at_risk.into())),
     ("quorate_behind", |health| Some(health.behind as f64)),
     ("quorate_voters", |health| Some(health.voters?.total as f64)),
     ("quorate_voters_available", |health| Some(health.voters?.available as f64)),
+    ("quorate_voters_needed", |health| Some(health.voters?.needed as f64)),
     ("quorate_voters_spare", |health| Some(health.voters?.spare as f64)),
+    ("quorate_links_missing", |health| links(health, LinkState::Missing)),
+    ("quorate_links_relayed", |health| links(health, LinkState::Relayed)),
+    ("quorate_links_unknown", |health| links(health, LinkState::Unknown)),
+    ("quorate_must_not_stop", |health| {
+        Some(health.connectivity.as_ref()?.needs_this_node().into())
+    }),
 ];
+
+fn links(health: &Health, state: LinkState) -> Option<f64> {
+    Some(health.connectivity.as_ref()?.links_in(state).count() as f64)
+}
 
 /// Reads a gauge of this node's member in a group.
 type OfMember = fn(&Membership) -> Option<u64>;

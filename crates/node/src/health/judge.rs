@@ -14,7 +14,7 @@ use quorate_replica::blocks::api::REFUSED;
 use super::removal::{after_removal, of_barred, of_election, of_removed, of_seat, retired};
 use super::{Absence, Behind, Facts, Kind, Voter, Wait};
 
-const AT_RISK: &str = "works, but is at risk";
+pub(super) const AT_RISK: &str = "works, but is at risk";
 pub(super) const NEEDS_ATTENTION: &str = "works, but needs attention";
 /// The percentage of its quota from which a member is warned, while it still has time to ask the owners.
 const QUOTA_WARNING: u128 = 80;
@@ -40,11 +40,16 @@ pub fn judge(facts: &Facts) -> Health {
     let removed = after_removal(facts);
     let facts = removed.as_ref().unwrap_or(facts);
     let voters = count(facts);
+    let links = super::links::verdict(facts, voters);
+    let at_risk =
+        links.risk.is_some() || voters.is_some_and(|voters| voters.available < voters.total);
     let chains: BTreeMap<String, Health> =
         facts.chains.iter().map(|(title, chain)| (title.clone(), judge(chain))).collect();
     let mut findings = of_this_node(facts);
     findings.extend(voters.and_then(|voters| no_quorum(facts, voters)));
+    findings.extend(links.risk);
     findings.extend(facts.voters.iter().filter_map(|voter| of_voter(facts, voter)));
+    findings.extend(links.missing);
     findings.extend(super::clocks::findings(facts));
     findings.extend(notes(facts));
     findings.extend(chains.iter().filter_map(|(title, chain)| of_chain(title, chain)));
@@ -61,9 +66,10 @@ pub fn judge(facts: &Facts) -> Health {
         summary: summary.to_owned(),
         works: worst < Some(Fault),
         ready: worst < Some(Unready),
-        at_risk: voters.is_some_and(|voters| voters.available < voters.total),
+        at_risk,
         behind: facts.behind.map_or(0, |behind| behind.head.saturating_sub(behind.own)),
-        voters,
+        voters: links.voters,
+        connectivity: links.connectivity,
         findings,
         chains,
     }
@@ -264,6 +270,12 @@ fn of_voter(facts: &Facts, voter: &Voter) -> Option<Finding> {
         Absence::Stalled | Absence::Behind | Absence::HeldBack | Absence::Failing if described => {
             return None;
         }
+        Absence::Unreachable if facts.mesh.as_ref().is_some_and(|mesh| mesh.is_running(key)) => (
+            "voter_unreachable",
+            "cannot be reached from this node, although other voters hear it",
+            "mend the link between the two nodes: one needs an open port, or both need a relay"
+                .to_owned(),
+        ),
         Absence::Unreachable if facts.members.is_closed => (
             "voter_unreachable",
             "cannot be reached",

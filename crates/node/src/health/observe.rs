@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
-use quorate_client::answers::own::Health;
+use quorate_client::answers::own::{Health, LinkedNode};
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_p2p::limits::MAX_REPORTED_VOTERS;
 use quorate_p2p::{Network, Reachability, Report, Said, Unreachable, clocks};
 use quorate_replica::blocks::api::Silence;
 use quorate_replica::blocks::time;
@@ -14,6 +16,7 @@ use quorate_replica::cft::api::NodeStatus;
 use quorate_replica::parallel::member::Reason;
 
 use super::lag::{self, Claim, Own};
+use super::mesh::{Mesh, Station};
 use super::upkeep::{Renewal, Upkeep};
 use super::{Absence, Behind, Facts, Kind, Members, Voter, Wait, judge};
 use crate::govern::Governance;
@@ -54,7 +57,8 @@ impl Observer {
         let waiting_key = governance.waiting_key().map(|(generation, awaited)| {
             (generation, awaited.iter().map(ToString::to_string).collect())
         });
-        let facts = Facts { usage, barred, waiting_key, ..observe(self, group).0 };
+        let facts = observe(self, group).with_mesh(&self.network, group.id());
+        let facts = Facts { usage, barred, waiting_key, ..facts };
         let detached = group.blocks().map(|group| super::Shortage::of(group)).unwrap_or_default();
         let facts = Facts { due: self.upkeep.due(group), detached, ..facts };
         let mut health = judge(&Facts { members: Members::of(group, &governance), ..facts });
@@ -67,12 +71,12 @@ impl Observer {
 
     /// The voters of a group, each with what keeps it from voting.
     pub(crate) fn voters(&self, group: &Hosted) -> Vec<Voter> {
-        observe(self, group).0.voters
+        observe(self, group).facts.voters
     }
 
     /// Updates what this node tells its peers about its own part in a group.
     pub(crate) fn report(&self, group: &Hosted) {
-        self.network.report(group.id(), observe(self, group).1);
+        self.network.report(group.id(), observe(self, group).report);
     }
 
     /// Calls [`Self::report`] for all groups at regular times.
@@ -183,11 +187,42 @@ fn of_cft(cft: &CftGroup, network: &Network) -> Local {
     Local { facts, seats: seats.collect(), votes, lacks_ids: false, report }
 }
 
-/// The facts about a group, and this node's report about it.
-fn observe(
-    Observer { network, forks, parallel, .. }: &Observer,
-    group: &Hosted,
-) -> (Facts, Report) {
+/// What this node sees of a group at one moment.
+struct Observed {
+    facts: Facts,
+    /// This node's report.
+    report: Report,
+    seats: Vec<Seat>,
+    peers: Peers,
+}
+
+impl Observed {
+    /// The facts with the links between the voters. Only a judgement needs these, so an idle node does not pay for them.
+    fn with_mesh(self, network: &Network, group: GroupId) -> Facts {
+        let Self { mut facts, report, seats, peers } = self;
+        let hearing = |peer: PeerId| match peer == peers.own {
+            true => report.hearing.clone(),
+            false => peers.said.get(&peer)?.report(peers.now)?.hearing,
+        };
+        let station = |seat: &Seat| Station {
+            peer: seat.reach.peer,
+            hearing: seat.reach.peer.and_then(hearing),
+            missed_for: network.missed_for(group, &seat.key),
+        };
+        let relay = |peer: PeerId| {
+            let member = network.member_at(group, &peer.to_bytes());
+            let id = member.map_or_else(|| peer.to_string(), |member| member.to_string());
+            LinkedNode { id, own: peer == peers.own, ..LinkedNode::default() }
+        };
+        if seats.len() <= MAX_REPORTED_VOTERS {
+            let stations: Vec<Station> = seats.iter().map(station).collect();
+            facts.mesh = Some(Mesh::of(&mut facts.voters, &stations, relay));
+        }
+        facts
+    }
+}
+
+fn observe(Observer { network, forks, parallel, .. }: &Observer, group: &Hosted) -> Observed {
     let id = group.id();
     let Local { mut facts, seats, votes, lacks_ids, mut report } = match group {
         Hosted::Group(group) => of_blocks(group, network),
@@ -226,7 +261,13 @@ fn observe(
     }
     facts.relayed = !has_seat && peers.has_others(&seats);
     facts.voters = peers.voters(&seats, facts.relayed, &report, absence_in_group);
-    (facts, report)
+    let reports_links = has_seat && seats.len() <= MAX_REPORTED_VOTERS;
+    let watched =
+        seats.iter().filter(|_| reports_links).map(|seat| (seat.key.as_str(), &seat.reach));
+    // A node that has lost its seat calls this too, so that it forgets its links.
+    let hearing = network.hearing(id, &Vec::from_iter(watched));
+    report.hearing = reports_links.then_some(hearing);
+    Observed { facts, report, seats, peers }
 }
 
 /// What keeps this node from voting even if it has its keys.

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::Connectivity;
+
 /// How much a finding matters.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -97,7 +99,8 @@ pub struct Voters {
     pub unknown: usize,
     /// How many the group needs to make progress.
     pub needed: usize,
-    /// How many more may fail. Negative if the group lacks some.
+    /// How many more nodes may fail, whichever they are, so that enough voters still reach each other. Negative if
+    /// too few do.
     pub spare: i64,
     /// Whether this node is among the available ones. Release 0.4.0 does not tell.
     #[serde(default)]
@@ -115,12 +118,15 @@ pub struct Health {
     pub works: bool,
     /// Whether callers should use this node for the group.
     pub ready: bool,
-    /// Whether a voter cannot vote.
+    /// Whether a voter cannot vote, or the links between the voters leave the group no spare node.
     pub at_risk: bool,
     /// How many blocks or transactions this node lacks while it counts as behind, else 0.
     pub behind: u64,
     /// Null while this node does not know the voters.
     pub voters: Option<Voters>,
+    /// Who reaches whom. Absent for a parallel chain, for more than 50 voters, and up to release 0.5.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connectivity: Option<Connectivity>,
     /// What is wrong. The first finding gives the state.
     pub findings: Vec<Finding>,
     /// The group's parallel chains that this node follows, by title.

@@ -1,0 +1,180 @@
+//! Judges the links between a group's voters: what they leave of its margin, and how to mend them.
+
+use quorate_client::answers::own::Level::{Fault, Warning};
+use quorate_client::answers::own::{Connectivity, Finding, LinkState, VoterLink, Voters};
+use quorate_p2p::LinkFailure;
+
+use super::judge::{AT_RISK, NEEDS_ATTENTION, finding};
+use super::margin::{Indirect, margin, set_of};
+use super::{Facts, Kind, Mesh};
+use crate::limits::MAX_LINK_FINDINGS;
+
+const OPEN_A_PORT: &str = "open the port of `network.listen` in its firewall, and set `network.external` to the \
+                           address at which others reach that port";
+const MEND_LINKS: &str = "mend the missing links";
+
+/// What the links mean for a group.
+#[derive(Default)]
+pub(super) struct Verdict {
+    /// The count of the voters, with the margin that the links leave.
+    pub voters: Option<Voters>,
+    pub connectivity: Option<Connectivity>,
+    /// The finding that the links cost the group its quorum, or its last spare node.
+    pub risk: Option<Finding>,
+    /// The findings about single links.
+    pub missing: Vec<Finding>,
+}
+
+/// `counted` is the count of the voters as if all links were direct.
+pub(super) fn verdict(facts: &Facts, counted: Option<Voters>) -> Verdict {
+    let Some((mesh, counted)) = facts.mesh.as_ref().zip(counted) else {
+        return Verdict { voters: counted, ..Verdict::default() };
+    };
+    let mut graph = mesh.graph.clone();
+    let available = (0..counted.total).filter(|at| facts.voters[*at].absence.is_none());
+    let margin = margin(set_of(available), counted.needed, &indirect(&graph));
+    for (index, node) in graph.nodes.iter_mut().enumerate() {
+        node.must_not_stop = margin.is_some_and(|it| it.must_not_stop & set_of([index]) != 0);
+    }
+    let spare = margin.map_or(counted.spare.min(-1), |margin| margin.spare as i64);
+    let risk = match spare {
+        -1 if counted.spare >= 0 => Some(no_connected_quorum(facts, &graph, counted)),
+        0 if counted.spare > 0 => Some(single_points(facts, &graph)),
+        _ => None,
+    };
+    Verdict {
+        voters: Some(Voters { spare, ..counted }),
+        connectivity: Some(graph),
+        risk,
+        missing: of_missing_links(facts, mesh),
+    }
+}
+
+fn indirect(graph: &Connectivity) -> Vec<Indirect> {
+    let known = graph.links.iter().filter(|link| link.state != LinkState::Unknown);
+    let with_relays = |link: &VoterLink| {
+        let relays = link.through.iter().chain(&link.fallbacks).copied();
+        Indirect { ends: link.ends, relays: set_of(relays.filter(|at| graph.nodes[*at].running)) }
+    };
+    known.map(with_relays).collect()
+}
+
+fn no_connected_quorum(facts: &Facts, graph: &Connectivity, voters: Voters) -> Finding {
+    let Voters { total, available, needed, .. } = voters;
+    let voter = facts.kind.voter();
+    let message = format!(
+        "{available} of {total} {voter}s can vote, but no {needed} of them all reach each other"
+    );
+    let found = if facts.kind == Kind::Cft {
+        // A leader that reaches a majority goes on.
+        let message = format!("{message}, so the next election can fail");
+        finding("weak_links", Warning, AT_RISK, &message)
+    } else {
+        finding("no_quorum", Fault, "has no quorum", &message)
+    };
+    found.remedy(strengthen(facts, graph))
+}
+
+fn single_points(facts: &Facts, graph: &Connectivity) -> Finding {
+    let message = format!(
+        "these nodes must not stop, because without any one of them too few {}s reach each other: {}",
+        facts.kind.voter(),
+        graph.ids(|node| node.must_not_stop).join(", ")
+    );
+    finding("weak_links", Warning, AT_RISK, &message).remedy(strengthen(facts, graph))
+}
+
+/// How the group gets back the margin that its links cost.
+fn strengthen(facts: &Facts, graph: &Connectivity) -> String {
+    let name = |node: usize| facts.members.word(&graph.nodes[node].id);
+    let lone = graph.links_in(LinkState::Relayed).filter(|link| link.fallbacks.is_empty());
+    let lone = lone.filter_map(|link| Some((link.ends, link.through?)));
+    let Some(([one, other], relay)) = lone.min_by_key(|(_, at)| !graph.nodes[*at].must_not_stop)
+    else {
+        return format!("{MEND_LINKS}, and start the nodes that are down");
+    };
+    let mut remedy = format!(
+        "{} and {} reach each other only through {}. Let one more node accept connections and relay: \
+         {OPEN_A_PORT}{}",
+        name(one),
+        name(other),
+        name(relay),
+        turn_relaying_on(facts, graph, [one, other])
+    );
+    if graph.links_in(LinkState::Missing).next().is_some() {
+        remedy += &format!(". Also {MEND_LINKS}");
+    }
+    remedy
+}
+
+/// A further sentence of a remedy, if other voters than the `ends` of a link have turned relaying off.
+fn turn_relaying_on(facts: &Facts, graph: &Connectivity, ends: [usize; 2]) -> String {
+    let ends = ends.map(|end| &graph.nodes[end].id);
+    let off = graph.ids(|node| node.relaying_off && !ends.contains(&&node.id));
+    if off.is_empty() {
+        return String::new();
+    }
+    format!(
+        ". Relaying is turned off at {}: if the port is open there, it is enough to remove `network.relay = false` \
+         and restart that node",
+        facts.members.listed(&off)
+    )
+}
+
+fn of_missing_links(facts: &Facts, mesh: &Mesh) -> Vec<Finding> {
+    let mut links = mesh.graph.links_in(LinkState::Missing);
+    let named = links.by_ref().take(MAX_LINK_FINDINGS);
+    let mut findings = Vec::from_iter(named.map(|link| of_missing_link(facts, mesh, link.ends)));
+    let more = links.count();
+    if more > 0 {
+        let message = format!("further links are missing: {more}");
+        let found = finding("link_missing", Warning, NEEDS_ATTENTION, &message);
+        findings.push(found.remedy("the dashboard and `--output json` show all of them"));
+    }
+    findings
+}
+
+fn of_missing_link(facts: &Facts, mesh: &Mesh, [one, other]: [usize; 2]) -> Finding {
+    let id = |node: usize| mesh.graph.nodes[node].id.as_str();
+    let voter = facts.kind.voter();
+    let mut message =
+        format!("{voter}s {} and {} both run, but do not reach each other", id(one), id(other));
+    let mut remedy = format!(
+        "let one of the two nodes accept connections from the other: {OPEN_A_PORT}{}",
+        turn_relaying_on(facts, &mesh.graph, [one, other])
+    );
+    for ends in [[one, other], [other, one]] {
+        let [from, to] = ends.map(|end| facts.members.word(id(end)));
+        let cause = match mesh.failures.get(&ends) {
+            None | Some(LinkFailure::Unexplained) => continue,
+            Some(LinkFailure::NoAddress) => {
+                remedy += &format!(
+                    ". If the port of {to} is open, run `quorate peer add` with its address at {from}"
+                );
+                "knows no address of"
+            }
+            Some(LinkFailure::Refused) => "finds a closed port at",
+            Some(LinkFailure::NoAnswer) => "gets no answer from",
+            Some(LinkFailure::WrongAddress) => "has a wrong address of",
+            Some(LinkFailure::Proxy) => {
+                remedy += &format!(". `quorate peer list` at {from} shows the answer of its proxy");
+                "does not get through its proxy to"
+            }
+            Some(LinkFailure::Forbidden) => {
+                remedy = format!(
+                    "at {from}, admit the peer of {to} again: `DELETE /api/v1/blacklist` with its id as `to_peer`"
+                );
+                "was told to refuse"
+            }
+            Some(LinkFailure::Banned) => {
+                remedy = format!("the ban ends by itself, and the log of {from} has its reason");
+                "has banned"
+            }
+        };
+        message += &format!("; {} {cause} {}", id(ends[0]), id(ends[1]));
+    }
+    finding("link_missing", Warning, NEEDS_ATTENTION, &message).remedy(remedy)
+}
+
+#[cfg(test)]
+mod tests;
