@@ -18,10 +18,22 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A voter of group {{ $labels.group }}{{ with $labels.chain }}, chain {{ . }},{{ end }} cannot vote
+          summary: Group {{ $labels.group }}{{ with $labels.chain }}, chain {{ . }},{{ end }} is at risk
           description: >-
-            Stop no other voter. `quorate group status {{ $labels.group }}` names the voter and the remedy.
+            A voter cannot vote, or the links between the voters depend on a single node. Stop no node.
+            `quorate group status {{ $labels.group }}` names the cause and the remedy.
           manual: docs/operate/health.md#a-group-at-risk
+
+      - alert: QuorateLinkMissing
+        expr: max by (group) (quorate_links_missing) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Running voters of group {{ $labels.group }} do not reach each other
+          description: >-
+            `quorate group status {{ $labels.group }}` names both ends of each link, the remedy, and the nodes that
+            must not stop meanwhile.
+          manual: docs/operate/health.md#links-between-voters
 
       - alert: QuorateGroupFailsOnNode
         expr: quorate_works == 0

@@ -31,6 +31,19 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorateGroupAtRisk",group="g"}', value: 1}
 
+  - name: QuorateLinkMissing
+    interval: 1m
+    input_series:
+      - {series: 'quorate_links_missing{group="g",instance="a"}', values: 2x10}
+      - {series: 'quorate_links_missing{group="g",instance="b"}', values: 0x10}
+      - {series: 'quorate_links_missing{group="well"}', values: 1 1 1 0 1 1 1}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 4m, exp_samples: []}
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="QuorateLinkMissing",group="g"}', value: 1}
+
   - name: QuorateGroupFailsOnNode
     interval: 1m
     input_series:
