@@ -79,6 +79,31 @@ export interface Finding {
   member: string | null;
 }
 
+/** A voter, or a relay that voters use. */
+export interface LinkedNode {
+  id: string;
+  voter: boolean;
+  own: boolean;
+  running: boolean;
+  reports: boolean;
+  relaying_off: boolean;
+  must_not_stop: boolean;
+}
+
+/** A link between two voters that is not known to be direct. Its numbers are indexes of `nodes`. */
+export interface VoterLink {
+  ends: [number, number];
+  state: "relayed" | "missing" | "unknown";
+  through: number | null;
+  fallbacks: number[];
+}
+
+/** Who reaches whom. */
+export interface Connectivity {
+  nodes: LinkedNode[];
+  links: VoterLink[];
+}
+
 /** The node's judgement of a group or parallel chain. */
 export interface Judgement {
   state: string;
@@ -86,6 +111,7 @@ export interface Judgement {
   works: boolean;
   at_risk: boolean;
   voters: { total: number; available: number; needed: number; spare: number } | null;
+  connectivity?: Connectivity;
   findings: Finding[];
 }
 

@@ -8,6 +8,7 @@ import { path, type Problem } from "../api";
 import { GroupOwners, Names, useNames, useOwners } from "../consortium";
 import { readSources } from "../database";
 import { Foreign, State, Trouble } from "../parts/basics";
+import { WhoReachesWhom } from "../parts/connectivity";
 import { Health, Verdict } from "../parts/health";
 import { Standing } from "../parts/owners";
 import { OpenGroupId } from "../session";
@@ -44,9 +45,10 @@ const TABS = [
   ["rules", "Rules"],
   ["changes", "Consensus history"],
   ["ordering", "Ordering"],
+  ["links", "Links"],
   ["chains", "Parallel chains"],
 ] as const;
-const OF_PROTOCOL = ["changes", "ordering", "chains"];
+const OF_PROTOCOL = ["changes", "ordering", "links", "chains"];
 const NOT_OF_CFT = ["posts", "changes", "chains"];
 
 function Ordering(props: GroupProps): JSX.Element {
@@ -89,6 +91,8 @@ function Content({ route, ...props }: GroupProps & { route: string[] }): JSX.Ele
       return <ChangesPage {...props} />;
     case "ordering":
       return <Ordering {...props} />;
+    case "links":
+      return <WhoReachesWhom graph={props.status.health.connectivity} />;
     case "chains":
       return <ChainsPage {...props} title={second} />;
     case "block":

@@ -12,6 +12,7 @@ import { versionOf } from "../maps";
 import { Ago, Asking, Facts, Foreign, Key, Kind, Part, Trouble, Whole } from "../parts/basics";
 import { LatestBlocks } from "../parts/blocks";
 import { BriefChange } from "../parts/change";
+import { WhoReachesWhom } from "../parts/connectivity";
 import { Health, votersOf } from "../parts/health";
 import { OwnersFact } from "../parts/owners";
 import { Reading } from "../parts/record";
@@ -157,10 +158,14 @@ export function Overview(props: GroupProps): JSX.Element {
   const { group, status } = props;
   const owners = useContext(GroupOwners);
   const [isUnfolded, setUnfolded] = useState(false);
+  const hasWeakLinks = status.health.findings.some(({ code }) =>
+    ["weak_links", "link_missing"].includes(code),
+  );
   return (
     <>
       {!status.admission && <OpenProposals status={status} title="Waiting for your vote" fit={waitsHere} />}
       <Health status={status} />
+      {hasWeakLinks && <WhoReachesWhom graph={status.health.connectivity} />}
       <div class="columns">
         <Latest {...props} />
         <div>
