@@ -10,6 +10,7 @@ use libp2p::PeerId;
 use quorate_crypto::hash::sha256;
 use quorate_ledger::encoding::ids::GroupId;
 
+use crate::circuits::relay_in;
 use crate::limits::{MAX_RELAYS, MAX_REPORTED_VOTERS};
 use crate::{Network, Reachability, Shared, Unreachable};
 
@@ -154,11 +155,16 @@ impl Network {
     /// What this node says about its links to these voters, each given with its key as text. The call also notes
     /// since when a link is missing.
     pub fn hearing(&self, group: GroupId, voters: &[(&str, &Reachability)]) -> Hearing {
-        let places = self.places().into_iter().map(PeerId::to_bytes).collect();
-        let mut hearing = Hearing { links: Vec::new(), places, relaying_off: self.relaying_off };
+        let places = self.places();
+        let announced: Vec<PeerId> =
+            self.shared.announced.read().iter().filter_map(relay_in).collect();
+        let mut hearing = Hearing { relaying_off: self.relaying_off, ..Hearing::default() };
         let now = Instant::now();
         let mut groups = self.shared.groups.write();
         let Some(member) = groups.get_mut(&group) else { return hearing };
+        // A member of another group does not serve this one, which should not learn of it either.
+        let serves = |relay: &PeerId| member.peers.contains(relay) || announced.contains(relay);
+        hearing.places = places.into_iter().filter(serves).map(|relay| relay.to_bytes()).collect();
         let earlier: BTreeMap<u64, Watched> = std::mem::take(&mut member.reports.watched);
         for (key, reach) in voters.iter().filter(|(_, reach)| reach.peer != Some(self.local)) {
             let voter = report_tag(key.as_bytes());
