@@ -14,6 +14,7 @@ mod handover;
 mod history;
 mod indexes;
 mod invitations;
+mod links;
 mod losses;
 mod offline;
 mod outsiders;

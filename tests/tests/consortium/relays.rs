@@ -5,13 +5,13 @@ use quorate_tests::prelude::*;
 use super::detached::random;
 use super::firms::{Consortium, PATIENT, field, name_of};
 
-type Settings = &'static [(&'static str, &'static str)];
+pub(super) type Settings = &'static [(&'static str, &'static str)];
 
-const OPEN: Settings = &[];
-const CLOSED: Settings = &[("network.listen", "")];
+pub(super) const OPEN: Settings = &[];
+pub(super) const CLOSED: Settings = &[("network.listen", "")];
 
 /// Starts the nodes `p1`.., which know each other only from invitations, and lets `p1` found the group.
-async fn founded(nodes: &[Settings]) -> Consortium {
+pub(super) async fn founded(nodes: &[Settings]) -> Consortium {
     let mut net = network();
     for (index, settings) in nodes.iter().enumerate() {
         net.set_settings(settings);

@@ -155,6 +155,12 @@ impl NodeProcess {
         Ok(())
     }
 
+    /// Replaces the node's configuration for its next start, by dotted keys.
+    pub fn set_settings(&mut self, settings: &[(&str, &str)]) {
+        self.spec.settings =
+            settings.iter().map(|&(key, value)| (key.into(), value.into())).collect();
+    }
+
     /// Kills the process if it runs, starts it again, and waits until it is ready.
     pub async fn restart(&mut self) -> Result<(), ProcessError> {
         self.kill();
