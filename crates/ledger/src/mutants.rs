@@ -120,6 +120,8 @@ mutants! {
         ReturnAwaitsWrites,
         /// A producer that sits out epochs says that it votes.
         ReturnCountedEarly,
+        /// A producer says that it votes while it still checks whether its data are old.
+        ReturnCountedUnchecked,
     }
     /// Those of maps, of the state tree and of the proofs of values.
     STATE {

@@ -264,7 +264,9 @@ impl<C: Core> Ordering<C> {
     pub(crate) fn absence(&self, head: BlockId) -> Option<Silence> {
         let producing = self.producing.as_ref()?;
         if let Some(silence) = self.silence(head) {
-            return Some(silence);
+            let is_hidden =
+                silence == Silence::Listening && mutated(Mutant::ReturnCountedUnchecked);
+            return (!is_hidden).then_some(silence);
         }
         let left = self.epochs_to_sit_out().unwrap_or(0);
         if left > 0 && !mutated(Mutant::ReturnCountedEarly) {
