@@ -4,6 +4,7 @@ import asyncio
 import io
 import json
 import os
+import re
 import tempfile
 import tracemalloc
 from pathlib import Path
@@ -84,6 +85,40 @@ class DetachedValues(Case):
         self.assertLess(tracemalloc.get_traced_memory()[1], size / 2)
         first, second = (group.put_detached("files", b"\xff", b"", idempotency_key="once") for _ in range(2))
         self.assertEqual((first.trx_id, group.get_detached("files", b"\xff").read()), (second.trx_id, b""))
+
+    def test_reads_and_uploads_outlast_a_restart(self):
+        def cut_after(length):
+            return lambda request: request.answer(200, request.ask()[1][:length])
+
+        faults = [
+            *[("GET .*/uploads", lambda request: request.drop())] * 3,
+            ("PUT", lambda request: request.answer(502, b"<html>")),
+            ("PUT", lambda request: (request.ask(), request.drop())),
+            ("PUT", lambda request: request.refuse(503, "NotOpen")),
+            ("/detached", cut_after(PIECE + 500)),
+            ("/detached", lambda request: request.answer(504, b"<html>")),
+            ("/detached", cut_after(500)),
+            *[("/proof", lambda request: request.drop())] * 3,
+        ]
+
+        def interfere(request):
+            if faults and re.search(faults[0][0], request.requestline):
+                faults.pop(0)[1](request)
+
+        group, file = self.through(interfere, self.found()), io.BytesIO(os.urandom(PIECE + 1000))
+        file.seek(7)
+        group.put_detached("files", "key", file)
+        self.assertEqual((file.tell(), group.get_detached("files", "key").read()), (7, file.getvalue()[7:]))
+        self.assertIsNone(group.get("files", "other").value)
+        self.assertEqual(faults, [])
+
+    def test_an_upload_ends_with_its_timeout_and_never_sends_the_rest_of_a_stream(self):
+        server = self.stand_in(lambda request: request.drop() if request.command == "PUT" else request.answer(200, {}))
+        group, stream = self.client(server.url, timeout=1).group(self.found().seed), Pipe(3 * PIECE)
+        self.assertRaises(quorate.Unreachable, group.upload, "files", "key", stream)
+        self.assertRaisesRegex(quorate.InvalidInput, "earlier upload", group.upload, "files", "key", stream)
+        self.assertEqual([request.command for request in server.requests], ["GET", "PUT"])
+        self.assertRaises(quorate.Unreachable, group.upload, "files", "key", bytes(PIECE))
 
     def test_wrong_input_is_refused_before_it_is_sent(self):
         group, huge = self.through(lambda _: None, self.found()), self.folder / "huge"

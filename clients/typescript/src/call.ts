@@ -28,8 +28,6 @@ export interface CallOptions {
   /** Default: the client's. */
   timeoutMs?: number;
   signal?: AbortSignal | undefined;
-  /** Whether the call outlasts a restart of the node. Other calls fail at once without a connection. */
-  persistent?: boolean;
   /** Whether `poll` makes only one attempt. */
   once?: boolean;
 }
@@ -128,12 +126,21 @@ export class Call implements Waiter {
     }
   }
 
-  /** Repeats what changes nothing on the node. */
+  /** Repeats what changes nothing on the node, while the node is away, busy or not ready. */
   read<T>(attempt: () => Promise<T>): Promise<T> {
-    if (this.options.persistent) return this.repeat(attempt, mayPass);
-    // The node may have closed the pooled connection that `fetch` has chosen, so one lost request proves nothing.
-    let lost = 0;
-    return this.repeat(attempt, (error) => mayPass(error) && (!(error instanceof Unreachable) || (lost += 1) === 1));
+    return this.repeat(attempt, mayPass);
+  }
+
+  /**
+   * As `read`, in a call that has more time because it moves many bytes. That is no reason to wait longer for a node,
+   * so the repetitions end one timeout of the client after the first failure.
+   */
+  transfer<T>(attempt: () => Promise<T>): Promise<T> {
+    let sinceFailure: Call | undefined;
+    return this.repeat(attempt, (error) => {
+      sinceFailure ??= this.lasting(this.http.timeoutMs);
+      return mayPass(error) && sinceFailure.left > 0;
+    });
   }
 
   /** Reads until an attempt has a result. `undefined`: the time is over, and the node's last answer had none. */
@@ -170,7 +177,7 @@ export class Call implements Waiter {
 export function waiting(http: Http, timeoutMs = http.timeoutMs): Call {
   if (Number.isNaN(timeoutMs)) throw new InvalidInput("timeoutMs is not a number", "pass milliseconds");
   if (timeoutMs <= 0) return new Call(http, { once: true });
-  return new Call(http, { persistent: true, timeoutMs: Math.max(timeoutMs, Math.min(MIN_WAIT_MS, http.timeoutMs)) });
+  return new Call(http, { timeoutMs: Math.max(timeoutMs, Math.min(MIN_WAIT_MS, http.timeoutMs)) });
 }
 
 /** Lets one call at a time fetch what several need. Each of the others waits until its own deadline. */

@@ -7,7 +7,7 @@ import { Answer, ensure } from "./answer.js";
 import { Call } from "./call.js";
 import { checkCalls } from "./checked.js";
 import { Erased, InvalidInput, NotDetached, Unreachable } from "./errors.js";
-import type { Headers, Query } from "./http.js";
+import type { Headers, Query, Request } from "./http.js";
 import { bytesOf, valueOf } from "./input.js";
 import { json } from "./json.js";
 import type { Ledger } from "./ledger.js";
@@ -79,6 +79,15 @@ export async function hashesOf(source: Blob | AsyncIterable<unknown>): Promise<H
   return hashes;
 }
 
+const usedStreams = new WeakSet();
+
+/** Refuses a stream that an upload has read, because its rest is not the value. Other iterables begin anew. */
+function claim(source: object): void {
+  if (usedStreams.has(source))
+    throw new InvalidInput("an earlier upload has read from this stream", "open it again, or pass a Blob");
+  if (["next", "getReader", "pipe"].some((method) => method in source)) usedStreams.add(source);
+}
+
 /** @internal */
 export async function upload(
   ledger: Ledger,
@@ -93,10 +102,12 @@ export async function upload(
   requireWithinLimit(size ?? 0);
   // Without any reader the node would choose all members.
   const query: Query = { ...place, ...(names?.length === 0 ? { only_writer: "true" } : { reader: names ?? [] }) };
-  const headers: Headers = idempotencyKey ? { "Idempotency-Key": idempotencyKey } : {};
+  // With a key the node stores a repeated upload only once.
+  const headers: Headers = { "Idempotency-Key": idempotencyKey ?? toHex(crypto.getRandomValues(new Uint8Array(16))) };
   // A refusal in the middle of a long body would reach this client only as a broken connection.
   if (size === undefined || size > SLOWEST)
     await new Call(ledger.http).raw(path, { ...query, size: String(size ?? 0) }, headers);
+  claim(source);
   // A browser sends a stream only over HTTP/2, but a Blob everywhere.
   const hashes = source instanceof Blob ? await hashesOf(source) : new Hashes();
   const pieces = piecesOf(source, hashes);
@@ -110,7 +121,10 @@ export async function upload(
     else stream.enqueue(next.value);
   };
   const bytes = source instanceof Blob ? source : new ReadableStream({ pull });
-  const sent = ledger.http.send(patient(ledger, size ?? LARGEST), { path, query, headers, bytes });
+  const call = patient(ledger, size ?? LARGEST);
+  const send = (): Promise<Uint8Array> => ledger.http.send(call, { path, query, headers, bytes });
+  // A stream cannot go back to its first byte. The request above has waited for the node.
+  const sent = source instanceof Blob ? call.transfer(send) : send();
   const answer = Answer.parse(
     await sent.catch((error: unknown) => {
       pieces.return().catch(() => {});
@@ -124,6 +138,39 @@ export async function upload(
   const wanted = listed(names && [...names, reference.writer]);
   ensure(listed(reference.readers) === wanted, "the node's reference names other readers");
   return text;
+}
+
+/** The chunks of an answer. After a failure it asks again, and passes over the bytes that it has given. */
+async function* download(first: Call, request: Request, later: Call): AsyncGenerator<Uint8Array, void> {
+  let chunks: AsyncGenerator<Uint8Array, void> | undefined;
+  let call = first;
+  let given = 0;
+  let position = 0;
+  const next = async (): Promise<Uint8Array> => {
+    try {
+      chunks ??= call.http.download(call, request, later);
+      for (;;) {
+        const { value } = await chunks.next();
+        // The reader knows the length, and asks for nothing beyond it.
+        if (!value) throw new Unreachable(`the answer of ${call.http.host} ends early`);
+        position += value.length;
+        if (position > given) return value.subarray(given - position);
+      }
+    } catch (error) {
+      chunks = undefined;
+      position = 0;
+      throw error;
+    }
+  };
+  try {
+    for (; ; call = later) {
+      const chunk = await call.transfer(next);
+      given += chunk.length;
+      yield chunk;
+    }
+  } finally {
+    await chunks?.return();
+  }
 }
 
 /** A detached value whose reference is verified. Each method asks the node, which must be that of a reader. */
@@ -151,13 +198,11 @@ export class Detached {
     const [ledger, { map, key }, { writer, commitment, size }] = [this.#ledger, this.value, this.reference];
     const request = { path: `${ledger.path}/app/detached`, query: { map, key, writer, commitment, manifest: "true" } };
     const later = patient(ledger, PIECE);
-    const chunks = ledger.http.download(patient(ledger, size), request, later);
+    const chunks = download(patient(ledger, size), request, later);
     const take = taker(chunks);
-    const exactly = async (length: number): Promise<Uint8Array> => {
+    const exactly = (length: number): Promise<Uint8Array> => {
       later.renew();
-      const part = await take(length);
-      if (part.length < length) throw new Unreachable(`the answer of ${ledger.http.host} ends early`);
-      return part;
+      return take(length);
     };
     try {
       const [salt, hashes] = [await exactly(32), new Hashes(size, await exactly(32 * Math.ceil(size / PIECE)))];

@@ -53,7 +53,7 @@ export async function* steps(ledger: Ledger, options: FollowOptions): AsyncGener
   ensure(ledger.isOfGroup(after), "the position is of another group");
   // Its deadline counts from the last sign that the stream moves.
   const call = new Call(ledger.http, { signal });
-  await ledger.beforeStream?.(new Call(ledger.http, { signal, persistent: live }));
+  await ledger.beforeStream?.(new Call(ledger.http, { signal }));
   const goal = live ? 0 : Math.max(await ledger.claimedHead(call), ledger.newest.block, after.block);
   const silenceMs = Math.max(SILENCE_MS, ledger.http.timeoutMs);
   let reached = 0;

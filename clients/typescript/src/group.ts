@@ -107,7 +107,7 @@ export class Group {
 
   /** Posts a JSON object and waits until it is final. Throws `NotFinal` after the client's timeout. */
   async post(content: object, options: WriteOptions = {}): Promise<Receipt> {
-    const call = this.#persistent();
+    const call = new Call(this.#ledger.http);
     return (await this.#submit(call, content, options)).confirm(call);
   }
 
@@ -119,13 +119,13 @@ export class Group {
     if (typeof (contents as Partial<Iterable<object>> | undefined)?.[Symbol.iterator] !== "function")
       throw new InvalidInput("the posts are not a list", "pass an array of objects");
     const posts = Array.from(contents, (content, at) => jsonOf(content, `the post at index ${at}`));
-    const call = this.#persistent();
+    const call = new Call(this.#ledger.http);
     return postMany(await this.#forPosts(call), call, posts, options.idempotencyKey);
   }
 
   /** Posts a JSON object without waiting for its block. */
   async submit(content: object, options: WriteOptions = {}): Promise<PendingPost> {
-    const call = this.#persistent();
+    const call = new Call(this.#ledger.http);
     const { confirm, ...identity } = await this.#submit(call, content, options);
     const wait = async (...given: [timeoutMs?: number]): Promise<Receipt> => {
       checkArguments(PENDING_WAIT, given);
@@ -229,7 +229,7 @@ export class Group {
     options: WriteOptions = {},
   ): Promise<Receipt> {
     if (writes.length === 0) throw new InvalidInput("the list of writes is empty", "pass at least one write");
-    const [ledger, call, asked] = [this.#ledger, this.#persistent(), writes.map(askedWrite)];
+    const [ledger, call, asked] = [this.#ledger, new Call(this.#ledger.http), writes.map(askedWrite)];
     const shares = shareIn(options);
     let key = options.idempotencyKey;
     for (const [at, one] of [...writes].entries()) {
@@ -331,7 +331,7 @@ export class Group {
     options: FollowOptions & Partial<ProgressOptions>,
     choose: (step: Step) => T[],
   ): AsyncGenerator<T, void> {
-    const call = new Call(this.#ledger.http, { signal: options.signal, persistent: true });
+    const call = new Call(this.#ledger.http, { signal: options.signal });
     for await (const step of steps(this.#ledger, options)) {
       const events: (Post | Change | Progress)[] = choose(step);
       if (options.progress && events.length === 0 && !step.isSignature)
@@ -352,10 +352,6 @@ export class Group {
 
   async #submit(call: Call, content: object, options: WriteOptions): Promise<Submitted> {
     return this.#sender(await this.#forPosts(call)).submit(call, jsonOf(content), options.idempotencyKey);
-  }
-
-  #persistent(): Call {
-    return new Call(this.#ledger.http, { persistent: true });
   }
 
   async #forPosts(call: Call): Promise<BlockLedger> {

@@ -62,7 +62,7 @@ export async function* recorded(ledger: Ledger, options: RowsOptions): AsyncGene
   const [, told, first = ""] = /^(?:(\d{1,15})\/)?(.*)$/s.exec(after) ?? [];
   if (first && parsePosition(first, ledger.id).event !== undefined)
     throw new InvalidInput("the position is inside a block", "pass that of an earlier row, or `group.head()`");
-  const call = new Call(ledger.http, { signal: options.signal, persistent: true });
+  const call = new Call(ledger.http, { signal: options.signal });
   await ledger.requireOpenMap(call, `${name}:gaps`);
   const others = WITHOUT_EVENTS.map((map) => `${name}:${map}`);
   let [base, last, isFirst] = [first, told === undefined ? undefined : Number(told), true];

@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { checkDetached, Client, ConditionFailed, Erased, InvalidInput, NotDetached, QuotaExceeded } from "quorate";
 
 import { all, forEach, node, otherNode } from "./servers.js";
-import { counting, proxy } from "./stand-ins.js";
+import { counting, json, proxy, refusal } from "./stand-ins.js";
 
 const [ALICE, BOB, MIB] = ["Alice GmbH", "Bob Ltd", 2 ** 20];
 
@@ -59,6 +59,34 @@ test("values stream, and repetitions write once", async () => {
   }
   await rejects(group.putDetached("files", "cut", failing()), /the disk has failed/);
   equal((await group.get("files", "cut")).value, null);
+});
+
+test("uploads and downloads outlast a restart", async () => {
+  const { seed } = await node.createConsortium("trade", ALICE);
+  const invoice = randomBytes(MIB / 2 + 500).toString("hex");
+  const uploads = [new Response("<html>", { status: 502 }), undefined, refusal(503, "NotOpen")];
+  const cuts = [MIB + 500, 0, 500];
+  const url = await proxy(async ({ path, body }, pass) => {
+    if (path.includes("/app/uploads") && body && uploads.length > 0) return uploads.shift();
+    if (!path.includes("/app/detached") || cuts.length === 0) return pass();
+    return new Response((await (await pass()).arrayBuffer()).slice(0, cuts.shift()));
+  });
+  const group = new Client(url).group(seed);
+  await group.putDetached("files", "key", invoice);
+  ok(Buffer.from(invoice).equals(await (await group.getDetached("files", "key")).read()));
+  deepEqual([uploads, cuts], [[], []]);
+});
+
+test("an upload ends with its timeout, and never sends the rest of a stream", async () => {
+  const { seed } = await node.createConsortium("trade", ALICE);
+  let uploads = 0;
+  const url = await proxy(({ body }) => (body ? void (uploads += 1) : json({})));
+  const group = new Client(url, { timeoutMs: 1000 }).group(seed);
+  const stream = Readable.from(["first", "second"]);
+  await rejects(group.upload("files", "key", stream), { name: "Unreachable" });
+  await rejects(group.upload("files", "key", stream), /earlier upload/);
+  equal(uploads, 1);
+  await rejects(group.upload("files", "key", new Uint8Array(MIB)), { name: "Unreachable" });
 });
 
 test("wrong input is refused before it is sent", async () => {

@@ -117,12 +117,11 @@ test("a signal ends a stream in each of its requests", LIMIT, async () => {
   await rejects(group.follow({ live: false, signal: abort.signal }).next(), RangeError);
 });
 
-test("a read outlasts a closed connection and a busy node, but not a node that is away", async () => {
-  const faults = [undefined, refusal(429, "busy"), refusal(503, "not_ready")];
+test("a read outlasts closed connections and a busy node, until its timeout", async () => {
+  const faults = [undefined, undefined, undefined, refusal(429, "busy"), refusal(503, "not_ready")];
   await new Client(await proxy((_, pass) => (faults.length > 0 ? faults.shift() : pass()))).group(seed).head();
-  let requests = 0;
-  await rejects(new Client(await proxy(() => void (requests += 1))).group(seed).head(), { name: "Unreachable" });
-  equal(requests, 2);
+  const away = new Client(await proxy(() => undefined), { timeoutMs: 100 });
+  await rejects(away.group(seed).head(), { name: "Unreachable" });
 });
 
 test("the client follows no redirect, and repeats nothing after a fault of TLS", LIMIT, async () => {

@@ -1,9 +1,11 @@
 """Requests to a node, with limits on the size of answers and the time for them."""
 
 import json
+import math
 import re
 import ssl
-from collections.abc import Callable, Iterator, Mapping
+import time
+from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import AbstractContextManager, closing, contextmanager
 from functools import partial
 from typing import Any, NamedTuple, TypeVar
@@ -12,7 +14,7 @@ from urllib.parse import urlencode
 import httpcore
 import httpx
 
-from ._deadline import left, outlasts_restarts, within
+from ._deadline import left, within
 from ._process import PerProcess
 from ._transport import Network, Transport, proxy_for
 from ._waits import Event
@@ -151,18 +153,36 @@ def _connect(
 
 
 class Download:
-    """The body of an answer, in parts of the reader's choice."""
+    """The body of an answer, in parts of the reader's choice. A `take` that has failed can be repeated."""
 
-    def __init__(self, response: httpx.Response, typed_errors: Callable[[], AbstractContextManager[None]]) -> None:
-        self._chunks, self._typed_errors, self._rest = response.iter_raw(), typed_errors, bytearray()
-        self.close = response.close
+    def __init__(
+        self, ask: Callable[[], httpx.Response], typed_errors: Callable[[], AbstractContextManager[None]]
+    ) -> None:
+        self._ask, self._typed_errors = ask, typed_errors
+        self._received = 0
+        self._rest = bytearray()
+        self._chunks = self._chunks_after(0)
+
+    def _chunks_after(self, known: int) -> Generator[bytes, None, None]:
+        """Sends the request, and passes over the bytes that earlier answers have given."""
+        with closing(self._ask()) as response, self._typed_errors():
+            for chunk in response.iter_raw():
+                yield chunk[known:]
+                known = max(0, known - len(chunk))
+            raise httpcore.ReadError("the answer ends early")
+
+    def close(self) -> None:
+        self._chunks.close()
 
     def take(self, length: int) -> bytes:
-        with self._typed_errors():
-            while len(self._rest) < length:
-                if (chunk := next(self._chunks, None)) is None:
-                    raise httpcore.ReadError("the answer ends early")
-                self._rest += chunk
+        while len(self._rest) < length:
+            try:
+                chunk = next(self._chunks)
+            except QuorateError:
+                self._chunks = self._chunks_after(self._received)
+                raise
+            self._received += len(chunk)
+            self._rest += chunk
         taken, self._rest = bytes(self._rest[:length]), self._rest[length:]
         return taken
 
@@ -198,10 +218,10 @@ class Http:
         if self._is_closed:
             raise ClientClosed("the client is closed") from None
 
-    def call(self, seconds: float | None = None, *, outlasts_restarts: bool = False) -> AbstractContextManager[None]:
+    def call(self, seconds: float | None = None) -> AbstractContextManager[None]:
         """Sets the deadline of the enclosed requests, by default after the client's timeout."""
         self._require_open()
-        return within(self.timeout if seconds is None else seconds, outlasts_restarts=outlasts_restarts)
+        return within(self.timeout if seconds is None else seconds)
 
     def pause(self, seconds: float) -> None:
         """Waits, but not beyond the deadline or the closing of the client."""
@@ -256,22 +276,30 @@ class Http:
                 require(len(body) <= MAX_ANSWER, "the answer is too long")
         return bytes(body)
 
-    def repeated(self, read: Callable[[], T]) -> T:
-        """Repeats a read while the node is busy or not ready."""
+    def repeated(
+        self, request: Callable[[], T], *, transfer: float | None = None, rewind: Callable[[], bool] = lambda: True
+    ) -> T:
+        """Repeats a read or an upload while the node is away, busy or not ready, and while `rewind` succeeds.
+
+        `transfer` gives an attempt more seconds than the client's timeout. The repetitions then end one timeout after
+        the first failure, because a large value is no reason to wait longer for a node.
+        """
         failure: QuorateError | None = None
+        end = math.inf
         for _ in self.attempts():
             try:
                 # A long `wait` must not hang on one dead connection.
-                with self.call():
-                    return read()
+                with self.call(transfer):
+                    return request()
             except (NodeError, Unreachable) as error:
-                # A node may close an idle connection just as the client uses it, so a lost one gets a second try.
-                is_away = isinstance(error, Unreachable) and (did_nothing(error) or isinstance(failure, Unreachable))
-                if not may_pass(error) or is_away and left() and not outlasts_restarts():
+                if transfer and not failure:
+                    end = time.monotonic() + self.timeout
+                pause = error.retry_after if isinstance(error, NodeError) else 0
+                if not may_pass(error) or time.monotonic() + pause >= end or not rewind():
                     raise
                 # An attempt that the deadline has cut says less than the one before.
                 failure = error if left() else failure or error
-                self.pause(error.retry_after if isinstance(error, NodeError) else 0)
+                self.pause(pause)
         assert failure
         raise failure
 
@@ -301,8 +329,8 @@ class Http:
         return parse(self._body(self._open("PUT", path, query, headers, body)))
 
     def download(self, path: str, query: Query) -> Download:
-        """Each later read obeys the deadline of its own `call`. The caller closes the result."""
-        return Download(self._open("GET", path, query, None, None), self._typed_errors)
+        """Sends nothing yet. Each `take` obeys the deadline of its own `call`. The caller closes the result."""
+        return Download(lambda: self._open("GET", path, query, None, None), self._typed_errors)
 
     @contextmanager
     def events(self, path: str, query: Query) -> Iterator[Iterator[tuple[str, bytes]]]:

@@ -115,7 +115,7 @@ class ManyPosts:
     def _part(self, posts: Sequence[bytes], first: int) -> list[Receipt]:
         ledger, key, self._trx_id = self._ledger, self._call.key, ""
         request = Request(ledger, _derived(key, "request", first) if first else key)
-        with ledger.http.call(outlasts_restarts=True):
+        with ledger.http.call():
             ledger.require_readable_posts()
             ledger.before_write()
             # An earlier run may have sent single posts: before an upgrade of the node, or of the group.
@@ -126,7 +126,7 @@ class ManyPosts:
         receipts = []
         for one, post in zip(expected, posts, strict=True):
             self._trx_id = one.trx_id
-            with ledger.http.call(outlasts_restarts=True):
+            with ledger.http.call():
                 receipt, item = confirmed(ledger, one.trx_id, post, meanwhile=request.meanwhile)
             require(one.batch == (item.batch and (item.batch.tag, item.batch.count)), OTHER_IDS)
             receipts.append(replace(receipt, idempotency_key=key))

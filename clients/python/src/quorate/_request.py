@@ -46,7 +46,7 @@ class Request:
             raise InvalidInput(f"{share!r} is not a valid share", "pass True or False")
         if key is not None and not (isinstance(key, str) and (re.fullmatch("[!-~]{1,64}", key) or is_open(key))):
             raise InvalidInput("the idempotency key is not valid", "use 1 to 64 visible ASCII characters")
-        with ledger.http.call(outlasts_restarts=True):
+        with ledger.http.call():
             ledger.require_keys()
         self.ledger = ledger
         self.shares = not isinstance(ledger, BlockLedger) and (share or bool(_SHARED_KEY.fullmatch(key or "")))
@@ -107,7 +107,7 @@ class Request:
     def call(self, seconds: float | None = None) -> Iterator[None]:
         """Sets the deadline, and gives the write's names to any error."""
         try:
-            with self.ledger.http.call(seconds, outlasts_restarts=True):
+            with self.ledger.http.call(seconds):
                 yield
         except QuorateError as error:
             error.trx_id, error.idempotency_key = self.trx_id, self.idempotency_key

@@ -3,10 +3,11 @@
 import io
 import os
 from collections.abc import Iterator, Mapping
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from decimal import Decimal
 from pathlib import Path
 from typing import BinaryIO
+from weakref import WeakSet
 
 from ._json import Json, to_json
 from .errors import InvalidInput
@@ -14,6 +15,9 @@ from .verify.detached import LARGEST, PIECE, Hashes
 
 Source = str | bytes | Json | os.PathLike[str] | BinaryIO
 """The value itself, the `Path` of a file, or a file that is open for reading bytes."""
+
+_used_streams: WeakSet[BinaryIO] = WeakSet()
+"""Those that an upload has read and cannot rewind. A second upload would take their rest for the whole value."""
 
 
 def opened(source: Source) -> AbstractContextManager[BinaryIO]:
@@ -36,16 +40,6 @@ def _within_limit(size: int) -> int:
     return size
 
 
-def size_of(file: BinaryIO) -> int | None:
-    """How many bytes are left, if the file can tell."""
-    try:
-        at, end = file.tell(), file.seek(0, os.SEEK_END)
-        file.seek(at)
-    except (OSError, AttributeError):
-        return None
-    return _within_limit(end - at)
-
-
 def pieces_of(file: BinaryIO, hashes: Hashes) -> Iterator[bytes]:
     """Adds each piece to `hashes` before it gives it."""
     while piece := file.read(PIECE):
@@ -57,3 +51,44 @@ def pieces_of(file: BinaryIO, hashes: Hashes) -> Iterator[bytes]:
         yield piece
         if len(piece) < PIECE:
             return
+
+
+class UploadBody:
+    """The bytes of a file from its present position on, for each attempt of an upload."""
+
+    def __init__(self, file: BinaryIO) -> None:
+        self._file = file
+        self.hashes = Hashes()
+        """Those of the bytes that the present attempt has read."""
+        self.size: int | None = None
+        """None if the file cannot seek."""
+        with suppress(TypeError):
+            if file in _used_streams:
+                raise InvalidInput("an earlier upload has read from this stream", "open it again, or pass a Path")
+        try:
+            self._start = file.tell()
+            end = file.seek(0, os.SEEK_END)
+        except (OSError, AttributeError):
+            return
+        try:
+            file.seek(self._start)
+        except OSError:
+            raise InvalidInput(
+                "the stream seeks only forwards", "open it again, and pass its bytes or a Path"
+            ) from None
+        self.size = _within_limit(end - self._start)
+
+    def pieces(self) -> Iterator[bytes]:
+        if self.size is None:
+            # Some objects have no hash, or take no weak reference.
+            with suppress(TypeError):
+                _used_streams.add(self._file)
+        yield from pieces_of(self._file, self.hashes)
+
+    def rewind(self) -> bool:
+        """Goes back to the first byte, and says whether that was possible."""
+        if self.size is None:
+            return self.hashes.size == 0
+        self._file.seek(self._start)
+        self.hashes = Hashes()
+        return True

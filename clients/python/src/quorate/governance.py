@@ -153,7 +153,7 @@ class Governance:
             return None if _proposal(self._get(f"proposals/{id}")).status == "open" else self._proposal(id)
 
         try:
-            with ledger.http.call(seconds, outlasts_restarts=not once):
+            with ledger.http.call(seconds):
                 return ledger.await_final(id, look, once)
         except NotFinal:
             error = NotFinal(f"proposal {id} is still open")

@@ -135,7 +135,7 @@ class Group:
         if the node has pruned the transaction.
         """
         seconds, once = waiting(self._ledger.http, timeout)
-        with self._ledger.http.call(seconds, outlasts_restarts=not once):
+        with self._ledger.http.call(seconds):
             return self._ledger.receipt(self._given_id(trx_id), once)
 
     def get(self, map: str, key: str | bytes, *, at: int | datetime | None = None) -> Value:
