@@ -32,6 +32,7 @@ DURATION := 1h
 SEED := 1
 PASSES := 4
 RATE := 2
+NETWORK :=
 # Release 0.5.0.
 LAST_RELEASE := 95326ed1
 # Release 0.3.0, the last without batches.
@@ -65,7 +66,7 @@ TESTED := $(CURDIR)/target/debug/quorate
 # A link to the program of tests/tests, which so runs while another cargo command holds the build directory.
 SUITE := $(CURDIR)/target/debug/suite
 
-.PHONY: help demo demo-build example example-client test-example install deb lab wheel npm-package program test-build test test-units test-nodes test-seeds rustdoc test-rustdoc lint-programs check-long test-compat test-clients test-python test-typescript test-web test-network test-conformance test-services test-stories test-consortia stories test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
+.PHONY: help demo demo-build example example-client test-example install deb lab wheel npm-package program test-build test test-units test-nodes test-seeds rustdoc test-rustdoc lint-programs check-long test-compat test-clients test-python test-typescript test-web test-network test-production test-conformance test-services test-stories test-consortia stories test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
 
 help: ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -244,11 +245,15 @@ test-consortia: test-build $(HARNESS)/.installed $(LINTERS)/.installed ## A few 
 test-network: test-build ## Real nodes in network namespaces that are cut, moved and loaded. Needs root.
 	.ci/setup build python network
 ifeq ($(QUORATE_TEST_FORM),short)
-	QUORATE_BIN=$(TESTED) PYTHONPATH=tests python3 -m network
+	QUORATE_BIN=$(TESTED) PYTHONPATH=tests python3 -m network network.recovery_test
 else
 	cargo build --release --locked --bin quorate
-	QUORATE_BIN=target/release/quorate PYTHONPATH=tests python3 -m network
+	QUORATE_BIN=target/release/quorate PYTHONPATH=tests python3 -m network network.recovery_test
 endif
+
+test-production: test-build $(HARNESS)/.installed ## docs/operate/production.md behind firewalls and a proxy. Needs root.
+	.ci/setup build network proxy deb:openssl
+	QUORATE_BIN=$(TESTED) $(HARNESS_PYTHON) -m network network.production_test
 
 $(HARNESS)/.installed: clients/python/pyproject.toml clients/python/requirements-dev.txt
 	.ci/setup python
@@ -280,14 +285,14 @@ torture: program $(OLD) $(HARNESS)/.installed ## Nodes under faults for DURATION
 	.ci/setup build network
 	$(HARNESS_PYTHON) tests/compat/mixed.py $(OLD) $(PROGRAM)
 	$(HARNESS_PYTHON) -m torture --program $(PROGRAM) --old $(OLD) \
-	    --duration $(DURATION) --seed $(SEED) --passes $(PASSES) --rate $(RATE)
+	    --duration $(DURATION) --seed $(SEED) --passes $(PASSES) --rate $(RATE) $(NETWORK:%=--network %)
 
 test-torture: test-build $(HARNESS)/.installed $(LINTERS)/.installed ## A few faults of `make torture`; in the long form each once. Needs root.
 	.ci/setup build network
 	$(LINTERS)/bin/mypy --strict --python-executable $(HARNESS)/bin/python tests/torture tests/network
 	$(HARNESS_PYTHON) -m unittest torture.history_test torture.plan_test
 	$(HARNESS_PYTHON) -m torture --program $(TESTED) --old $(TESTED) --seed $(SEED) --passes 1 --rate 1 \
-	    $(call if_short,--only kill cut full_disk upgrade)
+	    $(NETWORK:%=--network %) $(call if_short,--only kill cut full_disk upgrade)
 
 limits: export QUORATE_TEST_FORM := long
 limits: program $(HARNESS)/.installed ## All limits of docs/reference with 256 MB of memory, and the growth of work.

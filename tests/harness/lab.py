@@ -13,7 +13,7 @@ import struct
 import subprocess
 import sys
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Self
@@ -24,7 +24,7 @@ _LIBC = ctypes.CDLL(None, use_errno=True)
 _NEW_MOUNTS, _NEW_PIDS, _NEW_NET = 0x20000, 0x20000000, 0x40000000
 _PR_SET_PDEATHSIG = 1
 _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-_API_PORT, _PEER_PORT = 8002, 7002
+_API_PORT, PEER_PORT = 8002, 7002
 _OWN_NET = "/proc/thread-self/ns/net"
 
 
@@ -102,14 +102,14 @@ class Machine(Node):
             kind=kind,
             host="0.0.0.0" if any_interface else ip,
             api_port=_API_PORT,
-            peer_port=_PEER_PORT,
+            peer_port=PEER_PORT,
             log=folder / f"{name}.log",
             new_socket=self._socket,
         )
 
     @property
     def address(self) -> str:
-        return f"/ip4/{self.ip}/tcp/{_PEER_PORT}/p2p/{self.peer_id}"
+        return f"/ip4/{self.ip}/tcp/{PEER_PORT}/p2p/{self.peer_id}"
 
     @contextmanager
     def entered(self) -> Iterator[None]:
@@ -182,6 +182,8 @@ class Lab:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self.machines: dict[str, Machine] = {}
+        self.cleanup = ExitStack()
+        """What the lab undoes at its end."""
         self._added = 0
         build_clock(folder)
 
@@ -196,6 +198,13 @@ class Lab:
         program = program.having(QUORATE_LOG_LEVEL=os.environ.get("QUORATE_TEST_LOG", "info"), NO_COLOR="1")
         self.machines[name] = Machine(name, f"10.77.0.{self._added}", self.folder, program, kind, disk, any_interface)
         return self.machines[name]
+
+    def serve(self, machine: Machine, *command: str | Path) -> None:
+        """Runs a server on a machine until the lab ends. The folder gets what it prints."""
+        with machine.entered(), (self.folder / f"{machine.name}.{command[0]}").open("ab") as printed:
+            server = subprocess.Popen(command, stdout=printed, stderr=printed, start_new_session=True)
+        self.cleanup.callback(server.wait)
+        self.cleanup.callback(server.kill)
 
     def remove(self, name: str, keep_data: bool = False) -> None:
         """Kills the node and takes its machine away. No thread may use the machine any more."""
@@ -221,6 +230,7 @@ class Lab:
         return self
 
     def __exit__(self, failed: object, *_: object) -> None:
+        self.cleanup.close()
         for name in list(self.machines):
             self.remove(name, keep_data=bool(failed))
         self.heal()

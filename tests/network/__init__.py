@@ -1,1 +1,4 @@
-"""Real nodes on machines that are cut off, move, or lose the node through which they met: `make test-network`."""
+"""Real nodes on machines that are cut off, move, or lose the node through which they met: `make test-network`.
+
+`make test-production` runs the manual's page about production on such machines.
+"""

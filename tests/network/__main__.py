@@ -1,8 +1,8 @@
-"""Runs the tests in namespaces of their own. It takes the arguments of `unittest`, such as `-k addresses`."""
+"""Runs the tests in namespaces of their own. It takes the arguments of `unittest`, such as `network.recovery_test`."""
 
 import unittest
 
 from harness.lab import isolate
 
 isolate()
-unittest.main("network.recovery_test", verbosity=2)
+unittest.main(None, verbosity=2)

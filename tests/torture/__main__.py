@@ -41,6 +41,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--out", type=Path, default="target/torture", help="where a failed seed leaves its files")
     parser.add_argument("--plan", action="store_true", help="print the faults of the seed, and run nothing")
     parser.add_argument("--only", nargs="+", choices=(*KINDS, "upgrade"), help="the faults that rounds may begin with")
+    parser.add_argument("--network", choices=("mesh", "firewalls"), help="by default every third seed has firewalls")
     options = parser.parse_args()
     if options.passes < 1 or options.rate <= 0:
         parser.error("--passes and --rate must be greater than 0")
@@ -116,6 +117,7 @@ def torture(
 def run(options: argparse.Namespace, seed: int, totals: dict[str, Counter[str]]) -> bool:
     """Whether the seed has passed. If so, it adds to the totals and leaves no files."""
     folder = Path(tempfile.mkdtemp(prefix=f"seed-{seed}-", dir=options.out)).resolve()
+    network = options.network or ("mesh" if seed % 3 else "firewalls")
     failed = False
 
     def say(text: str) -> None:
@@ -126,7 +128,10 @@ def run(options: argparse.Namespace, seed: int, totals: dict[str, Counter[str]])
 
     try:
         with Lab(folder) as lab:
-            cluster = Cluster(lab, options.old)
+            say(f"network: {network}")
+            # Release 0.5.0 uses no proxy, and finds no relay by itself.
+            has_firewalls = network == "firewalls"
+            cluster = Cluster(lab, options.program if has_firewalls else options.old, has_firewalls)
             try:
                 for name, counts in torture(options, seed, cluster, say).items():
                     totals.setdefault(name, Counter()).update(counts)
@@ -143,7 +148,7 @@ def run(options: argparse.Namespace, seed: int, totals: dict[str, Counter[str]])
             "  status.json      what each node said of each ledger at the end\n"
             "  n*.log, n*.data  the log and the data directory of each node (password: torture)\n"
             "  *.history        every operation with its answers; *.stream has what the reader got\n"
-            f"The same faults again: make torture SEED={seed} PASSES={options.passes} DURATION=0"
+            f"The same faults again: make torture SEED={seed} PASSES={options.passes} NETWORK={network} DURATION=0"
         )
     finally:
         if not failed:

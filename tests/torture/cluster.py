@@ -4,8 +4,9 @@ import shutil
 from pathlib import Path
 from typing import Any
 
+from harness import firewalls
 from harness.api import need, until
-from harness.lab import Lab, Machine
+from harness.lab import PEER_PORT, Lab, Machine
 from harness.node import Program
 
 from .consortium import Consortium
@@ -26,14 +27,21 @@ _SETTINGS = {
 }
 
 
+def _by_name(machine: Machine) -> str:
+    return f"/dns/{firewalls.host_of(machine)}/tcp/{PEER_PORT}"
+
+
 class Cluster:
     """Five nodes in a consortium, a `poa`, a `bft` and a `cft` group, and two parallel chains."""
 
     consortium: Consortium
 
-    def __init__(self, lab: Lab, program: str) -> None:
+    def __init__(self, lab: Lab, program: str, has_firewalls: bool) -> None:
         self.lab = lab
-        self.machines = {name: self.add_machine(name, program) for name in NODES}
+        self.machines = {name: self._add(name, program) for name in NODES}
+        self._has_firewalls = has_firewalls
+        if has_firewalls:
+            self._build_firewalls()
         self.owner = self.machines[OWNER]
         self.ledgers: list[Ledger] = []
         self.producers = list(NODES[:4])
@@ -41,8 +49,23 @@ class Cluster:
         self._failed_before: dict[str, int] = {}
         """How many changes of each group had failed before its latest request."""
 
-    def add_machine(self, name: str, program: str) -> Machine:
+    def _add(self, name: str, program: str) -> Machine:
         return self.lab.add(name, Program(program, _SETTINGS), disk=_DISK)
+
+    def _build_firewalls(self) -> None:
+        """Only two of the first four partners have an open port, and one of the others is behind a proxy."""
+        first, second, closed, proxied, fifth = self.machines.values()
+        firewalls.build(self.lab, reachable=[first, second], closed=[closed, fifth], proxied=proxied, ports=[PEER_PORT])
+        for machine in (first, second):
+            machine.program = machine.program.having(QUORATE_NETWORK_EXTERNAL=_by_name(machine))
+        proxied.program = proxied.program.having(QUORATE_NETWORK_PROXY=firewalls.PROXY_URL)
+
+    def add_machine(self, name: str, program: str) -> Machine:
+        """The machine of a guest, which opens no port if the network has firewalls."""
+        machine = self._add(name, program)
+        if self._has_firewalls:
+            firewalls.close_ports(machine)
+        return machine
 
     def of_kind(self, *kinds: str) -> list[Ledger]:
         return [ledger for ledger in self.ledgers if ledger.kind in kinds]
@@ -51,8 +74,9 @@ class Cluster:
         """`formats` are the block formats with which the `poa` and the `bft` group begin."""
         self.owner.start().ready()
         others = [machine for machine in self.machines.values() if machine is not self.owner]
+        peer = f"{_by_name(self.owner)}/p2p/{self.owner.peer_id}" if self._has_firewalls else self.owner.address
         for machine in others:
-            machine.flags = ["--peer", self.owner.address]
+            machine.flags = ["--peer", peer]
             machine.start()
         self.consortium = Consortium(self.owner, has_old_revision)
         self.ledgers = [self.consortium.ledger]

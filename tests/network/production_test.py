@@ -1,0 +1,220 @@
+"""Runs docs/operate/production.md at four firms behind firewalls, and restarts each node under its application."""
+
+import base64
+import os
+import re
+import shutil
+import ssl
+import subprocess
+import sys
+import tempfile
+import threading
+import tomllib
+import unittest
+from collections import Counter
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+
+import quorate
+from harness import firewalls
+from harness.api import PATIENCE, Failure, need, wait_for
+from harness.firewalls import PROXY_PASSWORD, PROXY_URL, PROXY_USER
+from harness.lab import Lab
+from harness.node import Program
+
+from .firm import Firm, blocks
+
+NAMES = {"Alice": "Alice GmbH", "Bob": "Bob Ltd", "Carol": "Carol SA", "Dave": "Dave Inc"}
+STRICT = "quorate group status trade --strict"
+HEALTHY = "can vote now: 4 of 4"
+
+
+class Page:
+    """Carries out the code blocks of the page. A comment names the firms; without names all four act."""
+
+    def __init__(self, firms: dict[str, Firm]) -> None:
+        self._firms = firms
+        self._join: tuple[subprocess.Popen[bytes], Path] | None = None
+
+    def follow(self) -> None:
+        for language, text in blocks("production.md", "## 1. ", "## Change a node's address"):
+            for step in text.splitlines() if language == "sh" else [text]:
+                named = re.findall("|".join(NAMES), step.partition("#")[2].partition("\n")[0])
+                for name in named or NAMES:
+                    if language == "sh":
+                        self._run(self._firms[name], step)
+                    else:
+                        self._firms[name].replace_section(step)
+
+    def _run(self, firm: Firm, line: str) -> None:
+        if line.startswith("sudo apt install"):
+            firm.install()
+        elif line.startswith("sudo systemctl restart"):
+            firm.restart()
+        elif line.startswith("quorate group join"):
+            shutil.copy(self._firms["Alice"].root / line.split()[3], firm.root)
+            self._join = firm.begin(line, firm.root / "joined"), firm.root / "joined"
+            if "waits" not in line:
+                self._await_join()
+        elif line.startswith("quorate proposal approve"):
+            assert self._join
+            printed = self._join[1]
+            shown = wait_for("the newcomer's key", lambda: re.search(r"(\S+) --key (\S+)\n", printed.read_text()))
+            firm.repeat("quorate proposal list trade", shown[1][:8])
+            firm.run(line.replace("ID --key KEY", shown[0].strip()))
+            self._await_join()
+        elif repeated := re.search('repeat until it says "(.*)"', line):
+            firm.repeat(line, repeated[1])
+        else:
+            firm.run(line)
+
+    def _await_join(self) -> None:
+        assert self._join
+        process, printed = self._join
+        need(process.wait(PATIENCE) == 0, printed.read_text())
+
+
+def write(group: quorate.Group, firm: str, number: int) -> None:
+    group.put("orders", firm, str(number))
+    assert group.get("orders", firm).value == str(number).encode()
+
+
+def read(group: quorate.Group, firm: str, number: int) -> None:
+    assert group.get("terms", "currency").value == b"EUR"
+
+
+def upload(group: quorate.Group, firm: str, number: int) -> None:
+    """The first value is larger than the buffers of nginx. Carol and Dave need a relay to exchange theirs."""
+    reader = {"Alice": "Dave", "Bob": "Carol", "Carol": "Dave", "Dave": "Carol"}[firm]
+    key, invoice = f"{firm}/{number}", os.urandom(100_000 if number else 3_000_000)
+    group.put_detached("invoices", key, invoice, readers=[NAMES[reader]])
+    assert group.get_detached("invoices", key).read() == invoice
+
+
+class Production(unittest.TestCase):
+    def test_four_firms_follow_the_page(self) -> None:
+        for variable in [name for name in os.environ if name.lower().endswith("_proxy")]:
+            del os.environ[variable]
+        folder = Path(tempfile.mkdtemp(prefix="quorate-production-"))
+        print(f"a failure leaves the logs and data in {folder}", file=sys.stderr)
+        with Lab(folder) as lab:
+            self.build(lab)
+            for step in (
+                Page(self.firms).follow,
+                self.use_a_key_service,
+                self.restart_each_node_under_the_applications,
+                self.run_commands_through_the_proxy,
+                self.let_the_proxy_refuse,
+            ):
+                print(step.__name__, file=sys.stderr)
+                step()
+        shutil.rmtree(folder)
+
+    def build(self, lab: Lab) -> None:
+        """What the firms have before the first step: machines, firewalls, certificates, and nginx."""
+        self.firms = {name: Firm(lab, lab.add(name.lower(), Program())) for name in NAMES}
+        alice, bob, carol, dave = (firm.machine for firm in self.firms.values())
+        firewalls.build(lab, reachable=[alice, bob], closed=[carol], proxied=dave, ports=[443, 8002])
+        openssl = dict(blocks("access.md", "### An authority of your own"))["sh"]
+        for firm in self.firms.values():
+            firm.run(firm.own(f"cd /etc/quorate/tls; {openssl}"))
+        for name in ("Carol", "Dave"):
+            self.firms[name].start_nginx()
+
+    def use_a_key_service(self) -> None:
+        """From now on Bob's node gets its password through a pipe, and does not start without it."""
+        bob = self.firms["Bob"]
+        bob.unit += dict(blocks("nodes.md", "### The password from a key service"))["ini"]
+        file, program = bob.root / "etc/quorate/password", bob.root / "usr/local/bin/fetch-password"
+        password = file.read_text()
+        file.unlink()
+        program.write_text("#!/bin/sh\nexit 1\n")
+        program.chmod(0o755)
+        self.assertRaisesRegex(Failure, "it is empty", bob.restart)
+        bob.machine.kill()
+        program.write_text(f"#!/bin/sh\necho {password}\n")
+        bob.restart()
+
+    def restart_each_node_under_the_applications(self) -> None:
+        self.firms["Alice"].run("quorate kv put terms currency EUR")
+        for firm in self.firms.values():
+            firm.repeat("quorate kv get terms currency", "EUR")
+        done: Counter[tuple[str, str]] = Counter()
+        is_over = threading.Event()
+
+        def application(name: str, call: Callable[[quorate.Group, str, int], None]) -> None:
+            """It catches no error, and repeats no call."""
+            firm = self.firms[name]
+            url = tomllib.loads(firm.settings.read_text())["api"]["public_url"]
+            tls = ssl.create_default_context(cafile=firm.root / "etc/quorate/tls/authority.pem")
+            token = (firm.root / "shop.token").read_text()
+            with firm.machine.entered(), quorate.Client(url, token=token, tls=tls, timeout=PATIENCE) as client:
+                group = client.group((firm.root / "trade.anchor").read_text())
+                while not is_over.wait(1):
+                    call(group, name, done[name, call.__name__])
+                    done[name, call.__name__] += 1
+
+        def have_moved(before: Counter[tuple[str, str]], wanted: list[tuple[str, str]]) -> bool:
+            for future in running.values():
+                if future.done():
+                    future.result()
+            # The first call may have begun earlier.
+            slow = [work for work in wanted if done[work] < before[work] + 2]
+            need(not slow, slow)
+            return True
+
+        with ThreadPoolExecutor(3 * len(NAMES)) as pool:
+            calls = [(name, call) for name in NAMES for call in (write, read, upload)]
+            running = {(name, call.__name__): pool.submit(application, name, call) for name, call in calls}
+            try:
+                wait_for("the first calls", partial(have_moved, Counter(), list(running)))
+                for name, firm in self.firms.items():
+                    firm.repeat(STRICT, HEALTHY)
+                    firm.machine.stop()
+                    others = [(other, "write") for other in NAMES if other != name]
+                    wait_for(f"writes without {name}", partial(have_moved, done.copy(), others))
+                    firm.restart()
+                    wait_for(f"all calls after {name}'s restart", partial(have_moved, done.copy(), list(running)))
+            finally:
+                is_over.set()
+        for future in running.values():
+            future.result()
+        for name in ("Carol", "Dave"):
+            root = self.firms[name].root
+            self.assertIn('" 502 ', (root / "nginx.access").read_text(), "no call has met the restart")
+            self.assertNotIn("temporary file", (root / "nginx.errors").read_text())
+
+    def run_commands_through_the_proxy(self) -> None:
+        alice, dave = self.firms["Alice"], self.firms["Dave"]
+        at_alice = (
+            f"export QUORATE_API=https://{alice.host}:8002 QUORATE_TOKEN=$(cat {alice.root}/shop.token) "
+            f"SSL_CERT_FILE={alice.root}/etc/quorate/tls/authority.pem HTTPS_PROXY={PROXY_URL};"
+        )
+        get = "quorate kv get terms currency"
+        self.assertIn("EUR", dave.run(f"{at_alice} {get}"))
+        self.assertIn("currency", dave.run(f"{at_alice} quorate stream trade --from genesis --once"))
+        self.assertNotIn("HTTPS_PROXY", dave.run(f"{at_alice} NO_PROXY=.example {get}", fails=True))
+        refused = dave.run(f"{at_alice} HTTPS_PROXY={PROXY_URL.replace('@', '-old@')} {get}", fails=True)
+        self.assertIn("HTTPS_PROXY", refused)
+        self.assertNotIn(PROXY_PASSWORD, refused)
+        self.assertIn("EUR", dave.run(f"HTTP_PROXY={PROXY_URL} HTTPS_PROXY={PROXY_URL} {get}"))
+
+    def let_the_proxy_refuse(self) -> None:
+        dave = self.firms["Dave"]
+        settings = dave.settings.read_text()
+        dave.machine.program = dave.machine.program.having(QUORATE_LOG_LEVEL="debug")
+        dave.restart()
+        shown = dave.repeat(f"quorate peer add /dns/{self.firms['Carol'].host}/tcp/443 || true", "status 403")
+        dave.run("quorate incident trade --file trade.incident")
+        shown += (dave.root / "trade.incident").read_text(errors="replace")
+        login = f"{PROXY_USER}:{PROXY_PASSWORD}"
+        for wrong, status in [(f"{login}-old@", "40[17]"), ("", "407")]:
+            dave.settings.write_text(settings.replace(f"{login}@", wrong))
+            dave.restart()
+            shown += dave.repeat(f"{STRICT} || true", f"the proxy refuses this node with status {status}")
+            shown += dave.run("quorate peer list; quorate node status --output json")
+        shown += dave.machine.log.read_text()
+        for secret in (PROXY_PASSWORD, base64.b64encode(login.encode()).decode()[:-4]):
+            self.assertNotIn(secret, shown)
