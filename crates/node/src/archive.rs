@@ -41,6 +41,7 @@ use self::place::ArchiveStore;
 pub use self::reader::BlockReader;
 use crate::backup::save::{Archived, Groups, Running};
 use crate::backup::{BackupError, Contents, GroupRole, Ledgers, SETTINGS, io};
+use crate::clock::now_ms;
 use crate::config::{ArchiveConfig, Secret};
 use crate::data_dir::group_dir;
 use crate::groups::blocks::{Group, Retention};
@@ -133,6 +134,11 @@ impl Archive {
     #[must_use]
     pub fn error(&self) -> Option<String> {
         self.error.lock().clone()
+    }
+
+    /// The pause between two runs.
+    pub(crate) const fn interval(&self) -> Duration {
+        Duration::from_millis(self.config.interval_ms)
     }
 
     /// Number of the last run that has ended.
@@ -228,7 +234,7 @@ impl Archive {
     /// Sends what is new of the node with this peer id to the archive, at regular times.
     pub(crate) async fn keep(self: Arc<Self>, node: Running, peer: String) {
         let Some(to) = self.name() else { return };
-        let pause = Duration::from_millis(self.config.interval_ms);
+        let pause = self.interval();
         loop {
             let number = self.begun.fetch_add(1, Ordering::AcqRel) + 1;
             let saved = self.send(to, &node, &peer).await;
@@ -250,6 +256,7 @@ impl Archive {
         node: &Running,
         peer: &str,
     ) -> Result<(), ArchiveError> {
+        let begun_ms = now_ms();
         let place = identity::open_or_begin(to, &self.data_dir).await?;
         let backup = format!("{NODES}/{peer}");
         // Ledgers may take days over a slow line, so new keys go first. But a node that has just started keeps
@@ -258,13 +265,15 @@ impl Archive {
         let is_new = node.groups.all().iter().any(|group| !known.contains_key(&group.id()));
         if is_new
             && (self.surveyed.load(Ordering::Relaxed) || place.length(&backup).await?.is_none())
-            && let Err(error) = self.save_node(&place, node, &backup).await
+            && let Err(error) = self.save_node(&place, node, &backup, Vec::new(), begun_ms).await
         {
             tracing::warn!(%error, "the keys of this node go to the archive after its ledgers");
         }
         self.send_groups(&place, &node.groups, peer).await?;
         self.surveyed.store(true, Ordering::Relaxed);
-        self.save_node(&place, node, &backup).await
+        let complete = self.groups().into_iter().filter(|(_, group)| group.error.is_none());
+        let complete = Vec::from_iter(complete.map(|(id, _)| id));
+        self.save_node(&place, node, &backup, complete, begun_ms).await
     }
 
     /// Sends what is new of each group. Fails only if the archive itself cannot be used; then the other groups would
@@ -293,12 +302,15 @@ impl Archive {
         Ok(())
     }
 
-    /// Saves the node's keys, groups and settings in the archive, as `file`.
+    /// Saves the node's keys, groups and settings in the archive, as `file`. A restore needs that file, so only then
+    /// do the `complete` groups count as archived at `begun_ms`.
     async fn save_node(
         self: &Arc<Self>,
         place: &ArchiveStore,
         node: &Running,
         file: &str,
+        complete: Vec<GroupId>,
+        begun_ms: u64,
     ) -> Result<(), ArchiveError> {
         let failed = |why: String| ArchiveError::Place { to: place.name().to_owned(), why };
         let (archive, last, node) = (Arc::clone(self), Arc::clone(&node.last_backup), node.clone());
@@ -306,12 +318,13 @@ impl Archive {
             let groups = Groups::read(&node.config.data_dir, &node.keystore)?;
             let mut bytes = Vec::new();
             node.write(&groups, &|id| archive.archived(id), Ledgers::None, &mut bytes)
-                .map(|inventory| (bytes, inventory))
+                .map(|written| (bytes, written))
         });
         let saved = saved.await.map_err(|error| failed(error.to_string()))?;
-        let (bytes, inventory) = saved.map_err(|error: BackupError| failed(error.to_string()))?;
+        let (bytes, written) = saved.map_err(|error: BackupError| failed(error.to_string()))?;
         place.put(file, bytes).await?;
-        let noted = tokio::task::spawn_blocking(move || last.note(inventory));
+        let noted =
+            tokio::task::spawn_blocking(move || last.note_archived(written, &complete, begun_ms));
         noted.await.map_err(|error| failed(error.to_string()))
     }
 }

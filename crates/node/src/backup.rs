@@ -7,7 +7,7 @@
 //! | [`save`] | collects: from a running node, or from the data directory of a stopped one |
 //! | `cft` | the ledger of a `cft` group of one node |
 //! | `detached` | the bytes of detached values |
-//! | [`last`] | remembers which keys the last backup has |
+//! | [`last`] | remembers which keys the last backup has, and when the node has made it |
 //! | [`restore`] | checks the whole file, then makes a data directory |
 //!
 //! A backup never contains the journal notes that bind a producer, because they would soon be

@@ -276,3 +276,6 @@ pub const MAX_TRANSFERS_OF_PEER: usize = 16;
 
 /// Most versions of a key whose copies one answer lists.
 pub const MAX_LISTED_VERSIONS: usize = 100;
+
+/// Backups that wait for their receivers' confirmation. Each failed job leaves one, and a further one pushes the oldest out.
+pub const MAX_UNCONFIRMED_BACKUPS: usize = 32;

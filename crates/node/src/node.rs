@@ -14,7 +14,7 @@ mod unopened;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
 use futures::future::LocalBoxFuture;
@@ -294,7 +294,8 @@ impl Node {
         let last_backup = Arc::new(LastBackup::open(&config.data_dir));
         let upkeep = Upkeep {
             backup: Arc::clone(&last_backup),
-            has_archive: archive.name().is_some(),
+            warn_after: Duration::from_millis(config.backup_warn_after_ms),
+            archive: Arc::clone(&archive),
             tokens: Arc::clone(&tokens),
         };
         let health =

@@ -5,9 +5,10 @@ use std::io::{self, BufReader, BufWriter, IsTerminal as _, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use quorate_client::Api;
+use quorate_client::{Api, ApiError};
 use quorate_node::archive::place::ArchiveStore;
 use quorate_node::archive::{self, ArchiveError, RestoreError};
+use quorate_node::backup::last::Written;
 use quorate_node::backup::{
     BackupError, Contents, GroupRole, LEFT_OUT, Ledgers, SETTINGS, Saved, file,
     restore as restoring, save as saving,
@@ -56,6 +57,35 @@ struct Backup<'a> {
     left_out: &'a [String],
 }
 
+/// A backup that the command has received to its end.
+struct Taken {
+    /// The groups that it lacks.
+    left_out: Vec<String>,
+    origin: Origin,
+}
+
+/// The node of a backup.
+enum Origin {
+    Running { ticket: u32 },
+    Stopped { dir: PathBuf, written: Written, _lock: File },
+}
+
+impl Origin {
+    /// Tells the node that its backup is stored. The backup is good also if that fails.
+    async fn confirm(self, api: &Api) {
+        match self {
+            Self::Stopped { dir, written, .. } => written.confirm(&dir),
+            Self::Running { ticket } => match api.confirm_backup(ticket).await {
+                // A node of release 0.5.0 lacks the path, and counts each backup that it has sent.
+                Ok(_) | Err(ApiError::Refused { status: 404 | 405, .. }) => {}
+                Err(error) => print_note(&format!(
+                    "warning: the backup is complete, but the node does not count it: {error}"
+                )),
+            },
+        }
+    }
+}
+
 /// `quorate backup`.
 pub async fn save(api: &Api, args: &BackupArgs) -> Result<Report> {
     let target = &args.file;
@@ -73,7 +103,7 @@ pub async fn save(api: &Api, args: &BackupArgs) -> Result<Report> {
         Some(dir) => of_stopped(args, dir, &out),
         None => of_running(api, args, &out).await,
     };
-    let done = done.and_then(|left_out| {
+    let done = done.and_then(|taken| {
         let read = File::open(&part).map_err(|e| CliError::file("read", &part, &e))?;
         file::is_whole(BufReader::new(read)).map_err(|error| {
             CliError::failed(error.to_string()).hint("look at the node's log, and try again")
@@ -85,13 +115,14 @@ pub async fn save(api: &Api, args: &BackupArgs) -> Result<Report> {
             File::open(dir.unwrap_or(Path::new(".")))?.sync_all()
         };
         place().map_err(|e| CliError::file("write", target, &e))?;
-        Ok(left_out)
+        Ok(taken)
     });
     if done.is_err() {
         // The unfinished file is useless.
         let _ = fs::remove_file(&part);
     }
-    let left_out = done?;
+    let Taken { left_out, origin } = done?;
+    origin.confirm(api).await;
     let bytes = fs::metadata(target).map_err(|e| CliError::file("read", target, &e))?.len();
     let backup = Backup { file: target, bytes, left_out: &left_out };
     if !left_out.is_empty() {
@@ -137,7 +168,7 @@ pub async fn pipe(api: &Api, args: &BackupArgs) -> Result<()> {
     let unwritten = |error| CliError::file("write", &args.file, &error);
     let (reader, writer) = io::pipe().map_err(unwritten)?;
     let check = std::thread::spawn(move || file::is_whole(BufReader::new(reader)));
-    let left_out = match &args.data_dir {
+    let Taken { left_out, origin } = match &args.data_dir {
         Some(dir) => of_stopped(args, dir, TeeWriter(writer))?,
         None => of_running(api, args, TeeWriter(writer)).await?,
     };
@@ -145,6 +176,7 @@ pub async fn pipe(api: &Api, args: &BackupArgs) -> Result<()> {
     check.join().expect("the check does not panic").map_err(|error| {
         CliError::failed(error.to_string()).hint("look at the node's log, and try again")
     })?;
+    origin.confirm(api).await;
     if left_out.is_empty() { Ok(()) } else { Err(lacks("the backup", &left_out)) }
 }
 
@@ -167,18 +199,15 @@ const fn ledgers(wanted: BackupLedgers) -> Ledgers {
     }
 }
 
-/// Writes the backup that the node at `api` makes. Returns the groups that it lacks.
-async fn of_running(api: &Api, args: &BackupArgs, mut out: impl Write) -> Result<Vec<String>> {
+/// Writes the backup that the node at `api` makes.
+async fn of_running(api: &Api, args: &BackupArgs, mut out: impl Write) -> Result<Taken> {
     let wanted = match args.ledgers {
         BackupLedgers::Needed => "needed",
         BackupLedgers::All => "all",
         BackupLedgers::None => "none",
     };
-    let mut parts = if args.detached {
-        api.backup_with_detached(wanted).await?
-    } else {
-        api.backup(wanted).await?
-    };
+    let ticket: u32 = rand::random();
+    let mut parts = api.backup_to_confirm(wanted, args.detached, ticket).await?;
     let left_out = parts.headers().get(LEFT_OUT).and_then(|ids| ids.to_str().ok());
     let left_out =
         left_out.map_or_else(Vec::new, |ids| ids.split(',').map(str::to_owned).collect());
@@ -188,11 +217,11 @@ async fn of_running(api: &Api, args: &BackupArgs, mut out: impl Write) -> Result
     })? {
         out.write_all(&part).map_err(|e| CliError::file("write", &args.file, &e))?;
     }
-    Ok(left_out)
+    Ok(Taken { left_out, origin: Origin::Running { ticket } })
 }
 
-/// Writes a backup of a stopped node. Returns the groups that it lacks.
-fn of_stopped(args: &BackupArgs, dir: &Path, out: impl Write) -> Result<Vec<String>> {
+/// Writes a backup of a stopped node.
+fn of_stopped(args: &BackupArgs, dir: &Path, out: impl Write) -> Result<Taken> {
     let settings =
         args.config.clone().or_else(|| Some(dir.join(SETTINGS)).filter(|own| own.exists()));
     if settings.is_none() {
@@ -204,7 +233,7 @@ fn of_stopped(args: &BackupArgs, dir: &Path, out: impl Write) -> Result<Vec<Stri
         let message = format!("there is no keystore in {}", keys.display());
         return Err(CliError::usage(message).hint("name the data directory of a node"));
     }
-    let _lock = lock(dir).map_err(|e| {
+    let held = lock(dir).map_err(|e| {
         CliError::failed(e.to_string())
             .hint("without --data-dir the running node makes the backup itself")
     })?;
@@ -213,11 +242,13 @@ fn of_stopped(args: &BackupArgs, dir: &Path, out: impl Write) -> Result<Vec<Stri
     let groups = saving::Groups::read(dir, &keystore).map_err(failed)?.with_detached(args.detached);
     let mut out = BufWriter::new(out);
     let ledgers = ledgers(args.ledgers);
-    saving::stopped(&config, &keystore, &groups, settings.is_some(), ledgers, &mut out)
-        .map_err(failed)?;
+    let written =
+        saving::stopped(&config, &keystore, &groups, settings.is_some(), ledgers, &mut out)
+            .map_err(failed)?;
     out.flush().map_err(|e: io::Error| CliError::file("write", &args.file, &e))?;
     super::keys::record(dir, &Act::TakeBackup {});
-    Ok(groups.left_out())
+    let origin = Origin::Stopped { dir: dir.to_owned(), written, _lock: held };
+    Ok(Taken { left_out: groups.left_out(), origin })
 }
 
 /// `quorate restore`.

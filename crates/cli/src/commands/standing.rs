@@ -110,7 +110,8 @@ pub fn findings(
         // A node of an earlier release counts no voters.
         lines.extend(absent.iter().map(peer::warning));
     }
-    for finding in health.iter().flat_map(|health| &health.findings) {
+    for finding in health.iter().flat_map(|health| health.findings.iter().chain(&health.reminders))
+    {
         let label = if finding.level == Level::Warning { "warning" } else { "fault" };
         lines += &format!("\n\n{label}: {}", finding.message);
         if matches!(&*finding.code, "stands_still" | "waits_to_join" | "change_waits") {
@@ -143,6 +144,16 @@ fn membership(own: &Membership, group: &str) -> String {
         }
     }
     lines
+}
+
+/// The ages of the last backup and of the archive. Each line begins with a line break.
+fn ages(health: &Health) -> String {
+    let copies = [("last backup", health.backup), ("last archived", health.archive)];
+    let lines = copies.into_iter().filter_map(|(label, age)| {
+        let when = age?.seconds.map_or_else(|| "never".to_owned(), |it| duration(it) + " ago");
+        Some(format!("\n{label}: {when}"))
+    });
+    lines.collect()
 }
 
 /// The text of `group status`.
@@ -187,6 +198,7 @@ pub fn status(status: &GroupStatus, health: &Health, absent: &[KnownMember]) -> 
     lines.extend(admission.map(|admission| format!("\n{}", inline(&admission.message))));
     lines.extend(status.membership.as_ref().map(|own| membership(own, group_id)));
     lines
+        + &ages(health)
         + &findings(Some(health), status.waiting_for.as_ref(), absent)
         + &super::witness::status_lines(status)
 }

@@ -8,7 +8,8 @@ use quorate_ledger::parallel::Title;
 
 use crate::answers::Received;
 use crate::answers::operations::{
-    AddedPeers, ArchiveRun, ArchiveStatus, NodeInfo, PeerList, RemovedPeer, ResumedGroup,
+    AddedPeers, ArchiveRun, ArchiveStatus, ConfirmedBackup, NodeInfo, PeerList, RemovedPeer,
+    ResumedGroup,
 };
 use crate::{Api, ApiError};
 
@@ -45,6 +46,23 @@ impl Api {
     /// As [`Self::backup`], with the bytes of the node's detached values.
     pub async fn backup_with_detached(&self, ledgers: &str) -> Result<reqwest::Response, ApiError> {
         self.backup(&format!("{ledgers}&detached=true")).await
+    }
+
+    /// As [`Self::backup`], but the node counts this backup only after [`Self::confirm_backup`]. The caller draws the
+    /// `ticket` at random.
+    pub async fn backup_to_confirm(
+        &self,
+        ledgers: &str,
+        detached: bool,
+        ticket: u32,
+    ) -> Result<reqwest::Response, ApiError> {
+        let detached = if detached { "&detached=true" } else { "" };
+        self.backup(&format!("{ledgers}{detached}&ticket={ticket}")).await
+    }
+
+    /// Tells the node that the backup with this ticket is stored.
+    pub async fn confirm_backup(&self, ticket: u32) -> Result<ConfirmedBackup, ApiError> {
+        self.post("/api/v1/backup", &json!({ "ticket": ticket })).await
     }
 
     /// The recording of a group, to be read as a backup is.

@@ -25,7 +25,7 @@ use quorate_storage::disk::RealDisk;
 use quorate_storage::store::{GroupStore, Options};
 
 use super::file::{MAX_ITEM, Opener};
-use super::last::{Inventory, LastBackup};
+use super::last::{Inventory, Written};
 use super::{BackupError, CONTENTS, Contents, FORMAT, cft, io};
 use crate::config::Secret;
 use crate::data_dir::{AnchorFile, Files, GroupRecord, group_dir, make_private};
@@ -185,7 +185,8 @@ fn write(
         Some(keys) => Inventory::take(keys, &contents.groups)?,
         None => Inventory::default(),
     };
-    LastBackup::open(half).note(inventory);
+    let begun_ms = u64::try_from(contents.made_at / 1_000_000).unwrap_or_default();
+    Written { inventory, begun_ms, is_whole: true }.confirm(half);
     Ok(())
 }
 

@@ -21,11 +21,11 @@ use quorate_storage::error::StoreError;
 use quorate_storage::store::{GroupStore, Options};
 
 use super::file::{MAGIC, Sealer};
-use super::last::{self, Inventory, LastBackup};
+use super::last::{self, Inventory, LastBackup, Written};
 use super::{
     BackupError, CONTENTS, Contents, FORMAT, GroupRole, Ledgers, SETTINGS, Saved, cft, io,
 };
-use crate::clock::now_ns;
+use crate::clock::{now_ms, now_ns};
 use crate::config::NodeConfig;
 use crate::data_dir::{AnchorFile, Files, GroupRecord, StoredAnchor, group_dir};
 use crate::groups::blocks::{Group, trx_ids};
@@ -105,14 +105,14 @@ pub(crate) struct Running {
 }
 
 impl Running {
-    /// Writes a backup, and returns which keys it has. Blocks the calling thread, which must not be one of the runtime.
+    /// Writes a backup. Blocks the calling thread, which must not be one of the runtime.
     pub fn write(
         &self,
         groups: &Groups,
         archived: &dyn Fn(GroupId) -> Archived,
         ledgers: Ledgers,
         out: impl Write,
-    ) -> Result<Inventory, BackupError> {
+    ) -> Result<Written, BackupError> {
         let runtime = tokio::runtime::Handle::current();
         let read = |id: GroupId| -> Result<Option<LedgerReader>, String> {
             loop {
@@ -225,7 +225,8 @@ fn of_files(root: &Path, keystore: &Keystore, id: GroupId) -> Result<Option<Ledg
 }
 
 /// Writes a backup of a node that does not run. The caller holds the lock of its data directory. The settings
-/// are included only if `knows_settings`, because the node may have been started with others.
+/// are included only if `knows_settings`, because the node may have been started with others. The caller
+/// confirms the result once it has stored the backup.
 pub fn stopped(
     config: &NodeConfig,
     keystore: &Keystore,
@@ -233,7 +234,7 @@ pub fn stopped(
     knows_settings: bool,
     ledgers: Ledgers,
     mut out: impl Write,
-) -> Result<(), BackupError> {
+) -> Result<Written, BackupError> {
     let read = |id: GroupId| of_files(&config.data_dir, keystore, id);
     let producing = |id: GroupId| {
         let (_, found) = open(&config.data_dir, keystore, id).ok()??;
@@ -247,10 +248,9 @@ pub fn stopped(
         archived: &archived,
         knows_settings,
     };
-    let inventory = write(config, keystore, groups, &source, ledgers, &mut out)?;
+    let written = write(config, keystore, groups, &source, ledgers, &mut out)?;
     out.flush().map_err(BackupError::Write)?;
-    LastBackup::open(&config.data_dir).note(inventory);
-    Ok(())
+    Ok(written)
 }
 
 /// The source of the ledgers.
@@ -272,8 +272,9 @@ fn write(
     source: &LedgerSource<'_>,
     ledgers: Ledgers,
     out: impl Write,
-) -> Result<Inventory, BackupError> {
+) -> Result<Written, BackupError> {
     let root = &config.data_dir;
+    let begun_ms = now_ms();
     let mut sealer = Sealer::begin(out, &keystore.master_file()?, |salt| keystore.backup_key(salt))
         .map_err(BackupError::Write)?;
     let mut open = Vec::new();
@@ -355,7 +356,7 @@ fn write(
         super::detached::save(&mut sealer, root, *id)?;
     }
     sealer.end().map_err(BackupError::Write)?;
-    Ok(inventory)
+    Ok(Written { inventory, begun_ms, is_whole: from.left_out.is_empty() })
 }
 
 fn role(keys: Option<&ProducerKeys>, producing: Option<bool>) -> GroupRole {
@@ -398,7 +399,7 @@ fn small_files(root: &Path) -> Result<Vec<(String, Vec<u8>)>, BackupError> {
         let entry = entry.map_err(io(root))?;
         let path = entry.path();
         let Ok(name) = entry.file_name().into_string() else { continue };
-        let passing = ["lock", SETTINGS, last::NAME].contains(&name.as_str())
+        let passing = ["lock", SETTINGS, last::NAME, last::TIMES].contains(&name.as_str())
             || [".new", ".tmp", ".log", ".part"].iter().any(|end| name.ends_with(end));
         let small = |meta: fs::Metadata| meta.is_file() && meta.len() <= MAX_SMALL_FILE;
         if passing || !fs::symlink_metadata(&path).is_ok_and(small) {

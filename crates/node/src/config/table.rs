@@ -37,6 +37,8 @@ settings! {
         /// Free space of the data directory's disk, in bytes, below which the node warns. `None`: a tenth of the disk,
         /// at most 5 GiB.
         disk_warn_below: Option<u64> = None => ("disk.warn_below", some(bytes), Bytes);
+        /// Age of the last backup, in milliseconds, above which a node without an archive warns. 0: it never does.
+        backup_warn_after_ms: u64 = 48 * HOUR_MS => ("backup.warn_after", time, Millis);
         /// Size of the blocks of a `poa` or `bft` group, in bytes, above which the node removes the old ones that it
         /// can do without. 0: it keeps all.
         max_ledger: u64 = 0 => ("ledger.max_size", bytes, Bytes, incidents);

@@ -71,6 +71,9 @@ pub fn judge(facts: &Facts) -> Health {
         voters: links.voters,
         connectivity: links.connectivity,
         findings,
+        reminders: super::upkeep::reminders(&facts.due).collect(),
+        backup: facts.due.backup_age,
+        archive: facts.due.archive_age,
         chains,
     }
 }

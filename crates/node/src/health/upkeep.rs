@@ -2,18 +2,25 @@
 
 use std::fmt::Write as _;
 use std::sync::Arc;
+use std::time::Duration;
 
-use quorate_client::answers::own::Finding;
 use quorate_client::answers::own::Level::{Unready, Warning};
+use quorate_client::answers::own::{CopyAge, Finding};
 use quorate_ledger::chain::certificate::Takeover;
 use quorate_ledger::chain::view::View;
 use quorate_replica::blocks::seen::Offered;
 
 use super::Facts;
 use super::judge::{NEEDS_ATTENTION, finding};
+use crate::archive::Archive;
 use crate::backup::last::{Lack, LastBackup};
+use crate::clock::seconds_since;
 use crate::groups::Hosted;
 use crate::tokens::{EndingTokens, Tokens};
+
+/// How long runs of the archive may take, beyond two intervals, before the archive is overdue. So one failed run, or a
+/// slow one, raises no alarm.
+const ARCHIVE_GRACE: Duration = Duration::from_secs(30 * 60);
 
 /// How a producer that has lost its keys gets new ones.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -60,8 +67,10 @@ impl Renewal {
 pub struct Due {
     /// What the node's last backup lacks.
     pub backup: Option<Lack>,
-    /// Whether the node has an archive, which takes a backup, too.
-    pub has_archive: bool,
+    /// The age of that backup.
+    pub backup_age: Option<CopyAge>,
+    /// The age of the group's copy in the archive, which takes a backup, too. `None` if the node has no archive.
+    pub archive_age: Option<CopyAge>,
     /// The tokens for the group or the whole node that expire soon.
     pub tokens: Option<EndingTokens>,
 }
@@ -69,7 +78,9 @@ pub struct Due {
 /// Knows the node's last backup and its tokens.
 pub(crate) struct Upkeep {
     pub backup: Arc<LastBackup>,
-    pub has_archive: bool,
+    /// The setting `backup.warn_after`.
+    pub warn_after: Duration,
+    pub archive: Arc<Archive>,
     pub tokens: Arc<Tokens>,
 }
 
@@ -79,9 +90,34 @@ impl Upkeep {
         self.backup.lack(group.id(), &group.keys().member.public(), drawn)
     }
 
+    /// A node without a known backup is not overdue: its operator may save the machine by other means.
+    fn backup_age(&self) -> CopyAge {
+        let seconds = self.backup.backup_ms().map(seconds_since);
+        let is_expected = self.archive.name().is_none() && !self.warn_after.is_zero();
+        CopyAge { seconds, overdue: is_expected && seconds > Some(self.warn_after.as_secs()) }
+    }
+
+    /// The age counts from the last run that found nothing missing, so the archive of an idle group stays young.
+    fn archive_age(&self, group: &Hosted) -> Option<CopyAge> {
+        self.archive.name()?;
+        let seconds = self.backup.archive_ms(group.id()).map(seconds_since);
+        let overdue = match seconds {
+            Some(seconds) => seconds > (2 * self.archive.interval() + ARCHIVE_GRACE).as_secs(),
+            None => {
+                self.archive.error().is_some() || self.archive.group(group.id()).error.is_some()
+            }
+        };
+        Some(CopyAge { seconds, overdue })
+    }
+
     pub(super) fn due(&self, group: &Hosted) -> Due {
         let (backup, tokens) = (self.lack(group), self.tokens.ending(Some(group.id())));
-        Due { backup, has_archive: self.has_archive, tokens }
+        Due {
+            backup,
+            backup_age: Some(self.backup_age()),
+            archive_age: self.archive_age(group),
+            tokens,
+        }
     }
 
     /// The same as gauges, in the text format of Prometheus.
@@ -96,8 +132,49 @@ impl Upkeep {
             writeln!(text, "quorate_backup_outdated{{group=\"{id}\"}} {value}")
                 .expect("a text takes everything");
         }
-        text
+        let archived = groups.iter().filter_map(|group| {
+            Some((format!("{{group=\"{}\"}}", group.id()), self.archive_age(group)?))
+        });
+        text += &age_gauges("backup", &[(String::new(), self.backup_age())]);
+        text + &age_gauges("archive", &Vec::from_iter(archived))
     }
+}
+
+/// The two gauges of one kind of copy. Each series has its labels in braces.
+fn age_gauges(kind: &str, series: &[(String, CopyAge)]) -> String {
+    let mut ages = format!("# TYPE quorate_{kind}_age_seconds gauge\n");
+    let mut overdue = format!("# TYPE quorate_{kind}_overdue gauge\n");
+    for (labels, age) in series {
+        ages.extend(
+            age.seconds.map(|seconds| format!("quorate_{kind}_age_seconds{labels} {seconds}\n")),
+        );
+        writeln!(overdue, "quorate_{kind}_overdue{labels} {}", u8::from(age.overdue))
+            .expect("a text takes everything");
+    }
+    ages + &overdue
+}
+
+/// The reminders of a backup or an archive that is overdue.
+pub(super) fn reminders(due: &Due) -> impl Iterator<Item = Finding> {
+    let backup = due.backup_age.filter(|age| age.overdue).map(|_| {
+        finding(
+            "backup_overdue",
+            Warning,
+            NEEDS_ATTENTION,
+            "this node's last backup is older than `backup.warn_after`",
+        )
+        .remedy("repair the job that makes the backups, and make one now: `quorate backup FILE`")
+    });
+    let archive = due.archive_age.filter(|age| age.overdue).map(|_| {
+        finding(
+            "archive_overdue",
+            Warning,
+            NEEDS_ATTENTION,
+            "this node has not brought its archive of the group up to date in time",
+        )
+        .remedy("`quorate archive` tries it now, and names the cause if it fails")
+    });
+    [backup, archive].into_iter().flatten()
 }
 
 /// The finding of a node whose ledger ends before the last block that it has seen.
@@ -136,7 +213,7 @@ pub(super) fn warnings(due: &Due) -> impl Iterator<Item = Finding> {
                 "this node's last backup lacks its keys of the present view, without which the group orders nothing"
             }
         };
-        let remedy = if due.has_archive {
+        let remedy = if due.archive_age.is_some() {
             "send the keys to the archive: `quorate archive`"
         } else {
             "make a new backup, and copy it to another machine: `quorate backup FILE`"

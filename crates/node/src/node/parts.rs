@@ -158,9 +158,30 @@ impl Node {
         ledgers: Ledgers,
         out: impl Write,
     ) -> Result<(), BackupError> {
+        self.back_up_with_ticket(groups, ledgers, None, out)
+    }
+
+    /// As [`Self::back_up`]. A backup with a ticket counts as the last one only after [`Self::confirm_backup`].
+    pub fn back_up_with_ticket(
+        &self,
+        groups: &save::Groups,
+        ledgers: Ledgers,
+        ticket: Option<u32>,
+        mut out: impl Write,
+    ) -> Result<(), BackupError> {
         let archived = |id| self.inner.archive.archived(id);
-        self.inner.last_backup.note(self.backup_source().write(groups, &archived, ledgers, out)?);
+        let written = self.backup_source().write(groups, &archived, ledgers, &mut out)?;
+        out.flush().map_err(BackupError::Write)?;
+        match ticket {
+            Some(ticket) => self.inner.last_backup.await_confirmation(ticket, written),
+            None => self.inner.last_backup.note(written),
+        }
         Ok(())
+    }
+
+    /// Counts the backup with this ticket, and returns whether there is one. Blocks the calling thread.
+    pub fn confirm_backup(&self, ticket: u32) -> bool {
+        self.inner.last_backup.confirm(ticket)
     }
 
     pub(super) fn backup_source(&self) -> save::Running {

@@ -8,7 +8,9 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
-use quorate_client::answers::operations::{ArchiveRun, ArchiveStatus, ResumedGroup};
+use quorate_client::answers::operations::{
+    ArchiveRun, ArchiveStatus, ConfirmedBackup, ResumedGroup,
+};
 use quorate_node::archive::Archive;
 use quorate_node::backup::{LEFT_OUT, Ledgers, save};
 use quorate_node::govern::Operation;
@@ -18,8 +20,8 @@ use tokio::sync::mpsc;
 use super::govern::check_protection;
 use crate::http::access::Authorization;
 use crate::http::blocking;
-use crate::http::input::{Params, one_of};
-use crate::http::route::{Endpoint, endpoint, may};
+use crate::http::input::{ExactInput, Params, one_of};
+use crate::http::route::{Endpoint, endpoint, may, must};
 use crate::limits::MAX_BACKUP_PARTS;
 use crate::{ApiError, Context};
 
@@ -31,9 +33,12 @@ pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/backup", Backup, take,
             "A backup of this node, sealed with the password of its keystore",
-            [may("ledgers", OneOf(LEDGERS)), may("detached", Boolean)];
+            [may("ledgers", OneOf(LEDGERS)), may("detached", Boolean), may("ticket", Integer)];
             act("take backup").gives(Bytes)
-            .note("the file; ledgers: needed (of groups whose only producer this node is), all, none; detached: also the bytes of detached values; the header quorate-left-out names groups that it lacks, because their descriptors cannot be read")),
+            .note("the file; ledgers: needed (of groups whose only producer this node is), all, none; detached: also the bytes of detached values; ticket: a random number, with which the backup counts as the last one only when it is confirmed; the header quorate-left-out names groups that it lacks, because their descriptors cannot be read")),
+        endpoint!(POST "/api/v1/backup", Backup, confirm,
+            "Confirms that the backup which was taken with this `ticket` is stored", [must("ticket", Integer)];
+            act("confirm backup")),
         endpoint!(GET "/api/v1/archive", Archive, archive, "What the archive has of each group"),
         endpoint!(POST "/api/v1/archive", Archive, archive_now, "Sends what is new to the archive";
             act("run archive")),
@@ -47,15 +52,20 @@ pub fn endpoints() -> Vec<Endpoint> {
 /// Passes the written bytes on to the response.
 pub(crate) struct BodyWriter(pub(crate) mpsc::Sender<io::Result<Vec<u8>>>);
 
+fn reader_gone() -> io::Error {
+    io::Error::new(io::ErrorKind::BrokenPipe, "its reader has gone")
+}
+
 impl Write for BodyWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let gone = |_| io::Error::new(io::ErrorKind::BrokenPipe, "its reader has gone");
-        self.0.blocking_send(Ok(bytes.to_vec())).map_err(gone)?;
+        self.0.blocking_send(Ok(bytes.to_vec())).map_err(|_| reader_gone())?;
         Ok(bytes.len())
     }
 
+    /// Waits until the connection has taken all parts.
     fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+        let emptied = self.0.reserve_many(self.0.max_capacity());
+        tokio::runtime::Handle::current().block_on(emptied).map(drop).map_err(|_| reader_gone())
     }
 }
 
@@ -78,6 +88,10 @@ async fn take(State(ctx): State<Context>, params: Params) -> Result<Response, Ap
         "none" => Ledgers::None,
         _ => Ledgers::Needed,
     };
+    let ticket = params
+        .get("ticket")
+        .map(|text| text.parse::<u32>().map_err(|_| bad_ticket()))
+        .transpose()?;
     let node = ctx.node.clone();
     let groups =
         blocking(move || save::Groups::read(&node.config().data_dir, node.keystore())).await?;
@@ -85,7 +99,8 @@ async fn take(State(ctx): State<Context>, params: Params) -> Result<Response, Ap
     let groups = groups.with_detached(params.flag("detached", false)?);
     let left_out = groups.left_out();
     let mut answer = download(move |sender| {
-        if let Err(error) = ctx.node.back_up(&groups, ledgers, BodyWriter(sender.clone())) {
+        let out = BodyWriter(sender.clone());
+        if let Err(error) = ctx.node.back_up_with_ticket(&groups, ledgers, ticket, out) {
             tracing::error!(%error, "a backup was not finished");
             // End the connection with an error, so that the client does not take the partial file for a
             // complete one.
@@ -97,6 +112,24 @@ async fn take(State(ctx): State<Context>, params: Params) -> Result<Response, Ap
         answer.headers_mut().insert(LEFT_OUT, ids);
     }
     Ok(answer)
+}
+
+fn bad_ticket() -> ApiError {
+    ApiError::invalid(format!("ticket must be a number from 0 to {}", u32::MAX))
+}
+
+/// `POST /api/v1/backup`
+async fn confirm(
+    State(ctx): State<Context>,
+    ExactInput(input): ExactInput,
+) -> Result<Json<ConfirmedBackup>, ApiError> {
+    let ticket = input.number("ticket")?.and_then(|number| u32::try_from(number).ok());
+    let ticket = ticket.ok_or_else(bad_ticket)?;
+    if blocking(move || ctx.node.confirm_backup(ticket)).await? {
+        return Ok(Json(ConfirmedBackup { ticket }));
+    }
+    Err(ApiError::invalid(format!("no finished backup with the ticket {ticket} waits for its confirmation"))
+        .hint("take one with GET /api/v1/backup?ticket=NUMBER, and confirm it once, before the node restarts"))
 }
 
 fn has_archive(ctx: &Context) -> Result<(&Archive, &str), ApiError> {

@@ -29,6 +29,12 @@ pub struct ArchivedGroup {
     pub error: Option<String>,
 }
 
+/// A backup that its receiver has stored.
+#[derive(Serialize, Deserialize, ToSchema)]
+pub struct ConfirmedBackup {
+    pub ticket: u32,
+}
+
 /// A run that sends what is new to the archive.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct ArchiveRun {

@@ -107,6 +107,15 @@ pub struct Voters {
     pub own: Option<bool>,
 }
 
+/// The age of a node's last backup, or of its archive of a group.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct CopyAge {
+    /// The time since the last complete copy began; null if the node knows of none.
+    pub seconds: Option<u64>,
+    /// Whether the node should have made a later copy by now.
+    pub overdue: bool,
+}
+
 /// The judgement of a group or parallel chain.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Health {
@@ -129,6 +138,15 @@ pub struct Health {
     pub connectivity: Option<Connectivity>,
     /// What is wrong. The first finding gives the state.
     pub findings: Vec<Finding>,
+    /// Warnings about what the loss of a machine would cost. They leave `state` alone, because a node may still stop.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reminders: Vec<Finding>,
+    /// The node's last backup. Absent for a chain, and up to release 0.5.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<CopyAge>,
+    /// The group's copy in the node's archive. Absent if the node has no archive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<CopyAge>,
     /// The group's parallel chains that this node follows, by title.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schema(no_recursion)]
