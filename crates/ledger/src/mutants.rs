@@ -218,6 +218,13 @@ mutants! {
         /// A `cft` member: recovery drops what follows the last signature but one.
         CftRecoversTooLittle,
     }
+    /// Those of the heirs of a `cft` group's founder.
+    HEIRS {
+        /// The leader lets any key name heirs.
+        HeirsNamedByAnybody,
+        /// A key keeps the ownership after its node has retired.
+        HeirsNeverInherit,
+    }
     /// Those of the verifier of anchors and proofs.
     VERIFIER {
         /// Any view in the place of the anchor's counts as that view.

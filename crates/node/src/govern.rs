@@ -25,6 +25,7 @@ use quorate_ledger::governance::{self, Owners, Record, inviting, keys, threshold
 use quorate_ledger::state::State;
 use quorate_replica::blocks::api::Reply;
 use quorate_replica::blocks::govern::Request;
+use quorate_replica::cft::govern::has_had_proposals;
 
 pub use self::cft::propose_nodes;
 pub(crate) use self::outlook::Absent;
@@ -38,7 +39,10 @@ use crate::groups::{AskError, Hosted};
 #[derive(Clone, Debug)]
 pub struct Governance {
     group: GroupId,
+    /// In a `cft` group its heir, once that has inherited.
     founder: MemberPublicKey,
+    /// The keys on the trusted nodes of a `cft` group that own it one after the other.
+    line: Vec<MemberPublicKey>,
     /// The key of this node's member.
     own: MemberPublicKey,
     /// Empty until the node has the group's first documents.
@@ -65,7 +69,10 @@ impl Governance {
             Hosted::Group(group) => group.permissions(),
             Hosted::Cft(cft) => {
                 let state = cft.live().governance.clone();
-                return Self { has_proposals: !state.is_empty(), ..Self::new(group, state, None) };
+                return Self {
+                    has_proposals: has_had_proposals(&state),
+                    ..Self::new(group, state, None)
+                };
             }
         };
         match known {
@@ -90,11 +97,12 @@ impl Governance {
     }
 
     fn new(group: &Hosted, state: State, view: Option<&quorate_ledger::chain::view::View>) -> Self {
-        let founder = group.descriptor().owner;
+        let founder = group.cft().map_or(group.descriptor().owner, |cft| cft.sole_owner());
         let producers = view.into_iter().flat_map(|view| &view.producers);
         Self {
             group: group.id(),
             founder,
+            line: group.cft().map(|cft| cft.line()).unwrap_or_default(),
             own: group.keys().member.public(),
             owners: governance::owners_or(&state, &founder),
             producers: producers.map(|producer| producer.member).collect(),

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use libp2p::PeerId;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::sha256;
+use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::encoding::ids::GroupId;
 use quorate_ledger::governance::audience::{Audience, Credential, key_proof};
 
@@ -34,6 +35,8 @@ pub(crate) struct Door {
     pub subscribers: BTreeSet<PeerId>,
     /// Only connected peers stay in this map, so the limit on connections bounds it.
     shown: BTreeMap<PeerId, (Credential, Presence)>,
+    /// The key in the item that each connected peer has sent about itself, also without a proof.
+    keys: BTreeMap<PeerId, MemberPublicKey>,
     /// The peers that were admitted after they had subscribed, until the swarm has told the group.
     admitted: BTreeSet<PeerId>,
     /// Whether the subscribers have yet to get this node's proof, which asks for theirs.
@@ -70,6 +73,7 @@ impl Door {
     /// Drops what peers have shown that are not connected any more.
     pub fn keep(&mut self, is_connected: impl Fn(&PeerId) -> bool) {
         self.shown.retain(|peer, _| is_connected(peer));
+        self.keys.retain(|peer, _| is_connected(peer));
     }
 
     /// Takes what the swarm has to do: the subscribers that need this node's proof, and the items of admitted peers.
@@ -112,6 +116,7 @@ impl Shared {
     pub(crate) fn show(&self, item: &Presence, proof: Option<&[u8]>) -> Option<Shown> {
         let mut groups = self.groups.write();
         let (member, peer) = (groups.get_mut(&item.group)?, item.peer);
+        member.door.keys.insert(peer, item.member);
         let mut asks_for_proof = false;
         if let (Some(proof), Some(key)) = (proof, &member.door.rule.key) {
             // Comparing hashes takes a time that tells nothing about the right proof.
@@ -141,6 +146,14 @@ impl Network {
         }
         drop(groups);
         self.try_command(SwarmCommand::Door(group));
+    }
+
+    /// The member's key that a connected peer has shown itself. [`Self::member_at`] also believes gossip, in which any
+    /// key can claim to be at any peer.
+    #[must_use]
+    pub fn key_shown_by(&self, group: GroupId, peer: &[u8]) -> Option<MemberPublicKey> {
+        let peer = PeerId::from_bytes(peer).ok()?;
+        self.shared.groups.read().get(&group)?.door.keys.get(&peer).copied()
     }
 
     /// What a connected peer has proved in a group.

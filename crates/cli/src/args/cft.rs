@@ -76,6 +76,15 @@ pub enum MemberCommand {
         #[command(flatten)]
         flags: ChangeFlags,
     },
+    /// Let nodes inherit the group when its owner's node retires.
+    Heir {
+        /// The nodes.
+        #[arg(required = true)]
+        nodes: Vec<String>,
+        /// Which group.
+        #[command(flatten)]
+        target: GroupFlag,
+    },
     /// Abort a change that has not reached the log.
     Abort {
         /// Which group.

@@ -59,6 +59,14 @@ pub async fn run(api: &Api, command: MemberCommand, format: Format) -> Result<Re
         MemberCommand::Replace { old, new, flags } => {
             change(&kv(&flags.target.group), &[new], &[old], &flags, format).await
         }
+        MemberCommand::Heir { nodes, target: args } => {
+            let heirs = kv(&args.group).name_heirs(&nodes).await?;
+            let keys = Vec::from_iter(heirs.line.iter().map(|key| inline(key))).join("\n  ");
+            Ok(Report::of(
+                &heirs,
+                format!("these keys own the group in turn, as their nodes retire:\n  {keys}"),
+            ))
+        }
         MemberCommand::Abort { target: args } => abort(&kv(&args.group)).await,
         MemberCommand::Nominate { target: args, timeout } => {
             nominate(&kv(&args.group), Duration::from_secs(timeout)).await
@@ -72,10 +80,11 @@ async fn list(kv: &KvApi) -> Result<Report> {
         table(["node", "status", "", "has", "behind", "address", "retirement"]).with_ids(&["node"]);
     for node in &members.nodes {
         let silent = node.silent_seconds().map(|s| format!(", silent for {s} s"));
+        let parts = node.leader.then_some("leader").into_iter().chain(node.governs.as_deref());
         rows.add_row([
             node.node_id.clone(),
             format!("{}{}", node.status, silent.unwrap_or_default()),
-            if node.leader { "leader".to_owned() } else { String::new() },
+            Vec::from_iter(parts).join(", "),
             or_blank(node.matched),
             or_blank(node.behind),
             node.address.clone().unwrap_or_default(),

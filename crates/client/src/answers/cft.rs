@@ -35,6 +35,9 @@ pub struct MemberInfo {
     /// Milliseconds since the leader last heard this node, if it asks to join.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub silent_ms: Option<u64>,
+    /// `owner` if its member's key owns the group, and `heir` if that key can inherit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub governs: Option<String>,
 }
 
 impl MemberInfo {
@@ -123,6 +126,13 @@ pub struct ChangePlan {
     /// Why it is not possible.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+}
+
+/// The keys that own a `cft` group one after the other, as their nodes retire.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct Heirs {
+    /// The present owner first. It has only the keys on trusted nodes.
+    pub line: Vec<String>,
 }
 
 /// The leader hands over.

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::kv::escape;
 use crate::answers::Received;
 use crate::answers::cft::{
-    CftNetwork, CftNode, ChangePlan, LatestChange, Members, NodeState, RemovableNodes,
+    CftNetwork, CftNode, ChangePlan, Heirs, LatestChange, Members, NodeState, RemovableNodes,
 };
 use crate::answers::kv::Commit;
 use crate::calls::consortium::ProposalOptions;
@@ -57,6 +57,11 @@ impl KvApi {
         let answer = self.call(Method::DELETE, &path, Vec::new(), &[]).await?;
         let parsed = serde_json::from_slice(&answer.body);
         parsed.map_err(|e| ApiError::Unexpected { path, reason: e.to_string() })
+    }
+
+    /// Lets the members of these nodes inherit the group.
+    pub async fn name_heirs(&self, nodes: &[String]) -> Result<Heirs, ApiError> {
+        self.post("/node/members/heirs", &json!({ "add": nodes })).await
     }
 
     /// Makes the leader transfer leadership.

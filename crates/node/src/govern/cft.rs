@@ -22,7 +22,7 @@ use crate::groups::AskError;
 use crate::groups::cft::{CftGroup, RequestedChange};
 
 fn voice<'a>(group: &'a CftGroup, state: &'a State) -> Voice<'a> {
-    let owners = governance::owners_or(state, &group.descriptor().owner);
+    let owners = governance::owners_or(state, &group.sole_owner());
     Voice { key: &group.keys().member, group: group.id(), state, owners }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! | line | rule |
 //! |---|---|
-//! | OWN-1 | A group has no owners' record until a proposal of its founder sets one. From then on only a proposal trusts, retires or refuses a node, or gives up a change. |
+//! | OWN-1 | A group has no owners' record until a proposal of its founder, or of the [heir](heirs) that owns it, sets one. From then on only a proposal trusts, retires or refuses a node, or gives up a change. |
 //! | OWN-2 | A proposal has one act: other owners, other nodes, a rule for values, or an owner's item about parallel chains. The transaction with the last approval also has the act's writes. |
 //! | OWN-3 | While the nodes cannot be changed for a passing reason, the leader refuses that last approval, and its owner can repeat it. For any other reason the proposal fails. |
 //! | OWN-4 | The time by which proposals expire never goes back, whichever node leads. So none that has been deleted returns. |
@@ -27,6 +27,7 @@ use quorate_ledger::state::{Maps, State, StateView, WriteSet};
 
 use super::api::{MemberChange, NodeId};
 use super::execute::ReadState;
+use super::heirs::{self, LINE};
 use super::kv::Store;
 use super::nodes;
 use super::parallel::{self, Named};
@@ -47,6 +48,12 @@ pub fn time(state: &dyn Maps, now: i64) -> i64 {
     now.max(last.map_or(0, i64::from_be_bytes).saturating_add(1))
 }
 
+/// Whether the group has ever had a proposal.
+#[must_use]
+pub fn has_had_proposals(state: &dyn Maps) -> bool {
+    state.get(GROUP, TIME).is_some()
+}
+
 /// OWN-1: whether the group has an owners' record at the end of the log.
 pub(super) fn has_owners(store: &Store) -> bool {
     Named(ReadState::Head(store)).get(GROUP, maps::OWNERS).is_some()
@@ -58,12 +65,19 @@ pub const fn needs_this_release(act: &Act) -> bool {
     matches!(act, Act::Owners(_) | Act::Rule { .. })
 }
 
-/// The owners, the proposals and what these list, under the names that the readers of [`govern`] know. `None` if
+/// The owners, the heirs, the proposals and what these list, under the names that the readers of [`govern`] know. `None` if
 /// `known` has them.
 pub(super) fn rows_after(state: ReadState<'_>, known: &State) -> Option<State> {
-    let time = state.get(PUBLIC_GROUP, TIME)?;
+    let time = state.get(PUBLIC_GROUP, TIME);
+    let line = state.get(PUBLIC_GROUP, LINE);
+    if time.is_none() && line.is_none() {
+        return None;
+    }
     let change = state.get(nodes::MEMBER_CHANGE, &SINGLE);
-    if known.get(GROUP, TIME) == Some(time) && known.get(MEMBER_CHANGE, &SINGLE) == change {
+    if known.get(GROUP, TIME) == time
+        && known.get(GROUP, LINE) == line
+        && known.get(MEMBER_CHANGE, &SINGLE) == change
+    {
         return None;
     }
     let (named, mut rows) = (Named(state), State::new());
@@ -105,6 +119,14 @@ pub(super) struct Governed {
     pub change: Option<MemberChange>,
 }
 
+/// Executes a trx that names heirs, after the last appended transaction.
+pub(super) fn name_heirs(store: &Store, trx: &SignedTrx<'_>) -> Result<Governed, Error> {
+    let line = heirs::line_after(&Named(ReadState::Head(store)), trx)?;
+    let mut writes = WriteSet::new();
+    writes.put(PUBLIC_GROUP, LINE, line.to_bytes())?;
+    Ok(Governed { writes, change: None })
+}
+
 /// Executes a GOVERN trx after the last appended transaction. `at` is the transaction that it is to be, and
 /// `change_rows` gives the rows of a change of the nodes.
 pub(super) fn execute(
@@ -123,9 +145,9 @@ pub(super) fn execute(
         _ => return Err(invalid("a cft group has nodes and owners, but no members")),
     };
     let named = Named(ReadState::Head(store));
-    let founder = parallel::founder(&named)?;
+    let sole_owner = heirs::owner(&named)?;
     let now = time(&named, nanoseconds(now));
-    let owners = governance::owners_or(&named, &founder);
+    let owners = governance::owners_or(&named, &sole_owner);
     let mut record =
         Record::after(&named, &owners, now, (&id, offered), votes).map_err(|reason| {
             Error::new(
@@ -153,7 +175,7 @@ pub(super) fn execute(
     }
     state.put(PROPOSALS, id.0, record.to_bare_bytes())?;
     state.put(GROUP, TIME, now.to_be_bytes())?;
-    let owners = governance::owners_or(&state, &founder);
+    let owners = governance::owners_or(&state, &sole_owner);
     executor::govern::tidy(&mut state, &owners, now)?;
     parallel::add_named(&mut done.writes, state.writes())?;
     Ok(done)

@@ -155,3 +155,6 @@ pub const MAX_PEER: usize = 256;
 
 /// Longest message of an error in a packet, in bytes.
 pub const MAX_ERROR_TEXT: usize = 4_096;
+
+/// Keys in the line of a founder and its heirs. Each belongs to a node, and a group has far fewer nodes.
+pub const MAX_HEIRS: usize = 128;

@@ -19,6 +19,7 @@
 //! | `joining` | a node that asks to join, before its admission |
 //! | `download` | fetches a snapshot |
 //! | [`govern`] | the owners, and their proposals |
+//! | [`heirs`] | the keys that own the group after its first node has retired |
 //! | [`rules`] | the rules for values, which the leader applies |
 //! | [`member`] | the state machine of one turn |
 //! | [`driver`] | step, persist, release |
@@ -33,6 +34,7 @@ mod execute;
 mod filed;
 mod forward;
 pub mod govern;
+pub mod heirs;
 pub mod history;
 mod joining;
 pub mod keys;

@@ -13,8 +13,6 @@ use std::borrow::Cow;
 use prost::Message as _;
 use quorate_consensus::core::Time;
 use quorate_crypto::hash::{Digest, Hasher};
-use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::chain::genesis::GenesisBlock;
 use quorate_ledger::chain::map_write::WriteError;
 use quorate_ledger::chain::result::TrxResult;
 use quorate_ledger::chain::trx::{self, MAX_TRX, Sender};
@@ -26,13 +24,13 @@ use quorate_ledger::governance::{self, Proposal};
 use quorate_ledger::parallel::derive::{MainBlock, MainTrx};
 use quorate_ledger::parallel::{Item, Point, Title, read_item};
 use quorate_ledger::service::ccf::TxId;
-use quorate_ledger::service::ccf::maps::{GENESIS, GENESIS_BLOCK, SINGLE, is_reserved};
+use quorate_ledger::service::ccf::maps::{SINGLE, is_reserved};
 use quorate_ledger::state::{Key, Maps, SYSTEM, StateView, Value, WriteSet};
 
 use super::execute::ReadState;
 use super::kv::Store;
-use super::nodes;
 use super::signed::{SignedTrx, nanoseconds};
+use super::{heirs, nodes};
 use crate::api::QueryError;
 use crate::executor::gate::Need;
 use crate::executor::parallel::terms::{Past, Place};
@@ -212,8 +210,11 @@ pub(super) fn execute(
     let item = read(&trx.data, group)?;
     check_own(&item)?;
     let maps = Named(ReadState::Head(store));
-    let owners = governance::owners_or(&maps, &founder(&maps)?);
-    parallel::admit(|| owners.acts_alone(sender), RULES, &maps, sender, &item)
+    // Only an owner's item asks this, so that a write to a chain does not decode the rows of all nodes.
+    let is_owner = || {
+        heirs::owner(&maps).is_ok_and(|key| governance::owners_or(&maps, &key).acts_alone(sender))
+    };
+    parallel::admit(is_owner, RULES, &maps, sender, &item)
         .and_then(|()| parallel::check_main_blocks(&item, |id| hash_of(&maps, id)))
         .map_err(refused)?;
     let (mut writes, _) = append(&maps, (nanoseconds(now), at), (id, sender, &item), bytes)?;
@@ -288,14 +289,6 @@ fn check_own(item: &Item) -> Result<(), Error> {
             Err(Error::new(Code::InvalidInput, message))
         }
     }
-}
-
-/// The key that has made the group. It is the owner until the group has an owners' record.
-pub(super) fn founder(maps: &Named<'_>) -> Result<MemberPublicKey, Error> {
-    let row = maps.0.get(GENESIS, GENESIS_BLOCK);
-    let block = row.and_then(|row| GenesisBlock::from_bytes(&row).ok());
-    let missing = || Error::new(Code::InternalError, "the ledger does not say who owns the group");
-    block.map(|block| block.owner).ok_or_else(missing)
 }
 
 /// The writes of a row, and whether its trx has taken effect.

@@ -1,4 +1,4 @@
-//! The signed trxs that a `cft` group takes: those about parallel chains, and those of its owners.
+//! The signed trxs that a `cft` group takes: those about parallel chains, those of its owners, and those that name heirs.
 
 use quorate_consensus::core::Time;
 use quorate_ledger::chain::trx::{self, MAX_TRX, Sender};
@@ -8,7 +8,7 @@ use quorate_ledger::encoding::proto::{Trx, TrxType};
 
 use crate::kv::{Code, Error};
 
-/// A PARALLEL or GOVERN trx whose signature holds. Its payload is not encrypted.
+/// A PARALLEL, GOVERN or COMMITTEE trx whose signature holds. Its payload is not encrypted.
 pub(super) struct SignedTrx<'a> {
     pub trx: Trx,
     pub bytes: &'a [u8],
@@ -29,10 +29,12 @@ impl<'a> SignedTrx<'a> {
         let trx: Trx =
             decode_message("trx", bytes, MAX_TRX).map_err(|error| invalid(error.to_string()))?;
         let id = trx::check(&trx, group).map_err(|error| invalid(error.to_string()))?;
-        let (Some(kind @ (TrxType::Parallel | TrxType::Govern)), Some(sender)) =
+        let (Some(kind @ (TrxType::Parallel | TrxType::Govern | TrxType::Committee)), Some(sender)) =
             (trx.trx_type(), trx.sender())
         else {
-            return Err(invalid("a cft group takes PARALLEL and GOVERN trxs only".to_owned()));
+            return Err(invalid(
+                "a cft group takes PARALLEL, GOVERN and COMMITTEE trxs only".to_owned(),
+            ));
         };
         if trx.is_expired(nanoseconds(now)) {
             return Err(invalid("the trx has expired".to_owned()));

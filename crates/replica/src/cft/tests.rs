@@ -6,6 +6,7 @@ mod basics;
 mod changes;
 mod disasters;
 mod faults;
+mod heirs;
 mod owners;
 mod parallel;
 mod replays;

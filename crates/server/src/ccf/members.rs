@@ -7,13 +7,13 @@ use axum::http::StatusCode;
 use axum::{Extension, Json};
 use libp2p::PeerId;
 use quorate_client::answers::cft::{
-    ChangePlan, LatestChange, MemberChange, MemberInfo, Members, Nomination,
+    ChangePlan, Heirs, LatestChange, MemberChange, MemberInfo, Members, Nomination,
 };
 use quorate_client::answers::consortium::Proposed;
 use quorate_client::answers::error::Cause;
 use quorate_consensus::raft::NodeId;
 use quorate_ledger::service::ccf::maps::SINGLE;
-use quorate_node::govern::{Operation, propose_nodes};
+use quorate_node::govern::{Governance, Operation, propose_nodes};
 use quorate_node::groups::cft::{CftGroup, RequestedChange, member_change};
 use quorate_node::groups::{AskError, Hosted};
 use quorate_replica::blocks::govern::{Manner, Terms};
@@ -68,6 +68,12 @@ pub async fn list(target: CftTarget) -> Typed<Members> {
         .await?;
     let live = cft.live();
     let (last, own) = (live.status.last.seqno, live.status.node_id);
+    let governance = Governance::of(&Hosted::Cft(cft.clone()));
+    let line = cft.line();
+    let governs = |node: &NodeInfo| match cft.key_at(&node.peer)? {
+        key if governance.owners().contains(&key) => Some("owner".to_owned()),
+        key => line.contains(&key).then(|| "heir".to_owned()),
+    };
     let shown = nodes.iter().map(|node| {
         let id = node.node_id;
         let matched = info.acks.get(&id).map(|(seqno, _)| *seqno).or((id == own).then_some(last));
@@ -89,6 +95,7 @@ pub async fn list(target: CftTarget) -> Typed<Members> {
                 .or(node.retired_committed.then_some("RetiredCommitted"))
                 .map(str::to_owned),
             silent_ms: info.silence.get(&id).copied(),
+            governs: governs(node),
         }
     });
     let shown = shown.collect();
@@ -329,8 +336,45 @@ pub async fn start(
     let operation = Operation::Nodes { add: &add, remove: &remove };
     govern::check_protection(&ctx, &pass, &Hosted::Cft(target.cft.clone()), operation)
         .map_err(of_owners)?;
+    if names_heirs(&pass, &target.cft) && !add.is_empty() {
+        name_joiners(&target.cft, &add, &remove).await?;
+    }
     let change = target.cft.start_change(add, remove).await?;
     Ok((StatusCode::ACCEPTED, latest(Some(shown(&change, ChangeProgress::at_first(&change))))))
+}
+
+/// Whether the nodes that this caller adds become heirs. An `operate` token could add a node of its own.
+fn names_heirs(pass: &Authorization, cft: &CftGroup) -> bool {
+    pass.is_admin() && cft.may_name_heirs()
+}
+
+/// Names the nodes that a change adds. It comes before the change, in which this node may retire.
+async fn name_joiners(cft: &CftGroup, add: &[NodeId], remove: &[NodeId]) -> Result<(), Refusal> {
+    let change = member_change(add, remove)?;
+    let is_possible = cft.read(move |ledger| ledger.plan(&change)).await?.refused.is_none();
+    // A leader of release 0.5.0 knows no heirs, and must still add nodes.
+    if is_possible && let Err(error) = cft.name_heirs(add).await {
+        tracing::warn!(group = %cft.id(), why = %error.message, "a new node is no heir");
+    }
+    Ok(())
+}
+
+/// `POST /node/members/heirs`
+pub async fn name_heirs(
+    target: CftTarget,
+    Extension(pass): Extension<Authorization>,
+    request: Request,
+) -> Typed<Heirs> {
+    if !pass.is_admin() {
+        return Err(of_owners(govern::needs_vote("chooses a later owner of the group")));
+    }
+    let (add, remove) = wanted(&target.cft, &body_with(request, &[]).await?).await?;
+    if !remove.is_empty() {
+        return Err(Refusal::input("this path takes no `remove`")
+            .hint("retire the node, or set the group's owners"));
+    }
+    target.cft.name_heirs(&add).await?;
+    Ok(Json(Heirs { line: target.cft.line().iter().map(ToString::to_string).collect() }))
 }
 
 /// `GET /node/members/change`

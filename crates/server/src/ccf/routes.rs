@@ -13,6 +13,7 @@ use crate::own::govern::{DRAFT, EXPIRES_IN, MEMO};
 
 const TX: &[Field] = &[must("transaction_id", Text), WAIT, TIMEOUT];
 const MEMBERS: &[Field] = &[may("add", Texts), may("remove", Texts)];
+const HEIRS: &[Field] = &[must("add", Texts)];
 const CHANGE: &[Field] = &[may("add", Texts), may("remove", Texts), MEMO, EXPIRES_IN, DRAFT];
 const NODES: &[Field] =
     &[may("host", Text), may("port", Text), may("status", Word(schema::<NodeStatus>))];
@@ -85,6 +86,9 @@ fn of_operators() -> Vec<Endpoint> {
         endpoint!(DELETE "/node/members/change", Operate, members::abort,
             "Gives the change up while nodes catch up. In a group with owners this makes a proposal";
             act("abort change of members")),
+        endpoint!(POST "/node/members/heirs", Chain, members::name_heirs,
+            "Lets the members of these nodes inherit the group when its owner's node retires", HEIRS;
+            act("name heirs")),
         endpoint!(POST "/node/members/nominate", Operate, members::nominate, "The leader hands over";
             act("nominate leader").statuses(&[202])),
     ]

@@ -168,6 +168,7 @@ pub const fn flag_of(command: &mut Command) -> Option<&mut GroupFlag> {
             | MemberCommand::Add { flags: ChangeFlags { target, .. }, .. }
             | MemberCommand::Remove { flags: ChangeFlags { target, .. }, .. }
             | MemberCommand::Replace { flags: ChangeFlags { target, .. }, .. }
+            | MemberCommand::Heir { target, .. }
             | MemberCommand::Abort { target }
             | MemberCommand::Nominate { target, .. },
         )

@@ -9,6 +9,7 @@
 //! | [`log`] | its log on the disk |
 //! | [`recover`] | restores a service from one ledger |
 //! | [`signed`] | sends the trxs of this node's member |
+//! | `heirs` | knows the members' keys of the nodes, and names heirs |
 //! | [`releases`] | finds nodes of earlier releases before they are shut out |
 //! | [`known`] | the last known nodes of the group |
 //! | [`files`] | the places and names of its files |
@@ -16,6 +17,7 @@
 
 mod cleanup;
 pub mod files;
+mod heirs;
 mod identity;
 #[doc(hidden)]
 pub mod keys;

@@ -26,7 +26,7 @@ fn committed(Written { tx, status }: Written) -> Result<TxId, Error> {
 }
 
 impl CftGroup {
-    /// Signs a PARALLEL or GOVERN trx, and waits up to [`COMMIT_MS`] until the group has committed it.
+    /// Signs a PARALLEL, GOVERN or COMMITTEE trx, and waits up to [`COMMIT_MS`] until the group has committed it.
     pub(crate) async fn order_signed(
         &self,
         kind: TrxType,

@@ -229,6 +229,9 @@ impl<K: Keys> Member<K> {
     fn execute_signed(&mut self, now: Time, at: TxId, trx: &[u8]) -> Result<Governed, Error> {
         let (store, group) = (self.log.store(), self.config.group);
         let trx = SignedTrx::read(trx, group, now)?;
+        if trx.kind == TrxType::Committee {
+            return govern::name_heirs(store, &trx);
+        }
         if trx.kind == TrxType::Govern {
             let change_rows = |change: &_| self.change_rows(now, change);
             return govern::execute(store, (group, now, at), &trx, change_rows);
