@@ -4,6 +4,7 @@
 
 mod awaited;
 mod cft;
+mod departure;
 mod effect;
 mod members;
 mod names;
@@ -17,7 +18,7 @@ mod trial;
 
 use std::collections::BTreeMap;
 
-use quorate_client::answers::consortium::{NamedKey, Owners as ShownOwners, Ownership};
+use quorate_client::answers::consortium::{NamedKey, Owners as ShownOwners};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_ledger::encoding::ids::GroupId;
@@ -28,6 +29,7 @@ use quorate_replica::blocks::govern::Request;
 use quorate_replica::cft::govern::has_had_proposals;
 
 pub use self::cft::propose_nodes;
+pub use self::departure::{Departure, Parting};
 pub(crate) use self::outlook::Absent;
 pub use self::proposals::Until;
 pub use self::protection::Operation;
@@ -172,27 +174,6 @@ impl Governance {
             bound_invitations: inviting::must_be_bound(&self.state),
             warnings: self.warning_of_invitations().into_iter().collect(),
         }
-    }
-
-    /// What it means for the group if this node leaves; `None` if its member is no owner.
-    #[must_use]
-    pub fn ownership(&self) -> Option<Ownership> {
-        let (others, threshold) = (self.owners.keys().len() - 1, self.owners.needed());
-        let others_suffice = others >= threshold;
-        let group = self.group;
-        let warning = if others_suffice {
-            format!(
-                "this node's key stays an owner of the group until the other owners remove it; they reach the \
-                 threshold of {threshold} without it"
-            )
-        } else {
-            format!(
-                "this node's key is an owner of the group, and without it nobody can change the group's owners, \
-                 members, producers or rules: keep the keystore, or join again and hand the group over with \
-                 `quorate group owners set {group}`"
-            )
-        };
-        self.is_owner().then_some(Ownership { others, threshold, others_suffice, warning })
     }
 }
 

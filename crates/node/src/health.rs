@@ -12,6 +12,7 @@
 //! | `links` | the findings about missing links, and about nodes that must not stop |
 //! | `members` | the group's members as advice needs them, and what to do about missing ones |
 //! | `removal` | judges a removal, for the removed member and for those that stay |
+//! | `reliance` | warns while one key is all that can govern a group |
 //! | `upkeep` | the findings about a restore, backups and tokens |
 //! | `detached` | the findings and gauges about detached values |
 //! | `gauges` | writes that as metrics |
@@ -30,6 +31,7 @@ mod margin;
 mod members;
 mod mesh;
 mod observe;
+mod reliance;
 mod removal;
 mod upkeep;
 
@@ -41,5 +43,6 @@ pub use judge::judge;
 pub use members::{Election, Members};
 pub use mesh::Mesh;
 pub use observe::Observer;
+pub use reliance::Reliance;
 pub(crate) use upkeep::Upkeep;
 pub use upkeep::{Due, Renewal};

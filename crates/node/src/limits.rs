@@ -279,3 +279,10 @@ pub const MAX_LISTED_VERSIONS: usize = 100;
 
 /// Backups that wait for their receivers' confirmation. Each failed job leaves one, and a further one pushes the oldest out.
 pub const MAX_UNCONFIRMED_BACKUPS: usize = 32;
+
+/// Rows of one map that the list of a key's holdings reads. The dashboard asks for it every few seconds while a removal
+/// is open. The list says so if a map has more.
+pub const MAX_SURVEYED_ROWS: usize = 100_000;
+
+/// Assets that one sentence of that list names.
+pub const MAX_NAMED_ASSETS: usize = 8;

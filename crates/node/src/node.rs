@@ -5,6 +5,7 @@ mod address;
 mod consortium;
 mod groups;
 mod guard;
+mod holdings;
 mod invitation;
 mod main_service;
 mod opening;

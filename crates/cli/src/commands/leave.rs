@@ -3,13 +3,13 @@
 
 use std::io::IsTerminal as _;
 
-use quorate_client::answers::own::{Connectivity, GroupStatus, Voters, command_line};
+use quorate_client::answers::own::{Connectivity, GroupStatus, Voters};
 use quorate_client::answers::quorum::LeftGroup;
 use quorate_client::{Api, KvApi};
 use serde::Serialize;
 
 use super::member::confirm;
-use super::standing::tolerated;
+use super::standing::{holding, tolerated};
 use crate::args::Format;
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_note};
@@ -24,13 +24,14 @@ struct Left {
 pub async fn run(api: &Api, group: &str, clear: bool, yes: bool) -> Result<Report> {
     let status = api.status(group).await.ok().map(|status| status.answer);
     // A removed member's ledger may end before its removal.
-    let status = status.filter(|status| !is_let_go(status));
-    let warnings = match &status {
-        Some(status) => [ownership(api, status).await, consequence(api, status, clear).await],
-        None => [None, None],
-    };
-    if warnings.iter().any(Option::is_some) {
-        warnings.iter().flatten().for_each(|warning| print_note(warning));
+    let status = status.filter(|status| status.cft().is_some() || !is_let_go(status));
+    let mut warnings = Vec::new();
+    if let Some(status) = &status {
+        warnings.extend(holdings(api, status).await);
+        warnings.extend(consequence(api, status, clear).await);
+    }
+    if !warnings.is_empty() {
+        warnings.iter().for_each(|warning| print_note(warning));
         // Ask only on a terminal, so that scripts do not block.
         let asks = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
         if asks && !yes {
@@ -99,38 +100,15 @@ fn stops_consortium(status: &GroupStatus) -> bool {
     })
 }
 
-/// The warning for a node whose member is an owner.
-async fn ownership(api: &Api, status: &GroupStatus) -> Option<String> {
-    let group = status.group_id.as_str();
-    if !status.owner || status.cft().is_some() {
-        return None;
+/// The warnings about what the key of this node's member holds.
+async fn holdings(api: &Api, status: &GroupStatus) -> Vec<String> {
+    match api.holdings(&status.group_id).await {
+        Ok(answer) => answer.holdings.iter().map(holding).collect(),
+        // A node of release 0.5.0 lacks the path, and one without a state cannot answer.
+        Err(_) => Vec::from_iter(status.owner.then(|| {
+            "warning: this node's key is an owner of the group: keep the keystore, or hand the ownership over first".to_owned()
+        })),
     }
-    // Before block format 5 the founder is the only owner.
-    let (all, needed) =
-        api.owners(group).await.map_or((1, 1), |now| (now.owners.len(), now.threshold));
-    let name = status.membership.as_ref().and_then(|own| own.name.as_ref());
-    let first = match name {
-        _ if status.membership.is_none() => {
-            format!("quorate group upgrade {group}; quorate group owners set {group} --owner KEY")
-        }
-        Some(name) if all > 1 => {
-            let line = command_line(&["group", "remove", group, name, "--wait"]);
-            format!("{line}    # on another owner's node")
-        }
-        Some(_) => format!("quorate group invite {group} --name NAME --role partner"),
-        _ => format!("quorate group owners set {group} --owner KEY ... --wait"),
-    };
-    Some(format!("{}\n  to hand the ownership over first:\n  {first}", owners_lose(all, needed)))
-}
-
-/// The warning for one of `all` owners, of whom `needed` approve an act.
-fn owners_lose(all: usize, needed: usize) -> String {
-    let after = match all.saturating_sub(1) {
-        0 => "the only owner of the group: without it nobody can change the owners, admit members or set rules".to_owned(),
-        others if others < needed => format!("one of {all} owners, and all of them are needed: without it no proposal passes"),
-        others => format!("one of {all} owners: its key still counts, and a proposal then needs {needed} of the other {others}"),
-    };
-    format!("warning: this node is {after}")
 }
 
 /// The warning for a group that depends on this node; `None` if it does not, or if a request fails.

@@ -111,8 +111,14 @@ async fn list(kv: &KvApi) -> Result<Report> {
         ));
     }
     if let Ok(removable) = kv.removable().await {
-        for node in removable.nodes {
+        for node in
+            removable.nodes.iter().filter(|node| !removable.needed_keys.contains_key(&node.node_id))
+        {
             human.push_str(&format!("\nnode {} may be shut down", inline(&node.node_id)));
+        }
+        for (id, holdings) in &removable.needed_keys {
+            human.push_str(&format!("\nkeep node {}: the group still needs its key", inline(id)));
+            human.extend(holdings.iter().map(|held| format!("\n{}", standing::holding(held))));
         }
         for node in removable.blocked {
             let (id, why) = (inline(&node.node_id), inline(&node.reason));
@@ -171,12 +177,20 @@ async fn change(
     if !flags.yes {
         print_note(&plan_text(&plan, add, remove));
         confirm("do it?", format)?;
+        if flags.terms.out.is_none() {
+            offer_handover(kv, &plan.possible_heirs, format).await?;
+        }
     }
     let terms = OwnerFlags::from(flags.terms.clone());
     let (memo, draft) = (terms.memo.clone(), terms.out.is_some());
     let options = ProposalOptions { memo, expires_in: terms.expires_in, draft };
     let started =
         kv.change_on_terms(add, remove, &options).await.map_err(|e| explain(e, &known))?;
+    for held in &started.proposed.holdings {
+        if flags.yes || !plan.holdings.contains(held) {
+            print_note(&standing::holding(held));
+        }
+    }
     // The approval of a sole owner begins the change at once.
     if let Some(Outcome { report, is_done }) = proposed(kv, &started, &terms).await?
         && (!is_done || flags.no_wait)
@@ -203,6 +217,20 @@ async fn change(
             .hint("`quorate member list` shows the nodes; plan and start it again")
             .with(result)),
     }
+}
+
+/// Asks which of the remaining nodes inherit a group that is about to lose its owner, and names them.
+async fn offer_handover(kv: &KvApi, remaining: &[String], format: Format) -> Result<()> {
+    let mut heirs = remaining.to_vec();
+    heirs.retain(|node| {
+        confirm(&format!("let node {} inherit the group?", inline(node)), format).is_ok()
+    });
+    if !heirs.is_empty() {
+        kv.name_heirs(&heirs).await?;
+    } else if !remaining.is_empty() {
+        confirm("retire the only owner without an heir?", format)?;
+    }
+    Ok(())
 }
 
 /// The report of the proposal that a group with owners has made of a request.
@@ -340,6 +368,7 @@ fn plan_text(plan: &ChangePlan, add: &[String], remove: &[String]) -> String {
     lines.push(rows.to_string());
     lines.extend(plan.nodes_after.iter().map(|id| format!("  then {id}")));
     lines.extend(plan.warnings.iter().map(|warning| format!("warning: {warning}")));
+    lines.extend(plan.holdings.iter().map(standing::holding));
     lines.join("\n")
 }
 

@@ -1,6 +1,6 @@
 //! Prints the node's judgement of a group's health, in `group status`, `consensus show` and `member list`.
 
-use quorate_client::answers::consortium::Membership;
+use quorate_client::answers::consortium::{Holding, Membership};
 use quorate_client::answers::operations::KnownMember;
 use quorate_client::answers::own::{
     Connectivity, GroupStatus, Health, KindStatus, Level, LinkState, Standstill, Voters,
@@ -122,6 +122,16 @@ pub fn findings(
         lines.extend(finding.remedy.as_ref().map(|remedy| format!("\n  what to do: {remedy}")));
     }
     plain(&lines)
+}
+
+/// Something that a leaving key holds, with its remedy.
+pub fn holding(held: &Holding) -> String {
+    match &held.remedy {
+        Some(remedy) => {
+            format!("warning: {}\n  what to do: {}", inline(&held.message), inline(remedy))
+        }
+        None => inline(&held.message),
+    }
 }
 
 /// What this node's member is in its group. Each line begins with a line break.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::consortium::Proposed;
+use super::consortium::{Holding, Proposed};
 use super::own::Health;
 use super::schemas::{AnyObject, Digest};
 
@@ -122,6 +122,12 @@ pub struct ChangePlan {
     /// The nodes that do not answer.
     pub silent: Vec<String>,
     pub warnings: Vec<String>,
+    /// What the keys of the retiring nodes hold.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub holdings: Vec<Holding>,
+    /// The nodes that this caller can name as heirs, if the group would otherwise lose its owner.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub possible_heirs: Vec<String>,
     pub possible: bool,
     /// Why it is not possible.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -178,6 +184,9 @@ pub struct CftNodes {
 pub struct RemovableNodes {
     pub nodes: Vec<CftNode>,
     pub blocked: Vec<BlockedNode>,
+    /// By the id of a retired node, what the group still needs its key for. Keep such a node, also if `nodes` has it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub needed_keys: BTreeMap<String, Vec<Holding>>,
 }
 
 /// A retired node that the others still need.

@@ -4,6 +4,7 @@
 
 mod difference;
 mod file;
+mod holdings;
 mod members;
 mod newcomer;
 mod outlook;
@@ -19,6 +20,7 @@ use utoipa::ToSchema;
 
 pub use self::difference::{Difference, WriterList};
 pub use self::file::ProposalFile;
+pub use self::holdings::{Holding, Holdings};
 pub use self::members::*;
 pub use self::newcomer::Newcomer;
 pub use self::outlook::Outlook;

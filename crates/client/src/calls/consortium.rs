@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use crate::answers::Received;
 use crate::answers::consortium::{
-    ApplicationChange, Applications, Invited, MemberNames, MemberRole, Members, Names, Owners,
-    OwnersAct, Proposal, ProposalFile, Proposals, TakeoverFile, Takeovers, Verdict, Voted,
+    ApplicationChange, Applications, Holdings, Invited, MemberNames, MemberRole, Members, Names,
+    Owners, OwnersAct, Proposal, ProposalFile, Proposals, TakeoverFile, Takeovers, Verdict, Voted,
 };
 use crate::answers::quorum::CreatedGroup;
 use crate::{Api, ApiError};
@@ -106,6 +106,11 @@ impl Api {
     /// The owners of a group.
     pub async fn owners(&self, group: &str) -> Result<Received<Owners>, ApiError> {
         self.get(&format!("/api/v1/group/{group}/owners")).await
+    }
+
+    /// What the key of the node's member holds.
+    pub async fn holdings(&self, group: &str) -> Result<Holdings, ApiError> {
+        self.get(&format!("/api/v1/group/{group}/holdings")).await
     }
 
     /// Proposes other owners, or another threshold.

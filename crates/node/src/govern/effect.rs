@@ -44,7 +44,7 @@ impl Governance {
     }
 
     /// The names of these members in quotes, or else their keys.
-    pub(super) fn listed(&self, keys: &[MemberPublicKey]) -> String {
+    pub(crate) fn listed(&self, keys: &[MemberPublicKey]) -> String {
         let names = governance::Names::State(&self.state);
         Vec::from_iter(keys.iter().map(|key| names.key(key))).join(", ")
     }

@@ -23,7 +23,7 @@ pub enum Kind {
 
 impl Kind {
     /// How many of `total` voters must vote. `total` is at least 1.
-    pub(super) fn needed(self, total: usize) -> usize {
+    pub(crate) fn needed(self, total: usize) -> usize {
         match self {
             Self::Blocks => Committee::new(total).correct(),
             Self::Cft => total / 2 + 1,
@@ -164,6 +164,8 @@ pub struct Facts {
     pub renewal: super::Renewal,
     /// The backup and the tokens that the operator has to renew.
     pub due: super::Due,
+    /// Whether the group depends on one key, or on that of this node.
+    pub reliance: super::Reliance,
     /// Why the group or chain has stopped on this node.
     pub stopped: Option<String>,
     /// Why this node cannot write to its disk.

@@ -11,6 +11,7 @@ use quorate_replica::api::Awaited;
 use quorate_replica::blocks::admission::{Admission, Removal};
 use quorate_replica::blocks::api::REFUSED;
 
+use super::reliance::{of_retired_key, of_sole_owner};
 use super::removal::{after_removal, of_barred, of_election, of_removed, of_seat, retired};
 use super::{Absence, Behind, Facts, Kind, Voter, Wait};
 
@@ -71,7 +72,7 @@ pub fn judge(facts: &Facts) -> Health {
         voters: links.voters,
         connectivity: links.connectivity,
         findings,
-        reminders: super::upkeep::reminders(&facts.due).collect(),
+        reminders: super::upkeep::reminders(&facts.due).chain(of_sole_owner(facts)).collect(),
         backup: facts.due.backup_age,
         archive: facts.due.archive_age,
         chains,
@@ -111,7 +112,8 @@ fn of_this_node(facts: &Facts) -> Vec<Finding> {
         finding("stalled", Unready, "cannot write on this node", why)
             .remedy("make room on the disk, or repair it; the node goes on by itself")
     };
-    let retired = || retired(facts, "this node gets no more writes");
+    let retired =
+        || of_retired_key(facts).unwrap_or_else(|| retired(facts, "this node gets no more writes"));
     // Any peer can refuse, so a refusal alone must not take the node out of service.
     let refused = || finding("refused", Fault, "lacks blocks on this node", REFUSED);
     let wrong_seed = |why| {

@@ -60,7 +60,8 @@ impl Observer {
         let facts = observe(self, group).with_mesh(&self.network, group.id());
         let facts = Facts { usage, barred, waiting_key, ..facts };
         let detached = group.blocks().map(|group| super::Shortage::of(group)).unwrap_or_default();
-        let facts = Facts { due: self.upkeep.due(group), detached, ..facts };
+        let reliance = super::Reliance::of(group, &governance);
+        let facts = Facts { due: self.upkeep.due(group), reliance, detached, ..facts };
         let mut health = judge(&Facts { members: Members::of(group, &governance), ..facts });
         let of_chains = health.chains.values_mut().flat_map(|chain| &mut chain.findings);
         for finding in health.findings.iter_mut().chain(of_chains) {

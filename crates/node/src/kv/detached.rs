@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `upload`, `download` | take the bytes from a caller, and give them to one |
 //! | `copies` | tells who holds a key's values, and who has confirmed their erasure |
+//! | `sole` | counts the values that leave with some members |
 //! | `keeper` | follows the ledger: names, erases and confirms, and lets uploads expire |
 //! | `relay` | passes a large upload on from reader to reader |
 //! | `repair` | fetches what this node lacks, and looks for damage |
@@ -21,6 +22,7 @@ mod relay;
 mod repair;
 mod scene;
 mod serving;
+mod sole;
 mod upload;
 
 use std::collections::BTreeMap;
@@ -36,6 +38,7 @@ pub use self::download::Download;
 pub(crate) use self::keeper::keep;
 use self::scene::Scene;
 pub(crate) use self::serving::serve;
+pub(crate) use self::sole::sole_copies;
 pub use self::upload::{Destination, Upload, Uploaded};
 use super::Caller;
 pub use crate::detached::DetachedError;

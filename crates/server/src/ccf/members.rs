@@ -270,12 +270,19 @@ fn unknown_node(refusal: Refusal) -> Refusal {
 }
 
 /// `POST /node/members/plan`
-pub async fn plan(target: CftTarget, request: Request) -> Typed<ChangePlan> {
+pub async fn plan(
+    target: CftTarget,
+    Extension(pass): Extension<Authorization>,
+    request: Request,
+) -> Typed<ChangePlan> {
     let cft = &target.cft;
     let (add, remove) = wanted(cft, &body_with(request, &[]).await?).await?;
     let change = member_change(&add, &remove)?;
     let plan = cft.read(move |ledger| ledger.plan(&change)).await?;
     let before = plan.before.len();
+    let may_name = names_heirs(&pass, cft);
+    let holdings = target.node.holdings_of_nodes(cft, &add, &remove, may_name).await;
+    let loses_owner = holdings.iter().any(|held| held.needed && held.kind == "ownership");
     Ok(Json(ChangePlan {
         quorum_before: before / 2 + 1,
         quorum_after: plan.quorum,
@@ -286,6 +293,8 @@ pub async fn plan(target: CftTarget, request: Request) -> Typed<ChangePlan> {
         learners: texts(&plan.learners),
         silent: texts(&plan.silent),
         warnings: plan.warnings,
+        holdings,
+        possible_heirs: if loses_owner && may_name { texts(&plan.after) } else { Vec::new() },
         possible: plan.refused.is_none(),
         reason: plan.refused.map(|error| error.message),
     }))
@@ -331,16 +340,21 @@ pub async fn start(
     let body = body_with(request, &[MEMO.name, EXPIRES_IN.name, DRAFT.name]).await?;
     let ((add, remove), terms) = (wanted(&target.cft, &body).await?, terms(&pass, &body)?);
     if target.cft.has_owners() || terms.manner == Manner::Draft {
-        return Ok((StatusCode::ACCEPTED, propose(&target.cft, (&add, &remove), &terms).await?));
+        let holdings = target.node.holdings_of_nodes(&target.cft, &add, &remove, false).await;
+        let mut answer = propose(&target.cft, (&add, &remove), &terms).await?;
+        answer.proposed.holdings = holdings;
+        return Ok((StatusCode::ACCEPTED, answer));
     }
     let operation = Operation::Nodes { add: &add, remove: &remove };
     govern::check_protection(&ctx, &pass, &Hosted::Cft(target.cft.clone()), operation)
         .map_err(of_owners)?;
-    if names_heirs(&pass, &target.cft) && !add.is_empty() {
-        name_joiners(&target.cft, &add, &remove).await?;
-    }
+    let are_heirs =
+        names_heirs(&pass, &target.cft) && name_joiners(&target.cft, &add, &remove).await?;
+    let holdings = target.node.holdings_of_nodes(&target.cft, &add, &remove, are_heirs).await;
     let change = target.cft.start_change(add, remove).await?;
-    Ok((StatusCode::ACCEPTED, latest(Some(shown(&change, ChangeProgress::at_first(&change))))))
+    let mut answer = latest(Some(shown(&change, ChangeProgress::at_first(&change))));
+    answer.proposed.holdings = holdings;
+    Ok((StatusCode::ACCEPTED, answer))
 }
 
 /// Whether the nodes that this caller adds become heirs. An `operate` token could add a node of its own.
@@ -348,15 +362,19 @@ fn names_heirs(pass: &Authorization, cft: &CftGroup) -> bool {
     pass.is_admin() && cft.may_name_heirs()
 }
 
-/// Names the nodes that a change adds. It comes before the change, in which this node may retire.
-async fn name_joiners(cft: &CftGroup, add: &[NodeId], remove: &[NodeId]) -> Result<(), Refusal> {
+/// Names the nodes that a change adds, and returns whether they are heirs now. It comes before the change, in which this
+/// node may retire.
+async fn name_joiners(cft: &CftGroup, add: &[NodeId], remove: &[NodeId]) -> Result<bool, Refusal> {
     let change = member_change(add, remove)?;
-    let is_possible = cft.read(move |ledger| ledger.plan(&change)).await?.refused.is_none();
+    if add.is_empty() || cft.read(move |ledger| ledger.plan(&change)).await?.refused.is_some() {
+        return Ok(false);
+    }
     // A leader of release 0.5.0 knows no heirs, and must still add nodes.
-    if is_possible && let Err(error) = cft.name_heirs(add).await {
+    let named = cft.name_heirs(add).await;
+    if let Err(error) = &named {
         tracing::warn!(group = %cft.id(), why = %error.message, "a new node is no heir");
     }
-    Ok(())
+    Ok(named.is_ok())
 }
 
 /// `POST /node/members/heirs`

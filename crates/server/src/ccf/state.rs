@@ -1,5 +1,7 @@
 //! The state of a service, and of this node in it.
 
+use std::collections::BTreeMap;
+
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -127,6 +129,17 @@ pub async fn one_node(target: CftTarget) -> Typed<CftNode> {
 /// `GET /node/network/removable_nodes`
 pub async fn removable(target: CftTarget) -> Typed<RemovableNodes> {
     let Removable { nodes, blocked } = target.cft.read(|ledger| ledger.removable()).await?;
+    let retired = Vec::from_iter(
+        nodes.iter().map(|node| node.node_id).chain(blocked.iter().map(|node| node.node_id)),
+    );
+    let mut needed_keys = BTreeMap::new();
+    for id in retired {
+        let mut holdings = target.node.holdings_of_nodes(&target.cft, &[], &[id], false).await;
+        holdings.retain(|holding| holding.needed);
+        if !holdings.is_empty() {
+            needed_keys.insert(id.to_string(), holdings);
+        }
+    }
     let blocked = blocked.into_iter().map(|node| BlockedNode {
         node_id: node.node_id.to_string(),
         phase: node.phase.to_owned(),
@@ -135,6 +148,7 @@ pub async fn removable(target: CftTarget) -> Typed<RemovableNodes> {
     Ok(Json(RemovableNodes {
         nodes: nodes.iter().map(shown).collect(),
         blocked: blocked.collect(),
+        needed_keys,
     }))
 }
 

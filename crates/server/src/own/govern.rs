@@ -13,7 +13,7 @@ use quorate_client::answers::error::Cause;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::trx::{Sender, TrxType};
 use quorate_ledger::governance::{DEFAULT_LIFETIME_NS, MAX_LIFETIME_NS};
-use quorate_node::govern::{self, Governance, Operation};
+use quorate_node::govern::{self, Departure, Governance, Operation};
 use quorate_node::groups::{AskError, Hosted};
 use quorate_node::kv;
 use quorate_replica::blocks::api::{CommandError, Reply};
@@ -162,21 +162,30 @@ async fn propose_with_outlook(
     intent: Intent,
     terms: Terms,
 ) -> Result<Json<OwnersAct>, ApiError> {
-    let reply = govern::request(group, Request::Act(intent, terms)).await?;
-    Ok(Json(answer_with_outlook(node, group, &reply).await))
+    Ok(Json(act_with_outlook(node, group, intent, terms).await?.1))
 }
 
-async fn answer_with_outlook(
+async fn act_with_outlook(
     node: &quorate_node::node::Node,
     group: &Hosted,
-    reply: &Reply,
-) -> OwnersAct {
-    let mut act = answer(group, reply).await;
-    if let Reply::Drafted(file) = reply {
+    intent: Intent,
+    terms: Terms,
+) -> Result<(Reply, OwnersAct), ApiError> {
+    // A sole owner's act takes effect at once, so this looks first.
+    let holdings = match Departure::of_intent(&intent) {
+        Some(departure) => node.holdings(group, &departure).await,
+        None => Vec::new(),
+    };
+    let reply = govern::request(group, Request::Act(intent, terms)).await?;
+    let mut act = answer(group, &reply).await;
+    if let Reply::Drafted(file) = &reply {
         let governance = Governance::of(group).seen_from(node, group);
-        act.proposed.outlook = Some(governance.outlook(&file.record.proposal));
+        let mut outlook = governance.outlook(&file.record.proposal);
+        outlook.add_holdings(&holdings);
+        act.proposed.outlook = Some(outlook);
     }
-    act
+    act.proposed.holdings = holdings;
+    Ok((reply, act))
 }
 
 /// The error for a list of writers that has something else than members.

@@ -12,7 +12,7 @@ use quorate_ledger::chain::view::Protocol;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance::Name;
-use quorate_node::govern::{Governance, Operation};
+use quorate_node::govern::{Departure, Governance, Operation, Parting};
 use quorate_node::groups::parallel::PruneError;
 use quorate_node::groups::{Hosted, Unopened};
 use quorate_node::node::NewGroup;
@@ -185,9 +185,14 @@ pub async fn leave(
             govern::check_protection(&ctx, &pass, group, Operation::WeakenWitness)?;
         }
     }
+    let mut holdings = Vec::new();
+    if let Some(group) = &group {
+        let departure = Departure::new(vec![group.keys().member.public()], Parting::Exit);
+        holdings = ctx.node.holdings(group, &departure).await;
+    }
     let ownership = group.and_then(|group| Governance::of(&group).ownership());
     ctx.node.leave_group(id).await?;
-    Ok(Json(LeftGroup { group_id: id.to_string(), ownership }))
+    Ok(Json(LeftGroup { group_id: id.to_string(), ownership, holdings }))
 }
 
 /// `POST /api/v1/group/clear`
@@ -197,7 +202,7 @@ pub async fn clear(
 ) -> Result<Json<LeftGroup>, ApiError> {
     let id = input.group_id()?;
     ctx.node.clear_group(id).await?;
-    Ok(Json(LeftGroup { group_id: id.to_string(), ownership: None }))
+    Ok(Json(LeftGroup { group_id: id.to_string(), ownership: None, holdings: Vec::new() }))
 }
 
 /// `POST /api/v1/group/:gid/prune`

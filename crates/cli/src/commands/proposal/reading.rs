@@ -28,10 +28,10 @@ pub async fn note_shown(api: &Api, group: &str, proposal: &Proposal) {
     }
 }
 
-/// Warns, and on a terminal asks before an act that locks the verifiers out.
+/// Warns, and on a terminal asks before an act that locks the verifiers out, or loses what a key holds.
 fn before_act(outlook: &Outlook) -> Result<()> {
     outlook.warnings.iter().for_each(|it| print_note(&format!("warning: {}", inline(it))));
-    if outlook.needs_new_anchor && has_terminal() {
+    if (outlook.needs_new_anchor || outlook.loses_holdings) && has_terminal() {
         confirm("go on all the same?", Format::Human)?;
     }
     Ok(())

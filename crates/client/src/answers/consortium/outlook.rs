@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::Holding;
+
 /// What an owner should know before it approves. `alone` and its sentence outlast the proposal's end, and so do the
 /// warnings about a rule that is in force.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -16,10 +18,27 @@ pub struct Outlook {
     /// Whether it can only take effect by a takeover, after which verifiers and applications need a new anchor.
     #[serde(default)]
     pub needs_new_anchor: bool,
+    /// Whether something stops or is lost with a key that it takes out. The warnings say what.
+    #[serde(default)]
+    pub loses_holdings: bool,
     /// Who can act alone, and whether this node reaches the others, in sentences.
     #[serde(default)]
     pub consequences: Vec<String>,
     /// What stands in its way, and what it costs, in sentences.
     #[serde(default)]
     pub warnings: Vec<String>,
+}
+
+impl Outlook {
+    /// Adds what the keys hold that the proposal takes out.
+    pub fn add_holdings(&mut self, holdings: &[Holding]) {
+        for holding in holdings {
+            self.loses_holdings |= holding.needed;
+            if holding.remedy.is_some() {
+                self.warnings.push(holding.to_string());
+            } else {
+                self.consequences.push(format!("{holding}."));
+            }
+        }
+    }
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Difference, NamedKey, Newcomer, Outlook, ProposalFile};
+use super::{Difference, Holding, NamedKey, Newcomer, Outlook, ProposalFile};
 use crate::answers::Received;
 
 /// What the answer of an owner's path gains if the act is not carried out directly.
@@ -21,6 +21,9 @@ pub struct Proposed {
     /// What would follow from a draft that changes the owners, a member or a rule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outlook: Option<Outlook>,
+    /// What the keys held that the request takes out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub holdings: Vec<Holding>,
 }
 
 /// An act of the owners that waits for its block, or for approvals.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use crate::answers::consortium::{Ownership, Proposed};
+use crate::answers::consortium::{Holding, Ownership, Proposed};
 use crate::answers::schemas::{self, AnyObject};
 
 /// A new group with its seed, or a new parallel chain with its title and transaction.
@@ -51,6 +51,9 @@ pub struct LeftGroup {
     /// Only if the member that has left is an owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ownership: Option<Ownership>,
+    /// What the key of the member that has left holds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub holdings: Vec<Holding>,
 }
 
 /// A group whose old blocks this node has removed.

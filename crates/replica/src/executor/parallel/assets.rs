@@ -56,6 +56,19 @@ pub fn balance(state: &dyn Maps, asset: &Title, member: &MemberPublicKey) -> u64
     amount(state.get(ASSETS, &key(asset, member.as_bytes())).as_ref())
 }
 
+/// The assets that a group has issued.
+pub fn issued(state: &dyn Maps) -> impl Iterator<Item = Title> {
+    state.range(ISSUED, &[]).filter_map(|(name, _)| std::str::from_utf8(&name).ok()?.parse().ok())
+}
+
+/// Each asset that a group holds for a chain, with the title of that chain.
+pub fn in_chains(state: &dyn Maps) -> impl Iterator<Item = (Title, Title)> {
+    state.range(HELD, &[]).filter_map(|(key, _)| {
+        let (asset, chain) = std::str::from_utf8(&key).ok()?.split_once('\0')?;
+        Some((asset.parse().ok()?, chain.parse().ok()?))
+    })
+}
+
 /// Moves an amount within one ledger. Returns `false` and changes nothing if the sender has too
 /// little.
 pub(crate) fn carry_out(state: &mut StateView<'_>, moved: &Moved) -> Result<bool, WriteError> {

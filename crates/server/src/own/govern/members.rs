@@ -3,15 +3,15 @@
 use axum::extract::{Path, State};
 use axum::{Extension, Json};
 use quorate_client::answers::consortium::{
-    ApplicationChange, Applications, Invited, MemberNames, MemberRole, Members, Owners, OwnersAct,
-    name_in,
+    ApplicationChange, Applications, Holdings, Invited, MemberNames, MemberRole, Members, Owners,
+    OwnersAct, name_in,
 };
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::governance::{Application, MAX_OWNERS, Message, Name, NameError, Role};
 use quorate_node::clock::utc;
-use quorate_node::govern::{self, Governance};
+use quorate_node::govern::{self, Departure, Governance, Parting};
 use quorate_node::groups::Hosted;
 use quorate_replica::api::QueryError;
 use quorate_replica::blocks::api::Reply;
@@ -20,7 +20,7 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::{
-    DRAFT, Directory, EXPIRES_IN, MEMO, answer_with_outlook, check_admin, propose,
+    DRAFT, Directory, EXPIRES_IN, MEMO, act_with_outlook, check_admin, propose,
     propose_with_outlook, shown, terms,
 };
 use crate::http::access::Authorization;
@@ -51,6 +51,10 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/members", Status, list,
             "The members of a group, and its open invitations. `applications` lists at most so many of each member",
             [may("applications", Integer)]),
+        endpoint!(GET "/api/v1/group/{gid}/holdings", Status, holdings,
+            "What the group loses if the node of a `member` goes, or else this node: ownership, seats in chains, \
+             assets, and sole copies of detached values",
+            [may("member", Text)]),
         endpoint!(GET "/api/v1/group/{gid}/names", Status, names,
             "The names of the members. `applications` lists at most so many of each member",
             [may("applications", Integer)]),
@@ -174,6 +178,22 @@ async fn applications(
     listed(move || directory.0.applications(&sponsor, &after, MAX_LISTED_APPLICATIONS)).await
 }
 
+/// `GET /api/v1/group/:gid/holdings`
+async fn holdings(
+    State(ctx): State<Context>,
+    Path(gid): Path<String>,
+    params: Params,
+) -> Result<Json<Holdings>, ApiError> {
+    let group = ctx.hosted(&gid)?;
+    let directory = Directory(known(&group).await?);
+    let named = params.get("member").map(|member| directory.key(member)).transpose()?;
+    let key = named.unwrap_or_else(|| group.keys().member.public());
+    let has_retired = named.is_none() && group.cft().is_some_and(|cft| cft.live().status.retired);
+    let parting = if has_retired { Parting::Retired } else { Parting::Exit };
+    let holdings = ctx.node.holdings(&group, &Departure::new(vec![key], parting)).await;
+    Ok(Json(Holdings { key: key.to_string(), holdings }))
+}
+
 /// `GET /api/v1/group/:gid/names`
 async fn names(
     State(ctx): State<Context>,
@@ -294,7 +314,7 @@ pub(super) async fn invited(
     intent: Intent,
     terms: Terms,
 ) -> Result<Json<Invited>, ApiError> {
-    let reply = govern::request(group, Request::Act(intent, terms)).await?;
+    let (reply, act) = act_with_outlook(&ctx.node, group, intent, terms).await?;
     let (proposal, expiry) = match &reply {
         Reply::Proposed { proposal, expiry, .. } => (*proposal, *expiry),
         // The id of a draft depends on who signs it first.
@@ -304,7 +324,7 @@ pub(super) async fn invited(
     Ok(Json(Invited {
         invitation: ctx.node.invitation(group, secret, proposal, expiry).await?,
         expires_at: utc(expiry.unsigned_abs() / 1_000_000),
-        act: answer_with_outlook(&ctx.node, group, &reply).await,
+        act,
     }))
 }
 

@@ -74,9 +74,12 @@ async fn list(
     let group = ctx.hosted(&gid)?;
     let governance = Governance::with_pool(&group).await?.seen_from(&ctx.node, &group);
     // Each key in a proposal takes arithmetic on a curve.
-    let list = tokio::task::spawn_blocking(move || governance.proposals(ended)).await;
-    let mut list = list.map_err(|error| ApiError::internal(error.to_string()))?;
+    let list = tokio::task::spawn_blocking(move || (governance.proposals(ended), governance)).await;
+    let (mut list, governance) = list.map_err(|error| ApiError::internal(error.to_string()))?;
     list.proposals.retain(|proposal| status.is_none_or(|status| proposal.status.name() == status));
+    for proposal in &mut list.proposals {
+        ctx.node.add_holdings(&group, &governance, proposal).await;
+    }
     Ok(Json(list))
 }
 
@@ -104,7 +107,8 @@ async fn show(
     let is_shown = params.flag("shown", false)? && pass.is_admin();
     let deadline = Instant::now() + Duration::from_millis(wait_ms as u64);
     let governance = until.reached(&group, id, deadline).await?.seen_from(&ctx.node, &group);
-    if let Some(found) = governance.proposal(&id) {
+    if let Some(mut found) = governance.proposal(&id) {
+        ctx.node.add_holdings(&group, &governance, &mut found).await;
         if is_shown {
             ctx.shown.note(id);
         }

@@ -1,0 +1,81 @@
+//! Lists what keys hold before they leave a group: ownership, seats in chains, assets, and sole copies of detached
+//! values. Removals, replacements, leaving and retirements all ask [`Node::holdings`].
+
+mod chains;
+mod retiring;
+
+use quorate_client::answers::consortium::{Holding, Proposal, ProposalStatus};
+use quorate_crypto::hash::Digest;
+use quorate_ledger::governance::Act;
+use quorate_replica::cft::api::NodeId;
+
+use super::Node;
+use crate::govern::{Departure, Governance, Parting};
+use crate::groups::Hosted;
+use crate::kv::detached::sole_copies;
+use crate::limits::MAX_SURVEYED_ROWS;
+
+fn holding(kind: &str, needed: bool, message: String, remedy: impl Into<String>) -> Holding {
+    Holding { kind: kind.to_owned(), needed, message, remedy: Some(remedy.into()) }
+}
+
+impl Node {
+    /// What the departing keys hold. The list also says what this node could not look up.
+    pub async fn holdings(&self, group: &Hosted, departure: &Departure) -> Vec<Holding> {
+        if departure.keys.is_empty() {
+            return Vec::new();
+        }
+        let governance = Governance::of(group);
+        let mut holdings = Vec::from_iter(
+            departure.keys.iter().filter_map(|key| governance.held_ownership(key, departure)),
+        );
+        holdings.extend(chains::seats_and_assets(self, group, &governance, departure).await);
+        if departure.parting != Parting::Demotion {
+            holdings.extend(copies(group, &governance, departure).await);
+        }
+        holdings
+    }
+
+    /// Adds to the outlook of an open proposal what the keys hold that it takes out.
+    pub async fn add_holdings(
+        &self,
+        group: &Hosted,
+        governance: &Governance,
+        proposal: &mut Proposal,
+    ) {
+        let (ProposalStatus::Open, Ok(id)) =
+            (proposal.status, proposal.proposal_id.parse::<Digest>())
+        else {
+            return;
+        };
+        let acts = governance.acts_of(&id);
+        if let (Hosted::Cft(cft), [Act::Nodes { trust, retire }]) = (group, &acts[..]) {
+            let [add, remove] =
+                [trust, retire].map(|ids| Vec::from_iter(ids.iter().map(|id| NodeId(id.0))));
+            proposal.outlook.add_holdings(&self.holdings_of_nodes(cft, &add, &remove, false).await);
+        } else if let Some(departure) = governance.departure_by(&acts) {
+            proposal.outlook.add_holdings(&self.holdings(group, &departure).await);
+        }
+    }
+}
+
+async fn copies(group: &Hosted, governance: &Governance, departure: &Departure) -> Option<Holding> {
+    let Hosted::Group(group) = group.clone() else { return None };
+    let keys = departure.keys.clone();
+    let sole = tokio::task::spawn_blocking(move || sole_copies(&group, &keys)).await.ok()?;
+    let who = governance.listed(&departure.keys);
+    let among = if sole.is_partial {
+        format!(
+            "the first {MAX_SURVEYED_ROWS} detached values, and this node has not looked at the others"
+        )
+    } else {
+        "the group's detached values".to_owned()
+    };
+    let message = format!("no member but {who} has a copy of {} of {among}", sole.count);
+    let remedy = "first save such values on that member's node (`quorate backup FILE --detached`), or write them again \
+                  with a further `--reader`";
+    match sole.count {
+        0 => sole.is_partial.then(|| holding("unknown", false, message, remedy)),
+        _ => Some(holding("sole_copies", true, message, remedy)),
+    }
+}
