@@ -37,7 +37,7 @@ fn on_its_machine(cluster: &Net, arguments: &[&str]) -> Value {
 }
 
 /// Makes a token with the command line, which gets `flags` besides the name.
-fn token(cluster: &Net, name: &str, flags: &[&str]) -> String {
+pub fn token(cluster: &Net, name: &str, flags: &[&str]) -> String {
     let made = on_its_machine(cluster, &[&["token", "create", "--name", name], flags].concat());
     made["token"].as_str().unwrap_or_else(|| panic!("no token: {made}")).to_owned()
 }
@@ -55,7 +55,12 @@ fn client() -> reqwest::Client {
 }
 
 /// Calls the node as a proxy does for a remote caller: by POST if there is a body, else by GET.
-async fn remote(cluster: &Net, token: &str, path: &str, body: Option<Value>) -> reqwest::Response {
+pub async fn remote(
+    cluster: &Net,
+    token: &str,
+    path: &str,
+    body: Option<Value>,
+) -> reqwest::Response {
     let url = format!("{}{path}", cluster.node("p1").info().api);
     let request = body.map_or_else(|| client().get(&url), |body| client().post(&url).json(&body));
     request.header(PROXIED.0, PROXIED.1).bearer_auth(token).send().await.expect("an answer")

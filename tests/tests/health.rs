@@ -1,6 +1,7 @@
 //! Real nodes report a group that stands still because members are gone, and report when it goes on: in
 //! status, health checks, metrics, log and commands.
 
+mod ages;
 mod at_risk;
 mod not_ready;
 
