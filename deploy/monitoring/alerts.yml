@@ -2,6 +2,17 @@
 groups:
   - name: quorate-groups
     rules:
+      - alert: QuorateViewDead
+        expr: max by (group) (quorate_view_dead) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Group {{ $labels.group }} orders nothing until its owners act
+          description: >-
+            Too many producers have lost their keys or votes, so neither waiting nor a restart helps.
+            `quorate group status {{ $labels.group }}` names the commands. Clients need a new anchor afterwards.
+          manual: docs/govern/losses.md#too-many-producers-have-lost-their-data
+
       - alert: QuorateGroupStandsStill
         expr: max by (group, what) (quorate_waiting{what!="consensus_change"}) == 1
         for: 1m

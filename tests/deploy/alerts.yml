@@ -81,6 +81,19 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorateProposalWaits",group="g",instance="a"}', value: 1}
 
+  - name: QuorateViewDead
+    interval: 1m
+    input_series:
+      - {series: 'quorate_view_dead{group="g",instance="a"}', values: 0 1x5}
+      - {series: 'quorate_view_dead{group="g",instance="b"}', values: 0 1x5}
+      - {series: 'quorate_view_dead{group="well"}', values: 0 1 0 1 0}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1m, exp_samples: []}
+      - expr: *firing
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="QuorateViewDead",group="g"}', value: 1}
+
   - name: QuorateFork
     interval: 1m
     input_series:

@@ -11,6 +11,7 @@
 //! | `margin` | computes how many nodes may stop before no connected quorum remains |
 //! | `links` | the findings about missing links, and about nodes that must not stop |
 //! | `members` | the group's members as advice needs them, and what to do about missing ones |
+//! | `dead_view` | recognises a view that only the owners can end, and names their commands |
 //! | `removal` | judges a removal, for the removed member and for those that stay |
 //! | `reliance` | warns while one key is all that can govern a group |
 //! | `upkeep` | the findings about a restore, backups and tokens |
@@ -21,6 +22,7 @@
 //! chain.
 
 mod clocks;
+mod dead_view;
 mod detached;
 mod facts;
 mod gauges;
@@ -36,6 +38,7 @@ mod removal;
 mod upkeep;
 
 pub use clocks::Clocks;
+pub use dead_view::Renewal;
 pub use detached::Shortage;
 pub use facts::{Absence, Behind, Facts, Kind, Voter, Wait};
 pub use gauges::gauges;
@@ -44,5 +47,5 @@ pub use members::{Election, Members};
 pub use mesh::Mesh;
 pub use observe::Observer;
 pub use reliance::Reliance;
+pub use upkeep::Due;
 pub(crate) use upkeep::Upkeep;
-pub use upkeep::{Due, Renewal};

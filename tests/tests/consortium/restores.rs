@@ -125,7 +125,7 @@ async fn a_renewal_of_keys_that_no_backup_has_warns_of_the_takeover() {
     assert!(get(&firms.net.api("p2"), "/metrics").await.1.contains(&outdated));
 
     firms.restore("p2", "bob.backup").await;
-    let finding = firms.finds("p1", "voter_without_keys").await;
+    let finding = firms.finds("p1", "view_dead").await;
     assert!(field(&finding, "remedy").contains("need a new anchor"), "{finding}");
     let drafted = firms.read("p1", "consensus renew trade --out renewal.json");
     assert!(drafted.contains("takeover: every earlier anchor then fails"), "{drafted}");

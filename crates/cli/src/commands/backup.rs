@@ -313,7 +313,9 @@ fn next(group: &Saved, dir: &Path) -> (&'static str, Option<String>) {
         GroupRole::User => ("goes on by itself", None),
         GroupRole::Producer => (
             "follows by itself, but cannot vote: the group is one producer short until it has new keys. A bft \
-             consortium elects them by itself. In other groups, when the node has caught up, on the owner's node",
+             consortium elects them by itself while enough other producers can vote. In other groups, or if \
+             `quorate group status` says that the group cannot go on by itself, when the node has caught up, on an \
+             owner's node",
             Some(format!("quorate consensus renew {id}")),
         ),
         GroupRole::SmallCommittee => {

@@ -6,15 +6,19 @@ use quorate_client::answers::consortium::Membership;
 use quorate_client::answers::own::{Health, LinkState};
 
 use super::Observer;
+use super::dead_view::VIEW_DEAD;
 use crate::govern::Governance;
 use crate::groups::Hosted;
 
 /// Reads a gauge's value; `None` if there is none.
 type Reader = fn(&Health) -> Option<f64>;
 
-const GAUGES: [(&str, Reader); 12] = [
+const GAUGES: [(&str, Reader); 13] = [
     ("quorate_works", |health| Some(health.works.into())),
     ("quorate_ready", |health| Some(health.ready.into())),
+    ("quorate_view_dead", |health| {
+        Some(health.findings.iter().any(|it| it.code == VIEW_DEAD).into())
+    }),
     ("quorate_at_risk", |health| Some(health.at_risk.into())),
     ("quorate_behind", |health| Some(health.behind as f64)),
     ("quorate_voters", |health| Some(health.voters?.total as f64)),

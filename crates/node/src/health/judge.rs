@@ -56,6 +56,7 @@ pub fn judge(facts: &Facts) -> Health {
     findings.extend(chains.iter().filter_map(|(title, chain)| of_chain(title, chain)));
     findings.extend(facts.detached.findings());
     findings.extend(super::upkeep::warnings(&facts.due));
+    super::dead_view::explain(facts, &mut findings);
     let worst = findings.iter().map(|finding| finding.level).max();
     let (state, summary) = match findings.first() {
         None => ("ok", "works"),
@@ -401,4 +402,4 @@ fn of_chain(title: &str, chain: &Health) -> Option<Finding> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

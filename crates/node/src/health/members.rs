@@ -5,7 +5,8 @@ use quorate_client::answers::own::command_line;
 use quorate_ledger::governance;
 use quorate_replica::executor::committee::Roster;
 
-use super::{Facts, Kind};
+use super::dead_view::anchor_warning;
+use super::{Absence, Facts, Kind, Voter};
 use crate::clock::now_ns;
 use crate::govern::Governance;
 use crate::groups::Hosted;
@@ -80,37 +81,93 @@ impl Facts {
         self.voters.iter().filter(|voter| voter.absence.is_some()).map(|voter| &voter.key)
     }
 
+    /// The keys of the voters that the owners have not removed, and that fit.
+    fn staying(&self, fits: impl Fn(&Voter) -> bool) -> Vec<String> {
+        let staying = self.voters.iter().filter(|voter| !self.barred.contains(&voter.key));
+        staying.filter(|voter| fits(voter)).map(|voter| voter.key.clone()).collect()
+    }
+
+    /// The producers for whose nodes a takeover would wait.
+    pub(super) fn unable_to_consent(&self) -> Vec<String> {
+        self.staying(|voter| voter.absence.is_some() && !voter.awaits_others())
+    }
+
+    /// The producers that may be gone for ever, because no node answers for them.
+    pub(super) fn out_of_reach(&self) -> Vec<String> {
+        use Absence::{NotOpen, Unheard, Unreachable};
+        let others_hear = |key: &str| self.mesh.as_ref().is_some_and(|mesh| mesh.is_running(key));
+        self.staying(|voter| match voter.absence {
+            Some(Unreachable) => !others_hear(&voter.key),
+            Some(NotOpen | Unheard) => true,
+            _ => false,
+        })
+    }
+
     /// A further sentence of a remedy: what the others can do if the `missing` members never return. Only a person
     /// can know that, so it is no command. Empty if nothing helps. `producers` is the size of the committee.
     pub(super) fn if_gone(&self, missing: &[String], producers: usize) -> String {
-        let (members, group) = (&self.members, self.group.as_str());
-        let missing: Vec<String> =
-            missing.iter().filter(|key| !self.barred.contains(key)).cloned().collect();
-        let is_away = |key: &String| missing.contains(key) || self.absent().any(|it| it == key);
-        let needed = Kind::Blocks.needed(producers.max(1));
-        // The owners can end a view of two or three without a producer, but no larger one without its quorum.
-        let is_lost = producers > needed && self.absent().count() > producers - needed;
-        if missing.is_empty() || self.kind != Kind::Blocks || is_lost {
+        let tolerated = producers.saturating_sub(Kind::Blocks.needed(producers.max(1)));
+        let lacks_quorum = self.absent().count() > tolerated;
+        let is_takeover = lacks_quorum && self.renewal.by_takeover;
+        // Before format 5 only a view of two or three can end without its quorum.
+        if self.kind != Kind::Blocks || (lacks_quorum && tolerated > 0 && !is_takeover) {
             return String::new();
         }
-        let who = members.listed(&missing);
-        if members.owners.iter().filter(|key| !is_away(key)).count() < members.threshold {
+        // A takeover waits for each producer that stays, so one proposal has to name all that are gone.
+        let mut gone = if is_takeover { self.out_of_reach() } else { Vec::new() };
+        let returned = self.staying(Voter::awaits_others);
+        for key in missing {
+            if !gone.contains(key) && !returned.contains(key) && !self.barred.contains(key) {
+                gone.push(key.clone());
+            }
+        }
+        if gone.is_empty() {
+            return String::new();
+        }
+        let mut advice = format!(". {}", self.way_without(&gone));
+        if is_takeover && self.owners_can_act_without(&gone) {
+            advice += &format!(". {}", anchor_warning(&self.group));
+        }
+        advice
+    }
+
+    fn owners_can_act_without(&self, gone: &[String]) -> bool {
+        let away = self.out_of_reach();
+        let left =
+            self.members.owners.iter().filter(|key| !gone.contains(key) && !away.contains(key));
+        left.count() >= self.members.threshold
+    }
+
+    /// How the owners go on without these members, or why they cannot.
+    pub(super) fn way_without(&self, gone: &[String]) -> String {
+        let members = &self.members;
+        let group = self.group.as_str();
+        let who = members.listed(gone);
+        if !self.owners_can_act_without(gone) {
             return format!(
-                ". The other owners cannot act without {who}, so a lost node has to be restored from its backup"
+                "The other owners cannot act without {who}, so a lost node has to be restored from its backup"
             );
         }
-        let words = match &missing[..] {
-            [key] if members.is_closed => vec!["group", "remove", group, members.word(key)],
-            _ if members.is_closed => return String::new(),
-            keys => {
-                let removed = keys.iter().flat_map(|key| ["--remove", key.as_str()]);
-                ["consensus", "change", group]
-                    .into_iter()
-                    .chain(removed)
-                    .chain(["--wait"])
-                    .collect()
+        let mut words = Vec::new();
+        if members.is_closed {
+            words.extend(["group", "remove", group]);
+            words.extend(gone.iter().map(|key| members.word(key)));
+        } else {
+            words.extend(["consensus", "change", group]);
+            words.extend(gone.iter().flat_map(|key| ["--remove", key.as_str()]));
+            words.push("--wait");
+        }
+        let verb = if gone.len() == 1 { "is" } else { "are" };
+        let removal = format!(
+            "Only if {who} {verb} gone for ever, on an owner's node: `{}`",
+            command_line(&words)
+        );
+        match gone {
+            [key] if members.is_closed => {
+                let replacement = command_line(&["group", "replace", group, members.word(key)]);
+                format!("{removal}, or for a partner that has lost its key: `{replacement}`")
             }
-        };
-        format!(". Only if {who} is gone for ever, on an owner's node: `{}`", command_line(&words))
+            _ => removal,
+        }
     }
 }

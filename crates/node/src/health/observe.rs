@@ -17,7 +17,7 @@ use quorate_replica::parallel::member::Reason;
 
 use super::lag::{self, Claim, Own};
 use super::mesh::{Mesh, Station};
-use super::upkeep::{Renewal, Upkeep};
+use super::upkeep::Upkeep;
 use super::{Absence, Behind, Facts, Kind, Members, Voter, Wait, judge};
 use crate::govern::Governance;
 use crate::groups::blocks::{Group, with_names};
@@ -129,7 +129,7 @@ fn of_blocks(group: &Group, network: &Network) -> Local {
             .map(|seed| Behind { own: status.head.0, head: seed.anchor.head.0, pruned_to: None }),
         stalled: live.stalled.clone(),
         regaining: status.regaining,
-        renewal: view.map(|view| Renewal::of(view, is_closed)).unwrap_or_default(),
+        renewal: view.map(|view| super::Renewal::of(view, is_closed)).unwrap_or_default(),
         joining: !status.ready,
         refused: status.refused,
         lacks_key: status.lacks_key.map(|generation| generation.0),

@@ -6,8 +6,6 @@ use std::time::Duration;
 
 use quorate_client::answers::own::Level::{Unready, Warning};
 use quorate_client::answers::own::{CopyAge, Finding};
-use quorate_ledger::chain::certificate::Takeover;
-use quorate_ledger::chain::view::View;
 use quorate_replica::blocks::seen::Offered;
 
 use super::Facts;
@@ -21,46 +19,6 @@ use crate::tokens::{EndingTokens, Tokens};
 /// How long runs of the archive may take, beyond two intervals, before the archive is overdue. So one failed run, or a
 /// slow one, raises no alarm.
 const ARCHIVE_GRACE: Duration = Duration::from_secs(30 * 60);
-
-/// How a producer that has lost its keys gets new ones.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum Renewal {
-    /// The other producers order a consensus change.
-    #[default]
-    Change,
-    /// The same, but usually the producers elect a new committee before anybody proposes that.
-    Election,
-    /// The view orders nothing without that producer, so the owners take it over.
-    Takeover,
-}
-
-impl Renewal {
-    /// The way in a view of a group that may be closed.
-    pub(super) fn of(view: &View, is_closed: bool) -> Self {
-        if view.format.has_full_quorum() && Takeover::is_possible(view.producers.len()) {
-            Self::Takeover
-        } else if is_closed && view.protocol.elects_committees() && view.producers.len() > 1 {
-            Self::Election
-        } else {
-            Self::Change
-        }
-    }
-
-    /// What follows the advice to run `quorate consensus renew`.
-    pub(super) const fn caveat(self) -> &'static str {
-        match self {
-            Self::Change => "",
-            Self::Election => {
-                ". That is only needed if the warning lasts: the producers usually elect a committee with new keys \
-                 by themselves"
-            }
-            Self::Takeover => {
-                ". The group cannot order that without this producer, so it is a takeover: every earlier anchor then \
-                 fails, and applications and auditors need a new anchor. A backup from the present view avoids that"
-            }
-        }
-    }
-}
 
 /// What the operator has to renew for a group.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 /// Each metric's name and its HELP text.
 #[rustfmt::skip]
 pub const METRICS: &[(&str, &str)] = &[
+    ("quorate_view_dead", "1 while the group can go on only if its owners end the view."),
     ("quorate_works", "1 while the group or parallel chain works on this node."),
     ("quorate_ready", "1 while callers should use this node for the group or parallel chain."),
     ("quorate_at_risk", "1 while a voter of the group or parallel chain cannot vote, or its links leave no spare node."),

@@ -11,7 +11,7 @@ use crate::health::Kind::{self, Blocks, Cft, Chain};
 use crate::health::{Behind, Election, Facts, Members, Voter, Wait};
 
 /// A group of `total` voters `v0`, `v1`, ..., the last ones absent. This node is `v0`.
-fn group(kind: Kind, total: usize, absent: &[Absence]) -> Facts {
+pub(in crate::health) fn group(kind: Kind, total: usize, absent: &[Absence]) -> Facts {
     let voter = |place: usize| Voter {
         key: format!("v{place}"),
         own: place == 0,
@@ -26,7 +26,7 @@ fn group(kind: Kind, total: usize, absent: &[Absence]) -> Facts {
     }
 }
 
-fn waits(what: Awaited, facts: Facts) -> Facts {
+pub(in crate::health) fn waits(what: Awaited, facts: Facts) -> Facts {
     let absent = facts.voters.iter().filter(|voter| voter.absence.is_some());
     let missing: Vec<String> = absent.map(|voter| voter.key.clone()).collect();
     let there = Some(facts.voters.len() - missing.len());
@@ -112,7 +112,7 @@ fn remedies_name_their_commands() {
 }
 
 /// The same group as a consortium of these partners, of whom a majority decides.
-fn consortium(facts: Facts) -> Facts {
+pub(in crate::health) fn consortium(facts: Facts) -> Facts {
     let owners = Vec::from_iter(facts.voters.iter().map(|voter| voter.key.clone()));
     let names = ["Alice", "Bob Ltd", "O'Brien (UK)", "Dave"].map(str::to_owned);
     let members = Members {

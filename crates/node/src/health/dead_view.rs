@@ -1,0 +1,162 @@
+//! Recognises a view that can never order again by itself, and says how the owners end it.
+//!
+//! A producer that has lost its keys votes again in the next view, and one that has lost its votes in a later epoch.
+//! The other producers have to order their way there. So a view is *dead* when more than `f` producers have such a
+//! loss. A node that is down, behind or out of disk space does not count, because it returns with its vote.
+
+use quorate_client::answers::own::Level::Fault;
+use quorate_client::answers::own::{Finding, RunBy, command_line};
+use quorate_ledger::chain::view::View;
+
+use super::judge::finding;
+use super::{Absence, Facts, Kind, Voter};
+
+/// The code of the finding.
+pub(super) const VIEW_DEAD: &str = "view_dead";
+
+/// The findings that follow from a dead view. Their own remedies need a view that can order.
+const EFFECTS: [&str; 12] = [
+    "stands_still",
+    "waits_to_join",
+    "held_back",
+    "no_quorum",
+    "voter_without_keys",
+    "voter_held_back",
+    "voter_starting",
+    "voter_unreachable",
+    "change_waits",
+    "removed_producer",
+    "election_waits",
+    "key_waits",
+];
+
+/// How the producers of a view can get new keys, beside a consensus change that they order.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Renewal {
+    /// Whether they elect a new committee by themselves, as long as they have a quorum.
+    pub by_election: bool,
+    /// Whether the owners can end the view when it has no quorum.
+    pub by_takeover: bool,
+}
+
+impl Renewal {
+    /// The ways in a view of a group that may be closed.
+    pub(super) fn of(view: &View, is_closed: bool) -> Self {
+        let producers = view.producers.len();
+        let tolerates_a_fault = Kind::Blocks.needed(producers) < producers;
+        Self {
+            by_election: is_closed && view.protocol.elects_committees() && tolerates_a_fault,
+            by_takeover: view.format.has_full_quorum() && producers > 1,
+        }
+    }
+
+    /// What follows the advice to run `quorate consensus renew` in a view that is not dead.
+    pub(super) const fn caveat(self) -> &'static str {
+        if self.by_election {
+            ". That is only needed if the warning lasts: the producers usually elect a committee with new keys by \
+             themselves"
+        } else {
+            ""
+        }
+    }
+}
+
+/// The sentence that warns of the price of a takeover.
+pub(super) fn anchor_warning(group: &str) -> String {
+    format!(
+        "That is a takeover: every earlier anchor then fails, and applications and auditors need a new anchor from \
+         `quorate group anchor {group}`"
+    )
+}
+
+impl Voter {
+    /// Whether it cannot vote until a quorum of the others has helped it. In a dead view that lasts for ever, also after
+    /// a mere restart. Its node still takes part in a takeover, as producer and as owner.
+    pub(super) const fn awaits_others(&self) -> bool {
+        matches!(self.absence, Some(Absence::NoKeys | Absence::HeldBack | Absence::Starting))
+    }
+}
+
+/// If the view is dead, puts that finding before its effects, and takes their remedies away.
+pub(super) fn explain(facts: &Facts, findings: &mut Vec<Finding>) {
+    let Some(cause) = of_dead_view(facts) else { return };
+    let is_effect = |finding: &Finding| EFFECTS.contains(&finding.code.as_str());
+    for effect in findings.iter_mut().filter(|finding| is_effect(finding)) {
+        effect.remedy = None;
+        effect.command = None;
+        effect.run_by = None;
+    }
+    let own_faults = findings.iter().take_while(|it| it.level >= Fault && !is_effect(it)).count();
+    findings.insert(own_faults, cause);
+}
+
+fn of_dead_view(facts: &Facts) -> Option<Finding> {
+    let total = facts.voters.len();
+    // A node that lacks blocks may be looking at a view that has ended.
+    let lacks_blocks = facts.joining || facts.behind.is_some() || facts.regaining.is_some();
+    if facts.kind != Kind::Blocks || total < 2 || lacks_blocks {
+        return None;
+    }
+    let needed = Kind::Blocks.needed(total);
+    let needs_all = needed == total;
+    let is_lost = |voter: &&Voter| match voter.absence {
+        Some(Absence::NoKeys) => true,
+        // A view that needs all producers follows a returning one into its epoch.
+        Some(Absence::HeldBack) => !needs_all,
+        _ => false,
+    };
+    let lost = Vec::from_iter(facts.voters.iter().filter(is_lost).map(|voter| voter.key.as_str()));
+    // Before format 5 the owner ends such a view by an ordinary change, which `voter_without_keys` advises.
+    if total - lost.len() >= needed || (needs_all && !facts.renewal.by_takeover) {
+        return None;
+    }
+    let message = format!(
+        "the group needs {needed} of its {total} producers, and these have lost their keys or votes of the present \
+         view: {}",
+        lost.join(", ")
+    );
+    let found = finding(VIEW_DEAD, Fault, "cannot go on by itself", &message);
+    if !facts.renewal.by_takeover {
+        return Some(found.remedy(
+            "the owners can end such a view only from block format 5 on. The ledger stays readable: copy its data \
+             into a new group",
+        ));
+    }
+    Some(with_takeover(facts, found, needs_all))
+}
+
+/// Adds the steps of the takeover. They are a command only if all producers that stay can take part now.
+fn with_takeover(facts: &Facts, found: Finding, needs_all: bool) -> Finding {
+    let group = facts.group.as_str();
+    let mut words =
+        vec!["consensus", if facts.barred.is_empty() { "renew" } else { "change" }, group];
+    words.extend(facts.barred.iter().flat_map(|key| ["--remove", key.as_str()]));
+    let mut price = anchor_warning(group);
+    if needs_all {
+        price += ". Restoring a backup from the present view avoids that";
+    }
+    let awaited = facts.unable_to_consent();
+    if awaited.is_empty() {
+        let approval = match facts.members.threshold {
+            0 | 1 => String::new(),
+            threshold => format!(" (one owner proposes that, and {threshold} must approve it)"),
+        };
+        let purpose = format!(
+            "the owners have to end the view. {price}. Give all producers new keys{approval}"
+        );
+        return found.command(&purpose, RunBy::AnOwner, &words);
+    }
+    let if_gone = match &facts.out_of_reach()[..] {
+        [] => String::new(),
+        gone => format!(". {}", facts.way_without(gone)),
+    };
+    found.remedy(format!(
+        "first start or restore the nodes of {}, and follow their status until they have caught up. Then, on an \
+         owner's node: `{}`{if_gone}. {price}",
+        facts.members.listed(&awaited),
+        command_line(&words),
+    ))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,83 @@
+//! Which views count as dead, and what the status advises.
+
+use quorate_replica::api::Awaited;
+
+use super::{Renewal, VIEW_DEAD};
+use crate::health::Absence::{self, HeldBack, NoKeys, Stalled, Starting, Unreachable};
+use crate::health::judge::tests::{consortium, group, waits};
+use crate::health::{Behind, Facts, Kind, judge};
+
+/// A consortium of format 5 whose last partners are absent.
+fn firms(total: usize, absent: &[Absence]) -> Facts {
+    let renewal = Renewal { by_election: total > 3, by_takeover: total > 1 };
+    Facts { renewal, ..consortium(group(Kind::Blocks, total, absent)) }
+}
+
+/// All remedies of the status, and all its commands.
+fn advice(facts: &Facts) -> (String, Vec<String>) {
+    let findings = judge(facts).findings;
+    let remedies = Vec::from_iter(findings.iter().filter_map(|it| it.remedy.clone()));
+    let commands = findings.iter().filter_map(|it| Some(it.command.as_ref()?.join(" ")));
+    (remedies.join("\n"), commands.collect())
+}
+
+#[test]
+fn a_view_is_dead_only_if_no_returning_node_can_help() {
+    let behind = Some(Behind { own: 3, head: 530, pruned_to: None });
+    let cases = [
+        (firms(4, &[NoKeys, NoKeys]), true),
+        (firms(4, &[NoKeys, HeldBack]), true),
+        (firms(4, &[NoKeys, NoKeys, Unreachable]), true),
+        (firms(7, &[NoKeys, NoKeys, HeldBack]), true),
+        (firms(3, &[NoKeys]), true),
+        (Facts { relayed: true, ..firms(4, &[NoKeys, NoKeys, Stalled]) }, true),
+        (waits(Awaited::Epoch, firms(4, &[HeldBack, HeldBack])), true),
+        (firms(4, &[NoKeys]), false),
+        (firms(4, &[NoKeys, Starting, Starting]), false),
+        (firms(4, &[NoKeys, Unreachable]), false),
+        (firms(4, &[NoKeys, Stalled, Absence::Behind]), false),
+        (firms(7, &[NoKeys, NoKeys]), false),
+        (firms(3, &[HeldBack, HeldBack]), false),
+        (firms(1, &[HeldBack]), false),
+        (Facts { behind, ..firms(4, &[NoKeys, NoKeys]) }, false),
+    ];
+    for (facts, is_dead) in cases {
+        let health = judge(&facts);
+        assert_eq!(health.findings.iter().any(|it| it.code == VIEW_DEAD), is_dead, "{facts:?}");
+        assert_eq!(health.state == VIEW_DEAD && !health.works, is_dead, "{facts:?}");
+    }
+}
+
+#[test]
+fn a_dead_view_has_one_command_and_warns_of_the_anchor() {
+    let dead = || waits(Awaited::Epoch, firms(4, &[NoKeys, NoKeys, Starting]));
+    let (remedies, commands) = advice(&dead());
+    assert_eq!(commands, ["consensus renew G"]);
+    assert!(remedies.contains("new anchor") && !remedies.contains("by itself"), "{remedies}");
+
+    let (_, commands) = advice(&Facts { barred: vec!["v1".to_owned()], ..dead() });
+    assert_eq!(commands, ["consensus change G --remove v1"]);
+
+    let (remedies, commands) = advice(&Facts { renewal: Renewal::default(), ..dead() });
+    assert!(commands.is_empty() && remedies.contains("block format 5"), "{remedies}");
+}
+
+#[test]
+fn only_a_person_decides_that_partners_are_gone() {
+    let cases = [
+        (firms(4, &[Unreachable, NoKeys, NoKeys]), "`quorate group remove G Dave`"),
+        (firms(4, &[Unreachable, NoKeys, NoKeys]), "`quorate group replace G Dave`"),
+        (firms(4, &[Unreachable, NoKeys]), "`quorate group remove G Dave`"),
+        (firms(7, &[Unreachable, Unreachable, Unreachable]), "`quorate group remove G v4 v5 v6`"),
+        (firms(4, &[Unreachable, Unreachable, NoKeys, NoKeys]), "other owners cannot act"),
+    ];
+    for (facts, part) in cases {
+        let (remedies, commands) = advice(&facts);
+        assert!(remedies.contains(part) && remedies.contains("new anchor"), "{remedies}");
+        assert!(commands.is_empty(), "{commands:?}");
+    }
+    let (remedies, _) = advice(&firms(4, &[Unreachable]));
+    assert!(!remedies.contains("anchor"), "{remedies}");
+    let (remedies, _) = advice(&firms(4, &[Absence::Behind, NoKeys, NoKeys]));
+    assert!(!remedies.contains("gone for ever"), "{remedies}");
+}
