@@ -23,7 +23,7 @@ export interface TrustOptions {
   anchor?: string | undefined;
   /** Seconds. `get`, `entries`, `history` and `head` accept no older answer. With 0 no clock has a say. */
   maxAge?: number | undefined;
-  /** Accepts a view that its owners have ended without all of its producers. They and one producer can then forge. */
+  /** Accepts a view that its owners have ended without all of its producers. The owners can then forge. */
   allowTakeover?: boolean | undefined;
   /** Verifier keys of outside witnesses, which must have cosigned each block. */
   witnesses?: readonly string[] | undefined;

@@ -55,7 +55,7 @@ pub struct Audit<'a> {
     pub anchor: Option<Anchor>,
     /// The group's seed URL, which verifies blocks before format 5.
     pub seed: Option<String>,
-    /// Whether the owners may have ended a view of two or three producers.
+    /// Whether the owners may have ended a view by a takeover.
     pub allow_takeover: bool,
     /// The gaps and differences that the ledger shows up to this block are known, and only counted.
     pub accept: u64,

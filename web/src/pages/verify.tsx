@@ -217,7 +217,7 @@ export function VerifyPage(): JSX.Element {
                 checked={entered.allowTakeover}
                 onChange={(event) => type({ allowTakeover: event.currentTarget.checked })}
               />
-              Allow takeovers, with which the owners and one producer could forge a file
+              Allow takeovers, with which the owners could forge a file
             </label>
             <label>
               Keys of witnesses that must all have cosigned, one on each line

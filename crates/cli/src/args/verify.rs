@@ -257,8 +257,8 @@ pub struct VerifyArgs {
     /// clock has a say. The command that writes the file needs the same --nonce.
     #[arg(long, value_name = "HEX", value_parser = super::proof::nonce_flag)]
     pub nonce: Option<quorate_ledger::chain::heads::Nonce>,
-    /// Accept that the owners have ended a view of two or three producers since the anchor. They and
-    /// one producer can then forge a file.
+    /// Accept that the owners have ended a view by a takeover since the anchor. The threshold of
+    /// owners can then forge a file.
     #[arg(long)]
     pub allow_takeover: bool,
     /// Verifier key of a witness that must have cosigned the file's block (repeat for several). The command that

@@ -33,7 +33,7 @@ pub struct Selection {
     pub seed: Option<Seed>,
     /// It replaces the seed's anchor. Alone it verifies a group of block format 5, if the node gives the token its keys.
     pub anchor: Option<Anchor>,
-    /// Whether the owners may have ended a view of two or three producers.
+    /// Whether the owners may have ended a view by a takeover.
     pub allow_takeover: bool,
     /// Whether to refuse the state that a node sends in place of writes that it no longer has.
     pub without_state: bool,

@@ -69,7 +69,7 @@ pub enum ProofError {
     OtherHistory(&'static str),
     /// The owners have ended a view after this block, and the verifier does not allow that.
     #[error(
-        "after block {0} the owners have ended a view without all of its producers, so they and one producer could have forged the file"
+        "after block {0} the owners have ended a view without all of its producers, so they could have forged the file"
     )]
     Takeover(BlockId),
     /// The owners have certified this block in place of a producer, and it is not that of a link.

@@ -116,7 +116,7 @@ pub enum HeadError {
 /// A view's certificate counts here also after the block at which `views` end that view, because another history may
 /// end it later. It never counts before the view has begun: a new committee could else accuse the past. In view 0
 /// the owner's member key is enough, because the owner can give that view a second key. A takeover counts, as it
-/// does for nodes.
+/// does for nodes. If no producer has voted for it, its signers are the owners.
 pub fn signers(
     head: &BlockInfo,
     group: &GroupDescriptor,
@@ -144,6 +144,9 @@ pub(crate) fn signers_since(
     certificate.certifies_for_node(header, view)?;
     if !view.spans(header, None) {
         return Err(HeadError::BeforeView(view.number));
+    }
+    if let Some(takeover) = certificate.takeover().filter(|_| certificate.signatures.is_empty()) {
+        return Ok(takeover.signers().copied().collect());
     }
     let producers = certificate.signatures.iter().filter_map(|(index, _)| view.producer(*index));
     Ok(producers.map(|producer| producer.member).collect())
