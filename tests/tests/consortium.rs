@@ -6,6 +6,7 @@ mod batches;
 mod cft;
 mod chains;
 mod closed;
+mod dead_views;
 mod detached;
 pub mod firms;
 mod founder;

@@ -97,6 +97,15 @@ impl Consortium {
         )
     }
 
+    /// Waits until a node has an open proposal, and returns its id.
+    pub async fn open_proposal(&self, node: &str) -> String {
+        let api = self.net.api(node);
+        let list = async || api.proposals(&self.id).await.map(|all| all.json);
+        wait_ok("the proposal", &list, |all: &Value| all["proposals"][0]["status"] == "open").await;
+        let all = list().await.expect("the proposals");
+        field(&all["proposals"][0], "proposal_id").to_owned()
+    }
+
     /// A command for a node, whose output is for people.
     pub fn command(&self, node: &str, line: &str) -> Command {
         let mut command = program(&arguments(line));

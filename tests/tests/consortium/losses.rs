@@ -1,4 +1,4 @@
-//! Follows docs/govern/losses.md from top to bottom, with one consortium.
+//! Follows docs/govern/losses.md from top to bottom: with a consortium of three, and then with one of four.
 
 use std::collections::BTreeMap;
 use std::process::Child;
@@ -8,15 +8,17 @@ use base64::engine::general_purpose::STANDARD;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_tests::prelude::*;
 
+use super::dead_views::FOUR;
 use super::firms::{Consortium, field};
 
 /// The node for the first words of a comment on the page.
-const NODES: [(&str, &str); 6] = [
+const NODES: [(&str, &str); 7] = [
     ("Alice", "p1"),
     ("Bob", "p2"),
     ("Dave", "p4"),
     ("Carol's new node", "p5"),
     ("Carol's third node", "p6"),
+    ("Carol", "p3"),
     ("the notary", "p2"),
 ];
 
@@ -84,13 +86,15 @@ impl Reader {
                 self.firms.level(&[]).await;
             }
             self.interfere(&line).await;
+            if comment.ends_with("has ended") {
+                end(&mut waiting);
+            }
+            if let Some(code) = comment.split('`').nth(1) {
+                self.firms.finds(node, code).await;
+            }
+            self.values.insert("DIR", self.firms.net.data_dir(node));
             if line.contains(" ID") && !self.values.contains_key("ID") {
-                let (api, group) = (self.firms.net.api(node), &self.firms.id);
-                let open = |all: &Value| all["proposals"][0]["status"] == "open";
-                let list = async || api.proposals(group).await.map(|all| all.json);
-                wait_ok("the proposal", &list, open).await;
-                let all = list().await.expect("the proposals");
-                self.values.insert("ID", field(&all["proposals"][0], "proposal_id").to_owned());
+                self.values.insert("ID", self.firms.open_proposal(node).await);
             }
             let words =
                 line.split(' ').map(|word| self.values.get(word).map_or(word, String::as_str));
@@ -131,6 +135,8 @@ impl Reader {
                 self.firms.net.restart(node).await;
                 // Until it has caught up, it shows old proposals as open.
                 self.firms.level(&[]).await;
+            } else if comment.ends_with("who then starts the node") {
+                self.firms.net.restart(node).await;
             }
         }
         end(&mut waiting);
@@ -203,7 +209,7 @@ async fn a_consortium_survives_each_loss_by_the_steps_of_the_page() {
     std::fs::write(firms.net.file("password"), "at the notary's\n").expect("written");
     let (backup, dir) = (firms.net.file("bob.backup"), firms.net.data_dir("p2"));
     firms.net.with_password(&["backup", &backup, "--api", &firms.net.url("p2")]).succeeded();
-    let mut page = Reader { firms, values: BTreeMap::from([("DIR", dir.clone())]) };
+    let mut page = Reader { firms, values: BTreeMap::new() };
 
     // The thief's node keeps running.
     page.follow("A partner's key is lost or stolen", &["p1", "p2", "p5"]).await;
@@ -232,4 +238,32 @@ async fn a_consortium_survives_each_loss_by_the_steps_of_the_page() {
     assert_eq!(page.taken_over_by("p2").await, 2);
 
     page.firms.net.stop_node("p2").await;
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn four_partners_come_back_from_backups_of_different_ages() {
+    let mut firms = Consortium::of_four("").await;
+    firms.at("p1", "backup alice.backup --ledgers all");
+    firms.at("p3", "backup carol.backup");
+    firms.write("1002", "saved").await;
+    firms.at("p2", "backup bob.backup --ledgers all");
+    let anchor = firms.anchor("p2");
+    firms.write("1003", "lost").await;
+    firms.at("p4", "backup dave.backup");
+    for node in FOUR {
+        firms.net.kill(node);
+        std::fs::remove_dir_all(firms.net.data_dir(node)).expect("the disk is gone");
+    }
+
+    let mut page = Reader { firms, values: BTreeMap::new() };
+    page.follow("All machines are gone", &FOUR).await;
+    assert_eq!(page.taken_over_by("p4").await, 3);
+    for node in FOUR {
+        assert_eq!(page.firms.at(node, "kv get orders 1002")["value"], "saved");
+        assert!(!page.firms.read(node, "kv list orders").contains("1003"));
+        page.firms.is_well(node).await;
+    }
+    page.firms.needs_a_later_anchor_than(&anchor);
+    page.firms.net.stop().await;
 }
