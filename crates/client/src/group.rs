@@ -127,7 +127,7 @@ pub struct Options {
     /// How old a value may be, in whole seconds. In format 5 the producers' word that no later block exists is as good.
     /// With zero only that word counts, given for a new nonce, and no clock has a say.
     pub max_age: Option<Duration>,
-    /// Whether the owners may have ended a view by a takeover. The threshold of owners can then forge.
+    /// Whether the owners may have ended a view by a takeover. They can then forge.
     pub allow_takeover: bool,
     /// The witnesses that must have cosigned the block of each answer.
     pub witnesses: Option<WitnessPolicy>,

@@ -58,7 +58,7 @@ pub struct AuditTrust {
     /// Seed URL of the group, which verifies blocks before format 5.
     #[arg(long, value_name = "URL")]
     pub seed: Option<String>,
-    /// Go on after the owners have ended a view by a takeover. The threshold of owners can then forge.
+    /// Go on after the owners have ended a view by a takeover. They can then forge.
     #[arg(long)]
     pub allow_takeover: bool,
 }

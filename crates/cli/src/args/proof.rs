@@ -52,7 +52,7 @@ pub struct ReadFlags {
     /// the anchor of the file's verifier.
     #[arg(long, value_parser = anchor_flag)]
     pub anchor: Option<Anchor>,
-    /// Go on after the owners have ended a view by a takeover. The threshold of owners can then forge.
+    /// Go on after the owners have ended a view by a takeover. They can then forge.
     #[arg(long, requires = "anchor", conflicts_with = "proof_file")]
     pub allow_takeover: bool,
     /// Add the cosignatures of the node's witnesses, for `quorate verify --witness`. Needs block format 5.

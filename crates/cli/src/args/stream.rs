@@ -53,7 +53,7 @@ pub struct FollowFlags {
     /// Verify from this anchor, or a file with it, in place of the one in the seed. In block format 5 it needs no seed.
     #[arg(long, group = "trust", value_parser = anchor_flag)]
     pub anchor: Option<Anchor>,
-    /// Go on after the owners have ended a view by a takeover. The threshold of owners can then forge.
+    /// Go on after the owners have ended a view by a takeover. They can then forge.
     #[arg(long, requires = "trust")]
     pub allow_takeover: bool,
 }
@@ -99,7 +99,7 @@ pub struct HistoryArgs {
     /// it is also the anchor of the file's verifier.
     #[arg(long, value_parser = anchor_flag)]
     pub anchor: Option<Anchor>,
-    /// Go on after the owners have ended a view by a takeover. The threshold of owners can then forge.
+    /// Go on after the owners have ended a view by a takeover. They can then forge.
     #[arg(long, requires = "anchor", conflicts_with = "prove")]
     pub allow_takeover: bool,
     /// Write a proof of the latest 1000 writes at most, for `quorate verify`. Needs block format 5.

@@ -22,7 +22,7 @@ pub struct Trust {
     pub service: Option<String>,
     /// The anchor through which the file's history must pass.
     pub anchor: Option<Anchor>,
-    /// Whether the owners may have ended a view by a takeover. The threshold of owners can then forge.
+    /// Whether the owners may have ended a view by a takeover. They can then forge.
     pub allow_takeover: bool,
     /// How old the proved block may be.
     pub max_age: Option<MaxAge>,
