@@ -203,6 +203,7 @@ async fn a_poa_consortium_comes_back_too() {
 #[ignore = "slow"]
 async fn witnesses_auditors_and_newcomers_pass_a_takeover_without_votes() {
     let mut firms = Consortium::of_four("").await;
+    let old = firms.anchor("p1");
     firms.save(&FOUR, "--ledgers all");
     firms.lose(&FOUR).await;
     let witness = firms.add_witness();
@@ -244,8 +245,15 @@ async fn witnesses_auditors_and_newcomers_pass_a_takeover_without_votes() {
 
     let dir = firms.net.data_dir("p1");
     let seeds = format!("{} --witness {}", field(&seed, "seed"), field(&notary, "seed"));
-    let audit = format!("verify history {seeds} --dir {dir} --anchor {anchor}");
-    assert_eq!(firms.net.run(&words(&audit))["result"], "fixed");
+    let audit = |trust: &str| format!("verify history {seeds} --dir {dir} --anchor {trust}");
+    for trust in [anchor, format!("{old} --allow-takeover")] {
+        assert_eq!(firms.net.run(&words(&audit(&trust)))["result"], "fixed");
+    }
+    let refused = firms.net.with_password(&words(&audit(&old)));
+    assert!(
+        !refused.status.success() && refused.errors().contains("--allow-takeover"),
+        "{refused:?}"
+    );
     firms.net.with_password(&["doctor", "--data-dir", &dir]).succeeded();
 
     let dir = firms.net.data_dir("p5");

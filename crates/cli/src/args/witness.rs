@@ -87,6 +87,9 @@ pub struct VerifyHistoryArgs {
     /// Anchor through which the witnessed group's ledger must pass. Default: that of its seed.
     #[arg(long, value_name = "ANCHOR")]
     pub anchor: Option<String>,
+    /// Accept that the owners of either group have ended a view by a takeover since its anchor. They can then forge.
+    #[arg(long)]
+    pub allow_takeover: bool,
     /// Where the group's ledger is: a node's data directory, its directory of the group, or an archive.
     #[arg(long, value_name = "DIR")]
     pub dir: PathBuf,

@@ -206,6 +206,8 @@ pub(super) async fn run(args: &VerifyHistoryArgs) -> Result<Report> {
     let witness_dir = args.witness_dir.as_ref().unwrap_or(&args.dir);
     let mut witness =
         Source::find(&args.witness, witness_dir, args.witness_service_cert.as_deref(), password)?;
+    group.allow_takeover = args.allow_takeover;
+    witness.allow_takeover = args.allow_takeover;
     let (id, witness_id) = (group.group.id, witness.group.id);
     if id == witness_id || witness.group.encryption == Encryption::Private {
         return Err(CliError::usage("the witness must be another group, and not a private one"));

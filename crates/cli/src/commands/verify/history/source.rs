@@ -41,6 +41,8 @@ pub struct Source {
     pub anchored: bool,
     /// The anchor through which the ledger must pass.
     pub anchor: Option<Anchor>,
+    /// Whether the owners may have ended a view after the anchor's head.
+    pub allow_takeover: bool,
     /// The certificate that a `cft` group must have at the end, PEM. It takes the place of the owner's signature.
     certificate: Option<String>,
     /// The group's own directory.
@@ -91,6 +93,7 @@ impl Source {
             group,
             anchored,
             anchor,
+            allow_takeover: false,
             certificate,
             dir: own,
             archive,
@@ -155,7 +158,9 @@ impl Source {
         let mut agrees = trust.check_group(self.group.id);
         let read = self.read_blocks(|block, certificate, keys| {
             if agrees.is_ok() {
-                agrees = trust.check_header(&block.header);
+                agrees = trust
+                    .check_header(&block.header)
+                    .and_then(|()| self.check_takeover(certificate));
             }
             last = block.header.id;
             visit(block, certificate, keys);
@@ -168,6 +173,17 @@ impl Source {
             Ok(view.is_some() && last >= anchor.head)
         });
         Ok((check, passage))
+    }
+
+    /// Refuses a takeover that the anchor does not cover, unless the caller allows it.
+    fn check_takeover(&self, certificate: &Certificate) -> std::result::Result<(), ProofError> {
+        let follows_anchor = self.anchor.is_some_and(|anchor| certificate.id > anchor.head);
+        match certificate.takeover() {
+            Some(takeover) if follows_anchor && !self.allow_takeover => {
+                Err(ProofError::Takeover(takeover.base.id))
+            }
+            _ => Ok(()),
+        }
     }
 
     async fn read_blocks(
