@@ -252,6 +252,12 @@ pub enum Record {
         /// The block.
         to: BlockId,
     },
+    /// Removes a block of an earlier step that has no certificate, with its writes, so that a takeover can put another
+    /// one in its place. After a crash the block can be gone although the rest of this step is missing.
+    Retract {
+        /// The block.
+        id: BlockId,
+    },
     /// The ids of trxs in blocks that the member does not have, for [`Journal::find_trx`].
     EarlierIds {
         /// The first block of [`Journal::missing_ids`].

@@ -2,7 +2,8 @@
 //!
 //! `[u64 offset of the position table; 0 while open][entries][u32 position of each entry]`, all
 //! little endian; positions and the offset count from the start of the file. An open chunk is
-//! `<prefix>_<first>`, a closed one `<prefix>_<first>-<last>.committed` and never changes again.
+//! `<prefix>_<first>`, a closed one `<prefix>_<first>-<last>.committed` and never changes again,
+//! unless a takeover replaces its last block, which has no certificate.
 //!
 //! Where a chunk ends depends on its content only: an entry opens a new chunk if the entries before
 //! it in the chunk already have [`crate::store::Options::chunk_size`] bytes. So chunks of the same
@@ -96,6 +97,14 @@ pub(crate) fn read_all(disk: &impl Disk, path: &str, most: u64) -> Result<Vec<u8
         return Err(Corruption::new(path, most, None, "the file is longer than it can be").into());
     }
     Ok(disk.read(path, 0, usize::try_from(len).expect("bounded"))?)
+}
+
+/// Renames a file. A rename that was carried out in spite of an error counts as a success.
+fn rename(disk: &mut impl Disk, from: &str, to: &str) -> Result<(), DiskError> {
+    match disk.rename(from, to) {
+        Err(error) if disk.exists(from)? || !disk.exists(to)? => Err(error),
+        _ => Ok(()),
+    }
 }
 
 /// Reads a whole chunk file.
@@ -380,19 +389,58 @@ impl ChunkLog {
         disk.write(&file, table, &positions)?;
         disk.write(&file, 0, &table.to_le_bytes())?;
         disk.sync(&file)?;
-        let closed = self.name(first, Some(last));
-        if let Err(error) = disk.rename(&file, &closed) {
-            // The rename may have been carried out in spite of the error. Then the file has its new
-            // name.
-            if disk.exists(&file)? || !disk.exists(&closed)? {
-                return Err(error.into());
-            }
-        }
+        rename(disk, &file, &self.name(first, Some(last)))?;
         self.open.remove(0);
         // A crash can leave a later chunk closed already.
         let at = self.closed.partition_point(|chunk| chunk.first < first);
         self.closed.insert(at, Closed { first, last, table });
         Ok(Some((first, last)))
+    }
+
+    /// First and last id of the last closed chunk, if it has entries from `id` on.
+    pub fn last_closed_from(&self, id: u64) -> Option<(u64, u64)> {
+        self.closed.last().filter(|chunk| chunk.last >= id).map(|chunk| (chunk.first, chunk.last))
+    }
+
+    /// Gives the last closed chunk the name of an open one, as if a crash had cut its closing short.
+    pub fn reopen_last(&mut self, disk: &mut impl Disk) -> Result<(), StoreError> {
+        let Some(Closed { first, last, table }) = self.closed.last().cloned() else {
+            return Ok(());
+        };
+        let closed = self.name(first, Some(last));
+        let Run { positions, end } = run(&read_chunk(disk, &closed)?, first, |id, _| id > last);
+        if end as u64 != table {
+            return Err(Corruption::new(&closed, end as u64, None, "the checksum fails").into());
+        }
+        rename(disk, &closed, &self.name(first, None))?;
+        self.closed.pop();
+        let at = self.open.partition_point(|chunk| chunk.first < first);
+        self.open.insert(at, OpenChunk { first, positions, end: table, allocated: table });
+        Ok(())
+    }
+
+    /// Durably clears the headers of the open chunks, of which a reopened one still names its position table.
+    pub fn mark_open(&self, disk: &mut impl Disk) -> Result<(), DiskError> {
+        for chunk in &self.open {
+            let file = self.name(chunk.first, None);
+            disk.write(&file, 0, &[0; CHUNK_HEADER as usize])?;
+            disk.sync(&file)?;
+        }
+        Ok(())
+    }
+
+    /// Forgets the entries of open chunks from `id` on, which no frame covers any more. [`Self::scrub`] removes their
+    /// bytes.
+    pub fn cut(&mut self, id: u64) {
+        while let Some(chunk) = self.open.pop_if(|chunk| chunk.first >= id) {
+            self.orphans.push(self.name(chunk.first, None));
+        }
+        if let Some(chunk) = self.open.last_mut().filter(|chunk| chunk.next() > id) {
+            let kept = usize::try_from(id - chunk.first).expect("below the number of positions");
+            chunk.end = u64::from(chunk.positions[kept]);
+            chunk.positions.truncate(kept);
+        }
+        self.suspect = true;
     }
 
     /// Reads the chunks of a directory. `span` is what the journal says; `None` if it was lost.

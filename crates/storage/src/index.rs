@@ -228,6 +228,29 @@ impl TrxIndex {
         Ok(())
     }
 
+    /// Gives up the index file of a chunk that opens again. The caller has inserted the chunk's trxs.
+    pub fn reopen(
+        &mut self,
+        disk: &mut impl Disk,
+        first: u64,
+        last: u64,
+    ) -> Result<(), StoreError> {
+        let file = index_name(first, last);
+        if disk.exists(&file)? {
+            disk.remove(&file)?;
+        }
+        if let Some(at) = self.closed.iter().position(|index| index.first == first) {
+            self.closed.remove(at);
+            self.joint.truncate(at / CHUNKS);
+        }
+        Ok(())
+    }
+
+    /// Forgets the trxs of the blocks from `first` on, which are in open chunks.
+    pub fn cut(&mut self, first: u64) {
+        self.open.retain(|_, (block, _)| *block < first);
+    }
+
     /// Loads or makes the joint filters that are lacking. Nothing depends on their files, so
     /// errors have no effect but slower look-ups.
     pub fn join_filters(&mut self, disk: &mut impl Disk) {

@@ -34,6 +34,7 @@
 
 mod read;
 mod recovery;
+mod retract;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -267,7 +268,7 @@ impl<D: Disk> GroupStore<D> {
                 Record::Prune { before } if self.unindexed.is_empty() => {
                     plan.prune = Some(before.0);
                 }
-                Record::Prune { .. } => {}
+                Record::Prune { .. } | Record::Retract { .. } => {}
                 Record::Skip { to } => {
                     assert!(plan.certificates.is_empty(), "a step that skips has applied no block");
                     plan.skip = Some(to.0);
@@ -291,6 +292,11 @@ impl<D: Disk> GroupStore<D> {
     }
 
     fn try_append(&mut self, records: &[Record]) -> Result<(), StoreError> {
+        for record in records {
+            if let Record::Retract { id } = record {
+                self.retract(id.0)?;
+            }
+        }
         self.carry_out(self.plan(records)?)
     }
 

@@ -525,6 +525,7 @@ impl Model {
                 }
                 Record::Prune { .. }
                 | Record::Skip { .. }
+                | Record::Retract { .. }
                 | Record::EarlierIds { .. }
                 | Record::Tile { .. } => {
                     unreachable!("tests of pruning have no model")

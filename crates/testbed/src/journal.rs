@@ -144,6 +144,15 @@ impl Durable for MemoryDisk {
                     let last = self.snapshot.replace((id, state.to_bytes().into()));
                     self.older = last;
                 }
+                Record::Retract { id } => {
+                    assert!(
+                        self.stored(&self.certificates, id).is_none(),
+                        "a certified block stays"
+                    );
+                    self.blocks.truncate((id.0 - 1 - self.base) as usize);
+                    self.writes.retain(|of, _| *of < id);
+                    self.trxs.retain(|_, (of, _)| *of < id);
+                }
                 Record::Skip { to } => {
                     self.blocks.clear();
                     self.certificates.clear();

@@ -138,6 +138,9 @@ impl<J: Durable<Error: Display>> Durable for Appends<'_, J> {
                     Record::Prune { before } => {
                         add("removal of blocks", &[], &before.0.to_le_bytes())
                     }
+                    Record::Retract { id } => {
+                        add("retraction of a block", &[], &id.0.to_le_bytes())
+                    }
                     Record::Skip { to } => add("skip of blocks", &[], &to.0.to_le_bytes()),
                     Record::EarlierIds { first, .. } => add("trx ids", &[], &first.0.to_le_bytes()),
                     Record::Tile { bytes, .. } => add("block hashes", bytes, &[]),

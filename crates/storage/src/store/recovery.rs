@@ -171,7 +171,10 @@ impl<D: Disk> GroupStore<D> {
         self.index_from_blocks(self.blocks.open_ids())
     }
 
-    fn index_from_blocks(&mut self, ids: impl IntoIterator<Item = u64>) -> Result<(), StoreError> {
+    pub(super) fn index_from_blocks(
+        &mut self,
+        ids: impl IntoIterator<Item = u64>,
+    ) -> Result<(), StoreError> {
         for id in ids {
             let block = self.blocks.get(&self.disk, id)?.expect("ids are those of the chunks");
             self.index.insert(id, &(self.options.trx_ids)(&block));

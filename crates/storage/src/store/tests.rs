@@ -714,3 +714,38 @@ fn a_late_ledger_takes_the_ids_that_a_pruned_one_has_kept() {
     }
     assert_eq!(repair(&mut disk.clone()).expect("repairs").actions, Vec::<String>::new());
 }
+
+#[test]
+fn a_block_without_a_certificate_is_replaced_whichever_call_fails() {
+    let replace = [Record::Retract { id: BlockId(2) }, block(2, 1, 9), writes(2), certificate(2)];
+    // A long block closes its chunk, so block 2 is first or last in an open or a closed one.
+    for (first, second) in [(9, 9), (9, 400), (400, 9), (400, 400)] {
+        for crashes in [false, true] {
+            for call in 0.. {
+                let (disk, mut store) = new_store();
+                keep_tails(&mut store);
+                store.append(&[block(1, 1, first), writes(1), certificate(1)]).expect("appends");
+                store.append(&[block(2, 2, second), writes(2)]).expect("appends");
+                disk.fault(call, if crashes { Fault::Crash } else { Fault::Error });
+                let _ = store.append(&replace);
+                let is_last = disk.no_fault();
+                if crashes {
+                    store = reopen(&disk, &mut rng(call)).0;
+                }
+                store.append(&replace).expect("appends");
+                let assert_replaced = |store: &GroupStore<MemDisk>| {
+                    let found = store.block(BlockId(2)).expect("reads").expect("a block");
+                    assert_eq!(trx_ids(&found), [trx_id(2, 0)], "call {call}");
+                    assert_eq!(store.find_trx(&trx_id(1, 0)), Ok(Some((BlockId(1), 0))));
+                    assert_eq!(store.find_trx(&trx_id(2, 1)), Ok(None), "call {call}");
+                    assert!(store.writes(BlockId(1)).expect("reads").is_some(), "call {call}");
+                };
+                assert_replaced(&store);
+                assert_replaced(&reopen(&disk, &mut rng(call)).0);
+                if is_last {
+                    break;
+                }
+            }
+        }
+    }
+}
