@@ -255,10 +255,8 @@ mutants! {
         LinkViewUnnamed,
         /// Anybody may sign a charter.
         CharterUnsigned,
-        /// A view of any size can be taken over.
+        /// A view of one producer can be taken over.
         TakeoverOfAnyView,
-        /// A takeover needs no vote.
-        TakeoverWithoutProducer,
         /// A takeover may name its own owners.
         TakeoverByOtherOwners,
         /// The owners' signatures of a takeover are not verified.
@@ -349,6 +347,10 @@ mutants! {
         TakeoverAgainstVote,
         /// An owner signs a takeover before the producers that stay have consented.
         TakeoverWithoutConsent,
+        /// The consent of a restored producer counts as that of an intact journal, so a takeover drops a certified block.
+        TakeoverTrustsAnyJournal,
+        /// Owners sign unasked when `f + 1` intact producers consent, although others are absent.
+        TakeoverIgnoresAbsent,
     }
     /// Those of the language of rules.
     EVALUATOR {

@@ -111,6 +111,9 @@ impl Canonical for BlockVote {
 /// Positions in a committee, ascending, with their signatures of a block hash in [`VOTE_DOMAIN`].
 pub type Votes = Vec<(NodeIndex, ViewSignature)>;
 
+/// `ProducerSign` of a takeover without votes.
+const NO_PRODUCER_SIGN: MemberSignature = MemberSignature([0; 65]);
+
 /// What a certificate rests on. It also decides the encoding.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Grounds {
@@ -118,7 +121,7 @@ pub enum Grounds {
     Majority,
     /// Format 5: the votes of `n - f` producers.
     AllButFaulty,
-    /// Format 5: at least one vote, and the owners' signatures.
+    /// Format 5: any number of votes, and the owners' signatures.
     Takeover(Box<Takeover>),
 }
 
@@ -134,7 +137,7 @@ pub struct Certificate {
     pub hash: Digest,
     /// Who signed.
     pub signatures: Votes,
-    /// `ProducerSign`: the member signature of the lowest index in `signatures`.
+    /// `ProducerSign`: the member signature of the lowest index in `signatures`; zeros if that is empty.
     pub producer_sign: MemberSignature,
     /// What it rests on.
     pub grounds: Grounds,
@@ -218,6 +221,19 @@ impl Certificate {
         Self::of_all(votes, committee, Grounds::Takeover(Box::new(takeover)))
     }
 
+    /// The certificate of a takeover for whose block no producer has voted.
+    #[must_use]
+    pub fn without_votes(header: &BlockHeader, takeover: Takeover) -> Self {
+        Self {
+            view: header.view,
+            id: header.id,
+            hash: header.hash(),
+            signatures: Votes::new(),
+            producer_sign: NO_PRODUCER_SIGN,
+            grounds: Grounds::Takeover(Box::new(takeover)),
+        }
+    }
+
     fn of_all<'a>(
         votes: impl IntoIterator<Item = &'a BlockVote>,
         committee: usize,
@@ -273,12 +289,14 @@ impl Certificate {
             Some(takeover) => check_takeover(votes, takeover, (self.id, hash), &Summary::of(view))?,
         }
         let lowest = votes.first().and_then(|(index, _)| view.producer(*index));
-        let shown = lowest.is_some_and(|p| p.member.verify(hash, &self.producer_sign.0));
+        let shown = lowest.map_or(self.producer_sign == NO_PRODUCER_SIGN, |p| {
+            p.member.verify(hash, &self.producer_sign.0)
+        });
         if shown { Ok(()) } else { Err(CertificateError::Signature) }
     }
 
     /// Checks that this certifies the block with this header in `view`, and that the block has the view's
-    /// format. It refuses a takeover, which the owners and one producer can make.
+    /// format. It refuses a takeover, which the owners can make alone.
     pub fn certifies(&self, header: &BlockHeader, view: &View) -> Result<(), CertificateError> {
         self.names(header, view).and_then(|()| self.verify(view))
     }
@@ -324,19 +342,14 @@ fn check_quorum(
     check_votes(votes, hash, producers, certificate_quorum(producers.len(), format))
 }
 
-/// Checks that a producer has voted for the block with this id and hash, and that the owners have taken it over.
+/// Checks the votes that there are for the block with this id and hash, and that the owners have taken it over.
 fn check_takeover(
     votes: &Votes,
     takeover: &Takeover,
     (id, hash): (BlockId, &Digest),
     view: &Summary,
 ) -> Result<(), CertificateError> {
-    check_votes(
-        votes,
-        hash,
-        &view.producers,
-        usize::from(!mutated(Mutant::TakeoverWithoutProducer)),
-    )?;
+    check_votes(votes, hash, &view.producers, 0)?;
     takeover.check((id.0, hash), view)
 }
 
@@ -358,7 +371,7 @@ fn check_votes(
         let producer = producers.get(index.get()).ok_or(CertificateError::Signers)?;
         items.push((producer.view_key, VOTE_DOMAIN, *hash, *signature));
     }
-    if verify_batch(&items) || mutated(Mutant::VotesUnverified) {
+    if items.is_empty() || verify_batch(&items) || mutated(Mutant::VotesUnverified) {
         Ok(())
     } else {
         Err(CertificateError::Signature)

@@ -14,7 +14,7 @@ use crate::mutants::{Mutant, mutated};
 /// Which takeovers a verifier accepts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Takeovers {
-    /// None: the owners and one producer could have made them.
+    /// None: the owners alone could have made them.
     #[default]
     Refused,
     /// Each that holds. The caller compares its base with the head of its anchor.

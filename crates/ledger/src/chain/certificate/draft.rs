@@ -15,6 +15,7 @@ pub struct TakeoverDraft {
     header: BlockHeader,
     /// The view that the block makes.
     next: Option<Summary>,
+    may_lose_writes: bool,
 }
 
 impl TakeoverDraft {
@@ -29,7 +30,20 @@ impl TakeoverDraft {
             && header.next_view() == next.as_ref().map(Summary::announcement);
         let mut takeover = Takeover::unsigned(base, base_votes, owners);
         let is_signed = takeover.add(&signatures, &header.hash()) == signatures.len();
-        (fits && is_signed).then_some(Self { takeover, header, next })
+        (fits && is_signed).then_some(Self { takeover, header, next, may_lose_writes: false })
+    }
+
+    /// The same draft, with the node's word on whether a later block may have a certificate.
+    #[must_use]
+    pub fn losing_writes(self, may_lose_writes: bool) -> Self {
+        Self { may_lose_writes, ..self }
+    }
+
+    /// Whether the node that wrote the draft says that a later block may have a certificate. No signature covers
+    /// this, so `false` proves nothing.
+    #[must_use]
+    pub const fn may_lose_writes(&self) -> bool {
+        self.may_lose_writes
     }
 
     /// The base, the owners, and their signatures so far.
@@ -70,7 +84,7 @@ impl TakeoverDraft {
 }
 
 impl Canonical for TakeoverDraft {
-    const MAX_BYTES: usize = Takeover::MAX_BYTES + BlockHeader::MAX_BYTES + Summary::MAX_BYTES;
+    const MAX_BYTES: usize = Takeover::MAX_BYTES + BlockHeader::MAX_BYTES + Summary::MAX_BYTES + 1;
     const NEWEST_VERSION: u8 = VERSION_WITH_HISTORY;
 
     fn version(&self) -> u8 {
@@ -83,11 +97,20 @@ impl Canonical for TakeoverDraft {
         if let Some(next) = &self.next {
             next.write(writer);
         }
+        // Release 0.5.0 cannot warn of lost writes, and refuses a draft with this further byte.
+        if self.may_lose_writes {
+            writer.u8(1);
+        }
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         let (takeover, header) = (Takeover::read(reader)?, BlockHeader::read(reader)?);
         let next = header.next_view().map(|_| Summary::read(reader)).transpose()?;
-        Self::new(takeover, header, next).ok_or(CodecError::Invalid("takeover"))
+        let may_lose_writes = reader.remaining() > 0;
+        if may_lose_writes && reader.u8()? != 1 {
+            return Err(CodecError::Invalid("mark of lost writes"));
+        }
+        let draft = Self::new(takeover, header, next).ok_or(CodecError::Invalid("takeover"))?;
+        Ok(draft.losing_writes(may_lose_writes))
     }
 }

@@ -1,4 +1,4 @@
-//! Takeovers: the owners end a view of two or three producers, one of which is silent.
+//! Takeovers: the owners end a view whose producers can certify no block.
 
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
@@ -116,7 +116,7 @@ impl Canonical for Owners {
 /// What a certificate has in place of the votes that are missing.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Takeover {
-    /// The last block that all producers have certified, or the view's parent.
+    /// The last block that the producers have certified, or the view's parent.
     pub base: BlockHeader,
     /// The votes for `base`; none if it is the view's parent.
     pub base_votes: Votes,
@@ -127,11 +127,16 @@ pub struct Takeover {
 }
 
 impl Takeover {
-    /// Whether a view of so many producers can be taken over. One producer is never silent beside a survivor, and
-    /// four go on without one.
+    /// Whether a view of so many producers can be taken over. A sole producer goes on from its backup instead.
     #[must_use]
     pub const fn is_possible(producers: usize) -> bool {
-        matches!(producers, 2 | 3)
+        producers >= 2
+    }
+
+    /// Whether only a takeover ends a view of so many producers, once `lost` of them cannot vote.
+    #[must_use]
+    pub const fn is_needed(producers: usize, lost: usize) -> bool {
+        Self::is_possible(producers) && lost > (producers - 1) / 3
     }
 
     /// What the owners sign.
@@ -200,7 +205,7 @@ impl Takeover {
     pub fn check_base(&self, id: u64, view: &Summary) -> Result<(), CertificateError> {
         let wrong = |why| Err(CertificateError::WrongTakeover(why));
         if !Self::is_possible(view.producers.len()) && !mutated(Mutant::TakeoverOfAnyView) {
-            return wrong("its view has not two or three producers");
+            return wrong("its view has only one producer");
         }
         let (base, base_hash) = (&self.base, self.base.hash());
         let Some(commitments) = base.commitments() else {

@@ -84,19 +84,30 @@ fn a_takeover_passes_only_for_nodes_and_for_verifiers_that_allow_it() {
 }
 
 #[test]
-fn nobody_takes_over_a_view_of_one_or_four() {
-    for producers in [1, 4] {
+fn the_owners_take_over_any_view_of_several_producers_also_without_votes() {
+    for producers in [1, 2, 4, 7] {
         let mut group = GroupFixture::with_history(producers);
         next(&mut group);
         group.taken_over = true;
-        let (header, certificate) = next(&mut group);
-        let error = CertificateError::WrongTakeover("its view has not two or three producers");
-        assert_eq!(certificate.certifies_for_node(&header, group.view()), Err(error));
+        let (header, voted) = next(&mut group);
+        let unvoted = Certificate::without_votes(&header, voted.takeover().unwrap().clone());
+        check_codec(&unvoted);
+        let alone = CertificateError::WrongTakeover("its view has only one producer");
+        for certificate in [&voted, &unvoted] {
+            let refusal = certificate.certifies_for_node(&header, group.view()).err();
+            assert_eq!(refusal, (producers == 1).then_some(alone));
+            assert_eq!(
+                certificate.certifies(&header, group.view()),
+                Err(CertificateError::Takeover)
+            );
+        }
+        let signed = Certificate { producer_sign: voted.producer_sign, ..unvoted };
+        assert!(signed.certifies_for_node(&header, group.view()).is_err());
     }
 }
 
 #[test]
-fn a_takeover_needs_a_producer_the_owners_and_a_certified_base() {
+fn a_takeover_needs_the_owners_and_a_certified_base() {
     let mut group = GroupFixture::with_history(3);
     let (base, certificate) = next(&mut group);
     group.taken_over = true;
@@ -112,7 +123,7 @@ fn a_takeover_needs_a_producer_the_owners_and_a_certified_base() {
     let takes = |takeover: Takeover| holds(&|its| its.takeover = Some(Box::new(takeover.clone())));
     let (owner, votes) = (&group.owner, &certificate.signatures);
     assert!(takes(by(owner, &base, votes)));
-    assert!(!holds(&|its| its.votes.clear()), "the owner alone");
+    assert!(!holds(&|its| its.votes[0].1.0[0] ^= 1), "a false vote");
     let stranger = by(&member(2), &base, votes);
     assert!(!takes(stranger.clone()), "a producer that calls itself the owner");
     assert!(!takes(Takeover { owners: Owners::founder(owner.public()), ..stranger }));

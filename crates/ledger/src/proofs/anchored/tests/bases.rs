@@ -445,7 +445,6 @@ pub fn takeovers(story: &Story, cases: &mut Cases) {
     let by_stranger = |hash: &Digest, it: &mut BareCertificate| {
         Takeover::by_founder(&member(2), of(it).base.clone(), of(it).base_votes.clone(), hash)
     };
-    refused("a takeover without a producer", &|_, it| it.votes.clear(), "0 signatures of 1");
     refused("a takeover without an owner", &|_, it| of(it).signatures.clear(), "too few owners");
     refused(
         "a takeover that a stranger has signed",
@@ -468,16 +467,38 @@ pub fn takeovers(story: &Story, cases: &mut Cases) {
     };
     refused("a takeover from a base of another view", &unvoted, "base is not of the view");
 
-    let (base, votes) = story.after[4].group.certified.last().unwrap().clone();
-    let four = with_link(&block(story.now(), &story.anchor(4)), |header, certificate, _| {
-        certificate.votes.truncate(1);
-        let takeover = Takeover::by_founder(&member(1), base, votes.signatures, &header.hash());
-        certificate.takeover = Some(Box::new(takeover));
-    });
+    let ended = |producers| {
+        let mut world = story.now().clone();
+        world.hand_over(producers);
+        world.put("orders", "1002", "paid");
+        let anchor = world.anchor();
+        world.group.taken_over = true;
+        world.hand_over(40..42);
+        world.put("orders", "1002", "open");
+        (block(&world, &anchor), anchor)
+    };
+    let (one, anchor) = ended(30..31);
     cases.refused(
+        "a takeover of one producer",
+        allowed(Case::of(&one), &anchor),
+        "only one producer",
+    );
+    let (four, anchor) = ended(30..34);
+    cases.holds(
         "a takeover of four producers",
-        allowed(four, &story.anchor(4)),
-        "two or three producers",
+        allowed(Case::of(&four), &anchor),
+        "extends on one_of_several after takeover 10 to 11",
+    );
+    let without_votes = || with_link(&four, |_, certificate, _| certificate.votes.clear());
+    cases.holds(
+        "a takeover without a producer",
+        allowed(without_votes(), &anchor),
+        "extends after takeover 10 to 11",
+    );
+    cases.refused(
+        "a takeover without a producer that is not allowed",
+        without_votes().anchor(&anchor),
+        "without all of its producers",
     );
 }
 
