@@ -457,6 +457,20 @@ pub const TAKEOVER_AGAIN_MS: u64 = 500;
 /// The longest such pause. The message has a whole block, and an owner without a node may take days.
 pub const TAKEOVER_AGAIN_LATEST_MS: u64 = 16_000;
 
+/// Pause between a member's messages in a roll call, in milliseconds. They are short, and only a stalled view has any.
+pub const ROLL_CALL_MS: u64 = 1_000;
+
+/// For how many milliseconds such a message counts. A few may be lost before their sender counts as absent.
+pub const PRESENCE_MS: u64 = 5 * ROLL_CALL_MS;
+
+/// How many further milliseconds a view gets if absent producers could complete its quorum. A restart or a short
+/// partition ends sooner.
+pub const ABSENCE_MS: u64 = 25_000;
+
+/// After how many milliseconds without a block a view is dead although a quorum says that it can vote. A slow view
+/// replaces several leaders in that time, and a liar must not put off its own removal for ever.
+pub const BARREN_QUORUM_MS: u64 = 300_000;
+
 /// How long a group may make no progress, beyond its normal pauses, before it counts as standing still.
 /// Within this time a lost message is retransmitted, and a node restarts.
 pub const STANDSTILL_MS: u64 = 5_000;

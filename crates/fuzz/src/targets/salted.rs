@@ -158,6 +158,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         block: block.clone().into(),
         takeover: signed,
         consents: [].into(),
+        intact: None,
     };
 
     let seeds = [

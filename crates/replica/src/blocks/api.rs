@@ -176,6 +176,9 @@ pub enum Command {
     /// The operator vouches that the block with this hash has no certificate, so that this producer can consent to
     /// the takeover of another one (TKO-10).
     GiveUpVote(Digest),
+    /// The operator lets this node's owner sign the takeover of the block with this hash, and of the block that
+    /// completes that takeover, although a later block may have a certificate (TKO-13).
+    AcceptLostWrites(Digest),
     /// The operator confirms that this member has no newer data than those that were restored, and that the
     /// ledger is complete. A sole producer that waits for this confirmation goes on (REC-4). A node that has seen
     /// later blocks gives them up, if no peer has offered any (SEN-6).
@@ -504,6 +507,10 @@ pub struct GroupStatus {
     pub needs_state: bool,
     /// The other elected members, while this member waits with its seat because it reaches too few of them.
     pub seat_awaits: Vec<MemberPublicKey>,
+    /// The block whose takeover this node's owner signs only after [`Command::AcceptLostWrites`].
+    pub takeover_waits: Option<BlockId>,
+    /// The block by which the owners have begun a history that lacks certified blocks of this node.
+    pub rival_takeover: Option<BlockId>,
 }
 
 impl GroupStatus {

@@ -150,10 +150,17 @@ pub struct Terms {
     pub lifetime_ns: i64,
     /// The proposer's comment.
     pub memo: String,
+    /// The producers that the proposer's node cannot reach. A removal needs a change if the view cannot order without them.
+    pub away: Vec<MemberPublicKey>,
 }
 
 impl Default for Terms {
     fn default() -> Self {
-        Self { manner: Manner::Propose, lifetime_ns: DEFAULT_LIFETIME_NS, memo: String::new() }
+        Self {
+            manner: Manner::Propose,
+            lifetime_ns: DEFAULT_LIFETIME_NS,
+            memo: String::new(),
+            away: Vec::new(),
+        }
     }
 }

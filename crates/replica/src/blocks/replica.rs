@@ -26,10 +26,11 @@ mod skipping;
 mod turn;
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::sync::Arc;
 
 use quorate_consensus::committee::Committee;
-use quorate_consensus::core::Core;
+use quorate_consensus::core::{Core, Journal};
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
@@ -121,6 +122,8 @@ impl<C: Core> Replica<C> {
             removal: self.joining.removal(&self.local, self.ordering.is_producer()),
             needs_state: self.fetching.sync.needs_state(),
             seat_awaits: self.succession.awaited().to_vec(),
+            takeover_waits: self.changing.awaited_acceptance(&self.local),
+            rival_takeover: self.changing.rival.block(),
         };
         if let Some(chain) = self.local.chain() {
             status.head = chain.head.id;
@@ -195,11 +198,12 @@ impl<C: Core> Replica<C> {
         self.ordering.flow().is_known()
     }
 
-    /// Whether this member keeps gossiped trxs: it is a producer, and its pool has room for more or can make some (SHR-2).
+    /// Whether this member keeps gossiped trxs: it is a producer or expects the result of a change, and its pool has room for more or can make some (SHR-2).
     #[must_use]
     pub fn keeps_gossip(&self) -> bool {
         let makes_room = self.shares_pool() && self.pool.can_trim();
-        self.ordering.is_producer() && (makes_room || self.pool.has_room_for_gossip())
+        (self.ordering.is_producer() || self.changing.expects_result(&self.local))
+            && (makes_room || self.pool.has_room_for_gossip())
     }
 
     /// Reports how full the buffers of this member are, each against its limit. Cheap enough for
@@ -252,8 +256,11 @@ impl<C: Core> Replica<C> {
     }
 
     /// See [`BlockLedger::takeover`](crate::blocks::query::BlockLedger::takeover).
-    pub(super) fn takeover_standing(&self) -> Option<TakeoverStanding> {
-        self.changing.takeover_standing(&self.context())
+    pub(super) fn takeover_standing<J: Journal<Error: Display>>(
+        &self,
+        journal: &J,
+    ) -> Option<TakeoverStanding> {
+        self.changing.takeover_standing(&self.context(), journal)
     }
 
     /// What the group waits for; `None` while it makes progress. Called in every turn.

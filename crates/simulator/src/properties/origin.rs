@@ -100,7 +100,7 @@ impl Origins {
             | Command::FreshHeads(_)
             | Command::Join { .. }
             | Command::Leave => {}
-            Command::SignTakeover(..) | Command::GiveUpVote(_) => {}
+            Command::SignTakeover(..) | Command::GiveUpVote(_) | Command::AcceptLostWrites(_) => {}
         }
     }
 

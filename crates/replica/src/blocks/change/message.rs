@@ -14,6 +14,11 @@ use quorate_ledger::encoding::proto::ChangeConsensusReq;
 
 use super::limits::{MAX_ACK, MAX_DEALING, MAX_REQUEST};
 use super::motion::Motion;
+use super::roll_call::Presence;
+
+/// A PRESENCE travels as an ACK for this request, which nobody can make. Release 0.5.0 ignores such an ACK, but would
+/// count a new variant against its sender.
+const PRESENCE: Digest = Digest(*b"quorate.takeover-presence.v5\0\0\0\0");
 
 /// A message of the consensus change. `request` is the request's `MsgHash` throughout.
 #[derive(Clone, PartialEq, Debug, Image)]
@@ -59,6 +64,8 @@ pub enum ChangeMessage {
     },
     /// What the sender knows of a takeover.
     Takeover(Box<Motion>),
+    /// The sender waits in vain for the view to order a change.
+    Presence(Presence),
 }
 
 impl ChangeMessage {
@@ -73,6 +80,7 @@ impl ChangeMessage {
             Self::Proof { .. } => "PROOF",
             Self::Ask { .. } => "ASK",
             Self::Takeover(_) => "TAKEOVER",
+            Self::Presence(_) => "PRESENCE",
         }
     }
 }
@@ -115,6 +123,9 @@ impl Canonical for ChangeMessage {
                 writer.u8(6);
                 writer.raw(&request.0);
             }
+            Self::Presence(presence) => {
+                Self::Ack { request: PRESENCE, ack: presence.to_bytes() }.write(writer)
+            }
             Self::Takeover(motion) => {
                 writer.u8(7);
                 writer.bytes(&motion.to_bytes());
@@ -133,10 +144,15 @@ impl Canonical for ChangeMessage {
                 request: digest(reader)?,
                 sealed: reader.bytes("dealing", MAX_DEALING)?.to_vec(),
             },
-            4 => Self::Ack {
-                request: digest(reader)?,
-                ack: reader.bytes("acknowledgement", MAX_ACK)?.to_vec(),
-            },
+            4 => {
+                let request = digest(reader)?;
+                let ack = reader.bytes("acknowledgement", MAX_ACK)?;
+                if request == PRESENCE {
+                    Self::Presence(Presence::from_bytes(ack)?)
+                } else {
+                    Self::Ack { request, ack: ack.to_vec() }
+                }
+            }
             5 => Self::Proof {
                 request: digest(reader)?,
                 attempt: reader.u64()?,

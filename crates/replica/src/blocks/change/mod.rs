@@ -60,6 +60,7 @@ pub mod limits;
 pub mod answers;
 mod approved;
 mod attempt;
+pub mod consent;
 mod keys;
 mod message;
 pub mod motion;
@@ -67,6 +68,7 @@ mod notes;
 mod owner;
 mod proof;
 mod revising;
+pub mod roll_call;
 mod round;
 #[cfg(test)]
 mod tests;
@@ -286,7 +288,7 @@ impl<G: KeyGeneration> Change<G> {
             | ChangeMessage::Ack { request, .. }
             | ChangeMessage::Proof { request, .. }
             | ChangeMessage::Ask { request } => self.newest_of(request),
-            ChangeMessage::Takeover(_) => None,
+            ChangeMessage::Takeover(_) | ChangeMessage::Presence(_) => None,
         };
         if let Some(round) = nonce.and_then(|nonce| self.rounds.get_mut(&nonce))
             && let Some(index) = round.index_of(&from)

@@ -302,7 +302,8 @@ impl<G: KeyGeneration> Round<G> {
     ) {
         self.heard.insert(from, turn.env.now);
         match message {
-            ChangeMessage::Request(_) | ChangeMessage::Takeover(_) => {}
+            ChangeMessage::Request(_) | ChangeMessage::Takeover(_) | ChangeMessage::Presence(_) => {
+            }
             ChangeMessage::Offer { view_key, .. } => self.on_offer(turn, from, view_key),
             ChangeMessage::Dealing { sealed, .. } => self.on_dealing(turn, from, sealed),
             ChangeMessage::Ack { ack, .. } => self.on_ack(turn, from, &ack),

@@ -1,6 +1,7 @@
 //! Tests of whole changes among several nodes, with events in random order; see [`world`].
 
 mod model;
+mod takeover_model;
 mod world;
 
 use std::collections::BTreeSet;

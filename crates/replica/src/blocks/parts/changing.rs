@@ -1,11 +1,12 @@
 //! Replaces the view when the owners want that.
 //!
 //! The consensus change ([`crate::blocks::change`]) agrees on the next view and makes its keys. Its result is a trx,
-//! which the view in force orders. A view of two or three producers orders nothing while it lacks one of them: then
+//! which the view in force orders. A view orders nothing while it lacks more than `f` producers: then
 //! [`approvals`] counts the owners' votes in the pool, and [`handover`] or [`takeover`] ends the view.
 
 pub(crate) mod approvals;
 mod handover;
+mod rival;
 mod takeover;
 
 use std::collections::BTreeMap;
@@ -36,6 +37,7 @@ use crate::blocks::wire::{self, MemberFrame};
 use crate::executor;
 use crate::executor::committee::Roster;
 use approvals::Approvals;
+use rival::Rival;
 use takeover::Taking;
 
 /// What [`Changing`] reads of the other parts.
@@ -54,6 +56,7 @@ pub(crate) struct Changing<C: Core> {
     wake: Option<Time>,
     approvals: Approvals,
     taking: Taking,
+    pub(crate) rival: Rival,
     /// TKO-1: since when a CONSENSUS trx waits in a view that can be taken over.
     change_waits_since: Option<Time>,
 }
@@ -88,6 +91,7 @@ impl<C: Core> Changing<C> {
             wake: None,
             approvals: Approvals::default(),
             taking: Taking::default(),
+            rival: Rival::default(),
             change_waits_since: None,
         }
     }
@@ -112,6 +116,14 @@ impl<C: Core> Changing<C> {
     /// See [`Change::newest_nonce`].
     pub(crate) fn newest_nonce(&self) -> u64 {
         self.change.as_ref().map_or(0, Change::newest_nonce)
+    }
+
+    /// Whether this member may need the result of a change for a takeover, also if it has no view keys.
+    pub(crate) fn expects_result(&self, local: &Local) -> bool {
+        local.chain().is_some_and(|chain| {
+            chain.allows_takeover()
+                && (self.newest_nonce() > 0 || chain.view().index_of(&local.me()).is_some())
+        })
     }
 
     /// The participants whose answers a consensus change lacks: it needs one from each.
@@ -188,19 +200,22 @@ impl<C: Core> Changing<C> {
     /// The request of act 1 for a member that may not order any more. `None` if it is no producer, or if an election
     /// replaces it: unlike a change, that needs no answer of every member. A view of two or three needs the request,
     /// because the producer can stop before the election ends. The request also leaves out all that `acts` remove.
+    ///
+    /// `away` is `Some` if the view may lack its quorum, and so be unable to order an election. It names the producers
+    /// that this node cannot reach.
     pub(crate) fn request_without(
         &mut self,
         cx: &Context<'_, C>,
         env: &mut Env,
         leaving: &MemberPublicKey,
         acts: &[governance::Act],
+        away: Option<&[MemberPublicKey]>,
     ) -> Result<Option<ChangeConsensusReq>, CommandError> {
         let chain = cx.local.chain().ok_or(CommandError::NotReady)?;
         let view = chain.view();
         let elects = view.protocol.elects_committees();
-        if view.index_of(leaving).is_none()
-            || (elects && Committee::new(view.producers.len()).faulty() > 0)
-        {
+        let tolerates_faults = Committee::new(view.producers.len()).faulty() > 0;
+        if view.index_of(leaving).is_none() || (elects && tolerates_faults && away.is_none()) {
             return Ok(None);
         }
         // The change replaces an election that waits, so it lists those who were elected.
@@ -210,6 +225,17 @@ impl<C: Core> Changing<C> {
         producers.extend(elected.filter(|member| view.index_of(member).is_none()));
         producers.retain(|member| member != leaving && governance::may_order(&chain.state, member));
         producers.retain(|member| !acts.contains(&governance::Act::Remove(member.address())));
+        if let Some(away) = away.filter(|_| tolerates_faults) {
+            // A change needs all that it lists, and an earlier one of this standstill may have left out a lost producer.
+            if let Some(earlier) = self.approvals.requests().last() {
+                producers
+                    .retain(|member| earlier.producer_pubkey_list.contains(&member.to_string()));
+            }
+            // A proposal replaces one key only, so it cannot name the other lost producers.
+            if acts.iter().any(|act| matches!(act, governance::Act::Replace { .. })) {
+                producers.retain(|member| !away.contains(member));
+            }
+        }
         if producers.is_empty() {
             producers.push(cx.local.me());
         }

@@ -53,7 +53,7 @@ use crate::limits::{SNAPSHOT_BACKLOG, SNAPSHOT_BLOCKS};
 use before::LedgerPrefix;
 use lineage::{Origin, edge_note};
 
-/// Note of [`Topic::Group`] with the last block for which this member has voted in a view that can be taken over (TKO-4).
+/// Note of [`Topic::Group`] with the last block for which this member has voted in a view of two or three, or in a takeover (TKO-4).
 /// It stays after the certificate, because damage to the ledger files must not undo that vote (TKO-5).
 pub(crate) const PENDING_NOTE: &[u8] = b"pending";
 
@@ -107,6 +107,11 @@ impl Chain {
     /// Whether the owners can end the view in force by a takeover.
     pub(crate) fn allows_takeover(&self) -> bool {
         self.view().format.has_full_quorum() && Takeover::is_possible(self.view().producers.len())
+    }
+
+    /// Whether the loss of any one producer leads to a takeover, as in a view of two or three.
+    pub(crate) fn needs_all_producers(&self) -> bool {
+        self.allows_takeover() && Takeover::is_needed(self.view().producers.len(), 1)
     }
 
     /// Keeps the certificate of the head, on which a takeover may have to build.
@@ -327,6 +332,8 @@ pub(crate) struct Ledger {
     unstored_ids: bool,
     /// Trxs of blocks that this turn has recorded. The journal does not know them yet.
     fresh: BTreeSet<TrxId>,
+    /// The block that this turn has retracted. The journal still knows its trxs.
+    retracted: Option<BlockId>,
     /// The last block that the journal has durably with its certificate.
     durable: BlockId,
     /// Callers read this while the disk refuses the turn.
@@ -488,6 +495,7 @@ impl Ledger {
         if self.fresh.contains(id) {
             return Ok(true);
         }
+        let block = self.retracted.map_or(block, |retracted| retracted.min(block));
         Ok(journal.find_trx(id.0.as_bytes())?.is_some_and(|(found, _)| found < block))
     }
 
@@ -499,6 +507,7 @@ impl Ledger {
     /// Notes that all earlier records are durable. The driver begins a turn only then.
     pub(crate) fn begin_turn(&mut self) {
         self.fresh.clear();
+        self.retracted = None;
         self.durable = self.head_id();
         self.chain_before = ChainBefore::Same;
         self.chain.iter_mut().for_each(Chain::make_postings);
@@ -536,14 +545,30 @@ impl Ledger {
 
     /// BLK-1, TKO-4: records the block after the head before this member votes for it.
     pub(crate) fn record_for_vote(&mut self, pending: &mut Pending, log: WriteLog, out: &mut Out) {
-        let Some(chain) = self.chain.as_ref().filter(|chain| chain.allows_takeover()) else {
-            return self.record_block(pending, log, out);
-        };
+        if self.chain().is_some_and(Chain::needs_all_producers) {
+            self.record_in_note(pending, log, out);
+        } else {
+            self.record_block(pending, log, out);
+        }
+    }
+
+    /// TKO-4: records the block after the head in a note, because another one may well replace it.
+    pub(crate) fn record_in_note(&self, pending: &mut Pending, log: WriteLog, out: &mut Out) {
+        let chain = self.chain.as_ref().expect("a block follows a chain");
         pending.unfiled = Some(chain.record_of(pending, log));
         out.record(pending_note(pending.bytes()));
     }
 
-    /// TKO-10: erases the block that [`Self::record_for_vote`] has put into a note.
+    /// TKO-4: takes a block that waits for votes out of the ledger files, if it is there. An earlier turn must have
+    /// recorded it.
+    pub(crate) fn retract(&mut self, pending: &Pending, out: &mut Out) {
+        if pending.unfiled.is_none() {
+            out.record(Record::Retract { id: pending.id() });
+            self.retracted = Some(pending.id());
+        }
+    }
+
+    /// TKO-10: erases the block that [`Self::record_in_note`] has put into a note.
     pub(crate) fn erase_vote(out: &mut Out) {
         out.record(pending_note(Arc::from([])));
     }

@@ -34,6 +34,7 @@ use quorate_crypto::member::MemberKey;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
 use quorate_ledger::chain::certificate::{BlockVote, Certificate};
+use quorate_ledger::chain::header::BlockHeader;
 use quorate_ledger::chain::view::View;
 use quorate_ledger::encoding::codec::{Canonical as _, CodecError, Reader, Writer};
 use quorate_ledger::encoding::ids::{BlockId, Epoch, GroupId, ViewNumber};
@@ -43,13 +44,12 @@ use super::ledger::Chain;
 use crate::api::Address;
 use crate::blocks::api::{GroupConfig, Notice, Output};
 use crate::blocks::block_maker::{Head, Pending, Votes};
+use crate::blocks::change::roll_call::handover_pause;
 use crate::blocks::flow::Flow;
 use crate::blocks::names::Names;
 use crate::blocks::rest::counts_epochs;
 use crate::blocks::wire;
-use crate::limits::{
-    HANDOVER_LATEST_MS, HANDOVER_MS, MAX_QUEUED_DECISIONS, READ_RETRY_MS, SMALL_BLOCK, VOTE_WINDOW,
-};
+use crate::limits::{MAX_QUEUED_DECISIONS, READ_RETRY_MS, SMALL_BLOCK, VOTE_WINDOW};
 use begun::EpochHeads;
 use producer::Producing;
 use recall::Past;
@@ -264,8 +264,7 @@ impl<C: Core> Ordering<C> {
         } else {
             producing.awaits_others_since()?
         };
-        let pauses = producing.view.interval_ms.saturating_mul(5);
-        Some(since.after(pauses.clamp(HANDOVER_MS, HANDOVER_LATEST_MS)))
+        Some(since.after(handover_pause(&producing.view)))
     }
 
     /// HND-3: whether the epoch in progress cannot have made a block at another producer.
@@ -373,7 +372,9 @@ impl<C: Core> Ordering<C> {
     ) -> Option<(Pending, Certificate)> {
         let (id, hash) = self.pending.as_ref().map(|pending| (pending.id(), pending.hash))?;
         let certificate = self.votes.certificate(id, hash, view)?;
-        for voter in self.votes.dissenters(id, hash) {
+        // A correct producer may have voted for the block that a takeover replaces.
+        let is_decided = self.pending.as_ref().is_some_and(|it| it.unfiled.is_none());
+        for voter in self.votes.dissenters(id, hash).into_iter().filter(|_| is_decided) {
             let detail = format!("a vote for another block {id}");
             out.accuse(Evidence::new(voter, Fault::BadVote, detail));
         }
@@ -386,12 +387,20 @@ impl<C: Core> Ordering<C> {
     /// the next block. Fails with the reason if that certifies another block, unless a takeover may replace it (TKO-4).
     pub(crate) fn take_recorded(
         &mut self,
+        header: &BlockHeader,
         certificate: &Certificate,
         out: &mut Out,
     ) -> Result<Option<Pending>, String> {
+        let is_marked = header.commitments().is_some_and(|said| said.last_takeover == header.id);
         match &self.pending {
             Some(pending) if pending.hash != certificate.hash => {
-                let is_replaced = pending.unfiled.is_some() && certificate.takeover().is_some();
+                // A view of four or more can also go on without the producers that have consented to a takeover.
+                let me = self.seat().map(|(_, me)| me);
+                let has_signed =
+                    certificate.signatures.iter().any(|(signer, _)| Some(*signer) == me);
+                let is_replaced = is_marked
+                    || certificate.takeover().is_some()
+                    || (pending.unfiled.is_some() && !has_signed);
                 if is_replaced { Ok(None) } else { Err(conflict(pending, certificate, out)) }
             }
             _ => Ok(self.pending.take()),

@@ -24,9 +24,11 @@ pub struct TakeoverStanding {
     pub awaited: Vec<MemberPublicKey>,
     /// The producers that have voted for another block with this id.
     pub dissenters: Vec<MemberPublicKey>,
+    /// Whether a later block may have a certificate, so that no owner signs unasked. False while a consent is awaited.
+    pub may_lose_writes: bool,
     /// The owners, and their signatures so far.
     pub takeover: Takeover,
-    /// What an owner without a node signs. Only a producer has it, when none is awaited.
+    /// What an owner without a node signs. Only a member that has consented has it, when none is awaited.
     pub draft: Option<TakeoverDraft>,
 }
 
@@ -41,6 +43,6 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     /// may not be durable.
     pub fn takeover(&self) -> Result<Option<TakeoverStanding>, QueryError> {
         self.chain()?;
-        Ok(self.replica.takeover_standing().filter(|_| !self.stalled))
+        Ok(self.replica.takeover_standing(self.journal).filter(|_| !self.stalled))
     }
 }

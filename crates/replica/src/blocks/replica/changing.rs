@@ -1,17 +1,21 @@
 //! Connects the parts that replace the view with ledger, pool and ordering.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use prost::Message as _;
 use quorate_consensus::core::{Core, Env, Journal};
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
+use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::certificate::Takeover;
 use quorate_ledger::chain::trx::TrxType;
 use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::proto::CommitteeAction;
 
 use super::Replica;
+use crate::api::Awaited;
 use crate::blocks::api::{CommandError, Reply};
 use crate::blocks::change::{ChangeMessage, ChangeStep, Wish};
 use crate::blocks::parts::Out;
@@ -74,6 +78,8 @@ impl<C: Core> Replica<C> {
         if let ChangeMessage::Takeover(motion) = &frame.message {
             let (changing, cx) = self.changing();
             changing.receive_motion(&cx, journal, &frame.from, motion, out);
+        } else if let ChangeMessage::Presence(presence) = &frame.message {
+            self.changing.hear_presence(&self.local, frame.from, *presence);
         } else if let Some(step) = self.changing.receive(&self.local, env, frame) {
             self.changed(env, step, out);
         }
@@ -119,6 +125,19 @@ impl<C: Core> Replica<C> {
         }
     }
 
+    /// Whether the view may be unable to order a proposal. The host cannot reach the producers that are `away`.
+    pub(super) fn may_lack_quorum(&self, away: &[MemberPublicKey]) -> bool {
+        let Some(view) = self.local.view() else { return false };
+        let unheard = self.ordering.unheard(self.local.now, &self.watch).map(|it| it.member);
+        let lost = BTreeSet::from_iter(unheard.chain(away.iter().copied()));
+        // Such a producer cannot tell how many others are in the same condition.
+        let is_out = view.index_of(&self.local.me()).is_some()
+            && !self.ordering.can_join_quorum(self.local.head_id());
+        is_out
+            || Takeover::is_needed(view.producers.len(), lost.len())
+            || self.waiting_for().is_some_and(|it| it.what != Awaited::ConsensusChange)
+    }
+
     /// Ends a view that has lost a producer, if that is due and allowed: by a takeover, or alone (HND-1 to HND-3).
     pub(super) fn hand_over<J: Journal<Error: Display>>(
         &mut self,
@@ -145,6 +164,8 @@ impl<C: Core> Replica<C> {
         out: &mut Out,
     ) {
         loop {
+            let (changing, cx) = self.changing();
+            changing.call_roll(&cx);
             self.changing.drop_idle_motion(&self.local, out);
             if !(self.fetching.sync.is_behind() && self.changing.awaits_blocks(&self.local)) {
                 let (changing, cx) = self.changing();
@@ -152,25 +173,42 @@ impl<C: Core> Replica<C> {
                 self.consent(journal, out);
                 self.changing.sign_as_owner(&self.local, out);
             }
-            let Some(certificate) = self.changing.certify_by_owners(&self.context(), out) else {
+            let Some((certificate, executed)) =
+                self.changing.certify_by_owners(&self.context(), journal, out)
+            else {
                 break;
             };
-            let pending = self.ordering.take_pending().expect("it has voted");
+            let pending = match executed {
+                Some((mut pending, log)) => {
+                    self.local.ledger.record_block(&mut pending, log, out);
+                    pending
+                }
+                None => self.ordering.take_pending().expect("it has voted"),
+            };
             self.certified(env, pending, certificate, out);
             self.follow_approvals(env, journal, out);
         }
         self.changing.send_motion(&self.local, out);
+        let (changing, cx) = self.changing();
+        changing.say_presence(&cx, out);
     }
 
     /// TKO-6: votes for the block of the motion and consents to it, if this producer may.
     fn consent<J: Journal<Error: Display>>(&mut self, journal: &J, out: &mut Out) {
         let Some(consent) = self.changing.due_consent(&self.context(), journal) else { return };
         if let Some((mut pending, log)) = consent.vote {
-            self.ordering.take_pending();
-            self.local.ledger.record_for_vote(&mut pending, log, out);
+            self.retract_vote(out);
+            self.local.ledger.record_in_note(&mut pending, log, out);
             self.ordering.made_block(self.local.head_id(), pending, out);
         }
-        self.changing.consent(&self.local, out);
+        self.changing.consent(&self.local, consent.is_intact, out);
+    }
+
+    /// TKO-4: drops the block that waits for votes, because another one takes its place.
+    pub(super) fn retract_vote(&mut self, out: &mut Out) {
+        if let Some(replaced) = self.ordering.take_pending() {
+            self.local.ledger.retract(&replaced, out);
+        }
     }
 
     /// TKO-10: forgets this producer's vote for the block with this hash, and its motion.
@@ -181,6 +219,7 @@ impl<C: Core> Replica<C> {
     ) -> Result<Reply, CommandError> {
         let (changing, cx) = self.changing();
         let reply = changing.give_up_vote(&cx, block, out)?;
+        self.retract_vote(out);
         self.ordering.forget_votes();
         Ok(reply)
     }

@@ -83,6 +83,9 @@ impl<C: Core> Replica<C> {
             Command::SignTakeover(block, signed) => {
                 self.changing.sign_takeover(&self.local, &block, &signed, out)
             }
+            Command::AcceptLostWrites(block) => {
+                self.changing.accept_lost_writes(&self.local, block, out)
+            }
             Command::GiveUpVote(block) => self.give_up_vote(&block, out),
             Command::Prune { .. } if self.fetching.history.reads_blocks() => {
                 let why = "the node still reads its blocks for their hashes; try again later";
@@ -278,9 +281,12 @@ impl<C: Core> Replica<C> {
     pub(super) fn gossiped<J: Journal>(&mut self, journal: &J, trx: CheckedTrx) {
         let id = trx.id;
         self.ordering.offer_named(&trx);
+        // A takeover needs the approval and the result also if a block that waits for votes has them.
+        let ends_views = matches!(trx.kind, TrxType::Govern | TrxType::Consensus);
+        let before = if ends_views { self.local.head_id().next() } else { BlockId(u64::MAX) };
         if self.keeps(&trx)
             && !self.pool.has_bytes(&id, &trx.bytes)
-            && !self.local.ledger.packaged(journal, &id, BlockId(u64::MAX)).unwrap_or(true)
+            && !self.local.ledger.packaged(journal, &id, before).unwrap_or(true)
         {
             self.offer((self.local.now, id, trx));
         }
@@ -294,7 +300,9 @@ impl<C: Core> Replica<C> {
 
     /// APR-1: whether this node keeps a gossiped trx.
     fn keeps(&self, trx: &CheckedTrx) -> bool {
-        self.ordering.is_producer() || may_have_votes(&self.local, trx)
+        self.ordering.is_producer()
+            || may_have_votes(&self.local, trx)
+            || (trx.kind == TrxType::Consensus && self.changing.expects_result(&self.local))
     }
 
     /// DRP-4: gives the pool a gossiped trx that is not in the ledger.
@@ -366,8 +374,8 @@ impl<C: Core> Replica<C> {
         }
     }
 
-    /// Makes an idle group order a block: for the indexes that are being built (IDX-6), or to end an epoch that this
-    /// producer sits out (AMN-3).
+    /// Makes an idle group order a block: for the indexes that are being built (IDX-6), to end an epoch that this
+    /// producer sits out (AMN-3), or for the first anchor after a takeover (TKO-14).
     pub(super) fn order_marker<J: Journal<Error: Display>>(
         &mut self,
         env: &mut Env,
@@ -379,6 +387,8 @@ impl<C: Core> Replica<C> {
             "AMN-3"
         } else if indexes::is_building(&chain.state) {
             "IDX-6"
+        } else if chain.lacks_ordinary_block() {
+            "TKO-14"
         } else {
             return;
         };
@@ -454,8 +464,9 @@ impl<C: Core> Replica<C> {
         let newcomer = if let Intent::Replace(wish) = &intent { wish.successor } else { None };
         let (mut acts, leaving) = Owner::of(&self.local).plan(env, intent, terms)?;
         if let Some(leaving) = leaving {
+            let away = self.may_lack_quorum(&terms.away).then_some(&terms.away[..]);
             let (changing, cx) = self.changing();
-            let request = changing.request_without(&cx, env, &leaving, &acts)?;
+            let request = changing.request_without(&cx, env, &leaving, &acts, away)?;
             acts.extend(request.map(|request| Act::Change(Box::new(request))));
         }
         self.propose_acts(env, journal, (acts, newcomer), terms, out)

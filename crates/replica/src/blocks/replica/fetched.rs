@@ -203,8 +203,11 @@ impl<C: Core> Replica<C> {
     ) -> BlockVerdict {
         let Some(chain) = self.local.chain() else { return BlockVerdict::Known };
         let (block, certificate) = inbound.bytes();
-        if Block::peek(block).is_ok_and(|header| header.id <= chain.head.id) {
-            return BlockVerdict::Known;
+        if let Ok(header) = Block::peek(block) {
+            self.changing.rival.examine(&self.local, peer, &header, certificate, out);
+            if header.id <= chain.head.id {
+                return BlockVerdict::Known;
+            }
         }
         let block = match inbound.checked() {
             Some(checked) => Arc::clone(checked.get()),
@@ -241,10 +244,16 @@ impl<C: Core> Replica<C> {
         {
             return BlockVerdict::Wrong(error.to_string());
         }
-        match self.ordering.take_recorded(&certificate, out) {
+        match self.ordering.take_recorded(&block.header, &certificate, out) {
             Ok(Some(pending)) => {
                 self.certified(env, pending, certificate, out);
                 return BlockVerdict::Applied;
+            }
+            // TKO-4: the journal cannot append a block and retract it in one step.
+            Ok(None)
+                if self.ordering.awaits_certificate() && self.local.ledger.has_fresh_block() =>
+            {
+                return BlockVerdict::Ahead(id);
             }
             Ok(None) => {}
             Err(why) => return BlockVerdict::Wrong(why),
@@ -277,7 +286,7 @@ impl<C: Core> Replica<C> {
             }
             Ok(Ok((mut pending, log))) => {
                 // TKO-4: the block replaces any that this member has voted for.
-                self.ordering.take_pending();
+                self.retract_vote(out);
                 self.local.ledger.record_block(&mut pending, log, out);
                 self.certified(env, pending, certificate, out);
                 BlockVerdict::Applied

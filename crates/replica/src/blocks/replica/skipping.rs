@@ -17,6 +17,12 @@ impl<C: Core> Replica<C> {
     pub(super) fn skip_to(&mut self, env: &mut Env, downloaded: Downloaded, out: &mut Out) {
         let left = self.local.view().expect("a state follows the genesis documents").number;
         let (block, certificate) = (Arc::clone(&downloaded.block), downloaded.certificate.clone());
+        // TKO-4: a takeover may have replaced the block for which this member has voted.
+        if block.header.commitments().is_some_and(|said| said.last_takeover > self.local.head_id())
+            || certificate.takeover().is_some()
+        {
+            self.retract_vote(out);
+        }
         self.local.ledger.take_over(downloaded, out);
         let chain = self.local.chain().expect("it has taken the state");
         let (head, view) = (chain.head, chain.view().number);

@@ -3,6 +3,7 @@
 mod batches;
 mod clocks;
 mod committee;
+mod dead_views;
 mod dropping;
 mod earlier_ids;
 mod envelopes;

@@ -174,7 +174,10 @@ impl<C: Core> Replica<C> {
             }
 
             // Answers and hints of peers.
-            Inbound::Head { id, .. } => sync.claim(peer, id, local.head_id()),
+            Inbound::Head { id, hash, .. } => {
+                sync.claim(peer, id, local.head_id());
+                self.changing.rival.compare_head(local, journal, peer, (id, hash), out);
+            }
             Inbound::Genesis(documents) => self.take_genesis(env, *documents, out),
             Inbound::Blocks(blocks) if blocks.is_empty() => self.refused(peer),
             Inbound::Blocks(blocks) => self.take_blocks(env, journal, peer, &blocks, out),

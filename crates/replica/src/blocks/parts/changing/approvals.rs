@@ -1,4 +1,4 @@
-//! Counts the votes that wait in the pool, because a view of two or three that lacks a producer orders no proposal.
+//! Counts the votes that wait in the pool, because a view without its quorum orders no proposal.
 //!
 //! | line | rule |
 //! |---|---|

@@ -54,7 +54,8 @@ impl<C: Core> Changing<C> {
     }
 
     /// Notes that the view has ended, so that no change waits for it any more.
-    pub(crate) const fn end_view(&mut self) {
+    pub(crate) fn end_view(&mut self) {
+        self.taking.end_roll_call();
         self.change_waits_since = None;
     }
 
@@ -85,11 +86,7 @@ impl<C: Core> Changing<C> {
         journal: &J,
     ) -> Option<(Decision, Planned)> {
         let chain = cx.local.chain()?;
-        let own = cx.pool.own().filter_map(|id| cx.pool.get(id));
-        let trxs = own.chain(cx.pool.of_kind(false).map(|(_, trx)| trx));
-        let results = trxs.filter(|trx| trx.kind == TrxType::Consensus);
-        let mut results: Vec<_> =
-            results.filter_map(|trx| Some((cx.result_of(chain, trx)?, trx))).collect();
+        let mut results = cx.waiting_results(chain);
         if chain.allows_takeover() {
             results.sort_by_key(|(request, _)| Reverse(request.nonce));
         }
@@ -111,13 +108,21 @@ impl<C: Core> Context<'_, C> {
             && (self.local.chain().is_some_and(Chain::allows_takeover) || self.has_own_change())
     }
 
-    fn has_own_change(&self) -> bool {
+    pub(super) fn has_own_change(&self) -> bool {
         self.pool.own().any(|id| self.is_consensus(id))
     }
 
     fn is_consensus(&self, id: &TrxId) -> bool {
         let trx = self.pool.get(id);
         trx.and_then(|trx| trx.trx.trx_type()) == Some(TrxType::Consensus)
+    }
+
+    /// The CONSENSUS trxs in the pool that can end the view, with their requests. Own ones come first.
+    pub(super) fn waiting_results(&self, chain: &Chain) -> Vec<(ChangeConsensusReq, &CheckedTrx)> {
+        let own = self.pool.own().filter_map(|id| self.pool.get(id));
+        let trxs = own.chain(self.pool.of_kind(false).map(|(_, trx)| trx));
+        let results = trxs.filter(|trx| trx.kind == TrxType::Consensus);
+        results.filter_map(|trx| Some((self.result_of(chain, trx)?, trx))).collect()
     }
 
     /// The request of a CONSENSUS trx that ends the view.

@@ -1,30 +1,34 @@
-//! Lets the owners end a view of block format 5 whose two or three producers lack one of them. Such a view
-//! certifies nothing without all votes, so this takes the place of [`super::handover`].
+//! Lets the owners end a view of block format 5 that lacks more than `f` producers. Such a view
+//! certifies nothing, so this takes the place of [`super::handover`].
 //!
 //! Producers and owners collect signatures in a [`Motion`] for one block at a time. The *keepers* are the producers of
-//! the view that the change lists again.
+//! the view that the change lists again. If it lists none of them, a roll call takes all listed members as keepers.
 //!
 //! | line | rule |
 //! |---|---|
-//! | TKO-1 | A producer that knows its own votes makes a motion when a handover would be due (HND-1), the result of a change has waited for [`HANDOVER_MS`], and no peer claims a higher head. The signer of the change goes first, so the others wait longer. While it has a motion, a producer orders nothing. |
+//! | TKO-1 | In a view of two or three a producer that knows its own votes makes a motion when a handover would be due (HND-1), the result of a change has waited for [`HANDOVER_MS`], and no peer claims a higher head. The signer of the change goes first, so the others wait longer. While it has a motion, a producer orders nothing. |
 //! | TKO-2 | If it has voted for a block that is not certified, the silent producer may have all votes for it. So its motion is for that very block. |
 //! | TKO-3 | Otherwise it makes a block that names itself as the last takeover. That has the result, and before it the trx that approves the change, if the state does not. No producer makes another block after one that was taken over. |
-//! | TKO-4 | Another producer may have decided a block for which the keepers have not voted, and the takeover replaces it. So these producers keep a block in a note, and put it into the ledger files only with its certificate. |
+//! | TKO-4 | Another producer may have decided a block for which the keepers have not voted, and the takeover replaces it. So two or three producers keep a block in a note, and put it into the ledger files only with its certificate. Larger views spare that second write, and retract a replaced block from the files. |
 //! | TKO-5 | If damage has taken blocks from a producer's ledger, the silent one may have the only copy. The note brings the last one back. A producer that lacks more takes no part until a peer has sent them. |
 //! | TKO-6 | A producer *consents* only if it has voted for no other block with this id. It then votes for this one as for any block, and for no other. The keeper that leads consents last, so that it can still yield to the vote of another one. Other producers consent after all keepers. |
 //! | TKO-7 | An owner signs when all keepers have consented, and as a producer only after its own consent. It signs for one block of each id. So a correct keeper excludes every other certificate, an ordinary one and a takeover for the same change. |
 //! | TKO-8 | A node takes up a motion only if it has no progress either, and has checked the block by all rules. It replaces its own only before it has signed, and only by a [stronger](strength) one. A producer that the change leaves out can suggest a block, but never leads. |
-//! | TKO-9 | A producer that has consented certifies the block when enough owners have signed. If the silent one returns and consents, the block has all votes and needs no owner. |
+//! | TKO-9 | A producer that has consented certifies the block when enough owners have signed. If `n - f` producers vote for the block, it needs no owner. |
 //! | TKO-10 | Keepers that have voted for different blocks wait for ever: each may face a liar whose other vote has completed a certificate. Only its operator can make one give its vote up. |
 //! | TKO-11 | A producer could put off its own removal for ever, by feigning progress or by claiming blocks that it never sends. So neither counts for longer than [`HANDOVER_LATEST_MS`]. |
+//! | TKO-12 | In a view of four or more, and in a smaller one whose keepers all cannot vote, a member holds a motion only while a [roll call](crate::blocks::change::roll_call) finds the view dead, or once it or `f + 1` producers have signed. It needs no view keys for that. No keeper leads: each consents when all hold the same block. |
+//! | TKO-13 | After a roll call only a producer that knows all its votes casts one, and signs that its journal is *intact*. An owner signs unasked if [the consents exclude any other certificate](crate::blocks::change::consent), and otherwise when its operator accepts lost writes. With `n - f` intact producers it first gives their votes [`HANDOVER_LATEST_MS`]. |
+//! | TKO-14 | After the takeover of four or more, or one without votes, the new producers order a block at once. Older verifiers can go on from its anchor. |
+//! | TKO-15 | A node never gives up a certified block. It [reports](super::rival) a takeover that has dropped one. |
 
 use std::fmt::Display;
 use std::sync::Arc;
 
+use quorate_consensus::committee::Committee;
 use quorate_consensus::core::{Core, Journal, Record, Time, Topic};
 use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
-use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::certificate::{Certificate, Takeover};
 use quorate_ledger::chain::view::View;
@@ -33,19 +37,23 @@ use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::write_log::WriteLog;
 
+use super::rival::Rival;
 use super::{Changing, Context};
 use crate::api::Address;
-use crate::blocks::api::{CommandError, Reply};
 use crate::blocks::block_maker::Pending;
 use crate::blocks::change::ChangeMessage;
+use crate::blocks::change::consent::may_consent;
 use crate::blocks::change::motion::Motion;
-use crate::blocks::parts::ledger::Ledger;
+use crate::blocks::change::roll_call::{Presence, RollCall};
 use crate::blocks::parts::local::Local;
 use crate::blocks::parts::opening::Notes;
-use crate::blocks::parts::{Out, send};
+use crate::blocks::parts::{Out, earliest, send};
 use crate::blocks::wire;
 use crate::limits::{HANDOVER_LATEST_MS, HANDOVER_MS, TAKEOVER_AGAIN_LATEST_MS, TAKEOVER_AGAIN_MS};
+use decisions::Decisions;
 
+mod calling;
+mod decisions;
 mod motions;
 
 /// Note of [`Topic::Group`] with this member's [`Motion`].
@@ -67,10 +75,25 @@ pub(super) struct Taking {
     suggested: u64,
     /// TKO-11: a head, and when a peer first claimed a later one.
     behind: Option<(BlockId, Time)>,
+    roll_call: Option<RollCall>,
+    /// What this member has said in the roll call since the last count.
+    said: Option<Presence>,
+    /// TKO-13: since when `n - f` intact producers have consented to the motion.
+    quorum_since: Option<Time>,
+    decisions: Decisions,
 }
 
 impl Taking {
     pub(super) fn wake(&self) -> Option<Time> {
+        earliest([self.send_at(), self.roll_call.as_ref().map(RollCall::count_at)])
+    }
+
+    pub(super) fn end_roll_call(&mut self) {
+        self.roll_call = None;
+    }
+
+    /// When this member sends its motion again.
+    fn send_at(&self) -> Option<Time> {
         self.motion.as_ref().map(|_| self.sent_at.after(self.pause))
     }
 
@@ -83,19 +106,43 @@ impl Taking {
 
     fn take_up(&mut self, now: Time, motion: Motion, leads: bool, out: &mut Out) {
         (self.since, self.leads) = (now, leads);
+        self.quorum_since = None;
         self.keep(Some(motion), out);
     }
 }
 
+/// A block that this member has executed and not recorded.
+type Executed = (Pending, WriteLog);
+
 /// TKO-6: a consent that is due.
 pub(crate) struct Consent {
-    /// The executed block, unless this producer has voted for it already.
-    pub(crate) vote: Option<(Pending, WriteLog)>,
+    /// The executed block, if this producer has to vote for it.
+    pub(crate) vote: Option<Executed>,
+    /// TKO-13: whether its journal has all its votes.
+    pub(crate) is_intact: bool,
 }
 
 /// Whether this member has signed for the motion's block, as producer or as owner.
 fn binds(motion: &Motion, me: &MemberPublicKey) -> bool {
     motion.consents.contains_key(me) || motion.takeover.signers().any(|signer| signer == me)
+}
+
+/// Whether this member is an owner that has not signed the motion.
+fn lacks_signature_of(motion: &Motion, me: &MemberPublicKey) -> bool {
+    motion.takeover.owners.contains(me) && motion.takeover.signers().all(|signer| signer != me)
+}
+
+/// Sends a message to each of these members but this one.
+fn send_to(
+    local: &Local,
+    members: impl IntoIterator<Item = MemberPublicKey>,
+    message: &ChangeMessage,
+    out: &mut Out,
+) {
+    for to in members.into_iter().filter(|to| *to != local.me()) {
+        let packet = wire::encode_member(&local.group(), &local.config.member, &to, message);
+        send(Address::Member(to), packet, out);
+    }
 }
 
 /// TKO-8. A motion that binds a keeper comes first, because no other can get all consents. Then comes a block that a
@@ -111,13 +158,15 @@ impl<C: Core> Changing<C> {
         self.taking.motion.as_ref()
     }
 
-    /// Continues with the motion in the notes of [`Topic::Group`], if they have one.
+    /// Continues with what the notes of [`Topic::Group`] say about takeovers.
     pub(crate) fn restore_motion(&mut self, now: Time, notes: &Notes) {
         let note = notes.iter().find(|(key, _)| key == MOTION_NOTE);
         if let Some(motion) = note.and_then(|(_, bytes)| Motion::from_bytes(bytes).ok()) {
             self.taking =
                 Taking { motion: Some(motion), leads: true, since: now, ..Taking::default() };
         }
+        self.taking.decisions = Decisions::restore(notes);
+        self.rival = Rival::restore(notes);
     }
 
     /// TKO-1, TKO-11: whether a peer that claims a later head may still send it.
@@ -130,7 +179,16 @@ impl<C: Core> Changing<C> {
     /// Drops a motion whose block has a certificate or a rival with one, or that nobody needs and that binds nobody.
     pub(crate) fn drop_idle_motion(&mut self, local: &Local, out: &mut Out) {
         let Some(motion) = &self.taking.motion else { return };
-        let is_free = self.taking.leads && self.may_give_up(local, motion);
+        // TKO-12: producers have returned, or a keeper has left.
+        let has_lapsed = motion.follows_roll_call()
+            && !binds(motion, &local.me())
+            && local.view().is_some_and(|view| !self.is_view_dead_for(local, motion, view));
+        if has_lapsed {
+            self.taking.suggested = 0;
+            return self.taking.keep(None, out);
+        }
+        let is_free =
+            (self.taking.leads || motion.follows_roll_call()) && self.may_give_up(local, motion);
         if motion.block.header.id <= local.head_id()
             || (is_free && !self.is_wanted(local, &motion.request))
         {
@@ -158,7 +216,12 @@ impl<C: Core> Changing<C> {
         out: &mut Out,
     ) {
         let is_due = |at: Option<Time>| at.is_some_and(|at| at <= cx.local.now);
-        if !is_due(self.handover_due(cx)) || !is_due(self.taking.wake().or(Some(cx.local.now))) {
+        let due = if self.taking.roll_call.is_some() {
+            self.turn_in_dead_view(cx)
+        } else {
+            self.handover_due(cx)
+        };
+        if !is_due(due) || !is_due(self.taking.send_at().or(Some(cx.local.now))) {
             return;
         }
         let Some(new) = self.own_motion(cx, cx.local.block_clock(), journal) else { return };
@@ -191,25 +254,31 @@ impl<C: Core> Changing<C> {
             return;
         };
         let (view, me) = (Arc::clone(chain.view()), cx.local.me());
-        if theirs.block.header.previous != chain.head.hash {
+        if theirs.block.header.previous != chain.head.hash
+            || !(theirs.follows_roll_call() || chain.needs_all_producers())
+            || self.taking.decisions.given_up.as_ref() == Some(&theirs.block.header)
+        {
             return;
         }
         let is_keeper = |key| theirs.keepers(&view).any(|keeper| keeper == key);
-        let is_ahead = is_keeper(*from) && view.index_of(from) < view.index_of(&me);
+        let is_ahead = is_keeper(*from) && (view.index_of(from), *from) < (view.index_of(&me), me);
         if self.taking.motion.as_ref().is_some_and(|own| own.block == theirs.block) {
             self.taking.leads &= !is_ahead;
             return self.merge_motion(cx, theirs, &view, out);
         }
         let own = self.taking.motion.as_ref();
-        let has_other_vote = cx.ordering.pending().is_some_and(|voted| voted.block != theirs.block);
-        if view.index_of(from).is_none()
-            || !self.is_stalled(cx, chain)
-            || ((has_other_vote || own.is_some_and(|own| binds(own, &me)))
-                && !mutated(Mutant::TakeoverAgainstVote))
+        let voted = cx.ordering.pending().map(|voted| &voted.block);
+        let signed = own.filter(|own| binds(own, &me)).map(|own| &own.block);
+        if !theirs.members(&view).contains(from)
+            || (chain.needs_all_producers() && !self.is_stalled(cx, chain))
+            || !may_consent(signed.or(voted), &theirs.block)
         {
             return;
         }
         let theirs = theirs.checked(&view);
+        if theirs.follows_roll_call() && !self.is_view_dead_for(cx.local, &theirs, &view) {
+            return;
+        }
         let (strong, own) = (strength(&theirs, &view), own.map(|own| strength(own, &view)));
         let is_suggestion = !is_keeper(*from) && !strong.0;
         let is_repeated =
@@ -254,7 +323,13 @@ impl<C: Core> Changing<C> {
         }
         if own.merge(theirs, view) || has_later_change || has_later_base {
             self.taking.leads &= !strength(&own, view).0;
+            // Each member sends its own signatures at once. Passing on every other one would cost `n` times as many blocks.
+            let sent_at = own.follows_roll_call().then_some(self.taking.sent_at);
             self.taking.keep(Some(own), out);
+            if let Some(sent_at) = sent_at {
+                self.taking.sent_at = sent_at;
+                self.taking.pause = TAKEOVER_AGAIN_MS;
+            }
         } else if own.consents.len() > theirs.consents.len() {
             self.taking.pause = self.taking.pause.min(TAKEOVER_AGAIN_MS);
         }
@@ -268,12 +343,15 @@ impl<C: Core> Changing<C> {
     ) -> Option<Consent> {
         let me = cx.local.me();
         let (motion, view) = self.next_motion(cx.local)?;
+        if motion.follows_roll_call() {
+            return self.consent_after_roll_call(cx, journal);
+        }
         if view.index_of(&me).is_none() || motion.consents.contains_key(&me) {
             return None;
         }
         let voted = cx.ordering.pending().map(|voted| voted.block == motion.block);
         if voted == Some(true) {
-            return Some(Consent { vote: None });
+            return Some(Consent { vote: None, is_intact: false });
         }
         let is_last = motion.awaited(view).all(|keeper| keeper == me);
         let follows = !self.taking.leads && motion.awaited(view).any(|keeper| keeper == me);
@@ -287,58 +365,104 @@ impl<C: Core> Changing<C> {
         {
             return None;
         }
-        Some(Consent { vote: Some(cx.execute_motion(journal, motion).ok()?) })
+        Some(Consent { vote: Some(cx.execute_motion(journal, motion).ok()?), is_intact: false })
     }
 
-    /// TKO-6: consents to the block of the motion, for which this producer has voted.
-    pub(crate) fn consent(&mut self, local: &Local, out: &mut Out) {
+    /// TKO-12, TKO-13. A producer consents a second time if its journal proves to be intact only later.
+    fn consent_after_roll_call<J: Journal<Error: Display>>(
+        &self,
+        cx: &Context<'_, C>,
+        journal: &J,
+    ) -> Option<Consent> {
+        let (motion, view) = self.next_motion(cx.local)?;
+        let (me, head) = (cx.local.me(), &cx.local.chain()?.head);
+        let has_given_up =
+            self.taking.decisions.given_up.as_ref().is_some_and(|it| it.id >= head.id);
+        let is_intact = cx.ordering.last_voted(head).is_some() && !has_given_up;
+        let voted = cx.ordering.pending().map(|voted| &voted.block);
+        let must_vote = is_intact && voted != Some(&motion.block);
+        let is_due = if motion.consents.contains_key(&me) {
+            must_vote || (is_intact && !motion.intact.as_ref()?.contains_key(&me))
+        } else if motion.keepers(view).any(|keeper| keeper == me) {
+            self.is_backed(&me, motion, view)
+        } else {
+            view.index_of(&me).is_some() && motion.is_agreed(view)
+        };
+        if !is_due || !may_consent(voted, &motion.block) || cx.ordering.lacks_voted_block(head.id) {
+            return None;
+        }
+        let executed = cx.execute_motion(journal, motion).ok()?;
+        Some(Consent { vote: must_vote.then_some(executed), is_intact })
+    }
+
+    /// TKO-6: consents to the block of the motion.
+    pub(crate) fn consent(&mut self, local: &Local, is_intact: bool, out: &mut Out) {
         let Some(mut motion) = self.taking.motion.clone() else { return };
         out.trace(Trace::said("TKO-6", format!("consents to block {}", motion.block.header.id)));
         motion.consent(&local.config.member);
+        if is_intact {
+            motion.declare_intact(&local.config.member);
+        }
         self.taking.keep(Some(motion), out);
     }
 
-    /// TKO-7.
+    /// TKO-7, TKO-13.
     pub(crate) fn sign_as_owner(&mut self, local: &Local, out: &mut Out) {
         let me = local.me();
         let Some((motion, view)) = self.next_motion(local) else { return };
         let is_allowed = (motion.is_agreed(view) || mutated(Mutant::TakeoverWithoutConsent))
             && (view.index_of(&me).is_none() || motion.consents.contains_key(&me));
-        let takeover = &motion.takeover;
-        if is_allowed && takeover.owners.contains(&me) && takeover.signers().all(|key| *key != me) {
-            let mut motion = motion.clone();
-            motion.takeover.sign(&local.config.member, &motion.block.hash());
-            out.trace(Trace::said("TKO-7", format!("signs for block {}", motion.block.header.id)));
-            self.taking.keep(Some(motion), out);
+        if !is_allowed
+            || !lacks_signature_of(motion, &me)
+            || self.awaited_acceptance(local).is_some()
+        {
+            return;
         }
+        let mut motion = motion.clone();
+        // A certificate of votes keeps all anchors valid.
+        if motion.tally(view).intact >= Committee::new(view.producers.len()).correct()
+            && local.now
+                < self.taking.quorum_since.get_or_insert(local.now).after(HANDOVER_LATEST_MS)
+        {
+            return;
+        }
+        motion.takeover.sign(&local.config.member, &motion.block.hash());
+        out.trace(Trace::said("TKO-7", format!("signs for block {}", motion.block.header.id)));
+        self.taking.keep(Some(motion), out);
     }
 
-    /// TKO-9: certifies the block that waits for votes, if it can, and tells all nodes.
-    pub(crate) fn certify_by_owners(
+    /// TKO-9: certifies the block of the motion, if it can, and tells all nodes. It also returns the executed block,
+    /// unless this member has voted for it.
+    pub(crate) fn certify_by_owners<J: Journal<Error: Display>>(
         &self,
         cx: &Context<'_, C>,
+        journal: &J,
         out: &mut Out,
-    ) -> Option<Certificate> {
-        let (motion, view) = self.next_motion(cx.local)?;
-        let pending = cx.ordering.pending().filter(|voted| voted.block == motion.block)?;
-        if !cx.ordering.is_producer() || !motion.takeover.is_complete() {
-            return None;
-        }
+    ) -> Option<(Certificate, Option<Executed>)> {
+        let (motion, view) =
+            self.next_motion(cx.local).filter(|(it, _)| it.takeover.is_complete())?;
+        // Release 0.5.0 takes part in motions without a roll call, and needs a vote in their certificates.
+        let may_certify = motion.follows_roll_call() || cx.ordering.is_producer();
+        let executed = match cx.ordering.pending() {
+            Some(voted) if voted.block == motion.block && may_certify => None,
+            None if motion.follows_roll_call() => Some(cx.execute_motion(journal, motion).ok()?),
+            _ => return None,
+        };
         if motion.block.header.next_view().is_some() {
             let (group, view) = (cx.local.group(), view.number);
             tracing::warn!(%group, %view, "ends the view without all of its producers; verifiers need a new anchor");
         }
         let certificate = cx.ordering.certify_by(motion.takeover.clone(), &motion.block.header);
-        out.trace(Trace::said("TKO-9", format!("takes block {} over", pending.id())));
-        let pair = (pending.bytes(), certificate.to_bytes().into());
+        out.trace(Trace::said("TKO-9", format!("takes block {} over", certificate.id)));
+        let pair = (motion.block.to_bytes().into(), certificate.to_bytes().into());
         send(Address::Everybody, wire::encode_blocks(&cx.local.group(), &[pair]), out);
-        Some(certificate)
+        Some((certificate, executed))
     }
 
     /// Sends the motion to those whose signatures it can use now, with growing pauses.
     pub(crate) fn send_motion(&mut self, local: &Local, out: &mut Out) {
         let now = local.now;
-        if self.taking.wake().is_none_or(|at| at > now) {
+        if self.taking.send_at().is_none_or(|at| at > now) {
             return;
         }
         self.taking.sent_at = now;
@@ -348,62 +472,12 @@ impl<C: Core> Changing<C> {
         let Some((motion, view)) = self.next_motion(local) else { return };
         let mut receivers: Vec<_> = motion.keepers(view).collect();
         if motion.is_agreed(view) {
-            receivers = view.producers.iter().map(|producer| producer.member).collect();
+            let members = motion.members(view);
+            receivers = members.iter().copied().collect();
             let owners = motion.takeover.owners.keys().iter();
-            let unsigned = owners.filter(|key| view.index_of(key).is_none() && !binds(motion, key));
-            receivers.extend(unsigned.filter(|_| view.index_of(&me).is_some()));
+            let unsigned = owners.filter(|key| !members.contains(*key) && !binds(motion, key));
+            receivers.extend(unsigned.filter(|_| members.contains(&me)));
         }
-        let message = ChangeMessage::Takeover(Box::new(motion.clone()));
-        for to in receivers.into_iter().filter(|to| *to != me) {
-            let packet = wire::encode_member(&view.group, &local.config.member, &to, &message);
-            send(Address::Member(to), packet, out);
-        }
-    }
-
-    /// Takes the signatures of owners without a node, for the block with this hash.
-    pub(crate) fn sign_takeover(
-        &mut self,
-        local: &Local,
-        block: &Digest,
-        signed: &Takeover,
-        out: &mut Out,
-    ) -> Result<Reply, CommandError> {
-        let invalid = |text: &str| Err(CommandError::Invalid(text.to_owned()));
-        let own = self.next_motion(local).filter(|(own, view)| {
-            own.is_agreed(view) && own.block.hash() == *block && own.takeover.base == signed.base
-        });
-        let Some(mut motion) = own.map(|(own, _)| own.clone()) else {
-            return invalid(
-                "this node waits for no signatures of that takeover: `quorate consensus takeover` shows what it waits for",
-            );
-        };
-        if motion.takeover.add(&signed.signatures, block) == 0 {
-            return invalid("the file has no new signature: `quorate proposal sign` adds one");
-        }
-        self.taking.keep(Some(motion), out);
-        Ok(Reply::Left)
-    }
-
-    /// TKO-10: erases this producer's vote for the block with this hash, and its motion. The caller then makes the
-    /// ordering forget the vote.
-    pub(crate) fn give_up_vote(
-        &mut self,
-        cx: &Context<'_, C>,
-        block: &Digest,
-        out: &mut Out,
-    ) -> Result<Reply, CommandError> {
-        let voted = cx.ordering.pending().filter(|it| it.hash == *block && it.unfiled.is_some());
-        let Some(id) = voted.map(|voted| voted.id()).filter(|_| self.taking.motion.is_some())
-        else {
-            let text = "no takeover waits here with a vote of this node for that block";
-            return Err(CommandError::Invalid(text.to_owned()));
-        };
-        tracing::warn!(group = %cx.local.group(), block = id.0, "gives up its vote, as its operator says");
-        out.trace(Trace::said("TKO-10", format!("gives up its vote for block {id}")));
-        Ledger::erase_vote(out);
-        self.taking.keep(None, out);
-        // The other keeper repeats its motion within that time, so this one does not make a rival.
-        self.change_waits_since = Some(cx.local.now.after(TAKEOVER_AGAIN_LATEST_MS));
-        Ok(Reply::Left)
+        send_to(local, receivers, &ChangeMessage::Takeover(Box::new(motion.clone())), out);
     }
 }

@@ -71,7 +71,8 @@ impl Chain {
         StateTree::of(&executor::genesis_state(&self.documents)).root()
     }
 
-    fn last_takeover(&self) -> BlockId {
+    /// The last block that a takeover has made; 0 if none.
+    pub(crate) fn last_takeover(&self) -> BlockId {
         let commitments = self.header.as_ref().and_then(BlockHeader::commitments);
         commitments.map_or(BlockId(0), |commitments| commitments.last_takeover)
     }
@@ -80,6 +81,17 @@ impl Chain {
     pub(crate) fn is_being_taken_over(&self) -> bool {
         let takeover = self.certificate.as_ref().and_then(|certificate| certificate.takeover());
         takeover.is_some() && self.head.view == self.view().number
+    }
+
+    /// TKO-14: whether the head has ended a view by a takeover that the verifiers of release 0.5.0 never take.
+    pub(crate) fn lacks_ordinary_block(&self) -> bool {
+        let taken = self.certificate.as_ref().filter(|it| it.takeover().is_some());
+        taken.is_some_and(|certificate| {
+            let ended = self.view_of(self.head.id);
+            ended.number < self.view().number
+                && (certificate.signatures.is_empty()
+                    || !Takeover::is_needed(ended.producers.len(), 1))
+        })
     }
 
     /// What the next header says of the past. `None` if it has format 5 and this node lacks the edge.
@@ -114,7 +126,7 @@ impl Chain {
         }
         match certificate.map(Certificate::takeover) {
             Some(Some(takeover)) => self.check_mark(block, takeover),
-            // TKO-9: the silent producer has returned in time.
+            // TKO-9: enough producers have returned in time.
             Some(None) if self.allows_takeover() && is_marked(block) => Ok(()),
             _ if said.last_takeover == self.last_takeover() => Ok(()),
             _ => Err(LinkError("last takeover")),

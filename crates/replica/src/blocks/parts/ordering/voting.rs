@@ -2,11 +2,12 @@
 
 use quorate_consensus::core::Core;
 use quorate_crypto::threshold::NodeIndex;
-use quorate_ledger::chain::certificate::{BlockVote, Certificate, Takeover};
+use quorate_ledger::chain::certificate::{Certificate, Takeover};
 use quorate_ledger::chain::header::BlockHeader;
 use quorate_ledger::encoding::ids::{BlockId, Epoch};
 
 use super::Ordering;
+use crate::blocks::api::Silence;
 use crate::blocks::block_maker::{Head, Pending};
 use crate::blocks::wire::Status;
 
@@ -33,13 +34,20 @@ impl<C: Core> Ordering<C> {
         self.votes.dissenters(header.id, header.hash())
     }
 
-    /// TKO-9: the certificate of a takeover, with this producer's vote and those that have arrived.
+    /// TKO-9: the certificate of a takeover, with the votes that this member has.
     pub(crate) fn certify_by(&self, takeover: Takeover, header: &BlockHeader) -> Certificate {
-        let producing = self.producing.as_ref().expect("only a producer takes its view over");
-        let own = BlockVote::sign(header, producing.me, &producing.key, &self.member);
-        let votes = [&own].into_iter().chain(self.votes.of(own.id, own.hash));
-        Certificate::taken_over(votes, producing.committee.size(), takeover)
-            .expect("there is a vote")
+        let own = self.own_vote().filter(|own| own.hash == header.hash());
+        let votes = own.iter().chain(self.votes.of(header.id, header.hash()));
+        let producers = self.seat().map_or(0, |(view, _)| view.producers.len());
+        Certificate::taken_over(votes, producers, takeover.clone())
+            .unwrap_or_else(|| Certificate::without_votes(header, takeover))
+    }
+
+    /// TKO-12: whether this member takes part in the epoch in progress, or will once a quorum has answered it (REC-1).
+    pub(crate) fn can_join_quorum(&self, head: BlockId) -> bool {
+        self.is_producer()
+            && self.silence(head).is_none_or(|silence| silence == Silence::Listening)
+            && self.remembered <= self.next_epoch
     }
 
     /// BLK-6: the block that waits for the vote of a producer whose status shows that it has left the block's epoch.

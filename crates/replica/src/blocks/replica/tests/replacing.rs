@@ -11,7 +11,7 @@ use super::owners::{OFFLINE, ProposalId};
 use super::*;
 use crate::blocks::admission::Admission as Answer;
 use crate::blocks::api::GroupConfig;
-use crate::blocks::govern::{Admission, Intent, Replacement, Request};
+use crate::blocks::govern::{Admission, Intent, Replacement, Request, Terms};
 use crate::blocks::wire::Knock;
 
 /// The secret key of the invitation.
@@ -19,7 +19,7 @@ const SECRET: u64 = 100;
 
 impl Net {
     /// A consortium whose first `partners` nodes order. Two of `owners` must approve; the others of these are writers.
-    fn of_partners(partners: usize, owners: &[usize], seed: u64) -> Self {
+    pub(super) fn of_partners(partners: usize, owners: &[usize], seed: u64) -> Self {
         let size = owners.iter().filter(|owner| **owner != OFFLINE).count();
         let mut net = Self::owned(Protocol::Bft, size, partners, owners, seed);
         let writers =
@@ -187,4 +187,32 @@ fn one_of_two_partners_replaces_the_dead_one_with_an_offline_owner() {
     assert!(draft.sign(&member(OFFLINE as u64)));
     net.hand_in(0, &draft).expect("it is the same takeover");
     assert_eq!(net.await_seats(&[0, new], views), [(1, true), (2, false)]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn two_of_four_partners_replace_both_dead_ones() {
+    let mut net = Net::of_partners(4, &[0, 1, 2, 3], 66);
+    (2..4).for_each(|index| net.kill(index));
+    let away = vec![net.nodes[2].key(), net.nodes[3].key()];
+    let wish = Replacement {
+        member: away[0],
+        invitation: member(SECRET).public(),
+        successor: None,
+        is_away: true,
+    };
+    let request = Request::Act(Intent::Replace(wish), Terms { away, ..Terms::default() });
+    let Ok(Reply::Proposed { proposal, .. }) = net.ask(0, Command::Govern(Box::new(request)))
+    else {
+        panic!("no proposal")
+    };
+    let carol = net.ask_to_succeed(proposal);
+    net.approve_key(&[0, 1], proposal, carol);
+    net.accept_lost_writes(&[0, 1]);
+    net.run_for(30_000);
+    let (id, dave) = net.begin_replacing(0, 3);
+    net.approve_key(&[0, 1], id, dave);
+    let is_seated = |net: &Net, at: usize| net.nodes[at].driver().status().producing;
+    net.run_until("both have seats", |net| is_seated(net, carol) && is_seated(net, dave));
+    net.order_posts(dave, 1..2);
 }

@@ -65,7 +65,7 @@ impl Net {
         self.start(index);
     }
 
-    fn restore(&mut self, index: usize, seen: Option<Seen>) {
+    pub(super) fn restore(&mut self, index: usize, seen: Option<Seen>) {
         self.restore_from(index, MemoryJournal::default(), seen);
     }
 

@@ -127,8 +127,8 @@ fn by_owner(net: &Net, block: &Block) -> Certificate {
 }
 
 #[test]
-fn the_owner_takes_over_no_view_of_four_and_slips_no_block_into_a_view_that_goes_on() {
-    for (n, is_followed) in [(4, false), (2, true)] {
+fn the_owner_slips_no_block_into_a_view_that_goes_on() {
+    for n in [4, 2] {
         let mut net = Net::with_history(Protocol::Bft, n, n, 24);
         net.order_posts(0, 0..1);
         let (head, post) = (net.nodes[1].head(), net.stray_post(1));
@@ -137,11 +137,12 @@ fn the_owner_takes_over_no_view_of_four_and_slips_no_block_into_a_view_that_goes
         assert_eq!(net.nodes[1].head(), head, "a marked block must end the view");
         let plain = net.nodes[0].build(&post, |_| ());
         net.offer_block(1, &plain, &by_owner(&net, &plain));
-        assert_eq!(net.nodes[1].head() > head, is_followed);
-        net.restart(1);
+        assert!(net.nodes[1].head() > head);
+        (1..n).for_each(|index| net.restart(index));
+        net.run_for(2_000);
         let later = net.post(1, "{}");
         net.run_for(20_000);
-        assert_eq!(net.nodes[1].has(&later), !is_followed, "only a marked block can follow");
+        assert!(!net.nodes[1].has(&later), "only a marked block can follow");
     }
 }
 

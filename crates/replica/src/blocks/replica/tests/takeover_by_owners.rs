@@ -19,7 +19,7 @@ use crate::limits::OFFER_PATIENCE_MS;
 use crate::testing::config;
 
 impl Node {
-    fn takeover(&self) -> Option<TakeoverStanding> {
+    pub(super) fn takeover(&self) -> Option<TakeoverStanding> {
         self.ledger().takeover().expect("readable")
     }
 
@@ -32,7 +32,7 @@ impl Node {
 
 impl Net {
     /// Lets two owners agree on these producers.
-    fn agree(&mut self, [proposer, other]: [usize; 2], producers: &[usize]) {
+    pub(super) fn agree(&mut self, [proposer, other]: [usize; 2], producers: &[usize]) {
         let id = self.propose_change(proposer, producers);
         self.approve(other, &id);
     }
@@ -55,7 +55,7 @@ impl Net {
         )
     }
 
-    fn send_motion(&mut self, from: usize, to: usize, motion: &Motion) {
+    pub(super) fn send_motion(&mut self, from: usize, to: usize, motion: &Motion) {
         let (group, message) =
             (motion.block.header.group, ChangeMessage::Takeover(Box::new(motion.clone())));
         let packet =
@@ -70,14 +70,14 @@ impl Net {
     }
 
     /// Runs until a node has a motion, and returns it.
-    fn await_motion(&mut self, index: usize) -> Motion {
+    pub(super) fn await_motion(&mut self, index: usize) -> Motion {
         let motion = |net: &Self| net.nodes[index].driver().replica().changing.motion().cloned();
         self.run_until("a motion", |net| motion(net).is_some());
         motion(self).expect("it is there")
     }
 
     /// Makes a running producer vote for a block with a stray post, as if a faulty one had made it decide that.
-    fn decide_alone(&mut self, index: usize, number: u8) -> Digest {
+    pub(super) fn decide_alone(&mut self, index: usize, number: u8) -> Digest {
         let block = self.nodes[index].build(&self.stray_post(number), |_| ());
         let mut recovered = self.nodes[index].journal.recover();
         let key = crate::blocks::parts::ledger::PENDING_NOTE;

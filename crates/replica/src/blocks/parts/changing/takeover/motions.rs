@@ -20,11 +20,12 @@ use crate::blocks::parts::ledger::Chain;
 use crate::blocks::parts::local::Local;
 use crate::blocks::parts::nanoseconds;
 use crate::blocks::query::change::TakeoverStanding;
+use crate::blocks::rest::leap::FURTHEST;
 use crate::executor::authority::Authority;
 use crate::limits::{HANDOVER_LATEST_MS, HANDOVER_MS, MAX_AHEAD_MS, VOTE_WINDOW};
 
 impl<C: Core> Changing<C> {
-    /// TKO-2, TKO-3, TKO-5: this producer's motion, if it knows its votes and a change can end the view.
+    /// TKO-2, TKO-3, TKO-5: this member's motion, if a change can end the view. Without a roll call it must know its votes.
     pub(crate) fn own_motion<J: Journal>(
         &self,
         cx: &Context<'_, C>,
@@ -32,7 +33,10 @@ impl<C: Core> Changing<C> {
         journal: &J,
     ) -> Option<Motion> {
         let chain = cx.local.chain()?;
-        if cx.ordering.core().is_none() || cx.ordering.lacks_voted_block(chain.head.id) {
+        let intact = self.taking.roll_call.as_ref().map(|_| BTreeMap::new());
+        if (intact.is_none() && cx.ordering.core().is_none())
+            || cx.ordering.lacks_voted_block(chain.head.id)
+        {
             return None;
         }
         let (takeover, lineage) = (cx.base(chain)?, chain.lineage(&cx.local.config.descriptor)?);
@@ -46,27 +50,35 @@ impl<C: Core> Changing<C> {
             block_maker::build(chain.view(), (&chain.head, lineage), decision.epoch, planned, tree)
                 .block
         };
-        Some(Motion { request, block, takeover, consents: BTreeMap::new() })
+        Some(Motion { request, block, takeover, consents: BTreeMap::new(), intact })
     }
 
     /// See [`BlockLedger::takeover`](crate::blocks::query::BlockLedger::takeover).
-    pub(crate) fn takeover_standing(&self, cx: &Context<'_, C>) -> Option<TakeoverStanding> {
+    pub(crate) fn takeover_standing<J: Journal<Error: Display>>(
+        &self,
+        cx: &Context<'_, C>,
+        journal: &J,
+    ) -> Option<TakeoverStanding> {
         let (motion, view) = self.next_motion(cx.local)?;
         let (header, takeover) = (&motion.block.header, motion.takeover.clone());
-        let voted = cx.ordering.pending().filter(|voted| voted.block == motion.block);
-        let draft = voted.filter(|_| motion.is_agreed(view)).and_then(|voted| {
-            TakeoverDraft::new(
-                takeover.clone(),
-                header.clone(),
-                voted.next_view.as_ref().map(Summary::of),
-            )
-        });
+        let may_lose_writes = motion.may_lose_writes(view);
+        let has_draft = motion.is_agreed(view) && motion.consents.contains_key(&cx.local.me());
+        let draft = || {
+            let next = match cx.ordering.pending().filter(|voted| voted.block == motion.block) {
+                Some(voted) => voted.next_view.clone(),
+                None => cx.execute_motion(journal, motion).ok()?.0.next_view,
+            };
+            TakeoverDraft::new(takeover.clone(), header.clone(), next.as_ref().map(Summary::of))
+        };
+        let draft =
+            has_draft.then(draft).flatten().map(|draft| draft.losing_writes(may_lose_writes));
         let dissenters = cx.ordering.dissenters(header).into_iter();
         Some(TakeoverStanding {
             block: header.id,
             hash: header.hash(),
             awaited: motion.awaited(view).collect(),
             dissenters: dissenters.filter_map(|at| Some(view.producer(at)?.member)).collect(),
+            may_lose_writes,
             takeover,
             draft,
         })
@@ -104,9 +116,11 @@ impl<C: Core> Changing<C> {
             (cx.local.chain().expect("a motion follows a chain"), &motion.block.header);
         let latest =
             nanoseconds(cx.local.block_clock().after(MAX_AHEAD_MS)).max(chain.head.timestamp);
-        let last_epoch =
-            cx.ordering.epoch().0.saturating_add(VOTE_WINDOW + cx.ordering.furthest_leap());
-        if header.timestamp > latest || (cx.ordering.is_producer() && header.epoch.0 > last_epoch) {
+        // A producer that runs from a snapshot does not know how many epochs have passed since.
+        let leap = if motion.follows_roll_call() { FURTHEST } else { cx.ordering.furthest_leap() };
+        let last_epoch = cx.ordering.epoch().0.saturating_add(VOTE_WINDOW + leap);
+        let bounds_epoch = cx.ordering.is_producer() || motion.follows_roll_call();
+        if header.timestamp > latest || (bounds_epoch && header.epoch.0 > last_epoch) {
             return Err("its block is from the future".to_owned());
         }
         let linked =
@@ -126,7 +140,7 @@ impl<C: Core> Changing<C> {
 }
 
 impl<C: Core> Context<'_, C> {
-    /// The unsigned takeover from the last block that all producers have certified, or from the view's parent. `None`
+    /// The unsigned takeover from the last block that the producers have certified, or from the view's parent. `None`
     /// if that has an older format.
     fn base(&self, chain: &Chain) -> Option<Takeover> {
         let (header, certificate) = chain.header.clone().zip(chain.certificate.as_ref())?;
