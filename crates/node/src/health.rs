@@ -35,6 +35,7 @@ mod mesh;
 mod observe;
 mod reliance;
 mod removal;
+mod takeover;
 mod upkeep;
 
 pub use clocks::Clocks;

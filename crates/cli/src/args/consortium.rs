@@ -402,4 +402,7 @@ pub struct SignArgs {
     /// Take back a proposal of this key.
     #[arg(long, group = "verdict")]
     pub withdraw: bool,
+    /// Sign a takeover although later blocks may be final. Their writes are then lost, and the ledger forks.
+    #[arg(long, group = "verdict")]
+    pub accept_lost_writes: bool,
 }

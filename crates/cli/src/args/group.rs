@@ -265,7 +265,7 @@ pub enum ConsensusCommand {
         #[command(flatten)]
         owners: OwnerFlags,
     },
-    /// Show the takeover by which the owners end a view of two or three producers that lacks one.
+    /// Show the takeover by which the owners end a view that has lost too many producers.
     Takeover(TakeoverArgs),
     /// List all consensus changes, with their dates and the producers that came and went.
     History {
@@ -355,13 +355,17 @@ pub struct TakeoverArgs {
     /// Write the file that an offline owner signs with `quorate proposal sign`.
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
-    /// How long to wait for that file, in seconds.
+    /// How long to wait for a takeover that owners can sign, in seconds.
     #[arg(long, default_value_t = 120, value_name = "SECONDS", value_parser = time::seconds(..))]
     pub timeout: u64,
     /// Let this producer give up its vote for the block with this hash, because another survivor has voted for
     /// another block. If the silent producer has a certificate of it, the ledger forks.
     #[arg(long, value_name = "HASH", conflicts_with = "out")]
     pub give_up_vote: Option<String>,
+    /// Let this node's owner sign although absent or restored producers may have made later blocks final. Their writes
+    /// are then lost, and the ledger forks.
+    #[arg(long, conflicts_with_all = ["out", "give_up_vote"])]
+    pub accept_lost_writes: bool,
 }
 
 /// `quorate announce`.

@@ -20,6 +20,8 @@ pub(crate) enum Absent {
     Away,
     /// Its node answers, and lacks its keys of the view.
     WithoutKeys,
+    /// Its node answers, and waits for the word of other producers before it votes again.
+    HeldBack,
 }
 
 fn has_new_key(proposal: &Proposal) -> bool {
@@ -136,6 +138,38 @@ impl Governance {
         roster.chain(promoted).filter(|key| !ousts(proposal, key)).collect()
     }
 
+    /// The producers that this node cannot reach.
+    #[must_use]
+    pub fn away_producers(&self) -> Vec<MemberPublicKey> {
+        self.producers
+            .iter()
+            .copied()
+            .filter(|key| self.absence_of(key) == Some(Absent::Away))
+            .collect()
+    }
+
+    fn absence_of(&self, key: &MemberPublicKey) -> Option<Absent> {
+        self.absent.as_ref()?.get(key).copied()
+    }
+
+    /// The producers without whose votes a takeover ends the view; none if the view can order a change itself.
+    pub(super) fn passed_over(
+        &self,
+        stays: impl Fn(&MemberPublicKey) -> bool,
+    ) -> Vec<MemberPublicKey> {
+        let size = self.producers.len();
+        let is_passed = |key: &MemberPublicKey| match self.absence_of(key) {
+            None => false,
+            Some(Absent::WithoutKeys) => true,
+            // A takeover needs the consent of each producer that stays, so the group waits for one that is only away.
+            Some(Absent::Away) => !stays(key),
+            // Two or three producers release each other.
+            Some(Absent::HeldBack) => !Takeover::is_needed(size, 1),
+        };
+        let passed = Vec::from_iter(self.producers.iter().copied().filter(is_passed));
+        if Takeover::is_needed(size, passed.len()) { passed } else { Vec::new() }
+    }
+
     fn add_reach(
         &self,
         proposal: &Proposal,
@@ -143,8 +177,7 @@ impl Governance {
         outlook: &mut Outlook,
     ) {
         let next = self.next_producers(proposal);
-        let is_away =
-            |key: &MemberPublicKey| absent.get(key).is_some_and(|it| *it != Absent::WithoutKeys);
+        let is_away = |key: &MemberPublicKey| absent.get(key) == Some(&Absent::Away);
         let away = Vec::from_iter(next.iter().copied().filter(is_away));
         outlook.unreachable = away.iter().map(|key| self.named(key).to_string()).collect();
         if away.is_empty() {
@@ -164,14 +197,8 @@ impl Governance {
                 self.listed(&away)
             ));
         }
-        // A takeover needs the consent of each producer that stays, so the group waits for one that is only away.
-        let is_passed = |key: &MemberPublicKey| {
-            absent.get(key).is_some_and(|why| *why == Absent::WithoutKeys || !next.contains(key))
-        };
-        let passed = Vec::from_iter(self.producers.iter().copied().filter(is_passed));
-        outlook.needs_new_anchor = proposal.change().is_some()
-            && Takeover::is_possible(self.producers.len())
-            && !passed.is_empty();
+        let passed = self.passed_over(|key| next.contains(key));
+        outlook.needs_new_anchor = proposal.change().is_some() && !passed.is_empty();
         if outlook.needs_new_anchor {
             outlook.warnings.push(format!(
                 "{} cannot sign the last block, so this takes effect by a takeover. Verifiers and applications then \
@@ -179,6 +206,11 @@ impl Governance {
                 self.listed(&passed),
                 self.group
             ));
+            if !Takeover::is_needed(self.producers.len(), 1) {
+                outlook.warnings.push(format!(
+                    "if the other producers cannot rule out a later block, each owner must then accept the loss of its \
+                     writes: `quorate consensus takeover {}` shows that", self.group));
+            }
         }
     }
 

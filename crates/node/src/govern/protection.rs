@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 
 use quorate_consensus::raft::NodeId;
 use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::chain::certificate::Takeover;
 use quorate_ledger::encoding::proto::{Admission, CommitteeAction, CommitteeItem};
 use quorate_ledger::governance;
 use quorate_replica::blocks::admission::Removal;
@@ -16,7 +15,7 @@ use quorate_replica::blocks::change::Wish;
 use quorate_replica::cft::api::NodeStatus;
 use quorate_replica::executor::parallel::chains;
 
-use super::{Absent, Governance};
+use super::Governance;
 use crate::groups::Hosted;
 
 /// A request that can lower the protection of a group without a proposal.
@@ -100,16 +99,11 @@ impl Governance {
     }
 
     fn lowered_by_change(&self, wish: &Wish) -> Option<&'static str> {
-        let lacks_keys = |key: &MemberPublicKey| {
-            self.absent.as_ref().and_then(|absent| absent.get(key)) == Some(&Absent::WithoutKeys)
-        };
         let leaves_bft = self.trial.as_ref().is_some_and(|it| it.view.protocol.elects_committees())
             && wish.contract.protocol.is_some_and(|next| !next.elects_committees());
         if self.producers.iter().any(|key| !wish.producers.contains(key)) {
             Some("removes a producer")
-        } else if Takeover::is_possible(self.producers.len())
-            && self.producers.iter().any(lacks_keys)
-        {
+        } else if !self.passed_over(|_| true).is_empty() {
             Some("takes the committee over without the signature of a producer")
         } else if wish.contract.blanked > 0 {
             Some("gives up the proofs of old blocks")

@@ -270,6 +270,11 @@ impl Group {
         self.command(command, |_| Some(())).await
     }
 
+    /// See [`Command::AcceptLostWrites`].
+    pub async fn accept_lost_writes(&self, block: Digest) -> Result<(), AskError> {
+        self.command(Command::AcceptLostWrites(block), |_| Some(())).await
+    }
+
     /// See [`Command::GiveUpVote`].
     pub async fn give_up_vote(&self, block: Digest) -> Result<(), AskError> {
         self.command(Command::GiveUpVote(block), |_| Some(())).await

@@ -160,6 +160,10 @@ pub struct Facts {
     pub other_history: bool,
     /// The last block that this node has seen, while its ledger ends before it.
     pub regaining: Option<quorate_replica::blocks::seen::Regaining>,
+    /// The block whose takeover this node's owner signs only when its operator accepts lost writes.
+    pub takeover_waits: Option<u64>,
+    /// The block by which the owners have begun a history that lacks final blocks of this node.
+    pub rival_takeover: Option<u64>,
     /// How a producer without its keys gets new ones.
     pub renewal: super::Renewal,
     /// The backup and the tokens that the operator has to renew.

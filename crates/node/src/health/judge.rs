@@ -145,11 +145,13 @@ fn of_this_node(facts: &Facts) -> Vec<Finding> {
     let all = [
         facts.forked.then(forked),
         facts.other_history.then(other_history),
+        super::takeover::of_rival(facts),
         facts.stopped.as_deref().map(stopped),
         facts.stalled.as_deref().map(stalled),
         facts.retired.then(retired),
         facts.wrong_seed.as_deref().map(wrong_seed),
         super::upkeep::of_lost_blocks(facts),
+        super::takeover::of_waiting(facts),
         facts.refused.then(refused),
         facts.lacks_key.filter(|_| !is_removed).map(no_key),
         facts.admission.as_ref().filter(|why| why.has_failed()).map(turned_away),

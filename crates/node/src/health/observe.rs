@@ -129,6 +129,8 @@ fn of_blocks(group: &Group, network: &Network) -> Local {
             .map(|seed| Behind { own: status.head.0, head: seed.anchor.head.0, pruned_to: None }),
         stalled: live.stalled.clone(),
         regaining: status.regaining,
+        takeover_waits: status.takeover_waits.map(|block| block.0),
+        rival_takeover: status.rival_takeover.map(|block| block.0),
         renewal: view.map(|view| super::Renewal::of(view, is_closed)).unwrap_or_default(),
         joining: !status.ready,
         refused: status.refused,

@@ -16,7 +16,7 @@ pub(super) async fn warn_of_takeover(api: &Api, group: &str) {
         && voters.is_some_and(|voters| voters.spare < 0 && Takeover::is_possible(voters.total))
     {
         print_note(&format!(
-            "warning: a producer cannot vote, and the group orders nothing without it. If that lasts, the renewal is a \
+            "warning: too few producers can vote, so the group orders nothing. If that lasts, the renewal is a \
              takeover: every earlier anchor then fails\n  \
              afterwards give applications and auditors a new anchor: `quorate group anchor {group}`"
         ));

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use quorate_client::Api;
 use quorate_client::answers::Received;
-use quorate_client::answers::consortium::{NamedKey, TakeoverFile, Takeovers};
+use quorate_client::answers::consortium::{NamedKey, TakeoverFile, Takeovers, WaitingTakeover};
 use quorate_ledger::chain::certificate::TakeoverDraft;
 use quorate_ledger::governance::Names;
 use serde_json::Value;
@@ -17,6 +17,11 @@ use crate::commands::trx::write_json;
 use crate::error::{CliError, Result};
 use crate::output::{Report, inline, print_note, spinner};
 use crate::wait::{Polled, until};
+
+/// The warning for each takeover that is signed offline. Whoever hands a file over can edit what it says about lost
+/// writes, and a signer without a ledger cannot check that.
+const NO_FILE_PROVES: &str = "no file proves that it continues from the last final block. If it does not, the later \
+    writes are lost, and the ledger forks: ask the other members for their last block";
 
 fn listed(keys: &[NamedKey]) -> String {
     let names = Vec::from_iter(keys.iter().map(|key| inline(&key.to_string())));
@@ -33,9 +38,17 @@ fn report(mut takeovers: Received<Takeovers>, group: &str, none: &str) -> Report
         inline(&now.block_hash)
     );
     human.extend(now.words.iter().map(|sentence| format!("\n  {}", inline(sentence))));
+    let signing = if now.may_lose_writes {
+        format!(
+            "warning: {}\nan owner that accepts this runs `quorate consensus takeover {group} --accept-lost-writes` on its node",
+            WaitingTakeover::LOST_WRITES
+        )
+    } else {
+        "the node of an owner signs by itself".to_owned()
+    };
     human += &if now.missing_consents.is_empty() {
         format!(
-            "\n{} owners must sign. Signed: {}. Missing: {}\nthe node of an owner signs by itself; \
+            "\n{} owners must sign. Signed: {}. Missing: {}\n{signing}; \
              `quorate consensus takeover {group} --out FILE` on a producer's node writes the file for an offline key",
             now.threshold,
             listed(&now.signed),
@@ -54,35 +67,63 @@ fn report(mut takeovers: Received<Takeovers>, group: &str, none: &str) -> Report
 }
 
 pub async fn run(api: &Api, args: TakeoverArgs) -> Result<Report> {
-    let TakeoverArgs { group, out, give_up_vote, timeout } = args;
+    let TakeoverArgs { group, out, give_up_vote, accept_lost_writes, timeout } = args;
     if let Some(hash) = give_up_vote {
         let now = api.give_up_vote(&group, &hash).await?;
         return Ok(report(now, &group, "this node has given up its vote"));
     }
+    if accept_lost_writes {
+        return accept(api, &group, timeout).await;
+    }
     let Some(path) = out else {
         return Ok(report(api.takeover(&group).await?, &group, "no takeover waits on this node"));
     };
-    // The node makes the file some seconds after the approval of the change.
+    let mut now = await_takeover(api, &group, timeout, |it| it.file.is_some()).await?;
+    write_for_owners(&path, &now.take_file(), &group)?;
+    Ok(report(now, &group, ""))
+}
+
+/// `--accept-lost-writes`. The request names the block, so that it holds for no other takeover.
+async fn accept(api: &Api, group: &str, timeout: u64) -> Result<Report> {
+    let now = await_takeover(api, group, timeout, |it| it.missing_consents.is_empty()).await?;
+    let Some(waiting) = now.takeover.as_ref().filter(|it| it.may_lose_writes) else {
+        return Ok(report(now, group, ""));
+    };
+    let now = api.accept_lost_writes(group, &waiting.block_hash).await?;
+    let done = format!(
+        "the owners have taken block {} over\nwarning: {}\nwhen the group orders again, give applications and auditors \
+         a new anchor: `quorate group anchor {group}`",
+        waiting.block_id,
+        WaitingTakeover::LOST_WRITES
+    );
+    Ok(report(now, group, &done))
+}
+
+/// Waits at most `timeout` seconds for a takeover that `is_ready`.
+async fn await_takeover(
+    api: &Api,
+    group: &str,
+    timeout: u64,
+    is_ready: fn(&WaitingTakeover) -> bool,
+) -> Result<Received<Takeovers>> {
+    // The takeover begins some seconds after the approval of the change.
     let bar = spinner("waiting for the takeover");
     let found = until("the takeover", std::time::Duration::from_secs(timeout), async || match api
-        .takeover(&group)
+        .takeover(group)
         .await
     {
-        Ok(now) if now.takeover.as_ref().is_none_or(|it| it.file.is_none()) => {
-            Polled::NotYet(String::new())
-        }
+        Ok(now) if !now.takeover.as_ref().is_some_and(is_ready) => Polled::NotYet(String::new()),
         other => Polled::Done(other),
     })
     .await;
     bar.finish_and_clear();
-    let mut now = found.map_err(|_| {
+    let now = found.map_err(|_| {
         CliError::failed("no takeover waits for signatures on this node").hint(format!(
             "ask the node of a producer that stays, after the owners have approved the change; \
          `quorate consensus takeover {group}` shows who must consent first"
         ))
     })??;
-    write_for_owners(&path, &now.take_file(), &group)?;
-    Ok(report(now, &group, ""))
+    Ok(now)
 }
 
 /// The file of a takeover; `None` if `text`, which is that of `path`, is something else.
@@ -116,6 +157,13 @@ pub fn sign(args: &SignArgs, (file, mut draft): (TakeoverFile, TakeoverDraft)) -
         words.join("\n  "),
         draft.header().id
     ));
+    let warning =
+        if draft.may_lose_writes() { WaitingTakeover::LOST_WRITES } else { NO_FILE_PROVES };
+    print_note(&format!("warning: {warning}"));
+    if draft.may_lose_writes() && !args.accept_lost_writes {
+        return Err(CliError::failed("this takeover may lose writes")
+            .hint("if no member has later blocks, add --accept-lost-writes"));
+    }
     let key = keys::file::open(&args.key_file, args.password_file.as_deref())?;
     if !draft.sign(&key) {
         return Err(CliError::failed(format!("key {} is no owner of the group", key.public())));

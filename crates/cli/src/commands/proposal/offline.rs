@@ -119,6 +119,10 @@ pub fn sign(args: &SignArgs) -> Result<Report> {
         return takeover::sign(args, file);
     }
     let mut file = read(&args.file, &text)?;
+    if args.accept_lost_writes {
+        return Err(CliError::usage("this file has a proposal, and no takeover")
+            .hint("leave out --accept-lost-writes"));
+    }
     print_note(&words(&file));
     let approves = !args.reject && !args.withdraw;
     let newcomer =

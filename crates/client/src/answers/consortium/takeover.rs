@@ -1,4 +1,4 @@
-//! The takeover of a view that has lost one of its two or three producers.
+//! The takeover of a view that has lost more producers than it tolerates.
 
 use quorate_ledger::chain::certificate::TakeoverDraft;
 use quorate_ledger::proofs::Encoded;
@@ -32,10 +32,19 @@ pub struct WaitingTakeover {
     pub missing: Vec<NamedKey>,
     /// How many must sign.
     pub threshold: usize,
+    /// Whether a later block may be final elsewhere. Each owner then signs only after `accept_lost_writes`.
+    #[serde(default)]
+    pub may_lose_writes: bool,
     /// What a signature does. Empty without `file`.
     pub words: Vec<String>,
     /// For an owner whose key is offline. Only a producer's node has it, when no consent is missing.
     pub file: Option<TakeoverFile>,
+}
+
+impl WaitingTakeover {
+    /// What `may_lose_writes` means, for people.
+    pub const LOST_WRITES: &str = "the producers that are absent or restored may have made later blocks final. Their \
+        writes are then lost, and the ledger forks from every node and client that has seen them";
 }
 
 /// A takeover with its signatures, as a file that owners sign without a node.

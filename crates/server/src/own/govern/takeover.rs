@@ -16,15 +16,15 @@ use crate::http::group::PathGroup;
 use crate::http::input::ExactInput;
 use crate::http::route::{Endpoint, endpoint, may, must};
 
-const ACTIONS: &[&str] = &["sign", "give_up_vote"];
+const ACTIONS: &[&str] = &["sign", "give_up_vote", "accept_lost_writes"];
 
 pub fn endpoints() -> Vec<Endpoint> {
     vec![
         endpoint!(GET "/api/v1/group/{gid}/consensus/takeover", Read, show,
             "The takeover that waits on this node, with its file"),
         endpoint!(POST "/api/v1/group/{gid}/consensus/takeover", Chain, act,
-            "Hands in the `file` with signatures for a takeover, or gives up this producer's vote for \
-             `block_hash`. Giving up a vote can fork the ledger",
+            "Hands in the `file` with signatures for a takeover, gives up this producer's vote for `block_hash`, or \
+             lets this node's owner sign for `block_hash` although writes may be lost. The last two can fork the ledger",
             [must("action", OneOf(ACTIONS)), may("file", Object), may("block_hash", Text)];
             act("take view over")),
     ]
@@ -33,7 +33,8 @@ pub fn endpoints() -> Vec<Endpoint> {
 fn shown(state: &State, standing: TakeoverStanding) -> WaitingTakeover {
     let named =
         |keys: &[MemberPublicKey]| keys.iter().map(|key| NamedKey::of(state, key)).collect();
-    let TakeoverStanding { block, hash, awaited, dissenters, takeover, draft } = standing;
+    let TakeoverStanding { block, hash, awaited, dissenters, may_lose_writes, takeover, draft } =
+        standing;
     let (signed, missing): (Vec<_>, Vec<_>) =
         takeover.owners.keys().iter().partition(|key| takeover.signers().any(|it| it == *key));
     let members = || governance::sponsors::firms(state);
@@ -45,6 +46,7 @@ fn shown(state: &State, standing: TakeoverStanding) -> WaitingTakeover {
         other_votes: named(&dissenters),
         signed: named(&signed),
         missing: named(&missing),
+        may_lose_writes,
         threshold: takeover.owners.needed(),
         words: draft
             .iter()
@@ -72,19 +74,32 @@ async fn act(
     Extension(pass): Extension<Authorization>,
     ExactInput(input): ExactInput,
 ) -> Result<Json<Takeovers>, ApiError> {
-    if input.one_of("action", ACTIONS)? == "sign" {
+    let action = input.one_of("action", ACTIONS)?;
+    if action == "sign" {
         let wrong = |why: String| {
             ApiError::invalid(format!("file: {why}"))
                 .hint("send the file as `quorate proposal sign` has written it")
         };
         let file =
             TakeoverFile::deserialize(input.object("file")?).map_err(|error| error.to_string());
-        group.sign_takeover(&file.and_then(|file| file.decode()).map_err(wrong)?).await?;
+        let draft = file.and_then(|file| file.decode()).map_err(wrong)?;
+        let waiting = group.read(|ledger| ledger.takeover()).await?;
+        if waiting.is_some_and(|it| it.may_lose_writes) && !draft.may_lose_writes() {
+            return Err(ApiError::invalid(
+                "file: it does not say that this takeover may lose writes",
+            )
+            .hint("write it again with `quorate consensus takeover GROUP --out FILE`"));
+        }
+        group.sign_takeover(&draft).await?;
     } else {
         check_admin(&pass)?;
         let hash = input.required_text("block_hash")?.parse();
         let hash = hash.map_err(|_| ApiError::invalid("block_hash has 64 hexadecimal digits"))?;
-        group.give_up_vote(hash).await?;
+        if action == "give_up_vote" {
+            group.give_up_vote(hash).await?;
+        } else {
+            group.accept_lost_writes(hash).await?;
+        }
     }
     standing(&group).await
 }
