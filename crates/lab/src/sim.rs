@@ -23,7 +23,7 @@ pub fn run(args: &SimArgs) -> Result<Report> {
     let protocol = Protocol::from_name(&args.protocol)
         .ok_or_else(|| CliError::usage("there is no such protocol"))?;
     let (nodes, faulty, byzantine) = match protocol {
-        Protocol::Poa | Protocol::Bft => (4, 1, true),
+        Protocol::Poa | Protocol::Bft => (4, (!args.losses).into(), true),
         Protocol::Cft => (3, 0, false),
     };
     let options = Options {
@@ -38,6 +38,7 @@ pub fn run(args: &SimArgs) -> Result<Report> {
         audit: args.audit,
         consortium: args.consortium,
         rules: args.rules,
+        losses: args.losses,
         trace: args.trace,
     };
     if options.faulty > options.nodes {
@@ -51,6 +52,11 @@ pub fn run(args: &SimArgs) -> Result<Report> {
     }
     if !byzantine && options.consortium {
         return Err(CliError::usage("--consortium is for poa and bft"));
+    }
+    if options.losses && (!byzantine || options.nodes < 4 || options.faulty > 0) {
+        return Err(CliError::usage(
+            "--losses is for poa and bft, with --nodes 4 or more and --faulty 0",
+        ));
     }
     let bar = progress(args.seeds, "seeds");
     let started = Instant::now();

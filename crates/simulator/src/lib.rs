@@ -139,6 +139,9 @@ pub struct Options {
     pub consortium: bool,
     /// Whether members trade and cheat under rules. With blocks they are a consortium, which only `consortium` troubles.
     pub rules: bool,
+    /// Whether the group is a consortium whose partners return from snapshots and backups. It needs four or more
+    /// members and no Byzantine one, and excludes `cft` and the options above.
+    pub losses: bool,
     /// Whether to print what happens to standard error.
     pub trace: bool,
 }
@@ -160,6 +163,7 @@ impl Options {
             audit: false,
             consortium: false,
             rules: false,
+            losses: false,
             trace,
         }
     }
@@ -214,6 +218,9 @@ pub fn plan(options: &Options, seed: u64) -> Plan {
         Protocol::Bft => plan_bft(options, seed),
         Protocol::Cft => return plan_cft(options, seed),
     };
+    if options.losses {
+        return plan_losses(seed, &plan);
+    }
     let proves_history = options.consortium || options.rules || options.audit;
     let plan = Plan { batches: proves_history && seed >= BATCHES_FROM, ..plan };
     if options.consortium || options.rules {
@@ -291,6 +298,41 @@ fn plan_consortium(options: &Options, seed: u64, plan: Plan) -> Plan {
         conflicts: false,
         bursts: false,
         ..plan
+    }
+}
+
+/// The story decides which data are lost, so the faults damage no disk. One member that does not order keeps a copy of
+/// the ledger.
+fn plan_losses(seed: u64, usual: &Plan) -> Plan {
+    let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x6c6f_7373);
+    let Faults { drop, duplicate, reorder, replay, partition, one_way, crash, pause, .. } =
+        usual.faults;
+    let faults = Faults {
+        drop,
+        duplicate,
+        reorder,
+        replay,
+        partition,
+        one_way,
+        crash,
+        pause,
+        ..Faults::none()
+    };
+    let faulty_ms = rng.random_range(2_000..25_000);
+    Plan {
+        users: 1,
+        schedule: faults::schedule(&mut rng, &faults, usual.producers + 1, faulty_ms),
+        faults,
+        faulty_ms,
+        heal_ms: 300_000,
+        protocol: usual.protocol,
+        format: Some(Format::WITH_HISTORY),
+        consortium: true,
+        losses: true,
+        revision: if rng.random_bool(0.5) { Revision::LASTING } else { Revision::NEWEST },
+        rests: !usual.protocol.elects_committees(),
+        trace: usual.trace,
+        ..Plan::quiet(usual.producers)
     }
 }
 
@@ -456,8 +498,9 @@ fn replay(options: &Options, seed: u64) -> String {
     let audit = if options.audit { " --audit" } else { "" };
     let consortium = if options.consortium { " --consortium" } else { "" };
     let rules = if options.rules { " --rules" } else { "" };
+    let losses = if options.losses { " --losses" } else { "" };
     format!(
-        "quorate sim --protocol {} --nodes {} --faulty {} --seeds 1 --seed {seed}{real}{late}{chains}{audit}{consortium}{rules} --trace",
+        "quorate sim --protocol {} --nodes {} --faulty {} --seeds 1 --seed {seed}{real}{late}{chains}{audit}{consortium}{rules}{losses} --trace",
         options.protocol.name(),
         options.nodes,
         options.faulty

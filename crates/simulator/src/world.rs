@@ -110,6 +110,8 @@ pub struct Plan {
     pub manages_keys: bool,
     /// Whether members [trade](crate::trade) under rules. Such a plan has a consortium, or is of `cft`.
     pub rules: bool,
+    /// Whether the partners of a consortium return from snapshots and backups, in place of its usual story.
+    pub losses: bool,
     /// Whether joiners download a state instead of all blocks. `cft` ignores it.
     pub late: bool,
     /// Number of random consensus changes and committee votes during the fault phase.
@@ -180,6 +182,7 @@ impl Plan {
             intrigues: false,
             manages_keys: false,
             rules: false,
+            losses: false,
             late: false,
             changes: 0,
             conflicts: false,

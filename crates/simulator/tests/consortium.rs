@@ -130,3 +130,33 @@ fn newcomers_begin_with_a_state() {
 fn a_newcomer_that_has_asked_too_early_asks_again() {
     holds(&Options { first: 720_258, ..options(Protocol::Bft, 4, 1, 1) }, &[]);
 }
+
+fn losses(protocol: Protocol, partners: usize, seeds: u64) -> Options {
+    Options { seeds, losses: true, ..Options::new(protocol, partners, 1) }
+}
+
+#[test]
+fn operators_who_follow_the_status_bring_four_partners_back_from_each_loss() {
+    holds(
+        &losses(Protocol::Bft, 4, share(64)),
+        &[
+            "anchor_ended",
+            "anchor_kept",
+            "losses_at_once",
+            "losses_beside_a_gone_partner",
+            "losses_in_turn",
+            "losses_of_all",
+            "lost_writes_accepted",
+            "return_from_backup",
+            "return_to_snapshot",
+        ],
+    );
+}
+
+#[test]
+#[ignore = "slow"]
+fn seven_partners_and_those_of_poa_come_back_too() {
+    for (protocol, partners) in [(Protocol::Bft, 7), (Protocol::Poa, 4), (Protocol::Poa, 7)] {
+        holds(&losses(protocol, partners, share(32)), &["takeover", "return_to_snapshot"]);
+    }
+}

@@ -31,6 +31,7 @@ pub fn options(protocol: Protocol, seeds: u64) -> Options {
         audit: false,
         consortium: false,
         rules: false,
+        losses: false,
         trace,
     }
 }

@@ -76,6 +76,9 @@ pub struct SimArgs {
     /// Run a bank and an order book under rules, with members that cheat.
     #[arg(long, conflicts_with_all = ["chains", "audit"])]
     pub rules: bool,
+    /// Make each group a consortium whose partners return from snapshots and backups, alone or all at once.
+    #[arg(long, conflicts_with_all = ["late", "chains", "audit", "consortium", "rules"])]
+    pub losses: bool,
     /// Write a trace of events to standard error.
     #[arg(long)]
     pub trace: bool,

@@ -2,6 +2,7 @@
 //! each signature, counts the votes and carries out the acts by itself, and then compares the state with its own.
 
 mod invitations;
+mod loss;
 mod motion;
 mod secrecy;
 mod usage;
@@ -29,6 +30,7 @@ use quorate_ledger::governance::{
 use quorate_ledger::state::State;
 
 pub use self::invitations::Invitations;
+pub use self::loss::Loss;
 pub use self::motion::Motion;
 use self::motion::Outcome;
 pub use self::secrecy::Secrecy;
@@ -55,6 +57,30 @@ pub const PROPERTIES: &[Property] = &[
         source: SOURCE,
         text: "after each block enough owners' keys are held by somebody who is not removed",
         checker: "ConsortiumModel::ordered",
+    },
+    Property {
+        name: "group_comes_back",
+        source: "docs/govern/losses.md",
+        text: "while the owners' threshold and one copy of the ledger exist, operators who follow the status bring the group back with all blocks of that copy",
+        checker: "World::follow_status_until",
+    },
+    Property {
+        name: "takeover_is_needed",
+        source: "docs/govern/losses.md",
+        text: "no view of four or more is taken over unless more than f producers have had a loss at once",
+        checker: "Loss::taken_over",
+    },
+    Property {
+        name: "owners_are_warned",
+        source: "docs/govern/losses.md",
+        text: "where the producers cannot exclude a later block, a takeover needs a majority of owners who accept lost writes",
+        checker: "Loss::taken_over",
+    },
+    Property {
+        name: "anchors_tell",
+        source: "docs/govern/losses.md",
+        text: "an anchor from before a loss fails exactly if the owners have taken the view over, and a new one passes",
+        checker: "World::check_anchor",
     },
     Property {
         name: "members_only",

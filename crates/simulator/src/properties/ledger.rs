@@ -153,12 +153,12 @@ fn signers(certificate: &Certificate, view: &View) -> usize {
     members.filter(|index| index.get() < view.producers.len()).collect::<BTreeSet<_>>().len()
 }
 
-/// `2f + 1` of `n` producers, `f = (n - 1) / 3`. Format 5 needs `n - f`, or one of two or three in a takeover.
+/// `2f + 1` of `n` producers, `f = (n - 1) / 3`. Format 5 needs `n - f`, or none if the owners take over a view of several.
 fn needed(certificate: &Certificate, view: &View) -> usize {
     let (n, f) = (view.producers.len(), (view.producers.len() - 1) / 3);
     match (view.format.0, certificate.takeover()) {
         (..5, _) => 2 * f + 1,
-        (_, Some(_)) if n == 2 || n == 3 => 1,
+        (_, Some(_)) if n > 1 => 0,
         _ => n - f,
     }
 }

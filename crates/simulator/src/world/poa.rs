@@ -59,6 +59,7 @@ use quorate_ledger::chain::view::{Protocol, View};
 use quorate_ledger::encoding::ids::{BlockId, GroupId};
 use quorate_replica::api::{MAGIC, PeerRef, Ticket, WIRE_VERSION};
 use quorate_replica::blocks::api::Input;
+use quorate_replica::blocks::seen::Seen;
 use quorate_replica::blocks::{BlockDriver, TurnOutput};
 use quorate_replica::link::LinkLoad;
 use quorate_storage::store::GroupStore;
@@ -164,6 +165,8 @@ pub struct ReplicaData {
     lacks_first: bool,
     /// The last block that it has decided. Its certificate comes later.
     decided: BlockId,
+    /// The anchor in the snapshot or backup from which it has last returned.
+    seen: Option<Seen>,
     pulse: rest::Pulse,
 }
 

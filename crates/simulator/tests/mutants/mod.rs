@@ -3,6 +3,7 @@
 mod batches;
 mod cft;
 mod consortium;
+mod losses;
 mod modsmart;
 mod names;
 mod parallel;

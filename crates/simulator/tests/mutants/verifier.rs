@@ -35,7 +35,7 @@ fn every_bug_of_the_nodes_is_caught() {
 fn every_bug_of_the_verifier_is_caught() {
     for mutant in Mutant::VERIFIER {
         let (producers, caught_by) = match mutant {
-            Mutant::TakeoverOfAnyView => (4, "forgeries_fail"),
+            Mutant::TakeoverOfAnyView => (1, "forgeries_fail"),
             Mutant::CertificateOfMajority => (2, "certificate"),
             Mutant::EarlierUnchecked
             | Mutant::FixedUnchecked

@@ -231,14 +231,13 @@ impl<'a> Forgers<'a> {
         let proof =
             one.clone().handed_over(|block| by(founder, &base, block)).proof(Some(&self.anchor));
         self.add("takeover_is_not_allowed", &proof, Trust::anchor(self.anchor), None);
-        if !matches!(present.view.producers.len(), 2 | 3) {
-            return self.add("takeover_of_one_or_four", &proof, self.trust(), None);
+        if present.view.producers.len() == 1 {
+            return self.add("takeover_of_a_sole_producer", &proof, self.trust(), None);
         }
         self.add("forged_by_a_takeover", &proof, self.trust(), Some(Level::Extends));
-        self.refused(
-            "takeover_without_a_producer",
-            none.handed_over(|block| by(founder, &base, block)),
-        );
+        let proof = none.handed_over(|block| by(founder, &base, block)).proof(Some(&self.anchor));
+        self.add("takeover_is_not_allowed", &proof, Trust::anchor(self.anchor), None);
+        self.add("forged_by_the_owners_alone", &proof, self.trust(), Some(Level::Extends));
         self.refused(
             "takeover_by_other_owners",
             one.clone().handed_over(|block| by(&stranger, &base, block)),

@@ -9,7 +9,9 @@
 //! | `clocks` | a partner whose clock is wrong, and the time of blocks |
 //! | `intrusions` | attempts with replaced keys, ended invitations, and keys that the approvals do not name |
 //! | `inviting` | owners that bind invitations to keys, and end them |
+//! | `losses` | another story: partners return from snapshots and backups |
 //! | `operators` | the people who propose and vote, and the clients that write |
+//! | `recovering` | operators who follow the status after such a loss |
 //! | `replacing` | firms and applications that get new keys |
 //! | `revising` | owners that raise the group's revision |
 //! | `schemes` | what a faulty owner tries |
@@ -18,7 +20,9 @@
 mod clocks;
 mod intrusions;
 mod inviting;
+mod losses;
 mod operators;
+mod recovering;
 mod replacing;
 mod revising;
 mod schemes;
@@ -47,7 +51,7 @@ use self::trading::Trading;
 use super::conflicts::{GROUP, OWNER};
 use super::story::SETUP_MS;
 use super::{MemberId, Poa, PoaEvent, PoaWorld};
-use crate::properties::consortium::{ConsortiumModel, Secrecy};
+use crate::properties::consortium::{ConsortiumModel, Loss, Secrecy};
 use crate::trade::Market as _;
 use crate::traitor::ObservedCore;
 use crate::world::{MS, Machine, Plan, SeedResult, WorldEvent};
@@ -93,6 +97,8 @@ pub(super) struct Consortium {
     last: Option<(Block, Certificate)>,
     trading: Option<Trading>,
     clocks: clocks::Clocks,
+    /// The last loss of a seed with [`Plan::losses`].
+    loss: Option<Loss>,
 }
 
 fn at(node: usize) -> MemberId {
@@ -143,6 +149,7 @@ impl Consortium {
             application_keys: BTreeMap::new(),
             intruded_at: BlockId(0),
             last: None,
+            loss: None,
             clocks: clocks::Clocks::new(keys),
             trading: plan.rules.then(|| Trading::new(plan.producers)),
         }
@@ -204,7 +211,8 @@ impl<C: ObservedCore> PoaWorld<C> {
     /// Runs set-up, the faulty phase and the healing phase of a consortium.
     #[must_use]
     pub(super) fn run_consortium(mut self) -> SeedResult {
-        let recovery_ms = self.found().and_then(|()| self.govern_under_faults());
+        let story = if self.plan.losses { Self::survive_losses } else { Self::govern_under_faults };
+        let recovery_ms = self.found().and_then(|()| story(&mut self));
         let closed = self.consortium().model.secrecy.closed_blocks;
         self.counts.add_many("block_closed_to_a_removed_member", closed);
         if self.plan.rules {
@@ -429,6 +437,11 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
         let (Some(consortium), None) = (&mut self.play.consortium, &self.violation) else { return };
         let mut result = consortium.model.certified(certificate);
+        if let Some(loss) = consortium.loss.as_ref().filter(|loss| certificate.id > loss.after)
+            && certificate.takeover().is_some()
+        {
+            result = result.and_then(|()| loss.taken_over());
+        }
         let Some(view) = new else { return self.check(result) };
         let states = &self.play.groups[GROUP].checks.states;
         result = result

@@ -163,7 +163,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             anchor_hash: None,
             snapshot_blocks: if self.plan.late { LATE_SNAPSHOT_BLOCKS } else { SNAPSHOT_BLOCKS },
             checks_links: false,
-            seen: None,
+            seen: machine.seats[place.group].record.seen,
             key_source: None,
         };
         let seat = &mut machine.seats[place.group];
@@ -192,9 +192,15 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
     }
 
+    /// Counts a post, and returns its payload, which no other post has.
+    pub(super) fn next_post(&mut self, group: usize) -> Vec<u8> {
+        self.play.groups[group].posted += 1;
+        format!("{{\"post\":{}}}", self.play.groups[group].posted).into_bytes()
+    }
+
     /// Submits a post to a random correct node that is running.
     pub(super) fn post(&mut self, group: usize) {
-        self.play.groups[group].posted += 1;
+        let payload = self.next_post(group);
         let live: Vec<usize> = (0..self.nodes.len())
             .filter(|&n| {
                 let node = &self.nodes[n];
@@ -206,7 +212,6 @@ impl<C: ObservedCore> PoaWorld<C> {
             return;
         }
         let node = live[self.rng.random_range(0..live.len())];
-        let payload = format!("{{\"post\":{}}}", self.play.groups[group].posted).into_bytes();
         let command = Command::Submit { kind: TrxType::Post, payload };
         self.command(MemberId { node, group }, command);
         self.post_burst(MemberId { node, group });

@@ -5,6 +5,7 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_ledger::chain::consensus_change::Contract;
 use quorate_ledger::chain::view::Protocol;
+use quorate_ledger::encoding::ids::ViewNumber;
 use quorate_ledger::encoding::proto::{
     AppConfigItem, AppConfigType, CommitteeAction, CommitteeItem, MapWrite, MapWriteBatch,
     MapWriteOp, TrxType,
@@ -63,6 +64,8 @@ pub(super) enum Goal {
     Protocol,
     /// Only partners order.
     Producers,
+    /// The producers of this view have new keys.
+    Renew(ViewNumber),
     /// The group has the newest revision.
     Revision,
     /// The default quota is [`QUOTA`].
@@ -165,6 +168,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 self.last_view().is_some_and(|view| !view.protocol.elects_committees())
             }
             Goal::Producers => self.needs_repair().is_none(),
+            Goal::Renew(ended) => self.last_view().is_some_and(|view| view.number > ended),
             Goal::Revision => self.revision() == self.last_revision(),
             Goal::Quota => governance::quota(state, &[0; 20]) == Some(QUOTA),
             Goal::Setting => state.get(governance::maps::APP, b"last").is_some(),
@@ -260,10 +264,11 @@ impl<C: ObservedCore> PoaWorld<C> {
             *stance == Stance::Wanted(goal)
                 && consortium.model.motions.get(id).is_none_or(|it| !it.has_ended)
         };
-        let is_slow = matches!(goal, Goal::Producers | Goal::Protocol | Goal::Revision)
-            || consortium.stances.iter().any(waits);
+        let is_slow =
+            matches!(goal, Goal::Producers | Goal::Protocol | Goal::Revision | Goal::Renew(_))
+                || consortium.stances.iter().any(waits);
         // A second proposal of a replacement would take the new node away from the first.
-        let is_hasty = self.faulty && !matches!(goal, Goal::Replace(_));
+        let is_hasty = self.faulty && !self.plan.losses && !matches!(goal, Goal::Replace(_));
         let pause = if is_slow && !is_hasty { PATIENCE_MS } else { HASTE_MS };
         consortium.tried.get(&goal).is_none_or(|at| at + pause * MS <= self.now)
     }
@@ -303,6 +308,11 @@ impl<C: ObservedCore> PoaWorld<C> {
                 payload: self.setting(&self.nodes[node].member, "last"),
             },
             Goal::Protocol | Goal::Producers => Intent::Change(self.wish(goal)),
+            Goal::Renew(_) => {
+                let producers = self.last_view().into_iter().flat_map(|view| &view.producers);
+                let producers = producers.map(|producer| producer.member).collect();
+                Intent::Change(Wish { producers, ..self.wish(goal) })
+            }
             Goal::Revision => Intent::Change(self.raising(self.wish(goal))),
             Goal::Rule(place) => {
                 let (coverage, rule) = self.trading().model.parties.rules().swap_remove(place);
@@ -311,7 +321,11 @@ impl<C: ObservedCore> PoaWorld<C> {
             Goal::Chain => self.chain_founding(),
         };
         self.tell(|| format!("n{node} proposes {goal:?}"));
-        self.propose(node, intent, Terms::default(), Stance::Wanted(goal));
+        // The other seeds leave it to the replica to miss a producer.
+        let gone = self.consortium().gone.filter(|_| self.plan.losses);
+        let away = Vec::from_iter(gone.map(|node| self.key_of(node)));
+        let terms = Terms { away, ..Terms::default() };
+        self.propose(node, intent, terms, Stance::Wanted(goal));
     }
 
     fn with_owner(&self, key: MemberPublicKey) -> Intent {
@@ -439,7 +453,15 @@ impl<C: ObservedCore> PoaWorld<C> {
             newcomer.is_none() || vote.binding.is_some() || vote.verdict != Verdict::Approve
         };
         let votes = motion.iter().flat_map(|motion| &motion.votes);
-        let voted: Vec<_> = votes.filter(is_final).map(|vote| vote.key).collect();
+        let mut voted: Vec<_> = votes.filter(is_final).map(|vote| vote.key).collect();
+        if self.plan.losses {
+            // A dead view orders no vote, and its operators must not have to repeat theirs.
+            let has_voted = |node| {
+                let record = self.record_at(node, &id);
+                record.is_some_and(|it| it.votes.iter().any(|vote| vote.key == self.key_of(node)))
+            };
+            voted.extend(self.present(has_voted).into_iter().map(|node| self.key_of(node)));
+        }
         let eagerness = if self.faulty { 0.4 } else { 1.0 };
         for node in self.present(|node| self.owns(node) && !voted.contains(&self.key_of(node))) {
             let rejects = stance == Stance::Contested && id.0[node % 32].is_multiple_of(2);

@@ -309,11 +309,9 @@ impl<C: ObservedCore> PoaWorld<C> {
         base: (Block, Certificate),
         (block, certificate): (&Block, &Certificate),
     ) {
-        let Some(node) = self
-            .consortium()
-            .schemer
-            .filter(|_| self.faulty && Takeover::is_possible(view.producers.len()))
-        else {
+        // The seeds with losses try larger views.
+        let is_tried = self.plan.losses || matches!(view.producers.len(), 2 | 3);
+        let Some(node) = self.consortium().schemer.filter(|_| self.faulty && is_tried) else {
             return;
         };
         let Some(owners) =

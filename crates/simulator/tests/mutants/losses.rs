@@ -1,0 +1,47 @@
+//! Deliberate bugs of returns and of takeovers after losses.
+
+use quorate_ledger::mutants::Mutant;
+use quorate_simulator::{Options, Protocol, run_seed};
+
+use super::hunt;
+
+/// Tries the seeds from `first` on, with four partners of `bft`.
+fn caught(mutant: Mutant, first: u64, property: &str) {
+    let options = Options { losses: true, ..Options::new(Protocol::Bft, 4, first) };
+    hunt(mutant, 15, &[property], |seed| run_seed(&options, first + seed - 1));
+}
+
+#[test]
+fn a_return_that_waits_for_writes() {
+    caught(Mutant::ReturnAwaitsWrites, 1, "group_comes_back");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_voter_that_sits_out_epochs() {
+    caught(Mutant::ReturnCountedEarly, 1, "group_comes_back");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_voter_that_has_not_checked_its_data() {
+    caught(Mutant::ReturnCountedUnchecked, 1, "takeover_is_needed");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_backup_that_counts_as_a_journal() {
+    caught(Mutant::TakeoverTrustsAnyJournal, 1, "owners_are_warned");
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_absent_partner_that_is_overlooked() {
+    caught(Mutant::TakeoverIgnoresAbsent, 1, "owners_are_warned");
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_anchor_that_outlasts_a_takeover() {
+    caught(Mutant::TakeoverAlwaysAllowed, 1, "anchors_tell");
+}
