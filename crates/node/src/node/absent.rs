@@ -29,8 +29,8 @@ impl Governance {
             for voter in node.health().voters(group) {
                 let (Ok(key), Some(absence)) = (voter.key.parse(), voter.absence) else { continue };
                 match absence {
-                    // That passes by itself.
-                    Absence::Behind => absent.remove(&key),
+                    // These pass by themselves.
+                    Absence::Behind | Absence::Starting => absent.remove(&key),
                     Absence::HeldBack => absent.insert(key, Absent::HeldBack),
                     Absence::NoKeys => absent.insert(key, Absent::WithoutKeys),
                     _ => absent.insert(key, Absent::Away),
