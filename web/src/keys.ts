@@ -26,13 +26,17 @@ export async function fetchBlock(
   group: string,
   id: number,
   signal: AbortSignal,
-): Promise<{ bytes: Uint8Array; signers: number[] }> {
+): Promise<{ bytes: Uint8Array; signers: number[]; owners: number }> {
   const { block, certificate } = await get<{ block: string; certificate: string }>(
     path`api/v1/group/${group}/certified/${id}`,
     signal,
   );
-  const { signatures } = readWholeCertificate(fromBase64(certificate, "the certificate"));
-  return { bytes: fromBase64(block, "the block"), signers: signatures.map(({ place }) => place) };
+  const { signatures, takeover } = readWholeCertificate(fromBase64(certificate, "the certificate"));
+  return {
+    bytes: fromBase64(block, "the block"),
+    signers: signatures.map(({ place }) => place),
+    owners: takeover?.signatures.length ?? 0,
+  };
 }
 
 /** A transaction in a list. A block has thousands, so the page decrypts only those that it shows. */
@@ -43,12 +47,14 @@ export interface Listed extends Pick<TrxReport, "id" | "result"> {
 export interface OpenedBlock {
   header: Header;
   signers: number[];
+  /** How many owners have signed, if the block is a takeover. */
+  owners: number;
   trxs: (Listed & { stored: LedgerTrx })[];
   batches: Batch[];
 }
 
 export async function openBlock(group: Group, id: number, signal: AbortSignal): Promise<OpenedBlock> {
-  const { bytes, signers } = await fetchBlock(group.group_id, id, signal);
+  const { bytes, signers, owners } = await fetchBlock(group.group_id, id, signal);
   const block = readBlock(bytes);
   const { header, results } = block;
   if (Number(header.id) !== id) refuse("The node has sent another block.");
@@ -68,5 +74,5 @@ export async function openBlock(group: Group, id: number, signal: AbortSignal): 
       open: () => (report ??= trxReport(trx, result, contentIn())),
     };
   });
-  return { header, signers, trxs, batches: [...block.batches.keys()] };
+  return { header, signers, owners, trxs, batches: [...block.batches.keys()] };
 }

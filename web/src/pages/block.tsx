@@ -31,7 +31,7 @@ function GenesisBlock({ group }: { group: Group }): JSX.Element {
 function CertifiedBlock({ group, id }: { group: Group; id: number }): JSX.Element {
   const { data, problem } = usePoll(`${group.group_id} ${id}`, 0, (signal) => openBlock(group, id, signal));
   if (!data) return <Asking problem={problem} />;
-  const { header, signers, trxs, batches } = data;
+  const { header, signers, owners, trxs, batches } = data;
   const items = batches.reduce((sum, { count }) => sum + count, 0);
   return (
     <>
@@ -41,7 +41,8 @@ function CertifiedBlock({ group, id }: { group: Group; id: number }): JSX.Elemen
           ["Made", <When key="at" at={timeOf(header)} exact={isoOf(header.timestamp)} />],
           ["Epoch", number(Number(header.epoch))],
           ["View", number(Number(header.view))],
-          [
+          owners > 0 && ["Taken over by", plural(owners, "owner")],
+          signers.length > 0 && [
             "Signed by",
             `${plural(signers.length, "producer")} of its view (place ${signers.map((place) => place + 1).join(", ")})`,
           ],

@@ -21,10 +21,11 @@ interface Row {
   trxs: Record<string, number>;
   senders: number;
   signers: number;
+  owners: number;
 }
 
 async function rowOf(group: string, id: number, signal: AbortSignal): Promise<Row> {
-  const { bytes, signers } = await fetchBlock(group, id, signal);
+  const { bytes, signers, owners } = await fetchBlock(group, id, signal);
   const { header, trxs } = readUncheckedBlock(bytes);
   const types: Record<string, number> = {};
   for (const { type } of trxs) types[typeName(type)] = (types[typeName(type)] ?? 0) + 1;
@@ -35,6 +36,7 @@ async function rowOf(group: string, id: number, signal: AbortSignal): Promise<Ro
     trxs: types,
     senders: new Set(trxs.map((trx) => trx.senderPubkey)).size,
     signers: signers.length,
+    owners,
   };
 }
 
@@ -112,7 +114,7 @@ export function LatestBlocks({
             <Ago key="at" at={row.at} />,
             trxsText(row.trxs),
             plural(row.senders, "sender"),
-            plural(row.signers, "producer"),
+            row.owners > 0 ? `${plural(row.owners, "owner")} (takeover)` : plural(row.signers, "producer"),
           ],
         }))}
       />

@@ -29,7 +29,7 @@ interface Signed {
   signature: Uint8Array;
 }
 
-/** What stands in place of the votes of a silent producer. */
+/** What stands in place of some or all votes of the producers. */
 interface Takeover {
   base: HeaderWithHistory;
   baseVotes: Signed[];
@@ -126,7 +126,7 @@ function checkSignatures(signatures: Signed[], header: Header, view: Committee, 
 function checkTakeover(takeover: Takeover, header: Header, view: Committee): void {
   const { base, baseVotes, threshold, owners, signatures } = takeover;
   const wrong = (why: string): never => refuse(`the takeover in block ${header.id} does not hold: ${why}`);
-  if (![2, 3].includes(view.producers.length)) wrong("its view has not two or three producers");
+  if (view.producers.length < 2) wrong("its view has only one producer");
   if (base.id !== view.parent.id || !same(base.hash, view.parent.hash)) {
     checkVotes({ signatures: baseVotes }, base, view);
     withinView(base, view, undefined);
@@ -148,7 +148,7 @@ export function checkVotes(
   inLink = false,
 ): void {
   if (takeover && !inLink) refuse(`block ${header.id} was made by a takeover: only a later block proves it`);
-  checkSignatures(signatures, header, view, takeover ? 1 : quorum(view.producers.length, view.format));
+  checkSignatures(signatures, header, view, takeover ? 0 : quorum(view.producers.length, view.format));
   if (takeover) checkTakeover(takeover, header, view);
 }
 
@@ -167,7 +167,12 @@ export function certifies(certificate: Certificate, header: Header, view: Commit
     );
   }
   checkVotes(certificate, header, view, inLink);
-  const key = memberKey(signersOf(certificate, view)[0] ?? "");
+  const [first] = signersOf(certificate, view);
+  if (first === undefined) {
+    if (certificate.producerSign.every((byte) => byte === 0)) return;
+    refuse(`${block}: the certificate has a member signature, and no signer`);
+  }
+  const key = memberKey(first);
   if (!key || !signedBy(key, certificate.hash, certificate.producerSign)) {
     refuse(`${block}: the member signature of its first signer is wrong`);
   }

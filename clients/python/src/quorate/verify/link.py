@@ -16,7 +16,7 @@ _SUMMARY = 0
 
 
 class _Takeover:
-    """The owners' signatures, which replace the votes of a silent producer."""
+    """The owners' signatures, which replace some or all votes of the producers."""
 
     def __init__(self, reader: Reader) -> None:
         self._base, self._base_votes, start = read_header(reader), read_votes(reader), reader.at
@@ -31,7 +31,7 @@ class _Takeover:
                 f"the owners have ended view {view.number} without all of its producers",
                 "get a later anchor from a party that you trust, or pass allow_takeover=True to trust the owners",
             )
-        require(len(view.producers) in (2, 3), f"{what} is of a view that has not two or three producers")
+        require(len(view.producers) > 1, f"{what} is of a view that has only one producer")
         require_may_end(base, trust.anchor)
         if (base.id, base.hash) != view.parent or self._base_votes:
             view.voters(base, self._base_votes)
@@ -73,7 +73,7 @@ class SummaryLink:
         header, (votes, takeover) = self.header, self._signatures
         require_may_end(header, trust.anchor)
         owners = takeover.owners(header, before, trust) if takeover else ()
-        signers = before.voters(header, votes, 1 if takeover else None)
+        signers = before.voters(header, votes, 0 if takeover else None)
         self._made.require_made_by(header, before)
         return replace(self._made, parent_signers=len(signers)), owners
 

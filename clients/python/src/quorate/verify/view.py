@@ -93,14 +93,15 @@ class View(ABC):
     def members_at(self, places: list[int], what: str, needed: int) -> tuple[str, ...]:
         """The producers at the positions of a list of signatures."""
         require(places == sorted(set(places)), f"{what}: its signers are repeated or not in order")
-        require(len(places) >= max(needed, 1), f"{what}: {len(places)} signatures of {needed} needed")
-        require(places[-1] < len(self.producers), f"{what}: a signer is not in the committee")
+        require(len(places) >= needed, f"{what}: {len(places)} signatures of {needed} needed")
+        require(all(place < len(self.producers) for place in places), f"{what}: a signer is not in the committee")
         return tuple(self.producers[place][0] for place in places)
 
     def voters(self, header: Header, votes: Votes, needed: int | None = None) -> tuple[str, ...]:
         """Checks that a quorum of this view, or `needed` producers, have voted for one of its headers."""
         self.require_own(header)
-        members = self.members_at([place for place, _ in votes], f"block {header.id}", needed or self.quorum)
+        needed = max(self.quorum, 1) if needed is None else needed
+        members = self.members_at([place for place, _ in votes], f"block {header.id}", needed)
         for member, (place, signature) in zip(members, votes, strict=True):
             signed = view_signed(self.producers[place][1], "quorate.block-vote.v1", header.hash, signature)
             require(signed, f"block {header.id}: the signature of producer {member} is wrong")
