@@ -11,13 +11,16 @@ anchor of the group's first day.
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -45,6 +48,7 @@ class Story:
     written: list[str] = field(default_factory=list)
     files: list[str] = field(default_factory=list)
     """What the keys of detached values have on the ledger."""
+    revision: int = NEWEST_REVISION
 
     def agree(self, *command: str) -> Any:
         """The first partner proposes, and a majority approves; what the command prints."""
@@ -136,7 +140,7 @@ class OldClients:
     def use(self, story: Story) -> None:
         """Each client writes a key, and must then report all that has been written, and the group's members."""
         node, path = story.partners[0], f"/api/v1/group/{story.group}"
-        assert status(node, story.group)["revision"] == NEWEST_REVISION
+        assert status(node, story.group)["revision"] == story.revision
         members = sorted(member["key"] for member in node.get(f"{path}/members")["members"] if member["name"])
         owners = sorted(owner["key"] for owner in node.get(f"{path}/owners")["owners"])
         clients: dict[str, Callable[[Story, str], Any]] = {
@@ -180,8 +184,8 @@ class OldClients:
         }
 
 
-def _report(application: str, release: str, name: str, story: Story, key: str) -> Any:
-    """Runs an application with the client of a release on a key of the map `name`, and returns what it prints."""
+def _run(application: str, release: str, name: str, story: Story, key: str) -> "subprocess.CompletedProcess[str]":
+    """Runs an application with the client of a release on a key of the map `name`."""
     source = CLIENTS[release] / "clients/python/src"
     assert (source / "quorate").is_dir(), f"without {source} the present client would run"
     if application.endswith(".py"):
@@ -190,7 +194,12 @@ def _report(application: str, release: str, name: str, story: Story, key: str) -
         command = ["node", str(APPLICATIONS / application), (CLIENTS[release] / "index.mjs").as_uri()]
     command += [story.partners[0].url, story.trusted, name, key]
     variables = {"PYTHONPATH": str(source)}
-    run = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, env=os.environ | variables)
+    return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, env=os.environ | variables)
+
+
+def _report(application: str, release: str, name: str, story: Story, key: str) -> Any:
+    """What such an application prints. It must succeed."""
+    run = _run(application, release, name, story, key)
     assert run.returncode == 0, run.stderr
     return json.loads(run.stdout)
 
@@ -216,6 +225,59 @@ def a_new_consortium(clients: OldClients, founder: Node, spare: list[Node]) -> N
         clients.use(story)
         print(f"the old clients work after: {step.__name__}", flush=True)
     old_clients_query_and_erase(story)
+
+
+def restore_all(nodes: list[Node]) -> None:
+    """All nodes lose their disks at once, and return from backups with ledgers."""
+    for node in nodes:
+        node.run("backup", f"{node.data}.backup", "--ledgers", "all")
+    for node in nodes:
+        node.kill()
+    for node in nodes:
+        shutil.rmtree(node.data)
+        quorate(node.binary, "restore", f"{node.data}.backup", "--data-dir", node.data)
+        node.start().ready()
+    connect(*nodes)
+
+
+def advice(node: Node, group: str, code: str) -> Any:
+    """Waits until a finding with this code has a command, and returns its words."""
+
+    def commands() -> list[Any]:
+        findings = status(node, group)["health"]["findings"]
+        return [finding["command"] for finding in findings if finding["code"] == code and finding.get("command")]
+
+    return until(commands)[0]
+
+
+def a_dead_view_ends(clients: OldClients, nodes: list[Node], update: str | None = None) -> None:
+    """Old verifiers know no takeover of four producers, and none without votes. From a later anchor they meet neither.
+
+    With `update`, the nodes run the last release until the view is dead, and then that program.
+    """
+    first, group = nodes[0], found_consortium(nodes)
+    first.run("kv", "put", MAP, "0000", "before", "--group", group)
+    story = Story(group, first.run("group", "anchor", group)["anchor"], nodes, [], ["0000"], revision=OLD_REVISION)
+    until(lambda: len({status(node, group)["head"] for node in nodes}) == 1)
+    restore_all(nodes)
+    if update:
+        connect(*(node.restart(update) for node in nodes))
+
+    with ThreadPoolExecutor() as operators:
+        commands = [operators.submit(first.run, *advice(first, group, "view_dead"))]
+        proposal = until(lambda: first.run("proposal", "list", group)["proposals"])[0]["proposal_id"]
+        commands += [operators.submit(node.run, "proposal", "approve", group, proposal) for node in nodes[1:3]]
+        for node in nodes[:3]:
+            node.run(*advice(node, group, "takeover_waits"))
+        for command in commands:
+            command.result()
+
+    for release, language in product(CLIENTS, LANGUAGES):
+        run = _run(f"application.{language}", release, "unverified", story, "key")
+        assert run.returncode != 0 and "VerificationFailed" in run.stderr, run.stderr
+    story.trusted = first.run("group", "anchor", group)["anchor"]
+    clients.use(story)
+    print("the old clients refuse the takeover of a dead view, and go on from a new anchor", flush=True)
 
 
 def an_upgraded_group(clients: OldClients, owner: Node) -> None:
@@ -287,6 +349,10 @@ def main(new: str, old: str | None = None) -> None:
         for story in (an_old_producer_prevents_the_upgrade, an_old_reader_stops_until_its_update) if old else ():
             connect(founder, other := start(str(old)))
             story(founder, other)
+        if old or os.environ.get("QUORATE_TEST_FORM") == "long":
+            partners = [start(old or new) for _ in range(4)]
+            connect(*partners)
+            a_dead_view_ends(old_clients, partners, update=new if old else None)
 
 
 if __name__ == "__main__":
