@@ -109,7 +109,7 @@ class Settings(Pair):
         wait_for("the group's peers", lambda: other in self.owner.api.group_network())
 
     def test_relays(self):
-        no_relay = self.network.nodes[-1].address
+        no_relay = self.network.start("stranger").address
         self.assertEqual(self.owner.api.ask_for_relay([no_relay])["code"], "invalid_request")
         self.network.program = self.network.program.having(QUORATE_NETWORK_RELAY="true")
         relay = self.network.start("relay").address
