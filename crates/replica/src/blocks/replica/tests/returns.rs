@@ -49,6 +49,8 @@ fn all_producers_return_one_after_the_other_beginning_with_the_leader() {
 #[test]
 fn a_group_that_rests_passes_the_epochs_without_a_block() {
     let (mut net, snapshots) = Net::with_snapshots(Protocol::Poa, 2);
+    // The test network needs a timer, and producers that rest have none.
+    net.join();
     let head = net.nodes[0].head();
     for index in [1, 2] {
         net.rest(4);
