@@ -22,19 +22,24 @@ pub(super) enum Expected {
 }
 
 impl Shared {
-    /// Whether this node takes part in a closed group, and does not know the peer of one of its producers.
-    pub(super) fn misses_a_producer(&self, group: GroupId) -> bool {
+    /// Whether this node takes part in a closed group, and does not know the peer of one of its producers. If the node
+    /// `may_have_moved`, an unconnected producer counts too, because it may know only the node's old address.
+    pub(super) fn misses_a_producer(&self, group: GroupId, may_have_moved: bool) -> bool {
         let groups = self.groups.read();
         let Some(local) = groups.get(&group).filter(|it| !it.peers.is_empty()) else {
             return false;
+        };
+        let is_missed = |key: &MemberPublicKey| {
+            local
+                .table
+                .get(key)
+                .is_none_or(|item| may_have_moved && !local.peers.contains(&item.peer))
         };
         let expected = self.expected.lock();
         match (&local.door.rule.audience, expected.get(&group)) {
             (Audience::Members(members), Some(Expected::AllBut(_, producers))) => {
                 members.contains(&local.key)
-                    && producers
-                        .iter()
-                        .any(|key| *key != local.key && local.table.get(key).is_none())
+                    && producers.iter().any(|key| *key != local.key && is_missed(key))
             }
             _ => false,
         }

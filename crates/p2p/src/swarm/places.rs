@@ -36,12 +36,14 @@ impl Task {
         }
     }
 
-    /// Publishes this node's item, with growing pauses, in each closed group that has a producer whose peer it does not
-    /// know. The other members pass the item on, and that producer then connects, if necessary through one of them.
+    /// Publishes this node's item, with growing pauses, in each closed group in which it misses a producer.
+    /// The other members pass the item on, and that producer then connects, if necessary through one of them.
     pub(super) fn call_unknown_producers(&mut self, now: Instant) {
         let mut due = Vec::new();
         for (id, group) in &mut self.groups {
-            if !self.shared.misses_a_producer(*id) {
+            // An operator changes a node's addresses by a restart.
+            let may_have_moved = now < group.joined + REDIAL.1;
+            if !self.shared.misses_a_producer(*id, may_have_moved) {
                 group.calling = None;
                 continue;
             }
