@@ -77,9 +77,9 @@ fn no_connected_quorum(facts: &Facts, graph: &Connectivity, voters: Voters) -> F
 
 fn single_points(facts: &Facts, graph: &Connectivity) -> Finding {
     let message = format!(
-        "these nodes must not stop, because without any one of them too few {}s reach each other: {}",
-        facts.kind.voter(),
-        graph.ids(|node| node.must_not_stop).join(", ")
+        "if {} stops, too few {}s reach each other",
+        graph.ids(|node| node.must_not_stop).join(" or "),
+        facts.kind.voter()
     );
     finding("weak_links", Warning, AT_RISK, &message).remedy(strengthen(facts, graph))
 }
@@ -91,7 +91,8 @@ fn strengthen(facts: &Facts, graph: &Connectivity) -> String {
     let lone = lone.filter_map(|link| Some((link.ends, link.through?)));
     let Some(([one, other], relay)) = lone.min_by_key(|(_, at)| !graph.nodes[*at].must_not_stop)
     else {
-        return format!("{MEND_LINKS}, and start the nodes that are down");
+        let all_run = graph.nodes.iter().all(|node| node.running);
+        return if all_run { MEND_LINKS } else { "start or connect the missing nodes" }.to_owned();
     };
     let mut remedy = format!(
         "{} and {} reach each other only through {}. Let one more node accept connections and relay: \
