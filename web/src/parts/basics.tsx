@@ -55,7 +55,9 @@ export function Kind({ name }: { name: string }): JSX.Element {
 /** A sentence of the node, with names in place of the members' keys. */
 export function Said({ children }: { children: string }): JSX.Element {
   const names = useContext(Names);
-  return <Foreign>{children.replace(/[\w-]{44,}/g, (key) => names.get(key) ?? key)}</Foreign>;
+  // The node may have put the name before the key.
+  const bare = [...names].reduce((text, [key, name]) => text.replaceAll(`${name} (${key})`, key), children);
+  return <Foreign>{bare.replace(/[\w-]{44,}/g, (key) => names.get(key) ?? key)}</Foreign>;
 }
 
 /** A sentence with commands between backticks. */

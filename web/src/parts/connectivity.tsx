@@ -65,18 +65,21 @@ function Ring({ nodes, lines }: { nodes: LinkedNode[]; lines: Line[] }): JSX.Ele
 
 /** What the ring shows of one node, in words. Other nodes have their numbers in the ring. */
 function remarksOn(node: LinkedNode, index: number, links: VoterLink[]): string {
-  const partners = new Map<string, number[]>();
+  const partners = new Map<number | null, number[]>();
   for (const { ends, state, through } of links.filter((link) => link.ends.includes(index))) {
     if (state !== "missing" && through === null) continue;
-    const way = through === null ? "does not reach" : `through ${through + 1} to`;
     const other = ends[0] === index ? ends[1] : ends[0];
-    partners.set(way, [...(partners.get(way) ?? []), other + 1]);
+    partners.set(through, [...(partners.get(through) ?? []), other + 1]);
   }
   return [
     !node.voter && "only relays",
     node.voter && node.running && !node.reports && "no report of its links",
     node.relaying_off && "relaying is off",
-    ...[...partners].map(([way, others]) => `${way} ${others.join(", ")}`),
+    ...[...partners].map(([relay, others]) =>
+      relay === null
+        ? `does not reach ${others.join(", ")}`
+        : `reaches ${others.join(", ")} via ${relay + 1}`,
+    ),
   ]
     .filter(Boolean)
     .join("; ");
@@ -102,7 +105,7 @@ export function WhoReachesWhom({ graph }: { graph: Connectivity | undefined }): 
                     <svg width="28" height="8" aria-hidden="true">
                       <path class={kind} d="M0 4H28" />
                     </svg>{" "}
-                    {number(count)} {words}
+                    {words}: {number(count)}
                   </li>
                 )
               );

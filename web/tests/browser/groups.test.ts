@@ -284,12 +284,12 @@ test("the page of a refused payment gives the reason, and its proof holds", asyn
 
 test("the page draws who reaches whom, and a link that is missing", async () => {
   const links = `group/${network.group}/links`;
-  await visit(links, (view) => text(view, "6 direct"));
+  await visit(links, (view) => text(view, "direct: 6"));
   const { node_id: peer } = await ask<{ node_id: string }>(network.node("p4").api, "api/v1/node");
   // The next test ends p4, so the link need not return.
   await ask(network.node("p3").api, "api/v1/forbid", { peer });
   await visit(links, async (view) => {
-    await text(view, "1 missing");
+    await text(view, "missing: 1");
     await text(view, "do not reach each other");
     expect(await view.page.locator(".ring path.missing").getAttribute("d")).toMatch(/^M[^M]+$/);
     expect(await view.page.locator(".ring circle.needed").count()).toBe(2);
