@@ -187,6 +187,24 @@ groups:
           description: Run `quorate backup` on that node, or `quorate archive` if it has an archive.
           manual: docs/operate/health.md#backups-and-tokens
 
+      - alert: QuorateBackupOverdue
+        expr: quorate_backup_age_seconds and quorate_backup_overdue == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The last backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} old
+          description: Repair the job that makes the backups, and run `quorate backup` on that node.
+          manual: docs/operate/backup.md#the-age-of-backups-and-archives
+
+      - alert: QuorateArchiveOverdue
+        expr: quorate_archive_overdue == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has not brought its archive of group {{ $labels.group }} up to date'
+          description: Run `quorate archive` on that node. It names the cause if it fails.
+          manual: docs/operate/backup.md#the-age-of-backups-and-archives
+
       - alert: QuorateDetachedMissing
         expr: quorate_detached_missing > 0
         for: 1h

@@ -230,6 +230,32 @@ tests:
         exp_samples:
           - {labels: '{alertname="QuorateBackupOutdated",group="g",instance="a"}', value: 1}
 
+  - name: QuorateBackupOverdue
+    interval: 1m
+    input_series:
+      - {series: 'quorate_backup_age_seconds{instance="a"}', values: 172500+60x25}
+      - {series: 'quorate_backup_overdue{instance="a"}', values: 0x5 1x20}
+      - {series: 'quorate_backup_age_seconds{instance="weekly"}', values: 500000+60x25}
+      - {series: 'quorate_backup_overdue{instance="weekly"}', values: 0x25}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 12m, exp_samples: []}
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="QuorateBackupOverdue",instance="a"}', value: 1}
+
+  - name: QuorateArchiveOverdue
+    interval: 1m
+    input_series:
+      - {series: 'quorate_archive_overdue{group="g",instance="a"}', values: 0x5 1x20}
+      - {series: 'quorate_archive_overdue{group="g",instance="restarted"}', values: 1x5 0x20}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 12m, exp_samples: []}
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="QuorateArchiveOverdue",group="g",instance="a"}', value: 1}
+
   - name: QuorateDetachedMissing
     interval: 1m
     input_series:

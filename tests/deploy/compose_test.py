@@ -121,14 +121,15 @@ class Compose(unittest.TestCase):
         self.containers["carol"].quorate("kv cas orders 1001 shipped --expected ordered --group trade")
 
     def troubled_node(self, folder: Path) -> Container:
-        """A node with what the consortium lacks: TLS, a cft group, a source, a failing witness, a fork and a group
-        that waits."""
+        """A node with what the consortium lacks: TLS, a cft group, a source, a failing witness, a fork, a backup,
+        an archive and a group that waits."""
         certify(folder, "DNS:ledger.example")
         (folder / "privkey.pem").chmod(0o644)
         settings = {
             "QUORATE_KEYSTORE_PASSWORD": "troubled",
             "QUORATE_API_TLS_CERT_FILE": "/etc/tls/fullchain.pem",
             "QUORATE_API_TLS_KEY_FILE": "/etc/tls/privkey.pem",
+            "QUORATE_ARCHIVE_TO": f"{DATA}/archive",
             "QUORATE_SOURCE_GROUP": "shop",
             "QUORATE_SOURCE_URL": start_postgres(self.network),
             "QUORATE_SOURCE_TABLES": "orders",
@@ -147,6 +148,8 @@ class Compose(unittest.TestCase):
         boot(owner)
         node.quorate("group create --name shop --consensus bft --block-format 5")
         node.quorate("group create --name store --consensus cft")
+        node.quorate("archive")
+        node.quorate(f"backup {DATA}/first.backup")
         node.quorate("group create --name gone")
         node.quorate("witness add shop --in gone --every 1s")
         node.quorate("group leave gone")
