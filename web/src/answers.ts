@@ -104,6 +104,12 @@ export interface Connectivity {
   links: VoterLink[];
 }
 
+/** The age of the node's last backup, or of its archive of a group. */
+export interface CopyAge {
+  seconds: number | null;
+  overdue: boolean;
+}
+
 /** The node's judgement of a group or parallel chain. */
 export interface Judgement {
   state: string;
@@ -113,6 +119,10 @@ export interface Judgement {
   voters: { total: number; available: number; needed: number; spare: number } | null;
   connectivity?: Connectivity;
   findings: Finding[];
+  /** What the loss of a machine would cost. They do not change the state. */
+  reminders?: Finding[];
+  backup?: CopyAge;
+  archive?: CopyAge;
 }
 
 /** Where this node's member stands. */

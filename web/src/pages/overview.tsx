@@ -13,7 +13,7 @@ import { Ago, Asking, Facts, Foreign, Key, Kind, Part, Trouble, Whole } from "..
 import { LatestBlocks } from "../parts/blocks";
 import { BriefChange } from "../parts/change";
 import { WhoReachesWhom } from "../parts/connectivity";
-import { Health, votersOf } from "../parts/health";
+import { Age, Health, Reminders, votersOf } from "../parts/health";
 import { OwnersFact } from "../parts/owners";
 import { Reading } from "../parts/record";
 import { KeyName, MapName } from "../parts/value";
@@ -108,6 +108,8 @@ function Technical({ group, status }: GroupProps): JSX.Element {
             !service && ["This node", status.producing ? "Producer" : "Member"],
             ["Waiting to be ordered", number(status.pool)],
             ["Connected members", number(status.peers)],
+            status.health.backup && ["Last backup", <Age of={status.health.backup} />],
+            status.health.archive && ["Last archived", <Age of={status.health.archive} />],
           ]}
         />
       </div>
@@ -165,6 +167,7 @@ export function Overview(props: GroupProps): JSX.Element {
     <>
       {!status.admission && <OpenProposals status={status} title="Waiting for your vote" fit={waitsHere} />}
       <Health status={status} />
+      <Reminders health={status.health} />
       {hasWeakLinks && <WhoReachesWhom graph={status.health.connectivity} />}
       <div class="columns">
         <Latest {...props} />

@@ -1,7 +1,7 @@
 /** Shows the node's judgement of a group: whether it works, who cannot vote, and what to do. */
 import type { ComponentChildren, JSX } from "preact";
 
-import type { Finding, Judgement, Status, WaitingFor } from "../answers";
+import type { CopyAge, Finding, Judgement, Status, WaitingFor } from "../answers";
 import { duration, plural } from "../format";
 import { Foreign, Key, Prose, Said, State, Table, type Mood } from "./basics";
 
@@ -23,6 +23,12 @@ export function votersOf({ voters }: Judgement): string {
   if (!voters) return "not known";
   const margin = voters.spare < 0 ? `${String(voters.needed)} needed` : `${String(voters.spare)} spare`;
   return `${String(voters.available)} of ${String(voters.total)}, ${margin}`;
+}
+
+/** How old a backup or an archive is. */
+export function Age({ of: { seconds, overdue } }: { of: CopyAge }): JSX.Element {
+  const when = seconds === null ? "never" : `${duration(seconds)} ago`;
+  return overdue ? <State mood="warn">{when}, overdue</State> : <>{when}</>;
 }
 
 function Missing({ waiting }: { waiting: WaitingFor }): JSX.Element | null {
@@ -78,6 +84,17 @@ function Banner({ finding, children }: { finding: Finding; children?: ComponentC
       )}
       {children}
     </div>
+  );
+}
+
+/** What the loss of a machine would cost. It can last for months, so only the overview has it. */
+export function Reminders({ health }: { health: Judgement }): JSX.Element {
+  return (
+    <>
+      {health.reminders?.map((finding) => (
+        <Banner key={finding.code} finding={finding} />
+      ))}
+    </>
   );
 }
 

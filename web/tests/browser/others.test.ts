@@ -260,3 +260,19 @@ test("a post keeps its digits, and the browser does not reopen a stream that has
   await view.close();
   await node.stop();
 });
+
+test("the overview reminds of a sole owner, and has the age of the last backup", async () => {
+  const node = await startNode();
+  const json = ["--output", "json", "--api", node.api];
+  const made = await quorate("group", "create", "--name", "store", "--consensus", "cft", ...json);
+  const { group_id: group } = JSON.parse(made) as { group_id: string };
+  await (await fetch(`${node.api}/api/v1/backup`)).arrayBuffer();
+  const view = await look(browser, node.api);
+  await view.open(`group/${group}`);
+  await view.page.getByText("one key is all that can govern the group").waitFor();
+  await view.page.getByText("Technical details").click();
+  expect(await view.page.locator("dt:text('Last backup') + dd").innerText()).toMatch(/ ago$/);
+  await checkSizes(view);
+  await view.close();
+  await node.stop();
+});

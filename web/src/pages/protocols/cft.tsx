@@ -7,6 +7,7 @@ import { path } from "../../api";
 import { GroupOwners } from "../../consortium";
 import { Asking, Facts, Foreign, Key, Kind, Part, State, Table, type Mood } from "../../parts/basics";
 import { votersOf } from "../../parts/health";
+import { Warnings } from "../../parts/owners";
 import { OwnersFact } from "../../parts/owners";
 import { Reach, usePeers } from "../../parts/reach";
 import { number, plural } from "../../format";
@@ -110,6 +111,8 @@ export function ServiceMembersPage({ group, status }: GroupProps): JSX.Element {
 interface Removable {
   nodes: { node_id: string }[];
   blocked: ({ node_id: string; reason?: string } & Record<string, unknown>)[];
+  /** By the id of a retired node, what the group still needs its key for. */
+  needed_keys?: Record<string, { message: string; remedy: string | null }[]>;
 }
 
 export function CftPage({ group, status }: GroupProps): JSX.Element {
@@ -123,6 +126,7 @@ export function CftPage({ group, status }: GroupProps): JSX.Element {
   if (!data) return <Asking problem={problem} />;
   const terms = (commit?.view_history ?? []).map((start) => start.split(".").map(Number));
   const retired = data.nodes.filter((node) => node.status === "Retired");
+  const needed = Object.values(removable?.needed_keys ?? {}).flat();
   const { change } = data;
   return (
     <>
@@ -172,6 +176,7 @@ export function CftPage({ group, status }: GroupProps): JSX.Element {
       </Part>
       <Part title="Retirements">
         {change && <Change change={change} />}
+        <Warnings all={needed.map(({ message, remedy }) => (remedy ? `${message}; ${remedy}` : message))} />
         {retired.length === 0 && <p>No node is retiring.</p>}
         {retired.length > 0 && (
           <Table
@@ -179,13 +184,15 @@ export function CftPage({ group, status }: GroupProps): JSX.Element {
             columns={["Node", "State", "May be stopped"]}
             rows={retired.map((node) => {
               const blocked = removable?.blocked.find((one) => one.node_id === node.node_id);
+              const isNeeded = removable?.needed_keys?.[node.node_id] !== undefined;
+              const why = isNeeded ? "no: the group needs its key" : (blocked?.reason ?? "not yet");
               const free = removable?.nodes.some((one) => one.node_id === node.node_id) ?? false;
               return {
                 key: node.node_id,
                 cells: [
                   <Key key="id" value={node.node_id} />,
                   node.status.toLowerCase(),
-                  free ? "yes" : <Foreign key="why">{blocked?.reason ?? "not yet"}</Foreign>,
+                  free && !isNeeded ? "yes" : <Foreign key="why">{why}</Foreign>,
                 ],
               };
             })}
