@@ -111,7 +111,7 @@ async fn the_retirement_of_the_only_owner_offers_a_handover() {
 
     let (mut terminal, end) = Terminal::open();
     let mut command = firms.command("p1", &format!("member remove {old} --no-wait"));
-    let mut child = command.stdin(end()).stderr(end()).spawn().expect("it starts");
+    let mut child = command.stdin(end()).stdout(end()).stderr(end()).spawn().expect("it starts");
     terminal.answer("do it? [y/N]", "y");
     terminal.answer(&format!("let node {new} inherit the group? [y/N]"), "y");
     assert!(child.wait().expect("it ends").success());

@@ -126,3 +126,20 @@ async fn trxs_go_only_to_producers_and_a_block_to_many_followers_through_a_few()
     assert_eq!(direct, crate::limits::FORWARDERS);
     has_got_nothing(&nodes[0].0.clone(), &nodes[1].0.clone(), &mut nodes[1].1).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn gossip_does_not_change_the_key_that_a_peer_has_shown() {
+    use crate::presence::Presence;
+    let a = start(2, &[]).await;
+    let b = start(3, &[&a]).await;
+    let _sinks = join_both(&a, &b).await;
+    let peer = b.peer_id().to_bytes();
+    until("the peer shows its key", || a.key_shown_by(group(), &peer).is_some()).await;
+
+    let stranger = key(99);
+    let now = crate::now_ms();
+    let claim = Presence::sign(group(), &stranger, b.peer_id(), &[], now);
+    a.try_command(crate::swarm::SwarmCommand::Heard(Presence::open(&claim, now).expect("signed")));
+    until("the claim arrives", || a.reachability(group(), &stranger.public()).peer.is_some()).await;
+    assert_eq!(a.key_shown_by(group(), &peer), Some(key(13).public()));
+}
