@@ -324,7 +324,7 @@ impl NodeConfig {
         self.network.bootstrap.extend(flags.network_bootstrap);
         put(&mut self.network.max_peers, flags.network_max_peers);
         put(&mut self.network.mdns, flags.network_mdns);
-        put(&mut self.network.relay, flags.network_relay.map(Some));
+        put(&mut self.network.relaying, flags.network_relay.map(Some));
         put(&mut self.log.level, flags.log_level);
         put(&mut self.log.json, flags.log_json);
     }
