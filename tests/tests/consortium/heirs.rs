@@ -76,6 +76,7 @@ async fn an_operate_token_replaces_the_owners_node_and_does_not_own_the_group() 
     }
     let list = lists(&firms, "p2", &format!("keep node {old}")).await;
     assert!(!list.contains("may be shut down"), "{list}");
+    assert!(list.contains("the owner's node has retired"), "{list}");
     firms.net.stop().await;
 }
 

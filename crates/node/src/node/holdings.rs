@@ -22,7 +22,8 @@ fn holding(kind: &str, needed: bool, message: String, remedy: impl Into<String>)
 impl Node {
     /// What the departing keys hold. The list also says what this node could not look up.
     pub async fn holdings(&self, group: &Hosted, departure: &Departure) -> Vec<Holding> {
-        if departure.keys.is_empty() {
+        // A `cft` node that waits for its admission has no ledger to look at.
+        if departure.keys.is_empty() || group.cft().is_some_and(|cft| cft.live().status.joining) {
             return Vec::new();
         }
         let governance = Governance::of(group);

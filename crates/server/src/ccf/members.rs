@@ -391,7 +391,9 @@ pub async fn name_heirs(
         return Err(Refusal::input("this path takes no `remove`")
             .hint("retire the node, or set the group's owners"));
     }
-    target.cft.name_heirs(&add).await?;
+    target.cft.name_heirs(&add).await.map_err(|error| {
+        Refusal::from(error).hint("`quorate member list` shows the leader, the owner and the heirs")
+    })?;
     Ok(Json(Heirs { line: target.cft.line().iter().map(ToString::to_string).collect() }))
 }
 
