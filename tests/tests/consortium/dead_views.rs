@@ -201,6 +201,38 @@ async fn a_poa_consortium_comes_back_too() {
 
 #[tokio::test]
 #[ignore = "slow"]
+async fn a_partner_without_a_backup_gets_a_new_key_in_a_dead_view() {
+    let mut firms = Consortium::of_four("").await;
+    firms.net.add("p5", Role::Producer).await;
+    firms.save(&["p2", "p3"], "");
+    firms.net.kill("p4");
+    firms.partners.pop();
+    firms.lose(&["p2", "p3"]).await;
+    // A producer that restarts in a dead view never gets the answers of a quorum.
+    firms.net.restart("p1").await;
+    firms.level(&[]).await;
+    let finding = firms.finds("p1", "view_dead").await;
+    assert!(field(&finding, "remedy").contains("quorate group replace"), "{finding}");
+
+    let proposed = firms.at("p1", "group replace trade 'Dave Inc'");
+    let join = firms.begin("p5", &format!("group join {}", field(&proposed, "invitation")));
+    let api = firms.net.api("p5");
+    wait_ok("the join", async || api.group(&firms.id).await, |_| true).await;
+    let key = firms.key("p5").await;
+    let approval =
+        format!("proposal approve trade {} --key={key}", field(&proposed, "proposal_id"));
+    let approvals = ["p1", "p2", "p3"].map(|node| firms.begin(node, &approval));
+    for node in ["p1", "p2", "p3"] {
+        firms.accept_lost_writes(node).await;
+    }
+    approvals.into_iter().chain([join]).for_each(end);
+    firms.ordered_by("p5", &["p1", "p2", "p3", "p5"]).await;
+    firms.at("p5", &format!("kv put orders 1002 open {PATIENT}"));
+    assert_eq!(firms.at("p5", "kv get orders 1001")["value"], "paid");
+}
+
+#[tokio::test]
+#[ignore = "slow"]
 async fn witnesses_auditors_and_newcomers_pass_a_takeover_without_votes() {
     let mut firms = Consortium::of_four("").await;
     let old = firms.anchor("p1");

@@ -6,6 +6,7 @@
 
 use quorate_client::answers::own::Level::Fault;
 use quorate_client::answers::own::{Finding, RunBy, command_line};
+use quorate_ledger::chain::certificate::Takeover;
 use quorate_ledger::chain::view::View;
 
 use super::judge::finding;
@@ -46,7 +47,7 @@ impl Renewal {
         let tolerates_a_fault = Kind::Blocks.needed(producers) < producers;
         Self {
             by_election: is_closed && view.protocol.elects_committees() && tolerates_a_fault,
-            by_takeover: view.format.has_full_quorum() && producers > 1,
+            by_takeover: view.format.has_full_quorum() && Takeover::is_possible(producers),
         }
     }
 
@@ -128,6 +129,10 @@ fn of_dead_view(facts: &Facts) -> Option<Finding> {
 /// Adds the steps of the takeover. They are a command only if all producers that stay can take part now.
 fn with_takeover(facts: &Facts, found: Finding, needs_all: bool) -> Finding {
     let group = facts.group.as_str();
+    if facts.takeover_waits.is_some() {
+        let remedy = format!("the owners have agreed to end the view. {}", anchor_warning(group));
+        return found.remedy(remedy);
+    }
     let mut words =
         vec!["consensus", if facts.barred.is_empty() { "renew" } else { "change" }, group];
     words.extend(facts.barred.iter().flat_map(|key| ["--remove", key.as_str()]));
@@ -139,7 +144,10 @@ fn with_takeover(facts: &Facts, found: Finding, needs_all: bool) -> Finding {
     if awaited.is_empty() {
         let approval = match facts.members.threshold {
             0 | 1 => String::new(),
-            threshold => format!(" (one owner proposes that, and {threshold} must approve it)"),
+            threshold => format!(
+                " (one owner proposes that, and {threshold} must approve it; `quorate proposal list {group}` shows \
+                 whether one has)"
+            ),
         };
         let purpose = format!(
             "the owners have to end the view. {price}. Give all producers new keys{approval}"

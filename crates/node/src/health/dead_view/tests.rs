@@ -55,6 +55,9 @@ fn a_dead_view_has_one_command_and_warns_of_the_anchor() {
     assert_eq!(commands, ["consensus renew G"]);
     assert!(remedies.contains("new anchor") && !remedies.contains("by itself"), "{remedies}");
 
+    let (_, commands) = advice(&Facts { takeover_waits: Some(9), ..dead() });
+    assert_eq!(commands, ["consensus takeover G --accept-lost-writes"]);
+
     let (_, commands) = advice(&Facts { barred: vec!["v1".to_owned()], ..dead() });
     assert_eq!(commands, ["consensus change G --remove v1"]);
 
