@@ -60,4 +60,6 @@ async fn a_join_that_would_stop_the_group_waits_for_the_link() {
     firms.admit("p4", "reader").await;
     firms.ordered_by("p3", &["p1", "p2", "p3"]).await;
     firms.at("p3", &format!("kv put orders 2 open {PATIENT}"));
+    let through = format!("/p2p/{}/p2p-circuit", firms.net.node("p4").info().peer_id);
+    assert!(firms.read("p3", "peer list").contains(&through));
 }

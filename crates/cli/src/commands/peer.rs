@@ -38,9 +38,11 @@ async fn list(api: &Api) -> Result<Report> {
     let mut peers =
         table(["peer", "connected", "address", "groups", "kept as"]).with_ids(&["peer"]);
     for peer in &found.peers {
-        let known = peer.address.iter().chain(&peer.tried).chain(peer.addresses.iter().flatten());
+        let mut known =
+            peer.address.iter().chain(&peer.tried).chain(peer.addresses.iter().flatten());
         // The peer id has a column of its own.
-        let address = or_blank(known.flat_map(|address| address.split("/p2p/")).next());
+        let own = format!("/p2p/{}", peer.reach.peer_id.as_deref().unwrap_or_default());
+        let address = or_blank(known.next().map(|address| address.trim_end_matches(own.as_str())));
         let state = if peer.reach.connected { "yes".to_owned() } else { away(&peer.reach) };
         let (id, kept) = (or_blank(peer.reach.peer_id.as_ref()), or_blank(peer.kept.as_ref()));
         peers.add_row([id, state, address, peer.groups.len().to_string(), kept]);
