@@ -197,6 +197,13 @@ impl Governance {
                 self.listed(&away)
             ));
         }
+        let is_unseated = |key: &MemberPublicKey| !next.contains(key) && !ousts(proposal, key);
+        let unseated = Vec::from_iter(self.producers.iter().copied().filter(is_unseated));
+        if proposal.change().is_some() && has_new_key(proposal) && !unseated.is_empty() {
+            outlook.warnings.push(format!(
+                "this also takes the seat of {}. When that node is back or replaced, `quorate consensus change {} --add \
+                 NAME` gives it one again", self.listed(&unseated), self.group));
+        }
         let passed = self.passed_over(|key| next.contains(key));
         outlook.needs_new_anchor = proposal.change().is_some() && !passed.is_empty();
         if outlook.needs_new_anchor {

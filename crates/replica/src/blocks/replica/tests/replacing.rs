@@ -212,7 +212,9 @@ fn two_of_four_partners_replace_both_dead_ones() {
     net.run_for(30_000);
     let (id, dave) = net.begin_replacing(0, 3);
     net.approve_key(&[0, 1], id, dave);
-    let is_seated = |net: &Net, at: usize| net.nodes[at].driver().status().producing;
-    net.run_until("both have seats", |net| is_seated(net, carol) && is_seated(net, dave));
+    net.run_for(10_000);
+    // The takeover has taken the seat of the second partner's old key, so the new key inherits none.
+    net.agree([0, 1], &[0, 1, carol, dave]);
+    net.await_producers(&[0, 1, carol, dave]);
     net.order_posts(dave, 1..2);
 }
