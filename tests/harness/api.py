@@ -48,7 +48,7 @@ def need(holds: object, why_not: object) -> None:
         raise NotYet(str(why_not))
 
 
-def until(what: str, look: Callable[[], T]) -> T:
+def until(what: str, look: Callable[[], T], longest_pause: float = 0.25) -> T:
     """Calls `look` until it raises neither NotYet nor a network error, and returns its result."""
     waited = 0.0
     while True:
@@ -58,7 +58,7 @@ def until(what: str, look: Callable[[], T]) -> T:
         except (NotYet, *NO_ANSWER) as why:
             if waited > PATIENCE:
                 raise Failure(f"waited {PATIENCE:.0f} s in vain for {what}: {why}") from None
-        time.sleep(min(0.02 + waited / 10, 0.25))
+        time.sleep(min(0.02 + waited / 10, longest_pause))
         # A machine that was suspended has not used up the patience.
         waited += min(time.monotonic() - began, PATIENCE / 8)
 

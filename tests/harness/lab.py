@@ -220,6 +220,21 @@ class Lab:
         if not one_way:
             _shell("nft", f"add rule bridge lab faults iifname != {island} oifname {island} drop")
 
+    def set_firewalls(self, closed: Iterable[str] = (), blocked: Iterable[tuple[str, str]] = ()) -> str:
+        """Replaces the rules of all firewalls in one step, and returns the commands that `nft` has got for that.
+
+        `closed` machines accept no new connection, and `blocked` pairs exchange no packet. `heal` changes neither.
+        """
+        dropped = [f'oifname "{name}" tcp flags & (syn | ack) == syn' for name in closed]
+        dropped += [f"iifname {_ports(pair)} oifname {_ports(pair)}" for pair in blocked]
+        commands = [
+            "add chain bridge lab firewalls { type filter hook forward priority 0; }",
+            "flush chain bridge lab firewalls",
+            *(f"add rule bridge lab firewalls {packets} drop" for packets in dropped),
+        ]
+        _shell("nft", text := "; ".join(commands))
+        return text
+
     def heal(self) -> None:
         """Ends all cuts, slow links, full disks, wrong clocks and freezes. It starts no node."""
         _shell("nft", "flush chain bridge lab faults")
@@ -234,6 +249,7 @@ class Lab:
         for name in list(self.machines):
             self.remove(name, keep_data=bool(failed))
         self.heal()
+        self.set_firewalls()
 
 
 def _ports(names: Iterable[str]) -> str:
