@@ -27,6 +27,7 @@ HARNESS := target/harness
 HARNESS_PYTHON := PYTHONPATH=tests $(HARNESS)/bin/python
 STORIES := $(HARNESS_PYTHON) -m stories
 SUBJECT := consortium
+STORY_FLAGS :=
 # `make torture`: docs/develop/testing.md#torture explains these.
 DURATION := 1h
 SEED := 1
@@ -230,15 +231,17 @@ test-services: test-build ## PostgreSQL, NATS and MinIO (needs micromamba) under
 	    QUORATE_BIN=$(TESTED) xargs --no-run-if-empty $(SUITE) --ignored --exact --test-threads 1
 
 stories: program $(HARNESS)/.installed ## Generated stories of a SUBJECT (consortium, or source) for DURATION (1h), from SEED on.
-	.ci/setup python $(if $(filter source,$(SUBJECT)),services sources)
-	$(STORIES) $(SUBJECT) --program $(PROGRAM) --seed $(SEED) --duration $(DURATION)
+	.ci/setup python $(if $(filter source,$(SUBJECT)),services sources,network)
+	$(STORIES) $(SUBJECT) --program $(PROGRAM) --seed $(SEED) --duration $(DURATION) $(STORY_FLAGS)
 
 test-stories: test-build $(HARNESS)/.installed ## A few stories of a source.
 	.ci/setup python services sources
 	$(STORIES) source --program $(TESTED) $(call share_of_stories,$(or $(call if_short,4),40))
 
-test-consortia: test-build $(HARNESS)/.installed $(LINTERS)/.installed ## A few stories of a consortium.
+test-consortia: test-build $(HARNESS)/.installed $(LINTERS)/.installed ## A few stories of a consortium. Needs root.
+	.ci/setup network
 	$(LINTERS)/bin/mypy --strict --python-executable $(HARNESS)/bin/python tests/stories
+	$(HARNESS_PYTHON) -m unittest stories.consortium.plot_test
 	$(STORIES) consortium --program $(TESTED) $(call share_of_stories,$(or $(call if_short,1),20))
 
 # The long form loads fifteen nodes at once, which needs the optimised program and all cores.

@@ -44,11 +44,16 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--steps", type=int)
     parser.add_argument("--without", action="append", default=[], metavar="KIND", help="leaves these steps out")
+    parser.add_argument(
+        "--two-open-ports", action="store_true", help="in all consortia only two firms accept connections"
+    )
     parser.add_argument("--no-shrink", action="store_true")
     end = parser.add_mutually_exclusive_group(required=True)
     end.add_argument("--stories", type=int)
     end.add_argument("--duration", type=duration, help="such as 90s, 20m or 2h")
     given = parser.parse_args()
+    if given.two_open_ports and given.subject != "consortium":
+        parser.error("--two-open-ports needs the subject consortium")
     began, played = time.monotonic(), 0
     with ExitStack() as stack:
         stage: Stage = importlib.import_module(f"stories.{given.subject}.stage").Stage(stack, given.program, given.old)
@@ -57,6 +62,8 @@ def main() -> int:
                 break
             told = stage.story(seed, given.steps)
             told = replace(told, steps=[step for step in told.steps if step.kind not in given.without])
+            if given.two_open_ports:
+                told = replace(told, setting=replace(told.setting, has_two_open_ports=True))
             print(f"seed {seed}: {told.setting}", flush=True)
             if failure := stage.failure_of(told):
                 print(f"seed {seed} fails: {failure[0]}", flush=True)

@@ -1,1 +1,1 @@
-"""Stories of a consortium of two to five firms, whose founder is selfish."""
+"""Stories of a consortium of two to seven firms, whose founder is selfish."""

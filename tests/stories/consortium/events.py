@@ -6,22 +6,20 @@ import time
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace
-from pathlib import Path
-from random import Random
 from typing import Any, NamedTuple
 
 from harness.api import need
-from harness.node import Node
+from harness.lab import Machine
 from quorate import Signer
 
 from ..broken import Broken
-from .machines import GROUP, Machines, lasting_port, soon
-from .model import Firm, Model
-from .owners import Owners
+from .links import Links
+from .losses import Losses
+from .machines import GROUP, Machines, soon
+from .model import Firm
 from .plot import Setting
-from .promises import Promises
 
-NAMES = ["Alice GmbH", "Bob Ltd", "Müller & Söhne", "O'Brien (UK) Ltd", "Erin SA"]
+NAMES = ["Alice GmbH", "Bob Ltd", "Müller & Söhne", "O'Brien (UK) Ltd", "Erin SA", "Frank BV", "Grace Oy"]
 ROLES = ["partner", "partner", "writer", "reader"]
 LAG = 20
 """Seconds by which a block's time may differ from the true one: the voters' bound, and as much for a busy machine."""
@@ -36,14 +34,11 @@ class Act(NamedTuple):
     """A firm that becomes an owner, and has to accept that."""
 
 
-class Events:
+class Events(Losses, Links):
     def __init__(self, machines: Machines, setting: Setting, program: str) -> None:
         """Founds the consortium. The founder keeps a backup from before the first partner's join."""
-        self.machines, self.program, self.random = machines, program, Random(0)
-        self.model = Model([Firm(machines.add()) for _ in range(setting.firms)], is_old=setting.begins_old)
-        self.owners = Owners(machines, self.model)
-        self.promises = Promises(machines, self.model, self.owners)
-        self.files = self.promises.files
+        super().__init__(machines, setting)
+        self.program = program
         self.invitations: list[str] = []
         """Those that were used or revoked."""
         self.names_used = Counter[str]()
@@ -58,7 +53,7 @@ class Events:
             self._admit(firm, "partner", founder)
         self.promises.follow_advice()
         self.attach()
-        self.promises.check()
+        self.promises.check(self.random)
 
     def invite(self) -> None:
         if outside := [firm for firm in self.model.firms if not firm.role]:
@@ -115,7 +110,7 @@ class Events:
         self._decide(self._removal)
         if len(self.model.partners) < 4 and self.model.voters != self.model.partners:
             # The committee needs the removed partner's node until the absent one is back.
-            self.promises.check()
+            self.promises.check(self.random)
             self.come_back()
 
     def role(self) -> None:
@@ -175,22 +170,6 @@ class Events:
     def damage(self) -> None:
         self.files.damage(self.random)
 
-    def back_up(self) -> None:
-        self.promises.back_up(self.random.choice(self.model.present))
-
-    def restore(self) -> None:
-        """A firm loses its disk, and restores a current or an older backup."""
-        self.come_back()
-        firm = self.random.choice(self.model.members)
-        is_only = self.model.partners == [firm]
-        self.files.attach(self.random, firm)
-        if is_only or not firm.backups or self.random.random() < 0.3:
-            self.promises.back_up(firm)
-        peers = [other.node for other in self.model.members if other is not firm]
-        self._restore(firm.node, firm.backups[-1] if is_only else self.random.choice(firm.backups), *peers)
-        if is_only:
-            soon("an only producer resumes", lambda: self.machines.look(firm.node, "restore", "--resume", GROUP))
-
     def stay_away(self) -> None:
         """A firm stops its node. If the group needs that node, the others' status says so, and it comes back."""
         self.come_back()
@@ -206,14 +185,6 @@ class Events:
         if firm.role == "partner" and len(self.model.partners) < 4:
             self.come_back()
 
-    def come_back(self) -> None:
-        if away := [firm for firm in self.model.members if firm.is_away]:
-            for firm in away:
-                self.machines.start(firm.node)
-                firm.is_away = False
-            self.promises.follow_advice()
-            self.files.settle()
-
     def vanish(self) -> None:
         """A partner is gone for good, and the others remove it."""
         self.come_back()
@@ -221,14 +192,14 @@ class Events:
         if len(others := self._others(firm)) >= max(self.model.needed, 1 + self.model.is_pruned):
             self._go_away(firm)
             self.owners.decide(self.random.choice(others), "group", "remove", GROUP, firm.name)
-            firm.node, firm.role, firm.is_away, firm.backups = self.machines.add(), None, False, []
+            self._forget(firm)
 
     def move(self) -> None:
         """A node gets another address."""
         self.come_back()
         node = self.random.choice(self.model.members).node
         self.machines.stop(node)
-        node.listen = f"/ip4/127.0.0.1/tcp/{lasting_port()}"
+        self.machines.move(node)
         self.machines.start(node)
 
     def prune(self) -> None:
@@ -241,8 +212,7 @@ class Events:
         for size in [290_000] * 16 + [1] * 520:
             soon("the group goes on", lambda: node.api.raw("PUT", path, os.urandom(size)))
         for firm in self.model.present:
-            soon("a node prunes", lambda: self.machines.look(firm.node, "group", "prune", GROUP))
-            self.machines.script.append(f"on {firm.node.data.name} group prune {GROUP}")
+            self.machines.insist("a node prunes", [firm.node], "group", "prune", GROUP)
         self.model.is_pruned = True
 
     def wrong_clock(self) -> None:
@@ -254,7 +224,7 @@ class Events:
         self.machines.stop(firm.node)
         self.machines.set_clock(firm.node, self.random.choice([-3600, -3600, 3600, -365 * 86400, 365 * 86400]))
         # A block's time never goes back, so a lag shows only after a pause.
-        time.sleep(LAG + 2)
+        self.machines.idle(LAG + 2)
         self.machines.start(firm.node)
         for bidder in (firm, others[0]):
             key, began = f"{self.promises.rounds} {bidder.name}", time.time()
@@ -267,9 +237,8 @@ class Events:
             members = self.machines.look(others[0].node, "group", "members", GROUP)["members"]
             # A fifth partner orders nothing, so only its own node reports its clock.
             orders = any(it["name"] == firm.name and it["producer"] for it in members)
-            findings = self.machines.status((others[0] if orders else firm).node)[1]["health"]["findings"]
-            messages = [it["message"] for it in findings if it["code"] == "wrong_clock"]
-            need(any(firm.name in message or not orders for message in messages), findings)
+            findings = self.machines.findings((others[0] if orders else firm).node, "wrong_clock")
+            need(any(firm.name in it["message"] or not orders for it in findings), findings)
 
         soon("the status names the partner with a wrong clock", is_named)
         self.machines.set_clock(firm.node, 0)
@@ -284,10 +253,13 @@ class Events:
         for firm in self.model.members:
             self.machines.stop(firm.node)
         false = self.machines.add()
-        self._restore(false, self.early_backup)
-        soon("an only producer resumes", lambda: self.machines.look(false, "restore", "--resume", GROUP))
+        self.machines.put_back(false, self.early_backup)
+        self.machines.start(false)
+        self.machines.insist("an only producer resumes", [false], "restore", "--resume", GROUP)
         self.machines.do(false, "kv", "put", "orders", "1", "never ordered", "--timeout", 60)
-        self._restore(victim.node, victim.backups[-1], false)
+        self.machines.put_back(victim.node, victim.backups[-1])
+        self.machines.start(victim.node, false)
+        victim.returns += 1
         for _ in range(16):
             if self.machines.probe(victim.node, "kv", "get", "orders", "1")[1].get("value") == "never ordered":
                 raise Broken("no correct node serves another history", f"{victim.name} has taken the founder's")
@@ -308,13 +280,14 @@ class Events:
             node.program = replace(node.program, path=self.program)
             if runs:
                 self.machines.start(node)
-                self.promises.check()
+                self.promises.check(self.random)
         self.owners.follow(["group", "upgrade", GROUP])
         soon("the upgrade raises the revision", lambda: need(self._has_revision(), "it is 0"))
         self.model.is_old = False
-
-    def _others(self, firm: Firm) -> list[Firm]:
-        return [other for other in self.model.voters if other is not firm]
+        for firm in self.model.members[2:] if self.model.has_two_open_ports else []:
+            self.machines.stop(firm.node)
+            self.firewalls.set_up(firm.node)
+            self.machines.start(firm.node)
 
     def _proposer(self) -> Firm:
         if len(self.model.voters) < self.model.needed:
@@ -335,14 +308,15 @@ class Events:
             name = "".join(letter for letter in name if letter.isascii() and letter not in "'()")
         return name if number == 1 else f"{name} {number}"
 
-    def _key_for(self, node: Node, invitation: str) -> str:
+    def _key_for(self, node: Machine, invitation: str) -> str:
         """Begins a join that waits for the approval, and returns the key that it shows."""
         if not node.process:
             self.machines.start(node)
         return str(self.machines.attempt(node, "group", "join", invitation, "--timeout", 1)[1].get("user_pubkey"))
 
-    def _admit(self, firm: Firm, role: str, by: Firm, before_join: Callable[[], None] = lambda: None) -> None:
+    def _admit(self, firm: Firm, role: str, by: Firm, before_join: Callable[[], object] = lambda: None) -> None:
         name = self._new_name(firm)
+        self.firewalls.set_up(firm.node)
         made = self.machines.do(by.node, "group", "invite", GROUP, "--name", name, "--role", role)
         if made["status"] == "open" and self._has_revision() and self.random.random() < 0.7:
             key = self._key_for(firm.node, made["invitation"])
@@ -354,9 +328,10 @@ class Events:
             self.owners.carry(by, made["proposal_id"], self._others(by))
         before_join()
         self._join(firm.node, made["invitation"])
-        firm.name, firm.role, firm.backups = name, role, []
+        firm.name, firm.role = name, role
+        firm.discard_copies()
 
-    def _join(self, node: Node, invitation: str) -> None:
+    def _join(self, node: Machine, invitation: str) -> None:
         if not node.process:
             self.machines.start(node)
         self.machines.do(node, "group", "join", invitation)
@@ -371,29 +346,21 @@ class Events:
 
     def _replace(self, firm: Firm, by: Firm, voters: list[Firm]) -> None:
         made, node = self.machines.do(by.node, "group", "replace", GROUP, firm.name), self.machines.add()
+        self.firewalls.set_up(node, replaces=firm.node)
         key = self._key_for(node, made["invitation"])
         self.owners.carry(by, made["proposal_id"], voters, "--key", key)
         self._join(node, made["invitation"])
         self.model.leaving += [firm.node] * bool(firm.node.process)
-        firm.node, firm.backups = node, []
+        firm.node = node
+        firm.discard_copies()
 
-    def _restore(self, node: Node, backup: Path, *peers: Node) -> None:
-        if node.data.exists():
-            self.machines.wipe(node)
-        self.machines.do(node, "restore", backup, "--data-dir", node.data)
-        self.machines.start(node, *peers)
-
-    def _time_of(self, node: Node, bid: str) -> float:
+    def _time_of(self, node: Machine, bid: str) -> float:
         said = self.machines.look(node, "kv", "history", "bids", bid)
         # A node that has pruned prints a line about the missing blocks first.
         lines = [line for line in said.get("text", "").splitlines() if line.startswith("{")]
         events = [it for it in [said, *map(json.loads, lines)] if it.get("event") == "write"]
         need(events, said)
         return int(events[0]["data"]["time"]) / 1e9
-
-    def _go_away(self, firm: Firm) -> None:
-        self.machines.stop(firm.node)
-        firm.is_away = True
 
     def _decide(self, kind: Callable[[Firm], Act | None]) -> None:
         by = self._proposer()

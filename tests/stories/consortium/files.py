@@ -37,7 +37,9 @@ class Version:
 
 
 def contents(folder: Path) -> Iterator[tuple[Path, bytes]]:
-    for place, _, names in os.walk(folder):
+    """All files but those of snapshots, which only repeat what a disk has had."""
+    for place, folders, names in os.walk(folder):
+        folders[:] = [name for name in folders if not name.startswith("snapshot")]
         for name in names:
             with suppress(FileNotFoundError):
                 yield Path(place, name), Path(place, name).read_bytes()
@@ -79,7 +81,7 @@ class Files:
         key, data = f"f{random.randrange(6)}", random.randbytes(random.choice(SIZES))
         request = f"file{len(self.machines.script)}"
         flags = shlex.join(word for name in names for word in ("--reader", name))
-        command = f"on {firm.node.data.name} kv put files {key} - --detached {flags}"
+        command = f"on {firm.node.name} kv put files {key} - --detached {flags}"
         self.machines.script.append(f"head -c {len(data)} /dev/urandom | {command}")
         path, headers = self._path(firm, "uploads", key=key, reader=names), {"Idempotency-Key": request}
         made = json.loads(soon("an upload succeeds", lambda: firm.node.api.raw("PUT", path, data, headers=headers)))
@@ -90,25 +92,28 @@ class Files:
 
     def erase(self, key: str, firm: Firm) -> None:
         words = ["kv", "erase", "files", key, "--idempotency-key", f"erase{len(self.machines.script)}"]
-        self.machines.script.append(f"on {firm.node.data.name} {shlex.join(words)}")
-        soon("an erasure succeeds", lambda: self.machines.look(firm.node, *words))
+        self.machines.insist("an erasure succeeds", [firm.node], *words)
         self.erased += [it for it in self.kept if it.key == key]
         self.kept = [it for it in self.kept if it.key != key]
+
+    def erase_unless_held(self, firms: list[Firm], copies: int) -> None:
+        """Erases the values of which these firms have fewer copies."""
+        for key in sorted({it.key for it in self.kept if sum(map(it.is_for, firms)) < copies}):
+            self.erase(key, self.model.writers[0])
 
     def damage(self, random: Random) -> None:
         """A disk changes a byte under a running node."""
         firm = random.choice(self.model.present)
         if places := sorted(stored(firm)):
             path, start, size = random.choice(places)
-            self.machines.script.append(f"# a byte of {firm.node.data.name}/detached/*/{path.name} changes")
+            self.machines.script.append(f"# a byte of {firm.node.name}/detached/*/{path.name} changes")
             with path.open("r+b") as file:
                 at = start + random.randrange(size)
                 os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, at)[0] ^ 1]), at)
 
     def check(self) -> None:
         # The next event may take a value's last copy, which no promise covers.
-        for key in sorted({it.key for it in self.kept if sum(map(it.is_for, self.model.present)) < 2}):
-            self.erase(key, self.model.writers[0])
+        self.erase_unless_held(self.model.present, copies=2)
         self.settle()
         if self.model.present == self.model.members:
             for key in sorted({it.key for it in self.kept + self.erased}):

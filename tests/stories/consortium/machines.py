@@ -1,18 +1,20 @@
 """Runs nodes and commands, and writes each step down as a line of a shell script."""
 
 import json
-import secrets
+import os
 import shlex
 import shutil
-import socket
-import sys
+import subprocess
+import time
 from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from dataclasses import replace
+from itertools import cycle
 from pathlib import Path
 from typing import Any, TypeVar
 
 from harness.api import Failure, NotYet, until
-from harness.node import Node, Program
+from harness.lab import Lab, Machine
+from harness.node import Program
 
 from ..broken import Broken
 
@@ -20,89 +22,129 @@ T = TypeVar("T")
 
 GROUP = "trade"
 PRELUDE = """\
-# Run it in an empty folder, with jq, and with CLOCK_LIBRARY naming the compiled tests/clock.c. It lacks the checks.
+# Run it as root in an empty folder, with jq, and with CLOCK_LIBRARY naming the compiled tests/clock.c.
+# It makes a network of its own, and lacks the checks.
+[ "${1-}" = inside ] || exec unshare --net --pid --mount-proc --kill-child bash "$0" inside
 export QUORATE_KEYSTORE_PASSWORD=secret QUORATE_KEYSTORE_WORK_FACTOR=4
-declare -A api pid
+declare -A pid
+ip link add switch up type bridge; nft add table bridge lab
+at() { nsenter --net="$1.net" "${@:2}"; }
+address() { at "$1" ip address flush dev eth0; at "$1" ip address add "$2/16" dev eth0; }
+machine() { # NODE IP
+    mkdir "$1.disk"; touch "$1.net"; unshare --net="$1.net" ip link set lo up
+    ip link add "$1" up master switch type veth peer name eth0 netns "$PWD/$1.net"
+    at "$1" ip link set eth0 up; address "$@"; clock "$1" 0
+}
 clock() { python3 -c 'import sys; sys.stdout.buffer.write(int(sys.argv[1]).to_bytes(8, sys.byteorder, signed=True))' \\
     "$2" 1<>"$1.clock"; }
-start() { # PROGRAM NODE API_PORT FLAG...
-    api[$2]=http://127.0.0.1:$3
-    LD_PRELOAD=$CLOCK_LIBRARY CLOCK=$2.clock "$1" node run --data-dir "$2" --api-listen "127.0.0.1:$3" "${@:4}" \\
-        >>"$2.log" 2>&1 &
+start() { # PROGRAM NODE FLAG...
+    LD_PRELOAD=$CLOCK_LIBRARY CLOCK=$2.clock nsenter --net="$2.net" "$1" node run --data-dir "$2.disk/data" \\
+        "${@:3}" >>"$2.log" 2>&1 &
     pid[$2]=$!
-    until "$1" node status --api "${api[$2]}" >/dev/null 2>&1; do sleep 0.2; done
+    until at "$2" "$1" node status >/dev/null 2>&1; do sleep 0.2; done
 }
 stop() { kill -9 "${pid[$1]}"; wait "${pid[$1]}"; }
-on() { QUORATE_API=${api[$1]} quorate --output json "${@:2}"; sleep 1; }
-trap 'kill "${pid[@]}"' EXIT"""
+snapshot() { kill -STOP "${pid[$1]}"; cp -a "$1.disk/data" "$2"; kill -CONT "${pid[$1]}"; }
+on() { QUORATE_GROUP=trade at "$1" quorate --output json "${@:2}"; sleep 1; }"""
+RELAY = "QUORATE_NETWORK_RELAY"
+LONGEST_PAUSE = 3
+"""Seconds between two looks late in a wait. A look may start a process for each node."""
 
 
 def soon(promise: str, look: Callable[[], T]) -> T:
     """Waits until `look` raises no NotYet. The promise is broken if that never happens."""
     try:
-        return until(promise, look)
+        return until(promise, look, LONGEST_PAUSE)
     except Broken:
         raise
     except Failure as failure:
         raise Broken(promise, failure) from None
 
 
-def lasting_port() -> int:
-    """A free port below those that the system gives to connections, so that it stays free while its node is away."""
-    while True:
-        with suppress(OSError), socket.create_server(("127.0.0.1", 10_000 + secrets.randbelow(10_000))) as free:
-            return int(free.getsockname()[1])
-
-
 class Machines:
-    """All nodes of one story. They end with it."""
+    """All nodes of one story, each on a machine of its own."""
 
-    def __init__(self, stack: ExitStack, folder: Path, program: str, clock: Path) -> None:
-        self.stack, self.folder, self.program, self.clock = stack, folder, program, clock
-        """New nodes run `program`."""
-        self.nodes: list[Node] = []
+    def __init__(self, lab: Lab, program: str) -> None:
+        self.lab = lab
+        self.folder = lab.folder
+        self.program = program
+        """What new nodes run."""
+        self.nodes: list[Machine] = []
+        self._moves = 0
         self.script = [PRELUDE]
         self._origins: dict[str, str] = {}
         """For each id, key, token and invitation that a command has printed, the shell's way to get it."""
 
-    def add(self) -> Node:
+    def add(self) -> Machine:
         """A node that has not run yet."""
-        data = self.folder / f"n{len(self.nodes)}"
-        program = Program(self.program).having(LD_PRELOAD=str(self.clock), CLOCK=f"{data}.clock")
-        node = Node(data, program=program, api_port=lasting_port(), peer_port=lasting_port())
+        node = self.lab.add(f"n{len(self.nodes)}", Program(self.program), any_interface=True)
         self.nodes.append(node)
-        self.stack.callback(node.kill)
-        Path(f"{data}.clock").touch()
-        self.set_clock(node, 0)
+        self.script.append(f"machine {node.name} {node.ip}")
         return node
 
-    def set_clock(self, node: Node, ahead: int) -> None:
-        self.script.append(f"clock {node.data.name} {ahead}")
-        with open(f"{node.data}.clock", "r+b") as file:
-            file.write(ahead.to_bytes(8, sys.byteorder, signed=True))
+    def set_clock(self, node: Machine, ahead: int) -> None:
+        self.script.append(f"clock {node.name} {ahead}")
+        node.set_clock(ahead)
 
-    def start(self, node: Node, *peers: Node) -> Node:
+    def set_relaying(self, node: Machine, relays: bool) -> None:
+        """Turns relaying off, or returns to the default. The node reads that at its next start."""
+        others = {name: value for name, value in node.program.variables.items() if name != RELAY}
+        node.program = replace(node.program, variables=others if relays else {**others, RELAY: "false"})
+
+    def move(self, node: Machine) -> None:
+        self._moves += 1
+        node.move(f"10.77.1.{self._moves}")
+        self.script.append(f"address {node.name} {node.ip}")
+
+    def idle(self, seconds: int) -> None:
+        if seconds:
+            self.script.append(f"sleep {seconds}")
+            time.sleep(seconds)
+
+    def start(self, node: Machine, *peers: Machine) -> Machine:
         node.flags = [word for peer in peers for word in ("--peer", peer.address)]
         soon("a node starts", lambda: node.start().ready())
-        words = [node.program.path, node.data.name, node.api.port, "--listen", node.listen, *node.flags]
-        self.script.append(f"start {self._shell(*words)}")
+        words = [node.program.path, node.name, "--listen", node.listen, *node.flags]
+        setting = f"{RELAY}=false " if RELAY in node.program.variables else ""
+        self.script.append(f"{setting}start {self._shell(*words)}")
         return node
 
-    def stop(self, node: Node) -> None:
+    def stop(self, node: Machine) -> None:
         """Ends the node without a warning."""
         if node.process:
-            self.script.append(f"stop {node.data.name}")
+            self.script.append(f"stop {node.name}")
         node.kill()
 
-    def wipe(self, node: Node) -> None:
+    def wipe(self, node: Machine) -> None:
         self.stop(node)
-        self.script.append(f"rm -r {node.data.name}")
+        self.script.append(f"rm -r {self._shell(node.data)}")
         shutil.rmtree(node.data)
 
-    def attempt(self, node: Node, *words: object) -> tuple[bool, Any]:
+    def snapshot(self, node: Machine) -> Path:
+        """Copies the disk of a running node as a hypervisor does: all files are of one moment."""
+        assert node.process
+        copy = self.folder / f"snapshot{len(self.script)}"
+        self.script.append(f"snapshot {node.name} {copy.name}")
+        node.freeze()
+        os.waitid(os.P_PID, node.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+        subprocess.run(["cp", "-a", node.data, copy], check=True)
+        node.thaw()
+        return copy
+
+    def put_back(self, node: Machine, copy: Path) -> None:
+        """Replaces the node's data with a snapshot or a backup, and does not start the node."""
+        if node.data.exists():
+            self.wipe(node)
+        if copy.is_dir():
+            self.script.append(f"cp -a {self._shell(copy, node.data)}")
+            subprocess.run(["cp", "-a", copy, node.data], check=True)
+        else:
+            self.do(node, "restore", copy, "--data-dir", node.data)
+
+    def attempt(self, node: Machine, *words: object) -> tuple[bool, Any]:
         """Runs a command of the story. Returns whether it has succeeded, and what it has printed."""
         variable = f"said{len(self.script)}"
-        self.script.append(f"{variable}=$(on {node.data.name} {self._shell(*words)})")
+        self.script.append(f"{variable}=$(on {node.name} {self._shell(*words)})")
         try:
             succeeded, answer = self.probe(node, *words)
         except NotYet as why:
@@ -112,32 +154,44 @@ class Machines:
                 self._origins.setdefault(value, f'"$(jq -r .{field} <<<"${variable}")"')
         return succeeded, answer
 
-    def do(self, node: Node, *words: object) -> Any:
+    def do(self, node: Machine, *words: object) -> Any:
         """The same for a command that must succeed."""
         succeeded, answer = self.attempt(node, *words)
         if not succeeded:
             raise Broken(f"`{words[0]} {str(words[1])[:12]}` succeeds", answer)
         return answer
 
-    def look(self, node: Node, *words: object) -> Any:
+    def insist(self, promise: str, nodes: list[Machine], *words: object) -> None:
+        """Repeats a command of the story on one of these nodes after the other, until it succeeds."""
+        self.script.append(f"on {nodes[0].name} {self._shell(*words)}")
+        turns = cycle(nodes)
+        soon(promise, lambda: self.look(next(turns), *words))
+
+    def look(self, node: Machine, *words: object) -> Any:
         """Runs a command of a check, which the script leaves out. Raises NotYet if it fails."""
         succeeded, answer = self.probe(node, *words)
         if not succeeded:
-            raise NotYet(f"`{words[0]} {words[1]}` on {node.data.name}: {answer.get('error', answer)}")
+            raise NotYet(f"`{words[0]} {words[1]}` on {node.name}: {answer.get('error', answer)}")
         return answer
 
-    def status(self, node: Node) -> tuple[bool, Any]:
+    def status(self, node: Machine) -> tuple[bool, Any]:
         """Whether `--strict` passes, and the status."""
         return self.probe(node, "group", "status", GROUP, "--strict")
 
+    def findings(self, node: Machine, code: str) -> list[Any]:
+        """Those of this kind in the node's status."""
+        return [it for it in self.status(node)[1].get("health", {}).get("findings", []) if it["code"] == code]
+
     def last_words(self) -> list[str]:
-        logs = [(node.data.name, node.log_tail().splitlines()[-4:]) for node in self.nodes if node.process]
+        logs = [(node.name, node.log_tail().splitlines()[-4:]) for node in self.nodes if node.process]
         return [f"# {name}: {line[:300]}" for name, lines in logs for line in lines]
 
-    def probe(self, node: Node, *words: object) -> tuple[bool, Any]:
+    def probe(self, node: Machine, *words: object) -> tuple[bool, Any]:
         """Runs a command that the script leaves out. Returns whether it has succeeded, and what it has printed."""
         node.check_alive()
-        program = Program(node.program.path).having(QUORATE_API=node.url, QUORATE_GROUP=GROUP)
+        program = Program(node.program.path, wrapper=node.program.wrapper).having(
+            QUORATE_API=node.url, QUORATE_GROUP=GROUP
+        )
         done = program.attempt("--output", "json", *words)
         try:
             return done.returncode == 0, json.loads(done.stdout)

@@ -3,12 +3,12 @@
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from harness.node import Node
+from harness.lab import Machine
 
 
 @dataclass(eq=False)
 class Firm:
-    node: Node
+    node: Machine
     name: str = ""
     """Its name as a member. A firm that returns after a removal has a new one."""
     role: str | None = None
@@ -16,6 +16,15 @@ class Firm:
     is_away: bool = False
     backups: list[Path] = field(default_factory=list)
     """Those with its present key, the oldest first."""
+    snapshots: list[Path] = field(default_factory=list)
+    """The same for the snapshots of its machine."""
+    returns: int = 0
+    """How often it has returned to a backup or a snapshot."""
+
+    def discard_copies(self) -> None:
+        """Its backups and snapshots are of no use under a new key or name."""
+        self.backups.clear()
+        self.snapshots.clear()
 
 
 @dataclass
@@ -32,8 +41,10 @@ class Model:
     """What the auditor and the application have. They get another one only after a warning."""
     is_old: bool = False
     """Whether the nodes still run the earlier release."""
+    has_two_open_ports: bool = False
+    """Whether the other firms accept no connections."""
     is_pruned: bool = False
-    leaving: list[Node] = field(default_factory=list)
+    leaving: list[Machine] = field(default_factory=list)
     """The nodes of removed keys. They run until their status advises to leave."""
 
     @property

@@ -3,7 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from harness.api import need
+from harness.api import NotYet, need
 
 from ..broken import Broken
 from .machines import GROUP, Machines, soon
@@ -47,8 +47,12 @@ class Owners:
             self.machines.attempt(voter.node, "proposal", "approve", GROUP, proposal, *flags)
 
         def has_ended() -> Any:
-            need((shown := self.shown(by, proposal))["status"] != "open" and shown["stored"], shown)
-            return shown
+            shown = self.shown(by, proposal)
+            if shown["status"] != "open" and shown["stored"]:
+                return shown
+            if not shown["stored"]:
+                self._sign_takeover()
+            raise NotYet(str({field: value for field, value in shown.items() if field != "file"}))
 
         if (ended := soon("an approved proposal ends", has_ended))["status"] != "done":
             raise Broken("a proposal that is shown as open can succeed", ended)
@@ -70,9 +74,10 @@ class Owners:
                 self.carry(by, proposal, others)
             running.result()
 
-    def renew_anchor(self) -> None:
-        """Gives the auditor and the application a new anchor, if a command has told the owners to."""
-        if self.was_warned:
-            node = self.model.voters[0].node
-            soon("the group goes on", lambda: self.machines.look(node, "kv", "put", "notes", "anchor", "new"))
-            self.model.anchor, self.was_warned = self.machines.look(node, "group", "anchor", GROUP)["anchor"], False
+    def _sign_takeover(self) -> None:
+        """Each owner runs the command by which its status asks it to accept that writes may be lost."""
+        for node in (firm.node for firm in self.model.voters if firm.node.process):
+            for finding in self.machines.findings(node, "takeover_waits"):
+                if finding.get("command"):
+                    # The signatures of the others may have ended the takeover meanwhile.
+                    self.machines.attempt(node, *finding["command"])

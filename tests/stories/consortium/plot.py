@@ -17,6 +17,16 @@ WEIGHTS = {
     "lose_disk": 5,
     "back_up": 5,
     "restore": 9,
+    "snapshot": 6,
+    "roll_back": 6,
+    "roll_back_in_turn": 6,
+    "restore_in_turn": 4,
+    "roll_back_together": 5,
+    "lose_several": 8,
+    "lose_all": 6,
+    "block_links": 4,
+    "close_ports": 4,
+    "stop_relaying": 4,
     "stay_away": 7,
     "come_back": 2,
     "vanish": 3,
@@ -30,8 +40,14 @@ WEIGHTS = {
     "damage": 5,
 }
 """How often each method of `Events` is drawn."""
+STEPS = 12
+"""The default length of a story."""
 BEFORE_UPDATE = ["invite", "back_up", "rule", "move"]
 """The events that keep all promises in release 0.4.0."""
+IDLE = {0: 16, 3: 8, 20: 3, 70: 1}
+"""How often a group is idle for so many seconds. The long times outlast the nodes' timers of 17 s and 60 s."""
+SIZES = [(5, 4), (3, 3), (4, 4), (4, 4), (5, 5), (2, 2), (4, 4), (7, 7), (4, 2), (5, 3), (3, 2), (7, 6), (4, 4)]
+"""Firms, and partners at the start. The seeds take them in turn, so that a few stories have all sizes."""
 
 
 @dataclass(frozen=True)
@@ -39,6 +55,10 @@ class Step:
     kind: str
     seed: int
     """Decides whom the event concerns. An event that fits nobody does nothing."""
+    idle: int
+    """Seconds without a request before the event."""
+    is_quiet: bool
+    """Whether the checks after the event write nothing."""
 
 
 @dataclass(frozen=True)
@@ -48,6 +68,11 @@ class Setting:
     partners: int
     """So many have joined before the first step."""
     begins_old: bool
+    has_two_open_ports: bool
+    has_idle_times: bool
+
+    def idle_time(self, random: Random) -> int:
+        return random.choices(list(IDLE), list(IDLE.values()))[0] if self.has_idle_times else 0
 
 
 @dataclass(frozen=True)
@@ -58,8 +83,17 @@ class Story:
 
 def story(seed: int, length: int, has_old: bool) -> Story:
     random = Random(seed)
-    firms = random.choice([2, 3, 3, 4, 4, 5, 5])
-    setting = Setting(firms, random.randint(2, firms), random.random() < 0.3 and has_old)
+    firms, partners = SIZES[seed % len(SIZES)]
+    setting = Setting(
+        firms,
+        partners,
+        begins_old=random.random() < 0.3 and has_old,
+        has_two_open_ports=seed % 3 == 0,
+        has_idle_times=seed % 2 == 0,
+    )
     kinds = [*random.choices(BEFORE_UPDATE, k=2), "update"] if setting.begins_old else []
     kinds += random.choices(list(WEIGHTS), list(WEIGHTS.values()), k=length)
-    return Story(setting, [Step(kind, random.getrandbits(32)) for kind in kinds])
+    steps = [
+        Step(kind, random.getrandbits(32), setting.idle_time(random), is_quiet=random.random() < 0.4) for kind in kinds
+    ]
+    return Story(setting, steps)

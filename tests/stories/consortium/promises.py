@@ -1,13 +1,16 @@
 """The promises that hold after each step."""
 
+from pathlib import Path
+from random import Random
 from typing import Any
 
 import quorate
 from harness.api import NotYet, need
-from harness.node import Node
+from harness.lab import Machine
 
 from ..broken import Broken
 from .files import Files
+from .firewalls import Firewalls
 from .machines import GROUP, Machines, soon
 from .model import Firm, Model
 from .owners import Owners
@@ -16,45 +19,118 @@ from .owners import Owners
 class Promises:
     def __init__(self, machines: Machines, model: Model, owners: Owners) -> None:
         self.machines, self.model, self.owners = machines, model, owners
-        self.applications: dict[tuple[str, str], quorate.Group] = {}
+        self.applications: dict[tuple[Machine, str], quorate.Group] = {}
         """One for each node and anchor. It stays open from step to step."""
         self.files = Files(machines, model, owners)
+        self.firewalls = Firewalls(machines, model)
         self.rounds = 0
+        self.last_order = 0
 
-    def check(self) -> None:
+    def check_without_writing(self) -> None:
+        """Leaves the group idle for the next event, because a write would hide the faults that only idle groups have.
+
+        The story still writes for a new anchor, and to erase a detached value that has only one reader left.
+        """
         self.rounds += 1
         self.follow_advice()
-        self.owners.renew_anchor()
+        self.renew_anchor()
+        self.await_orders()
+        self.files.check()
+
+    def check(self, random: Random) -> None:
+        self.rounds += 1
+        self.follow_advice()
+        self.renew_anchor()
+        if not self.model.is_old and self.stop_if_allowed(random.choice(self.model.voters)):
+            self.follow_advice()
         self.write()
+        self.await_orders()
         for firm in self.model.present:
-            soon("each member has all acknowledged writes", lambda: self.read(firm))
             soon("members and owners are what the owners have decided", lambda: self.compare(firm))
         if self.model.is_old:
             return
-        soon("the auditor's anchor works", self.audit)
+        soon("the auditor's anchor works", lambda: self.audit(self.model.anchor))
         soon("the application works", self.use_application)
         self.files.check()
         self.try_the_rule()
         self.act_alone()
 
-    def back_up(self, firm: Firm) -> None:
+    def back_up(self, firm: Firm, with_everything: bool = False) -> Path:
         file = self.machines.folder / f"backup{len(self.machines.script)}"
-        self.machines.do(firm.node, "backup", file, *["--detached"] * (self.files.has_rule and self.rounds % 3 > 0))
+        flags = ["--ledgers", "all"] if with_everything else []
+        if self.files.has_rule and (with_everything or self.rounds % 3 > 0):
+            flags.append("--detached")
+        self.machines.do(firm.node, "backup", file, *flags)
         firm.backups.append(file)
+        return file
+
+    def renew_anchor(self) -> None:
+        """Gives the auditor and the application a new anchor, if a proposal has told the owners to."""
+        if not self.owners.was_warned:
+            return
+        self.owners.was_warned = False
+        self.write()
+        self.await_orders()
+        old = self.model.anchor
+        self.model.anchor = self.machines.do(self.model.voters[0].node, "group", "anchor", GROUP)["anchor"]
+        soon("the auditor's anchor works", lambda: self.audit(self.model.anchor))
+        try:
+            self.audit(old)
+        except NotYet as refusal:
+            if "the owners have ended a view" not in str(refusal):
+                raise Broken("a verifier names the takeover that it refuses", refusal) from None
+        else:
+            raise Broken("the old anchor is refused after a takeover", "it proves a later write")
+
+    def stop_if_allowed(self, firm: Firm) -> bool:
+        """If `--strict` says on any partner's node that one more may fail, this firm's node fails for one write.
+
+        Returns whether it has failed. It then runs again, and may not have caught up.
+        """
+
+        def allows(voter: Firm) -> bool:
+            passes, status = self.machines.status(voter.node)
+            return passes and status["health"]["voters"]["spare"] > 0
+
+        if not (adviser := next(filter(allows, self.model.voters), None)):
+            return False
+        self.machines.script.append(f"# --strict says on {adviser.node.name} that one more may fail")
+        self.machines.stop(firm.node)
+        # The promise is that a quorum remains. A partner outside it may be cut off.
+        writers = [other.node for other in self.model.voters if other is not firm]
+        words = ["kv", "put", "notes", "stopped", firm.name]
+        self.machines.insist("the group outlasts a stop that --strict allows", writers, *words)
+        self.machines.start(firm.node)
+        return True
+
+    def await_health(self, promise: str) -> None:
+        """Waits until `--strict` passes on all nodes, and neither writes nor follows advice."""
+
+        def passes(firm: Firm) -> None:
+            has_passed, status = self.machines.status(firm.node)
+            need(has_passed, f"{firm.name}: {status.get('health', {}).get('findings', status)}")
+
+        for firm in self.model.present:
+            soon(promise, lambda: passes(firm))
+
+    def await_orders(self) -> None:
+        for firm in self.model.present:
+            soon("each member has all acknowledged writes", lambda: self.read(firm))
 
     def follow_advice(self) -> None:
         """Runs each command that a status names, once. If nobody is away, all findings must then end."""
-        model, followed = self.model, set[tuple[int, str]]()
+        self.firewalls.keep_two_open()
+        model, followed = self.model, set[tuple[Machine | None, str]]()
         is_well = model.present == model.members
 
-        def follow(node: Node, firm: Firm | None) -> tuple[bool, Any]:
+        def follow(node: Machine, firm: Firm | None) -> tuple[bool, Any]:
             passes, status = self.machines.status(node)
             findings = status.get("health", {}).get("findings", [])
             if passes and findings:
                 raise Broken("--strict fails while there is a finding", findings)
             for finding in findings:
                 is_own = finding.get("run_by") != "an_owner"
-                advice = (node.api.port if is_own else 0, str(finding.get("command") or finding["code"]))
+                advice = (node if is_own else None, str(finding.get("command") or finding["code"]))
                 if advice in followed:
                     continue
                 if finding["code"] == "backup_outdated" and firm:
@@ -82,10 +158,11 @@ class Promises:
         soon("--strict passes when all is well and the advice is followed", look)
 
     def write(self) -> None:
-        writers, key = self.model.writers, str(self.rounds)
-        firm = writers[self.rounds % len(writers)]
+        self.last_order += 1
+        writers, key = self.model.writers, str(self.last_order)
+        firm = writers[self.last_order % len(writers)]
         words = ["kv", "put", "orders", key, firm.name, "--idempotency-key", key]
-        soon("the group goes on", lambda: self.machines.look(firm.node, *words))
+        self.machines.insist("the group goes on", [firm.node], *words)
         self.model.orders[key] = firm.name
 
     def read(self, firm: Firm) -> None:
@@ -105,21 +182,23 @@ class Promises:
         if needed < self.model.needed:
             raise Broken("the threshold is what the owners have chosen", f"{needed}, not {self.model.needed}")
 
-    def audit(self) -> None:
-        present, key, anchor = self.model.present, str(self.rounds), self.model.anchor
+    def audit(self, anchor: str) -> None:
+        present, key = self.model.present, str(self.last_order)
         node, file = present[self.rounds % len(present)].node, self.machines.folder / "proof.json"
         self.machines.look(node, "kv", "get", "orders", key, "--prove", file, "--anchor", anchor)
         expected = ["--map", "orders", "--key", key, "--value", self.model.orders[key]]
         self.machines.look(node, "verify", "value", file, "--anchor", anchor, *expected)
 
     def use_application(self) -> None:
-        place = (self.model.writers[-1].node.url, self.model.anchor)
+        node = self.model.writers[-1].node
+        place = (node, self.model.anchor)
         try:
-            if place not in self.applications:
-                self.applications[place] = quorate.Client(place[0]).group(place[1])
-            group = self.applications[place]
-            group.put("notes", "round", str(self.rounds))
-            need(group.get("orders", "1").value == self.model.orders["1"].encode(), "it reads another value")
+            with node.entered():
+                if place not in self.applications:
+                    self.applications[place] = quorate.Client(node.url).group(self.model.anchor)
+                group = self.applications[place]
+                group.put("notes", "round", str(self.rounds))
+                need(group.get("orders", "1").value == self.model.orders["1"].encode(), "it reads another value")
         except quorate.QuorateError as error:
             raise NotYet(repr(error)) from None
 
