@@ -84,7 +84,7 @@ impl Consortium {
     }
 
     fn begin(&self, node: &str, line: &str) -> Child {
-        let mut command = self.command(node, &format!("{line} {PATIENT}"));
+        let mut command = self.command(node, line);
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts")
     }
 
@@ -96,14 +96,16 @@ impl Consortium {
         }
         let advice = async || advised(&self.finds("p1", "view_dead").await);
         let line = wait_for("a command", advice, Option::is_some).await;
-        self.begin("p1", &line.expect("it is there"))
+        self.begin("p1", &format!("{} {PATIENT}", line.expect("it is there")))
     }
 
     /// Lets these partners approve the open proposal.
     async fn approve_at(&self, nodes: &[&str]) {
-        let id = self.open_proposal(nodes[0]).await;
-        let line = format!("proposal approve trade {id}");
-        Vec::from_iter(nodes.iter().map(|node| self.begin(node, &line))).into_iter().for_each(end);
+        for node in nodes {
+            let id = self.open_proposal(node).await;
+            // A dead view orders no approval, so the command need not wait for that.
+            self.at(node, &format!("proposal approve trade {id} --timeout 1"));
+        }
     }
 
     async fn accept_lost_writes(&self, node: &str) {
@@ -114,6 +116,10 @@ impl Consortium {
     /// Renews the keys as the status advises, and checks that all four vote again and have lost nothing.
     async fn recover(&self) {
         let renewal = self.propose_as_advised().await;
+        // The change must outlast a slow partner, because nobody would learn of its timeout.
+        let id = self.open_proposal("p1").await;
+        let proposal = self.read("p1", &format!("proposal show trade {id} --timeout 1"));
+        assert!(proposal.contains("for 3600 rounds"), "{proposal}");
         self.approve_at(&["p2", "p3"]).await;
         end(renewal);
         self.write("1002", "open").await;
@@ -186,7 +192,7 @@ async fn two_snapshots_at_once_do_not_end_a_group_of_revision_1() {
 #[ignore = "slow"]
 async fn a_poa_consortium_comes_back_too() {
     let mut firms = Consortium::of_four("").await;
-    firms.agree("consensus change trade --protocol poa");
+    firms.agree("consensus change trade --protocol poa --agreement-count 120");
     let protocol = async || firms.at("p1", "consensus show trade")["protocol"].clone();
     wait_for("the change", protocol, |protocol| *protocol == "poa").await;
     firms.write("1000", "poa").await;
@@ -215,7 +221,8 @@ async fn a_partner_without_a_backup_gets_a_new_key_in_a_dead_view() {
     assert!(field(&finding, "remedy").contains("quorate group replace"), "{finding}");
 
     let proposed = firms.at("p1", "group replace trade 'Dave Inc'");
-    let join = firms.begin("p5", &format!("group join {}", field(&proposed, "invitation")));
+    let join =
+        firms.begin("p5", &format!("group join {} {PATIENT}", field(&proposed, "invitation")));
     let api = firms.net.api("p5");
     wait_ok("the join", async || api.group(&firms.id).await, |_| true).await;
     let key = firms.key("p5").await;

@@ -331,7 +331,7 @@ pub struct ChangeArgs {
     /// participants answer.
     #[arg(long, default_value_t = 1000, value_name = "MS", value_parser = time::milliseconds(..))]
     pub agreement_tick: u64,
-    /// Rounds of the agreement, at least 10.
+    /// Rounds of the agreement, at least 10. A change in a dead view gets at least 3600.
     #[arg(long, default_value_t = 10)]
     pub agreement_count: u64,
     /// Protocol of the new committee. Default: unchanged. `poa`: HoneyBadgerBFT, which needs no

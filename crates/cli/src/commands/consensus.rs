@@ -235,7 +235,7 @@ async fn change(api: &Api, args: ChangeArgs, upgrade: Option<Upgrade>) -> Result
         start_from_epoch: args.start_from_epoch,
         epoch_tick: args.epoch_tick.unwrap_or(now.trx_epoch_interval),
         agreement_tick: args.agreement_tick,
-        agreement_count: args.agreement_count,
+        agreement_count: renewal::rounds(api, &args.group, args.agreement_count).await,
     };
     // The node may be of a release that has no committees.
     let roster = api.committee(&args.group).await.ok();
