@@ -185,6 +185,7 @@ const MEMBER: FieldType = Object(&[
     ("address", Text),
     ("peer_id", Text),
     ("phase?", Text),
+    ("governs?", One(&["owner", "heir"])),
 ]);
 const MEMBERS: FieldType = Object(&[
     ("nodes", List(&MEMBER)),
