@@ -71,7 +71,13 @@ function Forks({ forks }: { forks: Status["forks"] }): JSX.Element {
   );
 }
 
-function Banner({ finding, children }: { finding: Finding; children?: ComponentChildren }): JSX.Element {
+export function Banner({
+  finding,
+  children,
+}: {
+  finding: Pick<Finding, "level" | "message" | "remedy">;
+  children?: ComponentChildren;
+}): JSX.Element {
   return (
     <div class={finding.level === "warning" ? "banner finding warn" : "banner finding bad"}>
       <p class="strong">

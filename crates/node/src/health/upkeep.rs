@@ -119,7 +119,7 @@ pub(super) fn reminders(due: &Due) -> impl Iterator<Item = Finding> {
             "backup_overdue",
             Warning,
             NEEDS_ATTENTION,
-            "this node's last backup is older than `backup.warn_after`",
+            "this node's last backup is older than the setting backup.warn_after allows",
         )
         .remedy("repair the job that makes the backups, and make one now: `quorate backup FILE`")
     });

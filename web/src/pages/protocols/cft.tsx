@@ -6,8 +6,7 @@ import type { ServiceMembers } from "../../answers";
 import { path } from "../../api";
 import { GroupOwners } from "../../consortium";
 import { Asking, Facts, Foreign, Key, Kind, Part, State, Table, type Mood } from "../../parts/basics";
-import { votersOf } from "../../parts/health";
-import { Warnings } from "../../parts/owners";
+import { Banner, votersOf } from "../../parts/health";
 import { OwnersFact } from "../../parts/owners";
 import { Reach, usePeers } from "../../parts/reach";
 import { number, plural } from "../../format";
@@ -176,7 +175,9 @@ export function CftPage({ group, status }: GroupProps): JSX.Element {
       </Part>
       <Part title="Retirements">
         {change && <Change change={change} />}
-        <Warnings all={needed.map(({ message, remedy }) => (remedy ? `${message}; ${remedy}` : message))} />
+        {needed.map((held) => (
+          <Banner key={held.message} finding={{ ...held, level: "warning" }} />
+        ))}
         {retired.length === 0 && <p>No node is retiring.</p>}
         {retired.length > 0 && (
           <Table
