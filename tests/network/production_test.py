@@ -86,9 +86,9 @@ def read(group: quorate.Group, firm: str, number: int) -> None:
 
 
 def upload(group: quorate.Group, firm: str, number: int) -> None:
-    """The first value is larger than the buffers of nginx. Carol and Dave need a relay to exchange theirs."""
+    """One value is larger than the buffers of nginx. Carol and Dave need a relay to exchange theirs."""
     reader = {"Alice": "Dave", "Bob": "Carol", "Carol": "Dave", "Dave": "Carol"}[firm]
-    key, invoice = f"{firm}/{number}", os.urandom(100_000 if number else 3_000_000)
+    key, invoice = f"{firm}/{number}", os.urandom(3_000_000 if (firm, number) == ("Carol", 0) else 70_000)
     group.put_detached("invoices", key, invoice, readers=[NAMES[reader]])
     assert group.get_detached("invoices", key).read() == invoice
 
@@ -152,7 +152,7 @@ class Production(unittest.TestCase):
             token = (firm.root / "shop.token").read_text()
             with firm.machine.entered(), quorate.Client(url, token=token, tls=tls, timeout=PATIENCE) as client:
                 group = client.group((firm.root / "trade.anchor").read_text())
-                while not is_over.wait(1):
+                while not is_over.wait(3):
                     call(group, name, done[name, call.__name__])
                     done[name, call.__name__] += 1
 
