@@ -79,5 +79,5 @@ class Owners:
         for node in (firm.node for firm in self.model.voters if firm.node.process):
             for finding in self.machines.findings(node, "takeover_waits"):
                 if finding.get("command"):
-                    # The signatures of the others may have ended the takeover meanwhile.
-                    self.machines.attempt(node, *finding["command"])
+                    # The signatures of the others may have ended the takeover, and the command would wait for another.
+                    self.machines.attempt(node, *finding["command"], "--timeout", 5)
