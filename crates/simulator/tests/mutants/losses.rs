@@ -37,7 +37,7 @@ fn a_backup_that_counts_as_a_journal() {
 #[test]
 #[ignore = "slow"]
 fn an_absent_partner_that_is_overlooked() {
-    caught(Mutant::TakeoverIgnoresAbsent, 1, "owners_are_warned");
+    caught(Mutant::TakeoverIgnoresAbsent, 2, "owners_are_warned");
 }
 
 #[test]
