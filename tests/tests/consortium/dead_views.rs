@@ -351,3 +351,27 @@ async fn owners_with_old_backups_cannot_take_a_block_from_those_who_have_seen_it
     assert!(signed_both >= 2, "{fork}");
     firms.net.stop().await;
 }
+
+/// Neither loss alone stops the view, and the removal may come before the group notices that it stands still.
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_partner_that_is_gone_is_removed_while_a_restored_one_lacks_its_keys() {
+    let mut firms = Consortium::of_four("").await;
+    let remaining = &FOUR[..3];
+    firms.save(&["p3"], "");
+    firms.net.stop_node("p4").await;
+    firms.partners.pop();
+    firms.lose(&["p3"]).await;
+    firms.finds("p1", "voter_without_keys").await;
+
+    let removal = firms.begin("p1", "group remove trade 'Dave Inc'");
+    firms.approve_at(&["p2", "p3"]).await;
+    for node in remaining {
+        firms.accept_lost_writes(node).await;
+    }
+    end(removal);
+    firms.ordered_by("p1", remaining).await;
+    firms.write("1002", "open").await;
+    assert_eq!(firms.at("p3", "kv get orders 1001")["value"], "paid");
+    firms.net.stop().await;
+}

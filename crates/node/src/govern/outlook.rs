@@ -148,6 +148,15 @@ impl Governance {
             .collect()
     }
 
+    /// The producers that answer, but lack their keys or votes.
+    #[must_use]
+    pub fn restored_producers(&self) -> Vec<MemberPublicKey> {
+        let is_restored = |key: &MemberPublicKey| {
+            matches!(self.absence_of(key), Some(Absent::WithoutKeys | Absent::HeldBack))
+        };
+        self.producers.iter().copied().filter(is_restored).collect()
+    }
+
     fn absence_of(&self, key: &MemberPublicKey) -> Option<Absent> {
         self.absent.as_ref()?.get(key).copied()
     }

@@ -152,6 +152,8 @@ pub struct Terms {
     pub memo: String,
     /// The producers that the proposer's node cannot reach. A removal needs a change if the view cannot order without them.
     pub away: Vec<MemberPublicKey>,
+    /// The producers that answer, but lack their keys or votes. The view has to order without them, too.
+    pub restored: Vec<MemberPublicKey>,
 }
 
 impl Default for Terms {
@@ -161,6 +163,7 @@ impl Default for Terms {
             lifetime_ns: DEFAULT_LIFETIME_NS,
             memo: String::new(),
             away: Vec::new(),
+            restored: Vec::new(),
         }
     }
 }

@@ -91,12 +91,13 @@ pub fn terms(pass: &Authorization, input: &JsonInput) -> Result<Terms, ApiError>
             return Err(ApiError::invalid(format!("expires_in must be from 1 to {most} seconds")));
         }
     };
-    Ok(Terms { manner, lifetime_ns, memo: input.text(MEMO.name)?, away: Vec::new() })
+    Ok(Terms { manner, lifetime_ns, memo: input.text(MEMO.name)?, ..Terms::default() })
 }
 
-/// Adds the producers that this node cannot reach, for an act that may take a producer's seat.
-fn with_away(node: &quorate_node::node::Node, group: &Hosted, terms: Terms) -> Terms {
-    Terms { away: Governance::of(group).seen_from(node, group).away_producers(), ..terms }
+/// Adds the producers that cannot vote, for an act that may take a producer's seat.
+fn with_absent(node: &quorate_node::node::Node, group: &Hosted, terms: Terms) -> Terms {
+    let governance = Governance::of(group).seen_from(node, group);
+    Terms { away: governance.away_producers(), restored: governance.restored_producers(), ..terms }
 }
 
 /// Refuses a request for a draft where the action is no act of the owners, and would be carried out at once.
@@ -181,7 +182,7 @@ async fn act_with_outlook(
         Some(departure) => node.holdings(group, &departure).await,
         None => Vec::new(),
     };
-    let terms = with_away(node, group, terms);
+    let terms = with_absent(node, group, terms);
     let reply = govern::request(group, Request::Act(intent, terms)).await?;
     let mut act = answer(group, &reply).await;
     if let Reply::Drafted(file) = &reply {

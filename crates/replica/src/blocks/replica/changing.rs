@@ -7,7 +7,6 @@ use prost::Message as _;
 use quorate_consensus::core::{Core, Env, Journal};
 use quorate_consensus::trace::Trace;
 use quorate_crypto::hash::Digest;
-use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::block::Block;
 use quorate_ledger::chain::certificate::Takeover;
 use quorate_ledger::chain::trx::TrxType;
@@ -18,6 +17,7 @@ use super::Replica;
 use crate::api::Awaited;
 use crate::blocks::api::{CommandError, Reply};
 use crate::blocks::change::{ChangeMessage, ChangeStep, Wish};
+use crate::blocks::govern::Terms;
 use crate::blocks::parts::Out;
 use crate::blocks::parts::changing::{Changing, Context};
 use crate::blocks::parts::mempool::Scope;
@@ -125,11 +125,12 @@ impl<C: Core> Replica<C> {
         }
     }
 
-    /// Whether the view may be unable to order a proposal. The host cannot reach the producers that are `away`.
-    pub(super) fn may_lack_quorum(&self, away: &[MemberPublicKey]) -> bool {
+    /// Whether the view may be unable to order a proposal. Its terms name the producers that the host misses.
+    pub(super) fn may_lack_quorum(&self, terms: &Terms) -> bool {
         let Some(view) = self.local.view() else { return false };
         let unheard = self.ordering.unheard(self.local.now, &self.watch).map(|it| it.member);
-        let lost = BTreeSet::from_iter(unheard.chain(away.iter().copied()));
+        let missed = terms.away.iter().chain(&terms.restored).copied();
+        let lost = BTreeSet::from_iter(unheard.chain(missed));
         // Such a producer cannot tell how many others are in the same condition.
         let is_out = view.index_of(&self.local.me()).is_some()
             && !self.ordering.can_join_quorum(self.local.head_id());

@@ -464,7 +464,7 @@ impl<C: Core> Replica<C> {
         let newcomer = if let Intent::Replace(wish) = &intent { wish.successor } else { None };
         let (mut acts, leaving) = Owner::of(&self.local).plan(env, intent, terms)?;
         if let Some(leaving) = leaving {
-            let away = self.may_lack_quorum(&terms.away).then_some(&terms.away[..]);
+            let away = self.may_lack_quorum(terms).then_some(&terms.away[..]);
             let (changing, cx) = self.changing();
             let request = changing.request_without(&cx, env, &leaving, &acts, away)?;
             acts.extend(request.map(|request| Act::Change(Box::new(request))));
