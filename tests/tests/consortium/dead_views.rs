@@ -311,6 +311,8 @@ async fn witnesses_auditors_and_newcomers_pass_a_takeover_without_votes() {
 #[ignore = "slow"]
 async fn owners_with_old_backups_cannot_take_a_block_from_those_who_have_seen_it() {
     let mut firms = Consortium::of_four("").await;
+    firms.net.add("p5", Role::Producer).await;
+    firms.admit("p5", "reader").await;
     let majority = &FOUR[..3];
     let early = firms.anchor("p4");
     firms.save(majority, "--ledgers all");
@@ -318,6 +320,8 @@ async fn owners_with_old_backups_cannot_take_a_block_from_those_who_have_seen_it
     firms.write("1002", "owed").await;
     firms.at("p1", "kv get orders 1002 --prove owed.json --cosigned");
     let late = firms.anchor("p4");
+    firms.level(&["p5"]).await;
+    firms.net.stop_node("p5").await;
     firms.net.stop_node("p4").await;
     firms.partners.pop();
 
@@ -343,10 +347,15 @@ async fn owners_with_old_backups_cannot_take_a_block_from_those_who_have_seen_it
     let is_refused =
         |status: &Value| status["witnesses"][0]["failure"]["reason"] == "other_history";
     status_when(&firms.net.api("p1"), &firms.id, "the witness's refusal", is_refused).await;
-    firms.finds("p4", "forked").await;
-    assert_eq!(firms.at("p4", "kv get orders 1002")["value"], "owed");
-    firms.at("p4", "witness fork trade --out fork.json");
-    let fork = firms.at("p4", &format!("verify fork fork.json --anchor {early} --allow-takeover"));
+
+    // The members serve Dave no block any more, so only the reader gets a proof.
+    firms.net.restart("p5").await;
+    for (node, code) in [("p4", "other_history"), ("p5", "forked")] {
+        firms.finds(node, code).await;
+        assert_eq!(firms.at(node, "kv get orders 1002")["value"], "owed");
+    }
+    firms.at("p5", "witness fork trade --out fork.json");
+    let fork = firms.at("p5", &format!("verify fork fork.json --anchor {early} --allow-takeover"));
     let signed_both = fork["finding"]["signed_both"].as_array().map_or(0, Vec::len);
     assert!(signed_both >= 2, "{fork}");
     firms.net.stop().await;

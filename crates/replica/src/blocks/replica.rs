@@ -123,7 +123,11 @@ impl<C: Core> Replica<C> {
             needs_state: self.fetching.sync.needs_state(),
             seat_awaits: self.succession.awaited().to_vec(),
             takeover_waits: self.changing.awaited_acceptance(&self.local),
-            rival_takeover: self.changing.rival.block(),
+            rival_takeover: self
+                .changing
+                .rival
+                .block()
+                .or_else(|| self.joining.removal_in_other_history(&self.local)),
         };
         if let Some(chain) = self.local.chain() {
             status.head = chain.head.id;

@@ -66,6 +66,16 @@ struct Refusal {
     producers: BTreeSet<MemberPublicKey>,
 }
 
+impl Refusal {
+    /// The block of the claimed removal, if this node has that block without the removal.
+    fn contradicted_block(&self, local: &Local) -> Option<BlockId> {
+        let Admission::Removed(block) = self.why else { return None };
+        // A removed producer is turned away only after its view, whose last block it may never get.
+        let fits = Some(block) > self.head || local.removal_of(&local.me()) == Some(block);
+        (!fits).then_some(block)
+    }
+}
+
 /// What a node knows about not being served.
 #[derive(Clone, Default, Image)]
 pub(super) struct Applicant {
@@ -146,16 +156,13 @@ impl Joining {
         let is_credible = match admission {
             // A node that has found its key in the charter knows better.
             Admission::WrongKey => !has_key && audience == Audience::Anybody,
-            // A removed producer is turned away only after its view, whose last block it may never get.
-            Admission::Removed(block) => {
-                is_member && (Some(*block) > head || local.removal_of(&local.me()) == Some(*block))
-            }
+            Admission::Removed(_) => is_member,
             // Otherwise the peer is behind.
             Admission::NotInvited => is_member && !is_listed(local),
             _ => false,
         };
         if is_credible {
-            let earlier = self.refusal(local).filter(|earlier| earlier.why == *admission);
+            let earlier = self.last_refusal(local).filter(|earlier| earlier.why == *admission);
             let mut producers = earlier.map(|it| it.producers.clone()).unwrap_or_default();
             producers.extend(local.view().and_then(|view| view.index_of(&member)).map(|_| member));
             self.applicant.refusal =
@@ -165,10 +172,24 @@ impl Joining {
     }
 
     /// The last refusal, unless the ledger has advanced since, or nobody has repeated it for long.
-    fn refusal(&self, local: &Local) -> Option<&Refusal> {
+    fn last_refusal(&self, local: &Local) -> Option<&Refusal> {
         let head = local.chain().map(|chain| chain.head.id);
         let refusal = self.applicant.refusal.as_ref();
         refusal.filter(|it| it.head == head && local.now < it.at.after(REFUSAL_VALID_MS))
+    }
+
+    /// The last refusal, if it fits this node's ledger.
+    fn refusal(&self, local: &Local) -> Option<&Refusal> {
+        self.last_refusal(local).filter(|it| it.contradicted_block(local).is_none())
+    }
+
+    /// The block in which the producers have removed this member, if this node has another block there. A takeover has
+    /// then dropped that one. The members serve a removed member nothing, so their word is all that it can get.
+    pub(crate) fn removal_in_other_history(&self, local: &Local) -> Option<BlockId> {
+        let refusal = self.last_refusal(local)?;
+        let all = local.view()?.producers.len();
+        let needed = Committee::new(all).one_correct().max(if all > 2 { 2 } else { 1 });
+        refusal.contradicted_block(local).filter(|_| refusal.producers.len() >= needed)
     }
 
     /// Why this node's member does not take part in the group.

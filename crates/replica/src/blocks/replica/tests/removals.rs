@@ -66,6 +66,19 @@ fn a_removed_partner_orders_until_the_next_committee_begins_also_if_it_misses_th
 }
 
 #[test]
+fn two_producers_show_a_member_that_another_history_has_removed_it() {
+    let mut net = partners(3, 92);
+    let group = net.nodes[0].config.descriptor.id;
+    let head = net.nodes[1].driver().status().head;
+    let claim = wire::encode_admission(&group, None, &Admission::Removed(head));
+    for (producer, rival) in [(0, None), (2, Some(head))] {
+        net.deliver(producer, 1, claim.bytes());
+        assert_eq!(net.nodes[1].driver().status().rival_takeover, rival);
+        assert_eq!(removal(&net, 1), None);
+    }
+}
+
+#[test]
 fn one_of_three_cannot_tell_another_one_that_it_may_leave() {
     let mut net = partners(3, 92);
     let group = net.nodes[0].config.descriptor.id;
