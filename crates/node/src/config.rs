@@ -332,7 +332,10 @@ impl NodeConfig {
     fn set(&mut self, place: &str, key: &str, value: Value) -> Result<(), ConfigError> {
         let (place, key) = (place.to_owned(), key.to_owned());
         let Some(row) = ROWS.iter().find(|row| row.key == key) else {
-            let suggestion = intended_key(&key);
+            let suggestion = match value.as_table().and_then(|section| section.keys().next()) {
+                Some(first) => intended_key(&format!("{key}.{first}")),
+                None => intended_key(&key),
+            };
             return Err(ConfigError::UnknownKey { place, key, suggestion });
         };
         (row.read)(self, value).map_err(|why| ConfigError::Value { place, key, why })
