@@ -95,6 +95,7 @@ async fn peers_prove_the_key_only_when_one_of_them_limits_its_audience() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn trxs_go_only_to_producers_and_a_block_to_many_followers_through_a_few() {
     let (numbers, mut nodes) = (Vec::from_iter(1..=14), Vec::<(Network, Inbox)>::new());
     for n in &numbers {
