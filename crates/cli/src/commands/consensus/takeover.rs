@@ -120,7 +120,8 @@ async fn await_takeover(
     let now = found.map_err(|_| {
         CliError::failed("no takeover waits for signatures on this node").hint(format!(
             "ask the node of a producer that stays, after the owners have approved the change; \
-         `quorate consensus takeover {group}` shows who must consent first"
+         `quorate consensus takeover {group}` shows who must consent first. If enough other owners have signed, the \
+         takeover is over, and `quorate group status {group}` says that the group works"
         ))
     })??;
     Ok(now)
