@@ -329,10 +329,10 @@ def an_old_reader_stops_until_its_update(new: Node, old: Node) -> None:
     later = post(new, group, "after")
     everywhere([new], group, [later])
     until(lambda: status(old, group)["health"]["state"] != "ok")
-    assert status(old, group)["head"] == head
+    assert status(old, group)["head"] == head + 1
     old.restart(new.binary)
     everywhere([old], group, [later])
-    print("an old node that only reads stops before the upgrade's block, and goes on after its update", flush=True)
+    print("an old node that only reads stops after the upgrade's block, and goes on after its update", flush=True)
 
 
 def main(new: str, old: str | None = None) -> None:
