@@ -17,13 +17,12 @@ fn files_in(dir: &Path, prefix: &str) -> Vec<PathBuf> {
     files.map(|file| file.path()).collect()
 }
 
-/// The file of the state in the directory of a group or chain.
-fn state_file(dir: &Path) -> PathBuf {
-    let files = files_in(&dir.join("state"), "");
-    let file = files
-        .iter()
-        .find(|file| file.extension().is_none() && file.with_extension("seals").exists());
-    file.expect("the state has outgrown its cache").clone()
+/// Waits for the file of the state in the directory of a group or chain. A node makes it after it has answered a write.
+async fn state_file(dir: &Path) -> PathBuf {
+    let is_state =
+        |file: &PathBuf| file.extension().is_none() && file.with_extension("seals").exists();
+    let look = async || files_in(&dir.join("state"), "").into_iter().find(is_state);
+    wait_for("the file of the state", look, Option::is_some).await.expect("it is there")
 }
 
 /// Under the running node, so that a read finds the damage.
@@ -65,12 +64,12 @@ async fn a_group_outgrows_its_cache(protocol: &str, format: Option<u8>) {
     has_all(&api, &group, KEYS).await;
 
     let dir = dir_of(&cluster, "p1", &group);
-    let file = state_file(&dir);
+    let file = state_file(&dir).await;
     let bytes = fs::read(&file).expect("it can be read");
     assert!(!String::from_utf8_lossy(&bytes).contains(&value_of(7)[..64]), "the map is private");
     cluster.restart("p1").await;
     has_all(&api, &group, KEYS).await;
-    assert_eq!(state_file(&dir), file, "the start has used the file");
+    assert_eq!(state_file(&dir).await, file, "the start has used the file");
 
     destroy(&file);
     has_all(&api, &group, KEYS).await;
@@ -112,6 +111,9 @@ async fn a_start_distrusts_the_file(protocol: &str) {
     };
     let [early, late] = ["early", "late"].map(|name| cluster.dir().join(name));
     fill(&api, &group, 8).await;
+    // One signature may commit all eight values, and only a later turn makes the file.
+    put(&api, &group, 0).await.expect("the group goes on");
+    state_file(&dir).await;
     cluster.stop_node("p1").await;
     copy(&dir, &early);
     cluster.restart("p1").await;
@@ -167,7 +169,8 @@ async fn a_small_write_reaches_the_file_without_a_later_one() {
     let (api, group) = (cluster.api("p1"), cluster.group("bft", "idle", &["p1"]).await.id);
     let (kv, dir) = (KvApi::new(api.clone(), Some(&group)), dir_of(&cluster, "p1", &group));
     fill(&api, &group, 16).await;
-    let seals = async || fs::read(state_file(&dir).with_extension("seals")).expect("readable");
+    let seals =
+        async || fs::read(state_file(&dir).await.with_extension("seals")).expect("readable");
     // The first change may be the end of an earlier commit.
     for _ in 0..2 {
         let before = seals().await;
@@ -204,10 +207,10 @@ async fn a_chain_outgrows_its_cache() {
     wait_for("the eviction", async || gauge(&api, &share).await, is_small).await;
 
     let dir = dir_of(&cluster, "p1", &group).join("parallel/store");
-    let file = state_file(&dir);
+    let file = state_file(&dir).await;
     cluster.restart("p1").await;
     has_all(&cluster).await;
-    assert_eq!(state_file(&dir), file, "the start has used the file");
+    assert_eq!(state_file(&dir).await, file, "the start has used the file");
     destroy(&file);
     has_all(&cluster).await;
     log_with(cluster.node("p1"), &["ERROR", "the file of the state is lost"]).await;
@@ -351,7 +354,7 @@ async fn an_idle_cft_group_elects_a_leader_when_all_nodes_start_from_their_files
     tokio::time::sleep(Duration::from_secs(2)).await;
     cluster.stop().await;
     for node in ["p1", "p2"] {
-        state_file(&dir_of(&cluster, node, &group.id));
+        state_file(&dir_of(&cluster, node, &group.id)).await;
     }
 
     cluster.start_together(&["p1", "p2"]).await;
