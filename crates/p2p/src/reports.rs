@@ -46,6 +46,9 @@ pub struct Report {
     /// Its links to the other voters. A node that is no voter sends none, and neither does release 0.5.0.
     #[prost(message, optional, tag = "6")]
     pub hearing: Option<Hearing>,
+    /// The number of the view that is in force on the node. A `cft` node sends none, and neither does release 0.5.0.
+    #[prost(uint64, optional, tag = "7")]
+    pub view: Option<u64>,
 }
 
 impl Report {

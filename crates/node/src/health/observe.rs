@@ -162,7 +162,12 @@ fn of_blocks(group: &Group, network: &Network) -> Local {
         super::clocks::observe(&mut facts, network.peer_id(), nodes, status.last_update);
     }
     let votes = status.producing && facts.silent.is_none();
-    let report = Report { head: status.head.0, first: status.first.0, ..Report::default() };
+    let report = Report {
+        head: status.head.0,
+        first: status.first.0,
+        view: Some(status.view.0),
+        ..Report::default()
+    };
     Local { facts, seats, votes, lacks_ids: status.lacks_ids > 0, report }
 }
 
@@ -263,7 +268,8 @@ fn observe(Observer { network, forks, parallel, .. }: &Observer, group: &Hosted)
         facts.chains.insert(title, of_chain);
     }
     facts.relayed = !has_seat && peers.has_others(&seats);
-    facts.voters = peers.voters(&seats, facts.relayed, &report, absence_in_group);
+    let absence = |seat: &Seat, said: &Report| absence_in_group(seat, said, report.view);
+    facts.voters = peers.voters(&seats, facts.relayed, &report, absence);
     let reports_links = has_seat && seats.len() <= MAX_REPORTED_VOTERS;
     let watched =
         seats.iter().filter(|_| reports_links).map(|seat| (seat.key.as_str(), &seat.reach));
@@ -286,11 +292,16 @@ fn obstacle(facts: &Facts) -> Option<Absence> {
     obstacles.into_iter().find_map(|(holds, absence)| holds.then_some(absence))
 }
 
-fn absence_in_group(seat: &Seat, report: &Report) -> Option<Absence> {
+fn absence_in_group(seat: &Seat, report: &Report, own_view: Option<u64>) -> Option<Absence> {
     if !report.node_id.is_empty() && report.node_id != seat.key {
         return Some(Absence::NewIdentity);
     }
-    Absence::of_number(report.obstacle)
+    let is_of_earlier_view = report.view.zip(own_view).is_some_and(|(view, own)| view < own);
+    match Absence::of_number(report.obstacle) {
+        // Keys and votes belong to one view. Counting these losses would call the view that has mended them dead.
+        Some(Absence::NoKeys | Absence::HeldBack) if is_of_earlier_view => Some(Absence::Behind),
+        absence => absence,
+    }
 }
 
 /// A member of a chain commits with its member key, so it needs no vote in the main group.
@@ -378,5 +389,29 @@ impl Peers {
             voter
         };
         seats.iter().map(voter).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_p2p::{Reachability, Report};
+
+    use super::{Seat, absence_in_group};
+    use crate::health::Absence::{Behind, HeldBack, NoKeys, Stalled};
+
+    #[test]
+    fn a_loss_in_an_earlier_view_is_no_loss_in_the_present_one() {
+        let seat = Seat { key: "Bob".to_owned(), reach: Reachability::default(), unheard: false };
+        for (reported, view, expected) in [
+            (NoKeys, Some(4), Behind),
+            (HeldBack, Some(4), Behind),
+            (Stalled, Some(4), Stalled),
+            (NoKeys, Some(5), NoKeys),
+            (HeldBack, Some(5), HeldBack),
+            (NoKeys, None, NoKeys),
+        ] {
+            let report = Report { obstacle: reported.number(), view, ..Report::default() };
+            assert_eq!(absence_in_group(&seat, &report, Some(5)), Some(expected), "{report:?}");
+        }
     }
 }
