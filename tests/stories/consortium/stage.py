@@ -1,16 +1,30 @@
 """The folder and the network with which a story of a consortium runs."""
 
+import shutil
 import tempfile
+import time
 from contextlib import ExitStack
 from pathlib import Path
 from random import Random
 
 from harness.lab import Lab, isolate
+from harness.node import ROOT
 
 from ..broken import Broken, Outcome
 from .events import Events
 from .machines import Machines
 from .plot import STEPS, Story, story
+
+FAILURES = ROOT / "target/stories"
+
+
+def keep_logs(folder: Path) -> str:
+    """Copies the nodes' logs to a new folder, because a fault that depends on timing may not show again."""
+    FAILURES.mkdir(parents=True, exist_ok=True)
+    kept = tempfile.mkdtemp(prefix="logs-", dir=FAILURES)
+    for log in folder.glob("*.log"):
+        shutil.copy(log, kept)
+    return kept
 
 
 class Stage:
@@ -30,7 +44,7 @@ class Stage:
             try:
                 events = Events(machines, story.setting, self.program)
                 for step in story.steps:
-                    machines.script.append(f"\n# {step.kind}")
+                    machines.script.append(f"\n# {step.kind}, at {time.strftime('%H:%M:%S', time.gmtime())} UTC")
                     machines.idle(step.idle)
                     events.random = Random(step.seed)
                     getattr(events, step.kind)()
@@ -39,5 +53,5 @@ class Stage:
                     else:
                         events.promises.check(events.random)
             except Broken as broken:
-                return broken, machines.script + machines.last_words()
+                return broken, [*machines.script, *machines.last_words(), f"# Logs: {keep_logs(lab.folder)}"]
         return None
