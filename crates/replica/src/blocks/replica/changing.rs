@@ -72,7 +72,10 @@ impl<C: Core> Replica<C> {
         out: &mut Out,
     ) {
         // IDS-4: a node that lacks ids does not answer a consensus change that would make it a producer.
-        if frame.to != self.local.me() || self.local.ledger.missing_ids().is_some() {
+        // TKO-16: a dead view may still need its signature as an owner.
+        let takes_part = self.local.ledger.missing_ids().is_none()
+            || matches!(&frame.message, ChangeMessage::Takeover(motion) if motion.follows_roll_call());
+        if frame.to != self.local.me() || !takes_part {
             return;
         }
         if let ChangeMessage::Takeover(motion) = &frame.message {

@@ -21,6 +21,7 @@
 //! | TKO-13 | After a roll call only a producer that knows all its votes casts one, and signs that its journal is *intact*. An owner signs unasked if [the consents exclude any other certificate](crate::blocks::change::consent), and otherwise when its operator accepts lost writes. With `n - f` intact producers it first gives their votes [`HANDOVER_LATEST_MS`]. |
 //! | TKO-14 | After the takeover of four or more, or one without votes, the new producers order a block at once. Older verifiers can go on from its anchor. |
 //! | TKO-15 | A node never gives up a certified block. It [reports](super::rival) a takeover that has dropped one. |
+//! | TKO-16 | A node that lacks the ids of earlier trxs may never get them in a dead view (IDS-3), so the change has to leave it out. When all keepers have consented, it consents and signs as an owner. It casts no vote, because it cannot recognise a repeated trx. |
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -378,7 +379,9 @@ impl<C: Core> Changing<C> {
         let (me, head) = (cx.local.me(), &cx.local.chain()?.head);
         let has_given_up =
             self.taking.decisions.given_up.as_ref().is_some_and(|it| it.id >= head.id);
-        let is_intact = cx.ordering.last_voted(head).is_some() && !has_given_up;
+        let is_intact = cx.ordering.last_voted(head).is_some()
+            && !has_given_up
+            && cx.local.ledger.missing_ids().is_none();
         let voted = cx.ordering.pending().map(|voted| &voted.block);
         let must_vote = is_intact && voted != Some(&motion.block);
         let is_due = if motion.consents.contains_key(&me) {

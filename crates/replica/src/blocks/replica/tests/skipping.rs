@@ -145,6 +145,24 @@ fn one_of_two_or_three_producers_that_has_lost_its_ledger_orders_again() {
 }
 
 #[test]
+fn an_owner_that_lacks_the_earlier_ids_signs_the_takeover_of_a_dead_view() {
+    let mut net = group(Protocol::Bft, 4, 4, 91);
+    net.hand_over(0, &[0, 1]);
+    net.grow_and_prune();
+    (1..4).for_each(|index| net.restore(index, None));
+    (1..4).for_each(|index| follows(&mut net, index));
+    net.run_for(10_000);
+    let lacks_ids = |node: &Node| node.driver().status().lacks_ids > 0;
+    assert!(net.nodes[1..].iter().all(lacks_ids), "one producer of four cannot vouch for the ids");
+
+    net.agree([0, 1], &[0]);
+    net.accept_lost_writes(&[0, 1]);
+    net.await_producers(&[0]);
+    net.run_until("all have the ids", |net| !net.nodes.iter().any(lacks_ids));
+    net.order_posts(1, 20..21);
+}
+
+#[test]
 fn a_node_keeps_its_blocks_while_its_host_wants_that() {
     let mut net = group(Protocol::Bft, 2, 1, 85);
     net.kill(1);

@@ -99,7 +99,8 @@ impl<C: Core> Changing<C> {
 
     /// Whether this member may stop ordering for a motion with checked signatures that follows a roll call.
     pub(super) fn is_view_dead_for(&self, local: &Local, motion: &Motion, view: &View) -> bool {
-        if !motion.members(view).contains(&local.me()) {
+        // These members hear no roll call, so they rely on the keepers (TKO-16).
+        if !motion.members(view).contains(&local.me()) || local.ledger.missing_ids().is_some() {
             return motion.is_agreed(view);
         }
         let is_found_dead = self.taking.roll_call.as_ref().is_some_and(|call| {
