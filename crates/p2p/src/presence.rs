@@ -353,6 +353,7 @@ mod tests {
             obstacle: u32::MAX,
             head: u64::MAX,
             first: u64::MAX,
+            lacks_ids: true,
             view: Some(u64::MAX),
             node_id: "n".repeat(64),
             failing_chains: vec![title; MAX_REPORTED_CHAINS],

@@ -49,6 +49,9 @@ pub struct Report {
     /// The number of the view that is in force on the node. A `cft` node sends none, and neither does release 0.5.0.
     #[prost(uint64, optional, tag = "7")]
     pub view: Option<u64>,
+    /// Whether it has begun with a stored state, and still lacks the trx ids of the blocks before that.
+    #[prost(bool, tag = "8")]
+    pub lacks_ids: bool,
 }
 
 impl Report {

@@ -6,6 +6,7 @@
 
 use quorate_client::answers::own::Level::Fault;
 use quorate_client::answers::own::{Finding, RunBy, command_line};
+use quorate_consensus::committee::Committee;
 use quorate_ledger::chain::certificate::Takeover;
 use quorate_ledger::chain::view::View;
 
@@ -133,6 +134,9 @@ fn with_takeover(facts: &Facts, found: Finding, needs_all: bool) -> Finding {
         let remedy = format!("the owners have agreed to end the view. {}", anchor_warning(group));
         return found.remedy(remedy);
     }
+    if let Some(remedy) = way_without_ids(facts) {
+        return found.remedy(remedy);
+    }
     let mut words =
         vec!["consensus", if facts.barred.is_empty() { "renew" } else { "change" }, group];
     words.extend(facts.barred.iter().flat_map(|key| ["--remove", key.as_str()]));
@@ -163,6 +167,42 @@ fn with_takeover(facts: &Facts, found: Finding, needs_all: bool) -> Finding {
          owner's node: `{}`{if_gone}. {price}",
         facts.members.listed(&awaited),
         command_line(&words),
+    ))
+}
+
+/// The steps if producers lack the ids of earlier trxs, and too few others can vouch for these (IDS-3). A renewal would
+/// wait for such producers for ever. The steps shrink the committee, so they are no command for a script.
+fn way_without_ids(facts: &Facts) -> Option<String> {
+    let has_ids =
+        |voter: &Voter| !voter.lacks_ids && (voter.absence.is_none() || voter.awaits_others());
+    let vouching = facts
+        .voters
+        .iter()
+        .filter(|voter| has_ids(voter) && voter.absence != Some(Absence::NoKeys));
+    let lacking = facts.staying(|voter| voter.lacks_ids);
+    if lacking.is_empty() || vouching.count() >= Committee::new(facts.voters.len()).one_correct() {
+        return None;
+    }
+    let members = &facts.members;
+    let group = facts.group.as_str();
+    let cause = format!(
+        "the nodes of {} have begun with a stored state, and too few producers can vouch for the ids of earlier \
+         transactions. Start every producer that still has its data, and let all nodes catch up",
+        members.listed(&lacking)
+    );
+    let keepers = facts.staying(has_ids);
+    if keepers.is_empty() {
+        return Some(format!(
+            "{cause}. If this finding stays, restore a producer from an archive, or from a backup that has the ledger"
+        ));
+    }
+    let mut words = vec!["consensus", "change", group];
+    words.extend(keepers.iter().flat_map(|key| ["--producer", members.word(key)]));
+    Some(format!(
+        "{cause}. If this finding stays, an owner whose node has these ids proposes a smaller committee: `{}`. {}. \
+         Then give the other seats back: `quorate consensus change {group} --add NAME`",
+        command_line(&words),
+        anchor_warning(group)
     ))
 }
 

@@ -93,6 +93,8 @@ pub struct Voter {
     pub own: bool,
     /// Whether this node has no connection to it and has tried none.
     pub unknown: bool,
+    /// Whether its node lacks the trx ids of earlier blocks, without which it takes no seat in a new view.
+    pub lacks_ids: bool,
     /// Why it cannot vote.
     pub absence: Option<Absence>,
     /// Why the connection to it fails.

@@ -82,7 +82,7 @@ impl Facts {
     }
 
     /// The keys of the voters that the owners have not removed, and that fit.
-    fn staying(&self, fits: impl Fn(&Voter) -> bool) -> Vec<String> {
+    pub(super) fn staying(&self, fits: impl Fn(&Voter) -> bool) -> Vec<String> {
         let staying = self.voters.iter().filter(|voter| !self.barred.contains(&voter.key));
         staying.filter(|voter| fits(voter)).map(|voter| voter.key.clone()).collect()
     }

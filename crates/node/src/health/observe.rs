@@ -103,8 +103,6 @@ struct Local {
     seats: Vec<Seat>,
     /// Whether this node is a voter and has its keys.
     votes: bool,
-    /// Whether it lacks the trx ids of earlier blocks, without which a producer cannot order.
-    lacks_ids: bool,
     report: Report,
 }
 
@@ -165,10 +163,11 @@ fn of_blocks(group: &Group, network: &Network) -> Local {
     let report = Report {
         head: status.head.0,
         first: status.first.0,
+        lacks_ids: status.lacks_ids > 0,
         view: Some(status.view.0),
         ..Report::default()
     };
-    Local { facts, seats, votes, lacks_ids: status.lacks_ids > 0, report }
+    Local { facts, seats, votes, report }
 }
 
 fn of_cft(cft: &CftGroup, network: &Network) -> Local {
@@ -192,7 +191,7 @@ fn of_cft(cft: &CftGroup, network: &Network) -> Local {
     let votes = trusted().any(|node| node.node_id == status.node_id);
     let (head, node_id) = (status.committed.seqno, status.node_id.to_string());
     let report = Report { head, node_id, ..Report::default() };
-    Local { facts, seats: seats.collect(), votes, lacks_ids: false, report }
+    Local { facts, seats: seats.collect(), votes, report }
 }
 
 /// What this node sees of a group at one moment.
@@ -232,7 +231,7 @@ impl Observed {
 
 fn observe(Observer { network, forks, parallel, .. }: &Observer, group: &Hosted) -> Observed {
     let id = group.id();
-    let Local { mut facts, seats, votes, lacks_ids, mut report } = match group {
+    let Local { mut facts, seats, votes, mut report } = match group {
         Hosted::Group(group) => of_blocks(group, network),
         Hosted::Cft(cft) => of_cft(cft, network),
     };
@@ -247,7 +246,8 @@ fn observe(Observer { network, forks, parallel, .. }: &Observer, group: &Hosted)
     }
     // Only an update lets such a node catch up.
     facts.behind.take_if(|_| facts.kind == Kind::Blocks && facts.stopped.is_some());
-    let in_seat = if votes { lacks_ids.then_some(Absence::Behind) } else { Some(Absence::NoKeys) };
+    let in_seat =
+        if votes { report.lacks_ids.then_some(Absence::Behind) } else { Some(Absence::NoKeys) };
     let obstacle = obstacle(&facts).or(in_seat.filter(|_| has_seat));
     report.obstacle = obstacle.map_or(0, |absence| absence.number());
     for chain in parallel.followed(id) {
@@ -374,9 +374,14 @@ impl Peers {
             let untried =
                 matches!(reason, None | Some(Unreachable::NotHeardOf | Unreachable::Lost));
             match peer.and_then(|peer| self.said.get(&peer)) {
-                _ if own => voter.absence = reported(seat, own_report),
+                _ if own => {
+                    voter.absence = reported(seat, own_report);
+                    voter.lacks_ids = own_report.lacks_ids;
+                }
                 Some(said) => {
-                    let absence = said.report(self.now).and_then(|report| reported(seat, &report));
+                    let report = said.report(self.now);
+                    voter.lacks_ids = report.as_ref().is_some_and(|report| report.lacks_ids);
+                    let absence = report.and_then(|report| reported(seat, &report));
                     voter.absence = absence.or(seat.unheard.then_some(Absence::Unheard));
                 }
                 None if *connected => voter.absence = Some(Absence::NotOpen),

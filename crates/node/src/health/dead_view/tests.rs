@@ -84,3 +84,22 @@ fn only_a_person_decides_that_partners_are_gone() {
     let (remedies, _) = advice(&firms(4, &[Absence::Behind, NoKeys, NoKeys]));
     assert!(!remedies.contains("gone for ever"), "{remedies}");
 }
+
+#[test]
+fn the_change_leaves_out_producers_that_cannot_get_the_earlier_ids() {
+    let after_pruning = |absent: &[Absence]| {
+        let mut facts = firms(4, absent);
+        for voter in &mut facts.voters {
+            voter.lacks_ids = voter.absence == Some(NoKeys);
+        }
+        advice(&facts)
+    };
+    assert_eq!(after_pruning(&[NoKeys, NoKeys]).1, ["consensus renew G"]);
+    for dave in [NoKeys, Unreachable] {
+        let (remedies, commands) = after_pruning(&[dave, NoKeys, NoKeys]);
+        assert!(remedies.contains("`quorate consensus change G --producer Alice`"), "{remedies}");
+        assert!(commands.is_empty(), "{commands:?}");
+    }
+    let (remedies, _) = after_pruning(&[NoKeys, NoKeys, NoKeys, NoKeys]);
+    assert!(remedies.contains("from an archive"), "{remedies}");
+}
