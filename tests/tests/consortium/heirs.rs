@@ -54,6 +54,16 @@ async fn the_node_that_replaces_the_first_one_governs_the_group() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
+async fn the_command_that_adds_an_heir_says_so() {
+    let (mut firms, group) = founded(2).await;
+    let new = &group.node("p2").node_id;
+    let told = firms.read("p1", &format!("member add {new} --yes"));
+    assert!(told.contains(&format!("node {new} is an heir")), "{told}");
+    firms.net.stop().await;
+}
+
+#[tokio::test]
 async fn an_operate_token_replaces_the_owners_node_and_does_not_own_the_group() {
     let (mut firms, group) = founded(2).await;
     let [old, new] = ["p1", "p2"].map(|name| group.node(name).node_id.clone());

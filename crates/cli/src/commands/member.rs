@@ -258,6 +258,14 @@ async fn after_text(kv: &KvApi, added: &[String], removed: &[String]) -> String 
     for node in members.of("Pending").filter(asked) {
         text.push_str(&format!("\nnode {} did not answer and is no member", node.node_id));
     }
+    let is_heir = |node: &&MemberInfo| node.governs.as_deref() == Some("heir");
+    for node in members.of("Trusted").filter(asked).filter(is_heir) {
+        text.push_str(&format!(
+            "\nnode {} is an heir: whoever runs it can retire the nodes before it, and then owns the group. \
+             `quorate group owners set` ends that",
+            inline(&node.node_id)
+        ));
+    }
     let is_there = |id: &String| members.nodes.iter().any(|n| n.node_id.starts_with(id.as_str()));
     if removed.iter().any(is_there) {
         text.push_str(
