@@ -65,6 +65,31 @@ async fn members_without_open_ports_talk_through_either_partner() {
     assert!(packet(&mut at_dave).await.0 == large);
 }
 
+/// libp2p times a circuit by the real clock, so this takes over two minutes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn a_circuit_outlasts_the_default_limits_of_libp2p() {
+    const PACKETS: u32 = 8;
+    let libp2p::relay::Config { max_circuit_duration, max_circuit_bytes, .. } =
+        libp2p::relay::Config::default();
+    let (alice, _) = partner(1, anywhere(), &[]).await;
+    let (carol, _) = partner(3, Vec::new(), &[&alice]).await;
+    let (dave, mut at_dave) = partner(4, Vec::new(), &[&alice]).await;
+    until("Alice relays", || relay_between(&carol, &dave).is_some()).await;
+    // Nodes that have dialed each other at once may connect anew until then.
+    tokio::time::sleep(3 * crate::swarm::SETTLED).await;
+    let last_lost = || carol.shared.contacts.lock().get(&dave.peer_id()).last_seen;
+    let before = last_lost();
+
+    let large = vec![7; usize::try_from(max_circuit_bytes).expect("128 KiB")];
+    for _ in 0..PACKETS {
+        tokio::time::sleep(max_circuit_duration / PACKETS).await;
+        carol.send_to_peer(group(), &dave.peer_id().to_bytes(), large[..].into());
+        assert!(packet(&mut at_dave).await.0 == large);
+    }
+    assert_eq!(last_lost(), before, "the circuit has ended in between");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stranger_cannot_use_a_partner_as_a_relay() {
     let (alice, _) = partner(1, anywhere(), &[]).await;
