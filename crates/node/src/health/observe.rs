@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use libp2p::PeerId;
 use quorate_client::answers::own::{Health, LinkedNode};
-use quorate_ledger::encoding::ids::GroupId;
 use quorate_p2p::limits::MAX_REPORTED_VOTERS;
 use quorate_p2p::{Network, Reachability, Report, Said, Unreachable, clocks};
 use quorate_replica::blocks::api::Silence;
@@ -57,7 +56,7 @@ impl Observer {
         let waiting_key = governance.waiting_key().map(|(generation, awaited)| {
             (generation, awaited.iter().map(ToString::to_string).collect())
         });
-        let facts = observe(self, group).with_mesh(&self.network, group.id());
+        let facts = observe(self, group).with_mesh(&self.network, group);
         let facts = Facts { usage, barred, waiting_key, ..facts };
         let detached = group.blocks().map(|group| super::Shortage::of(group)).unwrap_or_default();
         let reliance = super::Reliance::of(group, &governance);
@@ -205,7 +204,7 @@ struct Observed {
 
 impl Observed {
     /// The facts with the links between the voters. Only a judgement needs these, so an idle node does not pay for them.
-    fn with_mesh(self, network: &Network, group: GroupId) -> Facts {
+    fn with_mesh(self, network: &Network, group: &Hosted) -> Facts {
         let Self { mut facts, report, seats, peers } = self;
         let hearing = |peer: PeerId| match peer == peers.own {
             true => report.hearing.clone(),
@@ -214,12 +213,17 @@ impl Observed {
         let station = |seat: &Seat| Station {
             peer: seat.reach.peer,
             hearing: seat.reach.peer.and_then(hearing),
-            missed_for: network.missed_for(group, &seat.key),
+            missed_for: network.missed_for(group.id(), &seat.key),
         };
         let relay = |peer: PeerId| {
-            let member = network.member_at(group, &peer.to_bytes());
+            let own = peer == peers.own;
+            let member = if own {
+                Some(group.keys().member.public())
+            } else {
+                network.member_at(group.id(), &peer.to_bytes())
+            };
             let id = member.map_or_else(|| peer.to_string(), |member| member.to_string());
-            LinkedNode { id, own: peer == peers.own, ..LinkedNode::default() }
+            LinkedNode { id, own, ..LinkedNode::default() }
         };
         if seats.len() <= MAX_REPORTED_VOTERS {
             let stations: Vec<Station> = seats.iter().map(station).collect();

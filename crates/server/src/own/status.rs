@@ -35,7 +35,9 @@ pub async fn status(
     let servers = node.witnesses().servers().list(|group| group == id);
     witnesses.extend(servers.into_iter().map(|server| Witness { url: None, ..server }));
     let awaited = waiting_for.iter().flat_map(|waiting| &waiting.members).map(|member| &member.key);
-    let (membership, names) = (governance.membership(), governance.names(awaited));
+    let graph = health.as_ref().and_then(|health| health.connectivity.as_ref());
+    let relays = graph.map(|graph| graph.ids(|linked| !linked.voter)).unwrap_or_default();
+    let (membership, names) = (governance.membership(), governance.names(awaited.chain(&relays)));
     let forks = node.forks().list(id);
     Ok(Json(match &group {
         Hosted::Group(group) => {
