@@ -9,8 +9,9 @@ use super::margin::{Indirect, margin, set_of};
 use super::{Facts, Kind, Mesh};
 use crate::limits::MAX_LINK_FINDINGS;
 
-const OPEN_A_PORT: &str = "open the port of `network.listen` in its firewall, and set `network.external` to the \
-                           address at which others reach that port";
+/// How a node comes to accept connections. The packaged one listens only on loopback.
+pub(crate) const OPEN_A_PORT: &str = "give its `network.listen` more than loopback, open the port in its firewall, set \
+                                      `network.external` to the address at which others reach that port, and restart it";
 const MEND_LINKS: &str = "mend the missing links";
 
 /// What the links mean for a group.
