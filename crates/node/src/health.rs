@@ -44,6 +44,7 @@ pub use detached::Shortage;
 pub use facts::{Absence, Behind, Facts, Kind, Voter, Wait};
 pub use gauges::gauges;
 pub use judge::judge;
+pub(crate) use links::OPEN_A_PORT;
 pub use members::{Election, Members};
 pub use mesh::Mesh;
 pub use observe::Observer;

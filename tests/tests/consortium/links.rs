@@ -3,7 +3,7 @@
 use quorate_tests::prelude::*;
 
 use super::firms::{Consortium, PATIENT, field};
-use super::relays::{CLOSED, OPEN, Settings, founded};
+use super::relays::{CLOSED, OPEN, Settings, founded, started};
 
 const NO_RELAY: Settings = &[("network.relay", "false")];
 
@@ -57,6 +57,9 @@ async fn the_only_relay_must_not_stop_until_a_second_one_serves() {
         assert!(metrics.contains(&line), "{line}");
     }
     assert!(firms.refused("p1", "group leave trade").contains("would stop"));
+    warns(&firms, "p2", &["must not stop: \"Alice GmbH\"\n", "only through Alice GmbH"]).await;
+    let proposed = firms.read("p2", "group remove trade 'Alice GmbH'");
+    assert!(proposed.contains("the group can stop without \"Alice GmbH\""), "{proposed}");
 
     restart_with(&mut firms, "p2", OPEN).await;
     alice_may_stop(firms).await;
@@ -67,8 +70,9 @@ async fn the_only_relay_must_not_stop_until_a_second_one_serves() {
 async fn a_missing_link_is_named_on_every_node_until_one_end_opens_a_port() {
     let mut firms = with_one_relay().await;
     restart_with(&mut firms, "p1", NO_RELAY).await;
+    let parts = ["0 more may fail", "do not reach each other", "than loopback, open the port"];
     for node in ["p1", "p2", "p3", "p4"] {
-        warns(&firms, node, &["0 more may fail", "do not reach each other", "open the port"]).await;
+        warns(&firms, node, &parts).await;
     }
     warns(&firms, "p3", &["other voters hear it"]).await;
     let is_named = |status: &Value| status["health"]["findings"][1]["code"] == "link_missing";
@@ -80,4 +84,22 @@ async fn a_missing_link_is_named_on_every_node_until_one_end_opens_a_port() {
 
     restart_with(&mut firms, "p4", &[("network.listen", "/ip4/127.0.0.1/tcp/0")]).await;
     alice_may_stop(firms).await;
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn the_retirement_of_the_only_relay_of_a_cft_group_warns() {
+    let firms = Consortium::create_on(started(&[OPEN, CLOSED, CLOSED]).await, "--consensus cft");
+    let id_of = |node: &str| field(&firms.at(node, "group status trade"), "node_id").to_owned();
+    let seed = firms.at("p1", "group seed trade");
+    for node in ["p2", "p3"] {
+        firms.at(node, &format!("group join {}", field(&seed, "seed")));
+        let id = id_of(node);
+        let listed = async || firms.at("p1", "member list").to_string();
+        wait_for("its request to join", listed, |list| list.contains(&id)).await;
+        firms.at("p1", &format!("member add {id} --yes"));
+    }
+    warns(&firms, "p1", &["reach each other only through"]).await;
+    let told = firms.read("p1", &format!("member remove {} --yes --no-wait", id_of("p1")));
+    assert!(told.contains("then do not reach each other"), "{told}");
 }

@@ -10,8 +10,8 @@ pub(super) type Settings = &'static [(&'static str, &'static str)];
 pub(super) const OPEN: Settings = &[];
 pub(super) const CLOSED: Settings = &[("network.listen", "")];
 
-/// Starts the nodes `p1`.., which know each other only from invitations, and lets `p1` found the group.
-pub(super) async fn founded(nodes: &[Settings]) -> Consortium {
+/// Starts the nodes `p1`.., which do not know each other.
+pub(super) async fn started(nodes: &[Settings]) -> Net {
     let mut net = network();
     for (index, settings) in nodes.iter().enumerate() {
         net.set_settings(settings);
@@ -19,7 +19,12 @@ pub(super) async fn founded(nodes: &[Settings]) -> Consortium {
         net.spawn_with_peers(&name, Role::Producer, &[], Vec::new()).expect("it starts");
     }
     net.ready().await.expect("all are ready");
-    Consortium::create_on(net, "--consortium --as 'Alice GmbH'")
+    net
+}
+
+/// Starts the nodes, and lets `p1` found a consortium.
+pub(super) async fn founded(nodes: &[Settings]) -> Consortium {
+    Consortium::create_on(started(nodes).await, "--consortium --as 'Alice GmbH'")
 }
 
 #[tokio::test]
@@ -62,4 +67,10 @@ async fn a_join_that_would_stop_the_group_waits_for_the_link() {
     firms.at("p3", &format!("kv put orders 2 open {PATIENT}"));
     let through = format!("/p2p/{}/p2p-circuit", firms.net.node("p4").info().peer_id);
     assert!(firms.read("p3", "peer list").contains(&through));
+
+    // The group now needs that reader, although it neither votes nor owns.
+    let status = async || firms.read("p4", "group status trade");
+    let is_needed = |line: &str| line.starts_with("must not stop") && line.contains("Dave Inc");
+    wait_for("the reader's part", status, |said| said.lines().any(is_needed)).await;
+    assert!(firms.refused("p4", "group leave trade").contains("would stop"));
 }

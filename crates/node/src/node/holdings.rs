@@ -1,7 +1,8 @@
-//! Lists what keys hold before they leave a group: ownership, seats in chains, assets, and sole copies of detached
-//! values. Removals, replacements, leaving and retirements all ask [`Node::holdings`].
+//! Lists what keys hold before they leave a group: ownership, seats in chains, assets, sole copies of detached
+//! values, and links between voters. Removals, replacements, leaving and retirements all ask [`Node::holdings`].
 
 mod chains;
+mod links;
 mod retiring;
 
 use quorate_client::answers::consortium::{Holding, Proposal, ProposalStatus};
@@ -33,6 +34,10 @@ impl Node {
         holdings.extend(chains::seats_and_assets(self, group, &governance, departure).await);
         if departure.parting != Parting::Demotion {
             holdings.extend(copies(group, &governance, departure).await);
+        }
+        // A reader still relays, and a retired node has already ceased to.
+        if !matches!(departure.parting, Parting::Demotion | Parting::Retired) {
+            holdings.extend(links::lost(self, group, &governance, departure));
         }
         holdings
     }

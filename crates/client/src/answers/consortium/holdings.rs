@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 /// Something that a key holds, and what becomes of it when the key leaves. It names no amount and no key of a map.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Holding {
-    /// `ownership`, `seat`, `assets` or `sole_copies`; `unknown` for what the node could not look up.
+    /// `ownership`, `seat`, `assets`, `sole_copies` or `links`; `unknown` for what the node could not look up.
     pub kind: String,
     /// Whether something stops or is lost without the key.
     pub needed: bool,

@@ -53,7 +53,7 @@ pub fn endpoints() -> Vec<Endpoint> {
             [may("applications", Integer)]),
         endpoint!(GET "/api/v1/group/{gid}/holdings", Status, holdings,
             "What the group loses if the node of a `member` goes, or else this node: ownership, seats in chains, \
-             assets, and sole copies of detached values",
+             assets, sole copies of detached values, and links between voters",
             [may("member", Text)]),
         endpoint!(GET "/api/v1/group/{gid}/names", Status, names,
             "The names of the members. `applications` lists at most so many of each member",
