@@ -384,3 +384,37 @@ async fn a_partner_that_is_gone_is_removed_while_a_restored_one_lacks_its_keys()
     assert_eq!(firms.at("p3", "kv get orders 1001")["value"], "paid");
     firms.net.stop().await;
 }
+
+/// The first proposal leaves the seat to an election, which the view can no longer order.
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_removal_from_before_a_second_loss_says_that_it_must_be_repeated() {
+    let mut firms = Consortium::of_four("").await;
+    let remaining = &FOUR[..3];
+    firms.save(&["p3"], "");
+    for node in FOUR {
+        firms.is_well(node).await;
+    }
+    let first = firms.at("p1", "group remove trade 'Dave Inc'");
+    firms.level(&[]).await;
+    firms.net.stop_node("p4").await;
+    firms.partners.pop();
+    firms.lose(&["p3"]).await;
+    let show = |made: &Value| format!("proposal show trade {}", field(made, "proposal_id"));
+    let text = async || firms.read("p1", &show(&first));
+    wait_for("the warning", text, |text: &String| text.contains("propose it again")).await;
+
+    let second = firms.at("p1", "group remove trade 'Dave Inc' --timeout 2");
+    let id = field(&second, "proposal_id");
+    for node in ["p2", "p3"] {
+        let text = async || firms.read(node, &show(&second));
+        wait_for("the proposal", text, |text: &String| text.contains("new anchor")).await;
+        firms.at(node, &format!("proposal approve trade {id} --timeout 1"));
+    }
+    for node in remaining {
+        firms.accept_lost_writes(node).await;
+    }
+    firms.ordered_by("p1", remaining).await;
+    firms.write("1002", "open").await;
+    firms.net.stop().await;
+}

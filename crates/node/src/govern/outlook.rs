@@ -22,6 +22,15 @@ pub(crate) enum Absent {
     WithoutKeys,
     /// Its node answers, and waits for the word of other producers before it votes again.
     HeldBack,
+    /// Its node answers, and starts or fetches blocks. It learns only afterwards whether it has its keys and votes.
+    CatchingUp,
+}
+
+impl Absent {
+    /// Whether the member's node answers, and may need a quorum of the others before it votes again.
+    pub(crate) const fn may_be_restored(self) -> bool {
+        matches!(self, Self::WithoutKeys | Self::HeldBack | Self::CatchingUp)
+    }
 }
 
 fn has_new_key(proposal: &Proposal) -> bool {
@@ -148,12 +157,11 @@ impl Governance {
             .collect()
     }
 
-    /// The producers that answer, but lack their keys or votes.
+    /// The producers that answer, but lack their keys or votes, or do not know that yet.
     #[must_use]
     pub fn restored_producers(&self) -> Vec<MemberPublicKey> {
-        let is_restored = |key: &MemberPublicKey| {
-            matches!(self.absence_of(key), Some(Absent::WithoutKeys | Absent::HeldBack))
-        };
+        let is_restored =
+            |key: &MemberPublicKey| self.absence_of(key).is_some_and(Absent::may_be_restored);
         self.producers.iter().copied().filter(is_restored).collect()
     }
 
@@ -168,7 +176,7 @@ impl Governance {
     ) -> Vec<MemberPublicKey> {
         let size = self.producers.len();
         let is_passed = |key: &MemberPublicKey| match self.absence_of(key) {
-            None => false,
+            None | Some(Absent::CatchingUp) => false,
             Some(Absent::WithoutKeys) => true,
             // A takeover needs the consent of each producer that stays, so the group waits for one that is only away.
             Some(Absent::Away) => !stays(key),
@@ -214,6 +222,13 @@ impl Governance {
                  NAME` gives it one again", self.listed(&unseated), self.group));
         }
         let passed = self.passed_over(|key| next.contains(key));
+        if proposal.change().is_none() && passed.iter().any(|key| ousts(proposal, key)) {
+            outlook.warnings.push(format!(
+                "the group cannot order this while {} cannot vote. If that lasts, propose it again: the new proposal \
+                 then ends the view by a takeover",
+                self.listed(&passed)
+            ));
+        }
         outlook.needs_new_anchor = proposal.change().is_some() && !passed.is_empty();
         if outlook.needs_new_anchor {
             outlook.warnings.push(format!(

@@ -10,6 +10,15 @@ use crate::govern::{Absent, Governance};
 use crate::groups::Hosted;
 use crate::health::Absence;
 
+const fn absent_for(absence: &Absence) -> Absent {
+    match absence {
+        Absence::Behind | Absence::Starting => Absent::CatchingUp,
+        Absence::HeldBack => Absent::HeldBack,
+        Absence::NoKeys => Absent::WithoutKeys,
+        _ => Absent::Away,
+    }
+}
+
 impl Governance {
     /// Adds which members this node misses, so that proposals say it.
     #[must_use]
@@ -28,15 +37,23 @@ impl Governance {
             let mut absent = BTreeMap::from_iter(others.map(|key| (key, Absent::Away)));
             for voter in node.health().voters(group) {
                 let (Ok(key), Some(absence)) = (voter.key.parse(), voter.absence) else { continue };
-                match absence {
-                    // These pass by themselves.
-                    Absence::Behind | Absence::Starting => absent.remove(&key),
-                    Absence::HeldBack => absent.insert(key, Absent::HeldBack),
-                    Absence::NoKeys => absent.insert(key, Absent::WithoutKeys),
-                    _ => absent.insert(key, Absent::Away),
-                };
+                absent.insert(key, absent_for(&absence));
             }
             absent
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::absent_for;
+    use crate::health::Absence::{Behind, HeldBack, NoKeys, Starting, Unreachable};
+
+    #[test]
+    fn a_removal_counts_on_a_restored_producer_at_no_stage_of_its_return() {
+        for stage in [Behind, Starting, HeldBack, NoKeys] {
+            assert!(absent_for(&stage).may_be_restored(), "{stage:?}");
+        }
+        assert!(!absent_for(&Unreachable).may_be_restored());
     }
 }
