@@ -436,6 +436,17 @@ mutants! {
         /// Parallel chains: the main group applies its part of a write that has failed in the chain.
         ParHalfWriteStays,
     }
+    /// Those of detached values.
+    DETACHED {
+        /// The blob store reports a new blob without a sync.
+        BlobNotSynced,
+        /// A node confirms an erasure before it has destroyed the blobs.
+        ConfirmedBeforeErased,
+        /// A node acknowledges an upload that no second reader has taken.
+        AcknowledgedWithOneCopy,
+        /// A node lets an upload expire by its own clock, although it may lack the block that names it.
+        ExpiredByOwnClock,
+    }
 }
 
 /// Whether this bug is awake: never, in this build.

@@ -307,3 +307,6 @@ pub const MAX_SWEPT_AT_ONCE: usize = 1024;
 
 /// Most bytes of a detached value. The hashes of its pieces then take 32 KiB.
 pub const MAX_DETACHED_VALUE: u64 = 1 << 30;
+
+/// Most bytes of a detached value that nodes store and send together with its header. Both then fit into 64 KiB.
+pub const MAX_SMALL_BLOB: u64 = 60 * 1024;

@@ -4,19 +4,21 @@
 //! |---|---|---|
 //! | [`Reference`] | the key's value | all members |
 //! | [`Entry`], [`Erasure`] | the system's maps | all members |
-//! | [`Manifest`], with the salt, and the bytes | beside the ledger | the readers, until an erasure |
+//! | [`Blob`]: the [`Manifest`] with the salt, and the bytes | beside the ledger | the readers, until an erasure |
 //!
 //! `docs/spec/detached.md` has the bytes.
 
+mod blob;
 mod manifest;
 mod reference;
 mod rows;
 
+pub use self::blob::{Blob, BlobId, BlobIndex, BlobInfo, Condition, is_large, readers_digest};
 pub use self::manifest::{Manifest, PIECE, PieceHashes, Salt};
 pub use self::reference::{ERASED, Readers, Reference};
 pub use self::rows::{
-    CONFIRMED, ENTRIES, ERASURES, Entry, Erasure, QUOTAS, Series, USAGE, confirmed, erasures,
-    quota, usage,
+    CONFIRMED, ENTRIES, ERASURE_MAPS, ERASURES, Entry, Erasure, QUOTAS, Series, USAGE, confirmed,
+    erasures, quota, usage,
 };
 use super::maps::NAMES;
 pub use super::rule::ERASING;

@@ -14,6 +14,8 @@ use crate::state::Maps;
 pub const ENTRIES: &str = "quorate.detached";
 /// An [`Erasure`] for each time that a series has lost its bytes.
 pub const ERASURES: &str = "quorate.detached.erasures";
+/// The maps in which each erasure adds a row whose key begins with its series.
+pub const ERASURE_MAPS: &[&str] = &[ERASURES];
 /// For the address of a node's key, the number (8) up to which it has carried out all erasures. The empty key has the
 /// last number.
 pub const CONFIRMED: &str = "quorate.detached.confirmed";
@@ -209,6 +211,12 @@ impl Entry {
     #[must_use]
     pub fn is_for(&self, account: &Address) -> bool {
         self.readers.is_empty() || self.readers.contains(account)
+    }
+
+    /// The erasure that has ended it.
+    #[must_use]
+    pub fn erasure(&self, state: &dyn Maps) -> Option<Erasure> {
+        self.series.erasures(state).take_while(|it| it.block >= self.version.block).last()
     }
 
     /// Whether a later write has erased it. No block has an entry behind an erasure of its series.
