@@ -12,11 +12,15 @@ pub(crate) mod holdings;
 mod pieces;
 pub(crate) mod shelf;
 mod slots;
+mod threads;
 pub mod wire;
 
 pub use self::error::DetachedError;
+pub(crate) use self::threads::{aside, blocking};
 #[doc(hidden)]
 pub use self::{shelf::Record, slots::Slots};
+
+pub(crate) type Result<T> = std::result::Result<T, DetachedError>;
 
 /// A file among a group's detached values that a restore has left. While it exists, the node gives out none of them,
 /// because the group may have erased some since the backup.

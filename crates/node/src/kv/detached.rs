@@ -12,15 +12,15 @@
 //! | `relay` | passes a large upload on from reader to reader |
 //! | `repair` | fetches what this node lacks, and looks for damage |
 //! | `peers`, `serving` | the two sides of a transfer |
-//! | `scene` | what all of these know of the group |
+//! | `context` | what all of these know of the group |
 
+mod context;
 mod copies;
 mod download;
 mod keeper;
 mod peers;
 mod relay;
 mod repair;
-mod scene;
 mod serving;
 mod sole;
 mod upload;
@@ -34,9 +34,9 @@ use quorate_ledger::encoding::proto::MapWrite;
 use quorate_ledger::governance::detached::{self, ERASED, Readers, Reference, Series};
 use quorate_ledger::governance::{account, address_of};
 
+use self::context::Context;
 pub use self::download::Download;
 pub(crate) use self::keeper::keep;
-use self::scene::Scene;
 pub(crate) use self::serving::serve;
 pub(crate) use self::sole::sole_copies;
 pub use self::upload::{Destination, Upload, Uploaded};
@@ -69,9 +69,9 @@ impl<'a> Admission<'a> {
 
     /// Checks writes that this node signs for a caller.
     pub fn admit(&mut self, caller: &dyn Caller, writes: &[MapWrite]) -> Result<(), DetachedError> {
-        let Some(scene) = self.scene(writes) else { return Ok(()) };
-        scene.require_own(caller)?;
-        self.require_uploads(&scene, writes)
+        let Some(context) = self.context(writes) else { return Ok(()) };
+        context.require_own(caller)?;
+        self.require_uploads(&context, writes)
     }
 
     /// Checks writes that a client has signed. The signer of another member has uploaded to that member's node, so its
@@ -81,29 +81,35 @@ impl<'a> Admission<'a> {
         signer: &Sender,
         writes: &[MapWrite],
     ) -> Result<(), DetachedError> {
-        let is_own = |scene: &Scene| account(scene.state(), &address_of(signer)) == scene.account;
-        let Some(scene) = self.scene(writes).filter(is_own) else { return Ok(()) };
-        self.require_uploads(&scene, writes)
+        let is_own =
+            |context: &Context| account(context.state(), &address_of(signer)) == context.account;
+        let Some(context) = self.context(writes).filter(is_own) else { return Ok(()) };
+        self.require_uploads(&context, writes)
     }
 
     /// `None` if the writes or the group have no detached values.
-    fn scene(&self, writes: &[MapWrite]) -> Option<Scene> {
-        changes(writes).next().and_then(|_| Scene::of(self.group).ok())
+    fn context(&self, writes: &[MapWrite]) -> Option<Context> {
+        changes(writes).next().and_then(|_| Context::of(self.group).ok())
     }
 
-    fn require_uploads(&mut self, scene: &Scene, writes: &[MapWrite]) -> Result<(), DetachedError> {
+    fn require_uploads(
+        &mut self,
+        context: &Context,
+        writes: &[MapWrite],
+    ) -> Result<(), DetachedError> {
         for write in changes(writes).filter(|write| write.value != ERASED) {
             let reference = Reference::decode(&write.value).ok_or(DetachedError::NoUpload)?;
             let names =
                 if let Readers::Named(names) = reference.readers { names } else { Vec::new() };
             let readers = self.digests.entry(names).or_insert_with_key(|names| {
-                let readers = names.iter().map(|name| detached::account_named(scene.state(), name));
+                let readers =
+                    names.iter().map(|name| detached::account_named(context.state(), name));
                 let mut readers: Vec<_> = readers.collect::<Option<_>>()?;
                 readers.sort_unstable();
                 Some(readers_digest(&readers))
             });
             let readers = readers.ok_or(DetachedError::ReaderRemoved)?;
-            let series = Series::new(&write.map, &write.key, scene.account);
+            let series = Series::new(&write.map, &write.key, context.account);
             let id = Id::new(series, &reference.commitment, &readers);
             if !self.group.detached.ready.get().ok_or(DetachedError::NotReady)?.has(&id) {
                 return Err(DetachedError::NoUpload);
@@ -115,7 +121,7 @@ impl<'a> Admission<'a> {
 
 /// What a block's refusal of these writes means, if it concerns their detached values.
 pub(super) fn explain(group: &Group, writes: &[MapWrite], reason: Reason) -> Option<DetachedError> {
-    let scene = writes.iter().any(is_special).then(|| Scene::of(group).ok())??;
+    let context = writes.iter().any(is_special).then(|| Context::of(group).ok())??;
     let sizes = writes.iter().filter_map(|write| Reference::decode(&write.value)).map(|it| it.size);
     match reason {
         Reason::Expired => Some(DetachedError::Outdated),
@@ -123,7 +129,7 @@ pub(super) fn explain(group: &Group, writes: &[MapWrite], reason: Reason) -> Opt
         Reason::NotAWriter if writes.iter().any(|write| write.value == ERASED) => {
             Some(DetachedError::NotErasable)
         }
-        Reason::Quota => scene.check_quota(sizes.sum()).err(),
+        Reason::Quota => context.check_quota(sizes.sum()).err(),
         _ => None,
     }
 }

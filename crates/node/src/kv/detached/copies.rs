@@ -12,11 +12,10 @@ use quorate_ledger::governance;
 use quorate_ledger::governance::detached::{self, ERASED, Entry, Erasure, Series};
 use tokio::time::timeout;
 
-use super::download::erasure_of;
+use super::context::{Context, with_blocks};
 use super::peers::{Failure, Peer};
-use super::scene::{Scene, blocking, with_blocks};
-use crate::detached::DetachedError;
 use crate::detached::wire::{Id, Row};
+use crate::detached::{DetachedError, blocking};
 use crate::groups::blocks::Group;
 use crate::kv::{Answer, Caller, Consistency, Error, Local, Op, Store, Terms, blocks, deadline};
 use crate::limits::{MAX_LISTED_VERSIONS, MAX_PARCELS};
@@ -39,11 +38,11 @@ struct Found {
 }
 
 impl Found {
-    fn of(scene: &Scene, map: &str, key: &[u8]) -> Self {
-        let state = scene.state();
+    fn of(context: &Context, map: &str, key: &[u8]) -> Self {
+        let state = context.state();
         let entries = Series::all(state, map, key).flat_map(|series| series.entries(state));
         let mut versions =
-            Vec::from_iter(entries.map(|entry| (entry.clone(), erasure_of(scene, &entry))));
+            Vec::from_iter(entries.map(|entry| (entry.clone(), entry.erasure(context.state()))));
         versions.sort_by_key(|(entry, _)| std::cmp::Reverse(entry.version));
         let firms = governance::standings(state).filter(|(_, standing)| standing.sponsor.is_none());
         let node = |(key, standing): (Address, governance::Standing)| Node {
@@ -52,7 +51,7 @@ impl Found {
             removed: standing.removed,
         };
         let mut nodes = Vec::from_iter(firms.map(node));
-        nodes.sort_by_cached_key(|node| (scene.name(&node.key), node.removed));
+        nodes.sort_by_cached_key(|node| (context.name(&node.key), node.removed));
         Self { versions, nodes }
     }
 
@@ -64,7 +63,11 @@ impl Found {
 }
 
 /// What the nodes that answer say that they hold.
-async fn held(group: &Arc<Group>, scene: &Scene, found: &Found) -> BTreeMap<(Address, Row), bool> {
+async fn held(
+    group: &Arc<Group>,
+    context: &Context,
+    found: &Found,
+) -> BTreeMap<(Address, Row), bool> {
     let row = |entry: &Entry| (entry.series, entry.version);
     let ask = async |(account, key)| {
         let (rows, mut said) =
@@ -80,15 +83,15 @@ async fn held(group: &Arc<Group>, scene: &Scene, found: &Found) -> BTreeMap<(Add
         said
     };
     let mut held =
-        BTreeMap::from_iter(join_all(scene.others().into_iter().map(ask)).await.concat());
+        BTreeMap::from_iter(join_all(context.others().into_iter().map(ask)).await.concat());
     if let Ok(shelf) = group.detached.shelf().await {
-        let own = found.due(&scene.account).into_iter();
-        held.extend(own.map(|entry| ((scene.account, row(entry)), shelf.has(&Id::of(entry)))));
+        let own = found.due(&context.account).into_iter();
+        held.extend(own.map(|entry| ((context.account, row(entry)), shelf.has(&Id::of(entry)))));
     }
     held
 }
 
-fn shown(scene: &Scene, found: &Found, held: &BTreeMap<(Address, Row), bool>) -> Copies {
+fn shown(context: &Context, found: &Found, held: &BTreeMap<(Address, Row), bool>) -> Copies {
     let mut copies = Copies::default();
     for (entry, erasure) in &found.versions {
         let may_have = |node: &&Node| {
@@ -98,7 +101,7 @@ fn shown(scene: &Scene, found: &Found, held: &BTreeMap<(Address, Row), bool>) ->
         let holder = |node: &Node| {
             let said = held.get(&(node.account, (entry.series, entry.version)));
             let state = match (erasure, said.filter(|_| node.removed.is_none())) {
-                (Some(it), _) if detached::confirmed(scene.state(), &node.key) >= it.number => {
+                (Some(it), _) if detached::confirmed(context.state(), &node.key) >= it.number => {
                     CopyState::Confirmed
                 }
                 (Some(_), _) => CopyState::Unconfirmed,
@@ -106,7 +109,7 @@ fn shown(scene: &Scene, found: &Found, held: &BTreeMap<(Address, Row), bool>) ->
                 (None, Some(false)) => CopyState::Missing,
                 (None, None) => CopyState::Unknown,
             };
-            Holder { member: scene.name(&node.key), former: node.removed.is_some(), state }
+            Holder { member: context.name(&node.key), former: node.removed.is_some(), state }
         };
         let holders = Vec::from_iter(found.nodes.iter().filter(may_have).map(holder));
         for open in
@@ -117,13 +120,13 @@ fn shown(scene: &Scene, found: &Found, held: &BTreeMap<(Address, Row), bool>) ->
         *if erasure.is_some() { &mut copies.erased } else { &mut copies.kept } += 1;
         if copies.versions.len() < MAX_LISTED_VERSIONS {
             let erased = |it: Erasure| Erased {
-                by: scene.name(&it.eraser),
+                by: context.name(&it.eraser),
                 block: it.block.0,
                 time: format_time(it.time),
             };
             copies.versions.push(VersionCopies {
                 version: entry.version.to_string(),
-                writer: scene.name(&entry.series.writer),
+                writer: context.name(&entry.series.writer),
                 size: entry.size,
                 commitment: entry.commitment.to_string(),
                 erased: erasure.map(erased),
@@ -136,28 +139,28 @@ fn shown(scene: &Scene, found: &Found, held: &BTreeMap<(Address, Row), bool>) ->
 
 impl<C: Caller> Store<C> {
     /// The group as it is after a look at the producers' heads, if this node's state has no detached value of a key.
-    async fn scene_with(&self, map: &str, key: &[u8]) -> Result<Scene, Error> {
+    async fn context_with(&self, map: &str, key: &[u8]) -> Result<Context, Error> {
         let group = with_blocks(&self.group)?;
-        let has_some = |scene: &Scene| Series::all(scene.state(), map, key).next().is_some();
-        if !has_some(&Scene::of(group)?) {
+        let has_some = |context: &Context| Series::all(context.state(), map, key).next().is_some();
+        if !has_some(&Context::of(group)?) {
             blocks::catch_up(group, &Local, Some(Consistency::Linearizable), None, deadline(None))
                 .await?;
         }
-        Ok(Some(Scene::of(group)?).filter(has_some).ok_or(DetachedError::NotDetached)?)
+        Ok(Some(Context::of(group)?).filter(has_some).ok_or(DetachedError::NotDetached)?)
     }
 
     /// The detached values that a key has had, each with the nodes of its readers.
     pub async fn copies(&self, map: &str, key: &[u8]) -> Result<Copies, Error> {
-        let (scene, name) = (self.scene_with(map, key).await?, (map.to_owned(), key.to_vec()));
-        let (found, scene) =
-            blocking(move || Ok((Found::of(&scene, &name.0, &name.1), scene))).await?;
-        let held = held(with_blocks(&self.group)?, &scene, &found).await;
-        Ok(blocking(move || Ok(shown(&scene, &found, &held))).await?)
+        let (context, name) = (self.context_with(map, key).await?, (map.to_owned(), key.to_vec()));
+        let (found, context) =
+            blocking(move || Ok((Found::of(&context, &name.0, &name.1), context))).await?;
+        let held = held(with_blocks(&self.group)?, &context, &found).await;
+        Ok(blocking(move || Ok(shown(&context, &found, &held))).await?)
     }
 
     /// Erases the detached values of a key that this node's member has written, and those that a rule lets it erase.
     pub async fn erase(&self, map: &str, key: &[u8], terms: Terms) -> Result<Answer, Error> {
-        self.scene_with(map, key).await?;
+        self.context_with(map, key).await?;
         let put = Op::Put { map: map.into(), key: key.to_vec(), value: ERASED.into() };
         self.call(terms.transaction(self, vec![put])?).await
     }

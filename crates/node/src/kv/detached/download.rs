@@ -10,12 +10,12 @@ use quorate_ledger::governance::detached::{Entry, Erasure, Manifest, Series};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep};
 
+use super::context::{Context, with_blocks};
 use super::peers::Large;
 use super::repair;
-use super::scene::{Result, Scene, blocking, with_blocks};
-use crate::detached::DetachedError;
 use crate::detached::shelf::Shelf;
 use crate::detached::wire::{Id, Parcel};
+use crate::detached::{DetachedError, Result, blocking};
 use crate::groups::blocks::Group;
 use crate::kv::{Caller, Error, Store};
 
@@ -27,13 +27,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 const REPAIRS: usize = 3;
 
 /// The error for a value that this erasure has ended.
-fn erased(scene: &Scene, erasure: &Erasure) -> DetachedError {
-    DetachedError::Erased { by: scene.name(&erasure.eraser), time: format_time(erasure.time) }
-}
-
-/// The erasure that has ended an entry.
-pub fn erasure_of(scene: &Scene, entry: &Entry) -> Option<Erasure> {
-    entry.series.erasures(scene.state()).take_while(|it| it.block >= entry.version.block).last()
+fn erased(context: &Context, erasure: &Erasure) -> DetachedError {
+    DetachedError::Erased { by: context.name(&erasure.eraser), time: format_time(erasure.time) }
 }
 
 /// A value that a caller is reading.
@@ -51,9 +46,9 @@ pub struct Download {
 async fn obtain(group: &Arc<Group>, shelf: &Arc<Shelf>, entry: &Entry) -> Result<()> {
     let (id, mut until) = (Id::of(entry), Instant::now() + PATIENCE);
     loop {
-        let scene = Scene::of(group)?;
-        if let Some(erasure) = erasure_of(&scene, entry) {
-            return Err(erased(&scene, &erasure));
+        let context = Context::of(group)?;
+        if let Some(erasure) = entry.erasure(context.state()) {
+            return Err(erased(&context, &erasure));
         }
         if shelf.has(&id) {
             return Ok(());
@@ -132,33 +127,33 @@ impl<C: Caller> Store<C> {
         (writer, commitment): (&str, Digest),
     ) -> std::result::Result<Download, Error> {
         let group = with_blocks(&self.group)?;
-        let scene = Scene::of(group)?;
-        let writer =
-            governance::member_by_name(scene.state(), writer).ok_or(DetachedError::NotDetached)?;
+        let context = Context::of(group)?;
+        let writer = governance::member_by_name(context.state(), writer)
+            .ok_or(DetachedError::NotDetached)?;
         let series =
-            Series::new(map, key, governance::account(scene.state(), &writer.key.address()));
-        let readers = [scene.account, scene.account_of(&self.caller)];
+            Series::new(map, key, governance::account(context.state(), &writer.key.address()));
+        let readers = [context.account, context.account_of(&self.caller)];
         let entry = blocking(move || {
-            let named = || series.entries(scene.state()).filter(|it| it.commitment == commitment);
+            let named = || series.entries(context.state()).filter(|it| it.commitment == commitment);
             if let Some(entry) = named().find(|entry| readers.iter().all(|it| entry.is_for(it))) {
                 return Ok(entry);
             }
             let entry = named().next().ok_or(DetachedError::NotDetached)?;
-            let mut names = Vec::from_iter(entry.readers.iter().map(|reader| scene.name(reader)));
+            let mut names = Vec::from_iter(entry.readers.iter().map(|reader| context.name(reader)));
             names.sort_unstable();
             let refusal = || DetachedError::NotAReader(names.join(", "));
-            Err(erasure_of(&scene, &entry).map_or_else(refusal, |it| erased(&scene, &it)))
+            Err(entry.erasure(context.state()).map_or_else(refusal, |it| erased(&context, &it)))
         });
         Ok(Download::open(group, entry.await?).await?)
     }
 
     /// Why a key whose value is no reference has nothing to download.
     pub fn why_no_download(&self, map: &str, key: &[u8], is_marked: bool) -> Error {
-        let why = with_blocks(&self.group).and_then(|group| Scene::of(group)).map(|scene| {
-            let last = Series::all(scene.state(), map, key)
-                .filter_map(|it| it.erasures(scene.state()).next());
+        let why = with_blocks(&self.group).and_then(|group| Context::of(group)).map(|context| {
+            let last = Series::all(context.state(), map, key)
+                .filter_map(|it| it.erasures(context.state()).next());
             let last = last.max_by_key(|erasure| erasure.number).filter(|_| is_marked);
-            last.map_or(DetachedError::NotDetached, |erasure| erased(&scene, &erasure))
+            last.map_or(DetachedError::NotDetached, |erasure| erased(&context, &erasure))
         });
         why.unwrap_or_else(|error| error).into()
     }

@@ -12,13 +12,13 @@ use quorate_ledger::governance::detached::{self, ENTRIES, ERASURES, Entry, Erasu
 use quorate_replica::blocks::govern::Request;
 use tokio::time::{Instant, sleep};
 
+use super::context::Context;
 use super::repair;
-use super::scene::{Result, Scene, blocking};
 use crate::clock::now_ms;
-use crate::detached::DetachedError;
 use crate::detached::holdings::Lack;
 use crate::detached::shelf::Shelf;
 use crate::detached::wire::{Id, is_large};
+use crate::detached::{DetachedError, Result, blocking};
 use crate::groups::blocks::Group;
 use crate::kv::{Consistency, Local, blocks, deadline};
 
@@ -92,16 +92,16 @@ impl Keeper {
         let time = group.live().status.last_update.div_euclid(1_000_000_000);
         let is_restored = !group.detached.ready.initialized() && group.detached.restored().exists();
         let is_current = is_restored && self.catch_up().await;
-        let scene = Scene::of(&group)?;
-        let counts = [ENTRIES, ERASURES].map(|map| scene.state().len(map));
-        let now = Seen { head: scene.known.head, counts };
+        let context = Context::of(&group)?;
+        let counts = [ENTRIES, ERASURES].map(|map| context.state().len(map));
+        let now = Seen { head: context.known.head, counts };
         let damaged = std::mem::take(&mut *group.detached.damaged.lock());
         // After a failure the next pass reads everything.
         let seen = self.seen.take();
         if seen.is_none_or(|seen| seen.counts != counts) || !damaged.is_empty() {
             let (news, group) = (self.news(seen, now).await, Arc::clone(&group));
             let due = blocking(move || {
-                let pass = Pass { shelf: group.detached.open()?, group: &group, scene: &scene };
+                let pass = Pass { shelf: group.detached.open()?, group: &group, context: &context };
                 pass.apply(news, damaged)
             });
             self.due = self.due.max(due.await?);
@@ -165,37 +165,40 @@ impl Keeper {
     /// Says on the ledger that this node has carried out the erasures, all of which are in blocks up to `head`.
     async fn confirm(&self, head: BlockId) -> Result<()> {
         let key = self.group.keys().member.public().address();
-        let owes = |scene: &Scene| detached::confirmed(scene.state(), &key) < self.due;
-        if self.due == 0 || !owes(&Scene::of(&self.group)?) {
+        let owes = |context: &Context| detached::confirmed(context.state(), &key) < self.due;
+        if self.due == 0 || !owes(&Context::of(&self.group)?) {
             return Ok(());
         }
         // A node that reads old blocks again may have confirmed these erasures in a later one.
         if !self.catch_up().await {
             return Err(DetachedError::NotReady);
         }
-        let scene = Scene::of(&self.group)?;
-        if owes(&scene) {
-            let all =
-                if scene.known.head == head { detached::erasures(scene.state()) } else { self.due };
+        let context = Context::of(&self.group)?;
+        if owes(&context) {
+            let all = if context.known.head == head {
+                detached::erasures(context.state())
+            } else {
+                self.due
+            };
             let sent = self.group.govern(Request::Send(Message::Erased(all))).await;
             let trx = sent.ok().and_then(|reply| reply.trx_id()).ok_or(DetachedError::NotReady)?;
             drop(self.group.progress(trx, deadline(None)).await);
         }
-        if owes(&Scene::of(&self.group)?) { Err(DetachedError::NotReady) } else { Ok(()) }
+        if owes(&Context::of(&self.group)?) { Err(DetachedError::NotReady) } else { Ok(()) }
     }
 }
 
 /// The part of a pass that blocks.
 struct Pass<'a> {
     group: &'a Group,
-    scene: &'a Scene,
+    context: &'a Context,
     shelf: Arc<Shelf>,
 }
 
 impl Pass<'_> {
     /// Returns the number of the last erasure that concerns this node.
     fn apply(&self, news: News, damaged: impl IntoIterator<Item = Series>) -> Result<u64> {
-        let (state, now) = (self.scene.state(), Instant::now());
+        let (state, now) = (self.context.state(), Instant::now());
         let (mut erased, mut due) = (Vec::new(), 0);
         let mut note =
             |entry: Entry, overdue| due = due.max(self.note(&entry, overdue, &mut erased));
@@ -226,11 +229,11 @@ impl Pass<'_> {
 
     /// Names an entry's value, or notes that it is missing or erased. Returns the number of its erasure, or 0.
     fn note(&self, entry: &Entry, overdue: Instant, erased: &mut Vec<Id>) -> u64 {
-        if !entry.is_for(&self.scene.account) {
+        if !entry.is_for(&self.context.account) {
             return 0;
         }
         let (id, row) = (Id::of(entry), (entry.series, entry.version));
-        let erasure = entry.series.erasures(self.scene.state()).next();
+        let erasure = entry.series.erasures(self.context.state()).next();
         let erasure = erasure.filter(|erasure| erasure.block >= entry.version.block);
         erased.extend(erasure.map(|_| id));
         let mut missing = self.group.detached.missing.lock();

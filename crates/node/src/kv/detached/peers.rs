@@ -13,10 +13,10 @@ use quorate_p2p::limits::MAX_TRANSFER_MESSAGE;
 use rand::seq::SliceRandom as _;
 use tokio::time::Instant;
 
-use super::scene::{Scene, aside, blocking};
-use crate::detached::DetachedError;
+use super::context::Context;
 use crate::detached::shelf::{Pieces, Record, Shelf};
 use crate::detached::wire::{Id, Parcel, Refusal, Reply, Request, Row};
+use crate::detached::{DetachedError, aside, blocking};
 use crate::groups::blocks::Group;
 use crate::limits::MAX_PARCELS;
 
@@ -40,10 +40,11 @@ pub enum Failure {
 /// The other present members that `reads` accepts, those with a recent failure last.
 pub fn candidates(
     group: &Group,
-    scene: &Scene,
+    context: &Context,
     reads: impl Fn(&Address) -> bool,
 ) -> Vec<(Address, MemberPublicKey)> {
-    let mut all = Vec::from_iter(scene.others().into_iter().filter(|(account, _)| reads(account)));
+    let mut all =
+        Vec::from_iter(context.others().into_iter().filter(|(account, _)| reads(account)));
     all.shuffle(&mut rand::rng());
     let failed = group.detached.failed.lock();
     all.sort_by_key(|(account, _)| failed.get(account).copied());
@@ -256,7 +257,7 @@ impl<'a> Peer<'a> {
                 }
                 let (group, key) = (self.group, self.key.address());
                 let is_member = || {
-                    Scene::of(group)
+                    Context::of(group)
                         .is_ok_and(|it| detached::account_of_node(it.state(), &key).is_some())
                 };
                 large.send((group, &mut self.transfer), pieces, is_member).await?;

@@ -12,11 +12,11 @@ use quorate_ledger::governance::detached;
 use quorate_p2p::Transfer;
 use tokio::time::{Instant, sleep};
 
+use super::context::Context;
 use super::peers::{Failure, Large, Peer, is_unerased, send_pieces};
-use super::scene::{Scene, blocking};
-use crate::detached::DetachedError;
 use crate::detached::shelf::Shelf;
 use crate::detached::wire::{Id, Parcel, Refusal, Reply, Request, readers_digest};
+use crate::detached::{DetachedError, blocking};
 use crate::groups::blocks::Group;
 
 /// How long a node waits for the next piece to pass on. It is less than the silence that ends a transfer.
@@ -74,7 +74,7 @@ pub async fn pass_on(
     let parcel = blocking(move || store.record(&id)).await?.ok_or(DetachedError::Missing)?.parcel;
     let may_get = || {
         let account =
-            Scene::of(group).ok().and_then(|now| detached::account_of_node(now.state(), key));
+            Context::of(group).ok().and_then(|now| detached::account_of_node(now.state(), key));
         account.is_some_and(|account| readers.is_empty() || readers.contains(&account))
             && is_unerased(group, &parcel)
     };

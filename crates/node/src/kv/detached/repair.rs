@@ -8,11 +8,11 @@ use std::time::Duration;
 use quorate_ledger::governance::detached::Entry;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::context::Context;
 use super::peers::{self, Failure, Large, Peer};
-use super::scene::{Result, Scene, blocking};
-use crate::detached::DetachedError;
 use crate::detached::shelf::Shelf;
 use crate::detached::wire::{Id, Row};
+use crate::detached::{DetachedError, Result, blocking};
 use crate::groups::blocks::Group;
 use crate::limits::MAX_PARCELS;
 
@@ -60,11 +60,11 @@ fn page_of(group: &Group, from: Bound<Row>, large: bool) -> Vec<Row> {
 
 /// Returns how many of these values the node has afterwards.
 async fn fetch_page(group: &Arc<Group>, shelf: &Arc<Shelf>, rows: &[Row]) -> Result<usize> {
-    let (scene, rows) = (Scene::of(group)?, rows.to_vec());
+    let (context, rows) = (Context::of(group)?, rows.to_vec());
     let entries = blocking(move || {
         let entries =
-            rows.iter().filter_map(|(series, version)| series.entry(scene.state(), *version));
-        Ok(Vec::from_iter(entries.filter(|entry| !entry.is_erased(scene.state()))))
+            rows.iter().filter_map(|(series, version)| series.entry(context.state(), *version));
+        Ok(Vec::from_iter(entries.filter(|entry| !entry.is_erased(context.state()))))
     });
     fetch(group, shelf, &entries.await?).await
 }
@@ -83,7 +83,7 @@ pub async fn fetch(group: &Arc<Group>, shelf: &Arc<Shelf>, entries: &[Entry]) ->
         });
     };
     strike_off(&mut lacking);
-    for (account, key) in peers::candidates(group, &Scene::of(group)?, |_| true) {
+    for (account, key) in peers::candidates(group, &Context::of(group)?, |_| true) {
         let wanted =
             BTreeMap::from_iter(lacking.iter().filter(|(_, it)| it.is_for(&account)).copied());
         if wanted.is_empty() {

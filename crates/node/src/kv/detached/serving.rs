@@ -13,12 +13,12 @@ use quorate_p2p::{Network, Transfer};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+use super::context::Context;
 use super::peers::{Failure, Large, is_unerased};
 use super::relay;
-use super::scene::{Scene, blocking};
-use crate::detached::DetachedError;
 use crate::detached::shelf::{Record, Shelf};
 use crate::detached::wire::{Id, Parcel, Refusal, Reply, Request, Row};
+use crate::detached::{DetachedError, blocking};
 use crate::groups::blocks::Group;
 use crate::groups::{Hosted, Registry};
 use crate::limits::MAX_TRANSFERS_OF_PEER;
@@ -72,7 +72,7 @@ fn member_at(group: &Hosted, peer: PeerId) -> Option<Address> {
 /// One request of a member's node.
 struct Asked {
     group: Arc<Group>,
-    scene: Scene,
+    context: Context,
     shelf: Arc<Shelf>,
     /// The address of the member's key.
     key: Address,
@@ -87,7 +87,7 @@ async fn answer(groups: &Registry, peer: PeerId, transfer: &mut Transfer) -> Res
         return Err(Failure::Refused(Refusal::Stranger));
     };
     let shelf = group.detached.shelf().await?;
-    let asked = Asked { scene: Scene::of(&group)?, group, shelf, key };
+    let asked = Asked { context: Context::of(&group)?, group, shelf, key };
     let reply = match request {
         Request::Keep(parcels) => asked.keep(parcels, transfer).await?,
         Request::Fetch(rows) => blocking(move || asked.parcels(&rows).map(Reply::Parcels)).await?,
@@ -107,7 +107,7 @@ async fn answer(groups: &Registry, peer: PeerId, transfer: &mut Transfer) -> Res
 impl Asked {
     /// Stores the parcels of an upload, which only its writer may send.
     async fn store(&self, parcels: Vec<Parcel>) -> Result<(), Failure> {
-        let account = detached::account_of_node(self.scene.state(), &self.key);
+        let account = detached::account_of_node(self.context.state(), &self.key);
         if parcels.iter().any(|parcel| Some(parcel.series.writer) != account) {
             return Err(Failure::Refused(Refusal::Stranger));
         }
@@ -126,7 +126,7 @@ impl Asked {
         source: Address,
     ) -> Result<Reply, Failure> {
         let place = Arc::clone(&self.group.detached.relays).try_acquire_owned().ok();
-        let Some((place, source)) = place.zip(self.scene.others().remove(&source)) else {
+        let Some((place, source)) = place.zip(self.context.others().remove(&source)) else {
             return Err(Failure::Refused(Refusal::NotNow));
         };
         let id = parcel.id();
@@ -158,15 +158,15 @@ impl Asked {
     }
 
     /// The value of an entry, if this node has some of it and the peer may get it.
-    fn permitted(&self, scene: &Scene, (series, version): Row) -> Option<Id> {
+    fn permitted(&self, context: &Context, (series, version): Row) -> Option<Id> {
         let entry =
-            series.entry(scene.state(), version).filter(|it| scene.may_get(&self.key, it))?;
+            series.entry(context.state(), version).filter(|it| context.may_get(&self.key, it))?;
         Some(Id::of(&entry)).filter(|id| self.shelf.lists(id))
     }
 
     fn parcels(&self, rows: &[Row]) -> Result<Vec<Parcel>, DetachedError> {
         let (mut parcels, mut length) = (Vec::new(), 0);
-        for id in rows.iter().filter_map(|row| self.permitted(&self.scene, *row)) {
+        for id in rows.iter().filter_map(|row| self.permitted(&self.context, *row)) {
             let Some(Record { parcel, .. }) = self.shelf.record(&id)? else {
                 self.group.detached.note_damage(id.series);
                 continue;
@@ -186,19 +186,19 @@ impl Asked {
         pieces: &[u32],
         transfer: &mut Transfer,
     ) -> Result<(), Failure> {
-        let id = self.permitted(&self.scene, row).ok_or(DetachedError::Missing)?;
+        let id = self.permitted(&self.context, row).ok_or(DetachedError::Missing)?;
         let Some(large) = Large::open(&self.shelf, id).await? else {
             self.group.detached.note_damage(id.series);
             return Err(DetachedError::Missing.into());
         };
         let may_go_on =
-            || Scene::of(&self.group).is_ok_and(|now| self.permitted(&now, row).is_some());
+            || Context::of(&self.group).is_ok_and(|now| self.permitted(&now, row).is_some());
         large.send((&self.group, transfer), pieces, may_go_on).await
     }
 
     fn holds(&self, rows: &[Row]) -> Reply {
         let entries =
-            rows.iter().map(|(series, version)| series.entry(self.scene.state(), *version));
+            rows.iter().map(|(series, version)| series.entry(self.context.state(), *version));
         Reply::Holds(
             entries.map(|it| it.is_some_and(|entry| self.shelf.has(&Id::of(&entry)))).collect(),
         )

@@ -17,14 +17,14 @@ use quorate_ledger::governance::quoted;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::{Instant, sleep};
 
+use super::context::{Context, with_blocks};
 use super::peers::{self, Failure, Peer, is_unerased};
 use super::relay;
-use super::scene::{Scene, aside, blocking, with_blocks};
 use crate::clock::now_ms;
-use crate::detached::DetachedError;
 use crate::detached::holdings::Job;
 use crate::detached::shelf::{NewFile, Record, Shelf};
 use crate::detached::wire::{Id, Parcel, is_large, readers_digest};
+use crate::detached::{DetachedError, aside, blocking};
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
 use crate::kv::{Caller, Code, Consistency, Error, Local, Store, blocks, deadline};
@@ -64,7 +64,7 @@ struct Audience {
 }
 
 impl Audience {
-    fn of(scene: &Scene, named: Option<&[String]>) -> Result<Self, DetachedError> {
+    fn of(context: &Context, named: Option<&[String]>) -> Result<Self, DetachedError> {
         let Some(named) = named else {
             return Ok(Self {
                 accounts: Vec::new(),
@@ -72,11 +72,11 @@ impl Audience {
                 names: Readers::All,
             });
         };
-        let mut readers = BTreeMap::from([(scene.name(&scene.account), scene.account)]);
+        let mut readers = BTreeMap::from([(context.name(&context.account), context.account)]);
         for given in named {
-            let Some(account) = detached::account_named(scene.state(), given) else {
+            let Some(account) = detached::account_named(context.state(), given) else {
                 let mut members =
-                    Vec::from_iter(scene.others().keys().map(|it| quoted(&scene.name(it))));
+                    Vec::from_iter(context.others().keys().map(|it| quoted(&context.name(it))));
                 members.sort_unstable();
                 return Err(DetachedError::UnknownReader {
                     name: quoted(given),
@@ -97,7 +97,7 @@ impl Audience {
 struct Uploader {
     group: Arc<Group>,
     shelf: Arc<Shelf>,
-    scene: Scene,
+    context: Context,
     writer: String,
 }
 
@@ -105,13 +105,13 @@ impl Uploader {
     async fn of(group: &Arc<Group>) -> Result<Self, Error> {
         // A group that can never have detached values needs no round of heads.
         if group.format().is_some_and(|format| !format.has_governance()) {
-            Scene::of(group)?;
+            Context::of(group)?;
         }
         blocks::catch_up(group, &Local, Some(Consistency::Linearizable), None, deadline(None))
             .await?;
-        let scene = Scene::of(group)?;
-        let (shelf, writer) = (group.detached.shelf().await?, scene.name(&scene.account));
-        Ok(Self { group: Arc::clone(group), shelf, scene, writer })
+        let context = Context::of(group)?;
+        let (shelf, writer) = (group.detached.shelf().await?, context.name(&context.account));
+        Ok(Self { group: Arc::clone(group), shelf, context, writer })
     }
 
     /// Checks that a caller may write these keys, with values of so many bytes together.
@@ -124,7 +124,7 @@ impl Uploader {
         if !caller.may_write(self.group.id()) {
             return Err(Error::ReadOnly);
         }
-        self.scene.require_own(caller)?;
+        self.context.require_own(caller)?;
         let write = |Destination { map, key, .. }: &Destination| {
             check_write(map, key, &[])
                 .map_err(|it| Error::new(Code::InvalidInput, it.to_string()))?;
@@ -136,11 +136,11 @@ impl Uploader {
         let writes: Vec<_> = all.map(write).collect::<Result<_, _>>()?;
         caller.may_send(&self.group, TrxType::MapWrite, &writes).map_err(AskError::from)?;
         let (founder, own) = (&self.group.descriptor().owner, self.group.keys().member.public());
-        self.scene.known.permit_writes(founder, own, "", &writes).map_err(AskError::from)?;
+        self.context.known.permit_writes(founder, own, "", &writes).map_err(AskError::from)?;
         if size > MAX_DETACHED_VALUE {
             return Err(DetachedError::TooLarge.into());
         }
-        Ok(self.shelf.has_room(Some(&self.scene.account), size)?)
+        Ok(self.shelf.has_room(Some(&self.context.account), size)?)
     }
 
     /// The expiry of a reference that is made now.
@@ -156,8 +156,8 @@ impl Uploader {
         manifest: Manifest,
         bytes: Vec<u8>,
     ) -> Parcel {
-        let series = Series::new(&to.map, &to.key, self.scene.account);
-        let (readers, after) = (audience.digest, self.scene.known.head.0);
+        let series = Series::new(&to.map, &to.key, self.context.account);
+        let (readers, after) = (audience.digest, self.context.known.head.0);
         Parcel { series, readers, after, until: self.until(), manifest, bytes }
     }
 
@@ -205,8 +205,10 @@ impl Uploader {
         let (mut uploaded, mut size) = (Vec::new(), 0);
         for (place, (to, bytes)) in values.into_iter().enumerate() {
             if !audiences.contains_key(&to.readers) {
-                audiences
-                    .insert(to.readers.clone(), Audience::of(&self.scene, to.readers.as_deref())?);
+                audiences.insert(
+                    to.readers.clone(),
+                    Audience::of(&self.context, to.readers.as_deref())?,
+                );
             }
             let (audience, request) = (&audiences[&to.readers], Request::of(key, place));
             let parcel = self.parcel(&to, audience, Manifest::of(rand::random(), &bytes), bytes);
@@ -216,7 +218,7 @@ impl Uploader {
             uploaded.push(self.uploaded(&parcel, audience));
             jobs.entry(audience.accounts.clone()).or_default().push((parcel, request.number));
         }
-        self.scene.check_quota(size)?;
+        self.context.check_quota(size)?;
         let answers = jobs.into_iter().map(|(readers, parcels)| {
             let (answer, answered) = oneshot::channel();
             self.group.detached.jobs.lock().push(Job { readers, parcels, answer });
@@ -236,14 +238,14 @@ impl Uploader {
         (file, hashes): Written,
         request: Request,
     ) -> Result<Uploaded, Error> {
-        let audience = Audience::of(&self.scene, to.readers.as_deref())?;
+        let audience = Audience::of(&self.context, to.readers.as_deref())?;
         let mut parcel = self.parcel(to, &audience, hashes.with_salt(rand::random()), Vec::new());
         let (group, shelf) = (Arc::clone(&self.group), Arc::clone(&self.shelf));
         if let Some(earlier) = self.earlier(&parcel, request).await? {
             parcel = earlier;
             drop(tokio::task::spawn_blocking(move || drop(file)));
         } else {
-            self.scene.check_quota(parcel.manifest.size())?;
+            self.context.check_quota(parcel.manifest.size())?;
             let new = (parcel.clone(), request.number);
             blocking(move || shelf.adopt(file, new, |_, parcel| is_unerased(&group, parcel)))
                 .await?;
@@ -325,9 +327,9 @@ async fn hold_twice(
     // A value of one piece is at the other readers as soon without a relay.
     let mut to_relay = parcels.first().filter(|parcel| parcel.manifest.pieces() > 1);
     loop {
-        let (scene, mut reasons) = (Scene::of(group)?, Vec::new());
+        let (context, mut reasons) = (Context::of(group)?, Vec::new());
         let others =
-            peers::candidates(group, &scene, |it| readers.is_empty() || readers.contains(it));
+            peers::candidates(group, &context, |it| readers.is_empty() || readers.contains(it));
         for (place, &(account, key)) in others.iter().enumerate() {
             let mut began = None;
             let push = async {
@@ -345,7 +347,7 @@ async fn hold_twice(
             match ended {
                 Ok(()) => return Ok(()),
                 Err(Failure::Own(error)) => return Err(error),
-                Err(failure) => reasons.push(format!("{}: {failure}", scene.name(&account))),
+                Err(failure) => reasons.push(format!("{}: {failure}", context.name(&account))),
             }
             // A transfer that has run for a while goes on where it has ended.
             if resumptions > 0 && began.is_some_and(|began| began.elapsed() > 5 * PAUSE) {
@@ -381,7 +383,7 @@ impl Upload {
     /// The detached bytes of this node's member, and its quota.
     #[must_use]
     pub fn room(&self) -> Room {
-        let (state, account) = (self.uploader.scene.state(), &self.uploader.scene.account);
+        let (state, account) = (self.uploader.context.state(), &self.uploader.context.account);
         Room { usage: detached::usage(state, account), quota: detached::quota(state, account) }
     }
 
@@ -428,7 +430,8 @@ impl Upload {
     pub async fn finish(mut self) -> Result<Uploaded, Error> {
         if self.written.is_none() && !is_large(self.piece.len() as u64) {
             // The caller may have held its bytes back.
-            let uploader = Uploader { scene: Scene::of(&self.uploader.group)?, ..self.uploader };
+            let uploader =
+                Uploader { context: Context::of(&self.uploader.group)?, ..self.uploader };
             return Ok(uploader
                 .small(vec![(self.to, self.piece)], self.key.as_deref())
                 .await?
@@ -452,11 +455,11 @@ impl<C: Caller> Store<C> {
     ) -> Result<Upload, Error> {
         let uploader = Uploader::of(with_blocks(&self.group)?).await?;
         uploader.admit(&self.caller, [&to].into_iter(), size)?;
-        Audience::of(&uploader.scene, to.readers.as_deref())?;
-        let series = Series::new(&to.map, &to.key, uploader.scene.account);
+        Audience::of(&uploader.context, to.readers.as_deref())?;
+        let series = Series::new(&to.map, &to.key, uploader.context.account);
         // A repetition may be of the value that has filled the quota.
         if Request::of(key, 0).earlier(&uploader.shelf, series).is_empty() {
-            uploader.scene.check_quota(size)?;
+            uploader.context.check_quota(size)?;
         }
         let key = key.map(<[u8]>::to_vec);
         Ok(Upload { uploader, to, key, piece: Vec::new(), written: None, permit: None })

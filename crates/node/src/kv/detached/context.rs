@@ -1,27 +1,23 @@
-//! A consortium as this node has it after its last block, and the threads for work on its detached values.
+//! A consortium as this node has it after its last block.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::group::Encryption;
 use quorate_ledger::encoding::ids::Address;
 use quorate_ledger::governance::detached::{self, Entry};
 use quorate_ledger::governance::{self, sponsors};
 use quorate_ledger::state::State;
-use tokio::sync::oneshot;
 
-use crate::detached::DetachedError;
+use crate::detached::{DetachedError, Result};
 use crate::groups::Hosted;
 use crate::groups::blocks::{Group, Permissions};
 use crate::kv::Caller;
 
-pub type Result<T> = std::result::Result<T, DetachedError>;
-
 /// The system's maps of a group that has detached values, and this node's place in it.
 #[derive(Clone)]
-pub struct Scene {
+pub struct Context {
     pub known: Arc<Permissions>,
     /// That of this node's member.
     pub account: Address,
@@ -35,7 +31,7 @@ pub fn with_blocks(group: &Hosted) -> Result<&Arc<Group>> {
     }
 }
 
-impl Scene {
+impl Context {
     /// The present one.
     pub fn of(group: &Group) -> Result<Self> {
         if group.descriptor().encryption == Encryption::Private {
@@ -103,23 +99,4 @@ impl Scene {
         detached::account_of_node(self.state(), key).is_some_and(|account| entry.is_for(&account))
             && !entry.is_erased(self.state())
     }
-}
-
-/// Runs short work that blocks.
-pub async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T> + Send + 'static,
-) -> Result<T> {
-    tokio::task::spawn_blocking(work).await.map_err(|_| DetachedError::NotReady)?
-}
-
-/// Begins work on a piece at once, which gives way to the ordering of blocks while the processors are busy.
-pub fn aside<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T> + Send + 'static,
-) -> BoxFuture<'static, Result<T>> {
-    let (done, result) = oneshot::channel();
-    let begun = quorate_storage::background::spawn("detached", move || drop(done.send(work())));
-    Box::pin(async move {
-        begun?;
-        result.await.map_err(|_| DetachedError::NotReady)?
-    })
 }

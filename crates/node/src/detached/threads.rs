@@ -1,0 +1,25 @@
+//! Moves work on the disk, and scans of the state, off the runtime's threads.
+
+use futures::future::BoxFuture;
+use tokio::sync::oneshot;
+
+use super::{DetachedError, Result};
+
+/// Runs short work that blocks.
+pub async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
+    tokio::task::spawn_blocking(work).await.map_err(|_| DetachedError::NotReady)?
+}
+
+/// Begins work on a piece at once, which gives way to the ordering of blocks while the processors are busy.
+pub fn aside<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> BoxFuture<'static, Result<T>> {
+    let (done, result) = oneshot::channel();
+    let begun = quorate_storage::background::spawn("detached", move || drop(done.send(work())));
+    Box::pin(async move {
+        begun?;
+        result.await.map_err(|_| DetachedError::NotReady)?
+    })
+}
