@@ -10,6 +10,7 @@
 //! | [`machine`] | what the driver needs from a member |
 //! | [`incident`] | records the turns of a driver |
 //! | [`main_group`] | what a parallel chain reads of its main group |
+//! | [`detached`] | decides which detached values a node fetches, keeps, destroys and confirms |
 //! | [`executor`] | deterministic rules: which trxs of a decision are good, their order, what they write |
 //! | [`kv`] | key-value requests: their types, their checks and their execution |
 //! | [`link`] | what the network tells a member about the bytes that are under way |
@@ -18,6 +19,7 @@ pub mod api;
 mod backlog;
 pub mod blocks;
 pub mod cft;
+pub mod detached;
 pub mod driver;
 pub mod executor;
 mod fields;

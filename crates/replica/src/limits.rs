@@ -587,3 +587,13 @@ pub const MAX_DETACHED_WRITES: usize = 12_288;
 
 /// Most members whose values of one key a single write erases. The next erasure takes the others.
 pub const MAX_ERASED_SERIES: usize = 8;
+
+/// Most bytes that a node holds for one writer in one group while no write names them: four of the largest values. A
+/// small value counts as 60 KiB.
+pub const MAX_UNNAMED_BYTES: u64 = 4 << 30;
+
+/// Most detached values in one message between nodes. Nodes of release 0.5.0 refuse more.
+pub const MAX_BLOBS_IN_MESSAGE: usize = 2048;
+
+/// Most blobs that the store names or destroys with one sync. An erasure waits for at most one such batch of names.
+pub const MAX_BLOBS_IN_TASK: usize = 8192;

@@ -44,7 +44,7 @@ const RULES: &[(&str, Code, Rule)] = &[
         Product,
         Floors(&[
             "api backlog fields kv limits link packing",
-            "executor",
+            "detached executor",
             "driver incident machine main_group",
             "blocks cft parallel",
             "replay testing",

@@ -1,0 +1,166 @@
+//! KEEP-2: compares the ledger's entries and erasures with the store.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::time::Duration;
+
+use quorate_ledger::encoding::ids::Address;
+use quorate_ledger::governance;
+use quorate_ledger::governance::detached::{self, BlobId, ENTRIES, ERASURE_MAPS, Entry, Series};
+use quorate_ledger::state::State;
+
+use super::Keeper;
+use crate::detached::access::accounts;
+use crate::detached::ledger::{Changes, Ledger};
+use crate::detached::task::Env;
+
+/// A new value counts for the node's health if it has not arrived after this time.
+const GRACE: Duration = Duration::from_secs(10);
+/// Reading the writes of a block takes about as long as reading so many entries.
+const ENTRIES_PER_BLOCK: u64 = 50;
+
+/// This node's place in one state.
+pub(super) struct Membership {
+    /// The account of its member, also after a removal.
+    pub account: Address,
+    pub is_present: bool,
+    /// Decoded at the first use, because most blocks need none.
+    peers: Option<Vec<Address>>,
+}
+
+impl Membership {
+    pub fn of(state: &State, key: &Address) -> Self {
+        Self {
+            account: governance::first_address(state, key),
+            is_present: detached::account_of_node(state, key).is_some(),
+            peers: None,
+        }
+    }
+
+    /// The accounts of the other present members.
+    pub fn peers(&mut self, state: &State) -> &[Address] {
+        self.peers.get_or_insert_with(|| accounts(state).filter(|it| *it != self.account).collect())
+    }
+}
+
+/// The highest number among the erasures of a series.
+fn last_erasure(state: &State, series: Series) -> u64 {
+    let prefix = [&series.place[..], &series.writer].concat();
+    let rows = ERASURE_MAPS.iter().flat_map(|map| {
+        state.iter_from(map, &prefix).take_while(|(key, _)| key.starts_with(&prefix))
+    });
+    rows.filter_map(|(_, row)| row.first_chunk().copied())
+        .map(u64::from_be_bytes)
+        .max()
+        .unwrap_or(0)
+}
+
+impl Keeper {
+    /// The numbers of the blocks whose [`Changes`] help to follow this ledger. The range is empty if they have none, or
+    /// if reading the whole state is faster.
+    #[must_use]
+    pub fn blocks_to_read(&self, next: &Ledger) -> Range<u64> {
+        let blocks = next.head.0.saturating_sub(self.ledger.head.0);
+        let most = ENTRIES_PER_BLOCK.max(next.rows() as u64 / ENTRIES_PER_BLOCK);
+        if next.rows() == self.ledger.rows() || blocks > most {
+            return 0..0;
+        }
+        self.ledger.head.0 + 1..next.head.0 + 1
+    }
+
+    /// Moves on to another state. If `changes` lacks a row that is new in it, the call reads all entries.
+    pub fn follow(&mut self, env: &Env<'_>, next: Ledger, changes: &Changes) {
+        let membership = Membership::of(&next.state, &self.key);
+        let is_complete = self.ledger.rows() + changes.rows == next.rows()
+            && membership.account == self.membership.account;
+        self.ledger = next;
+        self.membership = membership;
+        let overdue = env.now + GRACE;
+        if !is_complete {
+            return self.review_all(env, overdue);
+        }
+        for entry in changes.entries.iter().filter(|it| !changes.erased.contains(&it.series)) {
+            self.keep(env, entry, overdue);
+        }
+        for series in &changes.erased {
+            self.review_series(env, *series, overdue);
+        }
+    }
+
+    pub(super) fn review_all(&mut self, env: &Env<'_>, overdue: Duration) {
+        let state = self.ledger.state.clone();
+        let is_gone = |(series, version): &(Series, _)| series.entry(&state, *version).is_none();
+        let gone = Vec::from_iter(self.fetcher.wanted().filter(|(_, row, _)| is_gone(row)));
+        for (id, ..) in gone {
+            self.fetcher.forget(&id);
+        }
+        self.last_erasure = 0;
+        let mut reviewed = None;
+        for entry in state.iter(ENTRIES).filter_map(|(key, row)| Entry::decode(&key, &row)) {
+            if reviewed == Some(entry.series) {
+                continue;
+            }
+            if entry.is_erased(&state) {
+                self.review_series(env, entry.series, overdue);
+                reviewed = Some(entry.series);
+            } else {
+                self.keep(env, &entry, overdue);
+            }
+        }
+    }
+
+    /// Names or fetches the blob of an entry that is not erased, if this node's member is a reader.
+    fn keep(&mut self, env: &Env<'_>, entry: &Entry, overdue: Duration) {
+        if !entry.is_for(&self.membership.account) {
+            return;
+        }
+        let id = BlobId::of(entry);
+        self.uploads.remove(&id);
+        // In this order, because a transfer can complete the blob between two looks at the index.
+        if self.holds(env, &id) {
+            self.fetcher.forget(&id);
+        } else {
+            self.fetcher.want(id, entry, overdue);
+        }
+        if env.blobs.info(&id).is_some_and(|it| !it.is_named) && !self.to_destroy.contains(&id) {
+            self.to_name.insert(id);
+        }
+    }
+
+    /// Keeps the blobs of a series that an entry names, and destroys those that an erasure has ended.
+    pub(super) fn review_series(&mut self, env: &Env<'_>, series: Series, overdue: Duration) {
+        let state = &self.ledger.state;
+        let erased_in = series.erased_in(state).0;
+        // No write can name an upload that is older than an erasure of its series.
+        let stored = env.blobs.of_series(series).into_iter().map(|(id, info)| (id, info.after));
+        let older =
+            stored.chain(self.uploads.of_series(series)).filter(|(_, after)| *after < erased_in);
+        let mut ended = BTreeSet::from_iter(older.map(|(id, _)| id));
+        let mut kept = Vec::new();
+        let mut is_reader = false;
+        for entry in series.entries(state) {
+            if entry.is_erased(state) {
+                ended.insert(BlobId::of(&entry));
+                is_reader |= entry.is_for(&self.membership.account);
+            } else {
+                kept.push(entry);
+            }
+        }
+        if is_reader {
+            self.last_erasure = self.last_erasure.max(last_erasure(state, series));
+        }
+        for entry in &kept {
+            ended.remove(&BlobId::of(entry));
+            self.keep(env, entry, overdue);
+        }
+        for id in ended {
+            self.fetcher.forget(&id);
+            if env.blobs.info(&id).is_some()
+                || self.storing.contains_key(&id)
+                || self.is_upload(&id)
+            {
+                self.destroy(id);
+            }
+        }
+    }
+}
