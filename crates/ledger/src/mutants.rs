@@ -446,6 +446,8 @@ mutants! {
         AcknowledgedWithOneCopy,
         /// A node lets an upload expire by its own clock, although it may lack the block that names it.
         ExpiredByOwnClock,
+        /// The executor erases a whole series for a request that names one version.
+        ErasureIgnoresVersion,
     }
 }
 

@@ -62,6 +62,7 @@ use quorate_ledger::state::{Maps, WriteSet};
 pub use change::{admit_result, is_candidate, next_view};
 pub use checked::{CheckedTrx, DecodedTrx};
 pub use committee::Position;
+pub use detached::erasing::erased_by_mark;
 pub use entries::{charter, next_owners, owners, owners_after};
 pub(crate) use execute::maps_if;
 pub use execute::{Executed, evaluate, execute, genesis_state};

@@ -597,3 +597,7 @@ pub const MAX_BLOBS_IN_MESSAGE: usize = 2048;
 
 /// Most blobs that the store names or destroys with one sync. An erasure waits for at most one such batch of names.
 pub const MAX_BLOBS_IN_TASK: usize = 8192;
+
+/// Most entries that the erasure of one version reads, to refund further writes of the same reference. That bounds its
+/// work. It erases older ones too, but their bytes count towards the quota until the whole series is erased.
+pub const MAX_REFUNDED_ENTRIES: usize = 64;

@@ -75,6 +75,12 @@ super::format::properties! {
     EXACT = 2 {
         /// Whether a rule calls a field unchanged only if indexes and clients do.
         has_strict_rules,
+
+        /// Whether a member can erase detached values without a write to their key, and one version alone.
+        erases_by_request,
+
+        /// Whether the entries of detached values, which no member can delete, share the allowance of deleted keys.
+        spares_detached_entries,
     }
 }
 

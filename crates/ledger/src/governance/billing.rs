@@ -9,6 +9,7 @@
 //! | USE-5 | Writes that wait for a chain also cost the most that their release can, so that no quota has to refuse it. |
 //! | USE-6 | From revision 1 on, an account's tombstones count towards its quota only as far as they exceed an [allowance](Usage::allowance). |
 //! | USE-7 | A group that gets revision 1 counts its tombstones over several blocks, in the order of map and key. USE-6 holds for those that it has reached. |
+//! | USE-8 | From revision 2 on, USE-6 and USE-7 treat the entries of detached values as tombstones, because they too stay for ever. |
 //!
 //! The [`Recorder`] writes the usage after a block. A [`Meter`] tells it at each place.
 
@@ -303,6 +304,9 @@ impl<'a> Meter<'a> {
             let held = Held { charge, has_value: value.is_some() };
             if self.tombstones.counts(map, key) {
                 bill.deleted.replace(before.as_tombstone(), held.as_tombstone());
+            }
+            if self.tombstones.counts_detached(map, key) {
+                bill.deleted.replace(before.charge, charge);
             }
             bill.held.push((name, held));
             let has_count =

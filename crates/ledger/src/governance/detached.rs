@@ -9,16 +9,18 @@
 //! `docs/spec/detached.md` has the bytes.
 
 mod blob;
+mod erase;
 mod manifest;
 mod reference;
 mod rows;
 
 pub use self::blob::{Blob, BlobId, BlobIndex, BlobInfo, Condition, is_large, readers_digest};
+pub use self::erase::Erase;
 pub use self::manifest::{Manifest, PIECE, PieceHashes, Salt};
 pub use self::reference::{ERASED, Readers, Reference};
 pub use self::rows::{
-    CONFIRMED, ENTRIES, ERASURE_MAPS, ERASURES, Entry, Erasure, QUOTAS, Series, USAGE, confirmed,
-    erasures, quota, usage,
+    CONFIRMED, ENTRIES, ERASED_VALUES, ERASURE_MAPS, ERASURES, Entry, Erasure, QUOTAS, REFUNDS,
+    Series, USAGE, confirmed, erasures, quota, usage,
 };
 use super::maps::NAMES;
 pub use super::rule::ERASING;

@@ -39,7 +39,8 @@ pub const ENDED: &str = "quorate.ended";
 pub const QUOTAS: &str = "quorate.quotas";
 /// The bytes (8) that an account uses.
 pub const USAGE: &str = "quorate.usage";
-/// The part (8) of these bytes that deleted keys take. The empty key says up to where they are counted.
+/// The part (8) of these bytes that deleted keys take. The empty key says up to where they are counted. From
+/// revision 2 on it includes the entries of detached values, for which the key `00` says that.
 pub const DELETED: &str = "quorate.deleted";
 /// Approved users of a private group.
 pub const USERS: &str = "quorate.users";

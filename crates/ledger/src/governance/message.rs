@@ -4,6 +4,7 @@ use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
 use quorate_crypto::recipient::EncryptPublicKey;
 
+use super::detached::Erase;
 use super::member::read_encrypt_key;
 use super::{Name, Proposal, Record, Verdict, Vote};
 use crate::chain::trx::is_signed_by;
@@ -153,6 +154,8 @@ pub enum Message {
     ReplaceApplication(Box<Application>),
     /// `07`: the sender's node has carried out all [erasures](super::detached::Erasure) up to this number.
     Erased(u64),
+    /// `08`: the sender erases detached values.
+    Erase(Erase),
 }
 
 impl Message {
@@ -170,7 +173,7 @@ impl Message {
             Self::Propose { proposal, .. } => Some(proposal.digest()),
             Self::Vote { proposal, .. } => Some(*proposal),
             Self::Join(_) | Self::Register(_) | Self::Unregister(_) | Self::Holds(_) => None,
-            Self::ReplaceApplication(_) | Self::Erased(_) => None,
+            Self::ReplaceApplication(_) | Self::Erased(_) | Self::Erase(_) => None,
         }
     }
 
@@ -194,7 +197,7 @@ impl Message {
             Self::Register(application) | Self::ReplaceApplication(application) => {
                 application.verify(group, sender)
             }
-            Self::Unregister(_) | Self::Holds(_) | Self::Erased(_) => true,
+            Self::Unregister(_) | Self::Holds(_) | Self::Erased(_) | Self::Erase(_) => true,
         };
         let is_signed = is_signed || mutated(Mutant::GovernUnsigned);
         if is_signed { Ok(()) } else { Err("a signature in it does not verify") }
@@ -238,6 +241,10 @@ impl Canonical for Message {
                 writer.u8(7);
                 writer.u64(*number);
             }
+            Self::Erase(request) => {
+                writer.u8(8);
+                request.write(writer);
+            }
         }
     }
 
@@ -254,6 +261,7 @@ impl Canonical for Message {
             5 => Self::Holds(reader.u32()?),
             6 => Self::ReplaceApplication(Box::new(Application::read(reader)?)),
             7 => Self::Erased(reader.u64()?),
+            8 => Self::Erase(Erase::read(reader)?),
             _ => return Err(CodecError::Invalid("kind of GOVERN payload")),
         })
     }

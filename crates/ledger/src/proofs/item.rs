@@ -11,8 +11,9 @@ use crate::chain::receipt::Receipt;
 use crate::chain::result::TrxResult;
 use crate::chain::trx::batch::BatchHead;
 use crate::chain::trx::decrypt_payload;
+use crate::encoding::codec::Canonical as _;
 use crate::encoding::proto::{MapWrite, Trx, TrxType};
-use crate::governance::RuleRefusal;
+use crate::governance::{Message, RuleRefusal};
 use crate::parallel::{self, read_item};
 use crate::proofs::NoWrites;
 use crate::proofs::trx_writes::writes_of;
@@ -149,6 +150,12 @@ impl ProvedItem {
         let payload = self.plaintext.as_deref()?;
         let batch = match self.trx.trx_type()? {
             TrxType::MapWrite => read_map_writes(payload).ok()?,
+            TrxType::Govern => {
+                let Message::Erase(request) = Message::from_bytes(payload).ok()? else {
+                    return None;
+                };
+                return breach.among(&[request.as_mark()]);
+            }
             TrxType::Parallel => match read_item(payload, &self.trx.group_id).ok()? {
                 parallel::Item::Write(parts) => {
                     parts.into_iter().find(|part| part.title.is_empty())?.writes?

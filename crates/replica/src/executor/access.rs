@@ -123,10 +123,19 @@ pub fn may_write<'a>(
         Reason::WrongRole => Denial::Reader,
         _ => Denial::NotAMember,
     })?;
+    is_listed_for(state, sender, targets)
+}
+
+/// The part of ACC-1 that does not depend on the sender's role.
+pub(super) fn is_listed_for<'a>(
+    state: &dyn Maps,
+    sender: &Sender,
+    targets: impl IntoIterator<Item = Target<'a>>,
+) -> Result<(), Denial> {
     if !layout::permitted(state, sender, TrxType::MapWrite) {
         return Err(Denial::Listed);
     }
-    writers::permit(state, sender, targets).map_err(Denial::Rule)
+    writers::permit(state, sender, targets.into_iter()).map_err(Denial::Rule)
 }
 
 /// ACC-1 as a node checks it for its clients, with the exception of ACC-4.

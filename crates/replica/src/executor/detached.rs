@@ -1,4 +1,4 @@
-//! [Detached values](quorate_ledger::governance::detached), in consortia of revision 1 that are not private.
+//! [Detached values](quorate_ledger::governance::detached), in consortia that are not private, from revision 1 on.
 //!
 //! | line | rule |
 //! |---|---|
@@ -9,21 +9,22 @@
 //! | DET-5 | A member's node confirms all erasures up to a number, which is higher than its last one. |
 //! | DET-6 | A trx makes at most [`MAX_DETACHED_WRITES`] writes for all this, and its further items are refused. A write to parallel chains can do none of it. |
 
+pub(super) mod erasing;
+
 use std::collections::BTreeMap;
 
-use quorate_cel::Write;
 use quorate_ledger::chain::map_write::{Version, WriteError};
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::ids::{Address, BlockId};
 use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch};
+use quorate_ledger::governance;
 use quorate_ledger::governance::detached::{
-    self, CONFIRMED, ENTRIES, ERASED, ERASING, ERASURES, Entry, Erasure, Readers, Reference,
-    Series, USAGE,
+    self, CONFIRMED, ENTRIES, ERASED, ERASURES, Entry, Erasure, Readers, Reference, Series, USAGE,
 };
-use quorate_ledger::governance::{self, Coverage};
 use quorate_ledger::state::{Maps, StateView, sealed};
 
+use self::erasing::ErasedValue;
 use super::committee::Position;
 use super::rules::{Payload, RuleContext};
 use super::values::BlockRules;
@@ -32,7 +33,7 @@ use crate::limits::{MAX_DETACHED_WRITES, MAX_ERASED_SERIES};
 /// The writes of a reference: its entry, and its writer's usage.
 const OF_REFERENCE: usize = 2;
 /// Most writes of an erasure: a row and a usage for each series, and the last number.
-const OF_ERASURE: usize = 2 * MAX_ERASED_SERIES + 1;
+pub(super) const OF_ERASURE: usize = 2 * MAX_ERASED_SERIES + 1;
 
 /// Most writes that a value can cause beside its own. One that its writer has sealed may be anything.
 fn writes_of(write: &MapWrite) -> usize {
@@ -81,6 +82,7 @@ pub(super) fn confirm(
 pub(super) struct Plan {
     entries: Vec<Entry>,
     erasures: Vec<Erasure>,
+    value: Option<ErasedValue>,
     usage: BTreeMap<Address, u64>,
 }
 
@@ -99,6 +101,9 @@ impl Plan {
 
     /// DET-4: writes the other rows.
     pub(super) fn complete(self, state: &mut StateView<'_>) -> Result<(), WriteError> {
+        if let Some(value) = &self.value {
+            value.write(state)?;
+        }
         for (account, bytes) in self.usage {
             state.put(USAGE, account, bytes.to_be_bytes())?;
         }
@@ -185,7 +190,7 @@ impl<'a> Detaching<'a> {
             // Writing a key's value again is the way to guard a transaction.
             let is_unchanged = || asked.state.compared(map, key).as_deref() == Some(&*value);
             if *value == *ERASED {
-                if !self.erase(asked, (map, key), &mut plan, units) && !is_unchanged() {
+                if !self.erase(asked, map, key, &mut plan, units) && !is_unchanged() {
                     return Err(Reason::NotAWriter);
                 }
             } else if Reference::is_claimed_by(&value) && !is_unchanged() {
@@ -219,7 +224,8 @@ impl<'a> Detaching<'a> {
         let mut readers = readers.ok_or(Reason::NoSuchMember)?;
         readers.sort_unstable();
         let series = Series::new(map, key, account);
-        let is_due = (series.erased_in(state).0..self.block.0).contains(&after);
+        let is_due = (series.erased_in(state).0..self.block.0).contains(&after)
+            && series.erasure_of(state, &commitment).is_none();
         if !is_due || self.time_ns.div_euclid(1_000_000_000) > until {
             return Err(Reason::Expired);
         }
@@ -233,46 +239,4 @@ impl<'a> Detaching<'a> {
         plan.entries.push(Entry { series, version, commitment, size, total, readers, map, key });
         Ok(())
     }
-
-    /// DET-3. Returns whether it erases a series.
-    fn erase(
-        &mut self,
-        asked: &Asked<'_>,
-        (map, key): (&str, &[u8]),
-        plan: &mut Plan,
-        units: &mut u64,
-    ) -> bool {
-        let (state, (eraser, account)) = (asked.state, self.identify(asked.sender));
-        let own = Series::new(map, key, account).last(state);
-        let others = Series::all(state, map, key).filter(|series| series.writer != account);
-        let others = others.filter_map(|series| series.last(state));
-        let others = others.filter(|entry| is_permitted(asked, entry, units));
-        let before = plan.erasures.len();
-        for Entry { series, total, .. } in own.into_iter().chain(others).take(MAX_ERASED_SERIES) {
-            *plan.usage_of(state, series.writer) -= total;
-            let number = detached::erasures(state) + 1 + plan.erasures.len() as u64;
-            let (block, time) = (self.block, self.time_ns);
-            plan.erasures.push(Erasure { series, block, number, eraser, time });
-        }
-        plan.erasures.len() > before
-    }
-}
-
-/// DET-3: whether the rules let the sender erase the series that ends with this entry, which they see as `old`.
-fn is_permitted(
-    &Asked { state, rules, sender, .. }: &Asked<'_>,
-    last: &Entry,
-    units: &mut u64,
-) -> bool {
-    let Some(rules) = rules.filter(|_| *units > 0) else { return false };
-    let name = |account| governance::name_of(state, account).unwrap_or_default();
-    let mut names = Vec::from_iter(last.readers.iter().map(name));
-    names.sort_unstable();
-    let readers = if names.is_empty() { Readers::All } else { Readers::Named(names) };
-    let (commitment, size, writer) = (last.commitment, last.size, name(&last.series.writer));
-    let old = Reference { commitment, size, writer, readers, after: 0, until: 0 }.encode();
-    let write =
-        Write { map: &last.map, key: &last.key, old: Some(old.as_bytes()), new: Some(ERASED) };
-    let maps = [Coverage::ALL_MAPS, &last.map].map(|map| format!("{ERASING}{map}"));
-    rules.permits(state, sender, (&maps, write), units)
 }

@@ -15,7 +15,9 @@ use quorate_ledger::encoding::proto::{
     ActionType, AnnounceItem, AnnounceType, ChangeConsensusResultBundle, MapWrite, MapWriteBatch,
     MapWriteOp, Trx, TrxType,
 };
+use quorate_ledger::governance::Message;
 use quorate_ledger::governance::billing::Meter;
+use quorate_ledger::governance::detached::Erase;
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::entry::{CHARTER, GROUP};
 use quorate_ledger::state::write_log::{Author, WriteLog};
@@ -197,6 +199,23 @@ impl<'t> Execution<'_, 't> {
         Ok(result)
     }
 
+    /// Executes a request to erase detached values.
+    fn erase(
+        &mut self,
+        sender: &Sender,
+        request: &Erase,
+        units: u64,
+    ) -> Result<TrxResult, WriteError> {
+        let Some(detaching) = &mut self.detaching else {
+            return Ok(TrxResult::Refused { reason: Reason::InvalidAct });
+        };
+        let place = self.results.len() as u32;
+        let asked = Asked { state: &self.state, rules: self.block.rules.as_ref(), sender, place };
+        let (result, plan) = detaching.plan_request(&asked, request, units)?;
+        self.plan = plan;
+        Ok(result)
+    }
+
     fn write(
         &mut self,
         trx: &Trx,
@@ -241,6 +260,9 @@ impl<'t> Execution<'_, 't> {
                 if let Err(refusal) = done {
                     let reason = refusal.recorded_at_its_place(position.view.format);
                     return Ok(TrxResult::Refused { reason: reason.unwrap_or(Reason::InvalidAct) });
+                }
+                if let Message::Erase(request) = &**message {
+                    return self.erase(sender, request, units);
                 }
                 Ok(())
             }

@@ -2,7 +2,7 @@
 //!
 //! | line | rule |
 //! |---|---|
-//! | GOV-1 | A block takes a GOVERN trx only if it would change the state at the parent. So a member without the right to write cannot fill the ledger, and no list, rule or quota needs to stop a vote. |
+//! | GOV-1 | A block takes a GOVERN trx only if it would change the state at the parent, or is an erasure (DET-9). So a member without the right to write cannot fill the ledger with acts, and no list, rule or quota needs to stop a vote. |
 //! | GOV-2 | No block takes a new proposal whose acts could not take effect at once. |
 //! | GOV-3 | The vote that approves a proposal carries out all its acts, or else none: the proposal then fails with the act and the reason (`govern/acts.rs`). |
 //! | GOV-4 | Each block ends by deleting what has expired, and by failing open proposals under which the group has changed. |
@@ -89,6 +89,7 @@ pub(super) fn writes(message: &Message) -> usize {
         Message::Join(_) | Message::Register(_) | Message::Unregister(_) => MEMBER_WRITES,
         Message::ReplaceApplication(_) => MEMBER_WRITES,
         Message::Holds(_) | Message::Erased(_) => 1,
+        Message::Erase(_) => super::detached::OF_ERASURE,
     }
 }
 
@@ -169,6 +170,8 @@ pub(super) fn execute(
         Message::Erased(number) => super::detached::confirm(state, sender, *number)
             .map_err(Denied::from)
             .and_then(|written| Ok(written?)),
+        // The block carries the request out, because it has the rules for values and their budget.
+        Message::Erase(request) => return super::detached::erasing::admit(state, sender, request),
         Message::Holds(generation) => {
             let holders =
                 generations::holders_with(state, governance::address_of(sender), *generation);

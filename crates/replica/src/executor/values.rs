@@ -5,7 +5,7 @@
 //! | VAL-1 | Act 9 sets or deletes the rule for a map and a prefix, or for all maps, of the group or of one parallel chain ([`crate::parallel::rules`]). None names a map of the system. In a private group a rule for its own maps names a `public:` map, because producers can read no other. |
 //! | VAL-2 | A trx whose conditions hold is refused as a whole unless all rules that cover one of its keys accept what it does to that key. No rule sees the barrier of a linearizable read. |
 //! | VAL-3 | Writes that wait for a chain are judged at their own place, and again at the place that releases them. There the rules see only the keys that no later write has superseded, and a refusal discards all. |
-//! | VAL-4 | Each trx has a budget of its own, so its result does not depend on what others have spent. If the rest of the block's budget might not pay for a trx, this and all later trxs that can write to maps wait for the next block. |
+//! | VAL-4 | Each trx has a budget of its own, so its result does not depend on what others have spent. If the rest of the block's budget might not pay for a trx, this and all later trxs that can write to maps or erase wait for the next block. |
 //! | VAL-5 | A batch has the budget of its items together, and at most [`MAX_BATCH_UNITS`], so that some block can pay for it. Half of it is reserved for the items in equal parts. An item may spend what earlier ones have left and later ones have not reserved, up to the budget of a trx. |
 //! | VAL-6 | From revision 1 on, all rules are evaluated in the exact edition of the language, and from revision 2 on in the strict one, also those that were set before. |
 
@@ -20,7 +20,7 @@ use quorate_cel::{Edition, Write};
 use quorate_ledger::chain::result::TrxResult;
 use quorate_ledger::chain::trx::{MAX_MAP_WRITES, Sender};
 use quorate_ledger::encoding::proto::MapWriteBatch;
-use quorate_ledger::governance::{self, maps::RULES};
+use quorate_ledger::governance::{self, Message, maps::RULES};
 use quorate_ledger::state::{Maps, StateView, WriteSet};
 
 pub(crate) use self::act::set;
@@ -86,7 +86,11 @@ impl BlockRules {
         position: &Position<'_>,
         state: &StateView<'_>,
     ) -> Option<Self> {
-        let (private, time_ns) = (ground.private(), position.timestamp);
+        Self::at(state, ground.private(), position.timestamp)
+    }
+
+    /// [`Self::of`] for a block with this time.
+    pub(super) fn at(state: &StateView<'_>, private: bool, time_ns: i64) -> Option<Self> {
         let has_rules = state.has_rows(RULES);
         has_rules.then(|| Self {
             judge: Rc::default(),
@@ -112,8 +116,9 @@ impl BlockRules {
     /// VAL-4: whether a trx waits for the next block.
     pub(super) fn postpones(&mut self, trx: &Admitted) -> bool {
         let is_judged = |item: &Admitted| matches!(&item.payload, Payload::Maps(batch) if Target::all("", &batch.entries).next().is_some());
-        let most = match trx.payload {
+        let most = match &trx.payload {
             Payload::Parallel(_) => RELEASE_UNITS,
+            Payload::Govern(message) if matches!(**message, Message::Erase(_)) => budget(1),
             _ if trx.parts().iter().any(is_judged) => budget(trx.parts().len()),
             _ => return false,
         };

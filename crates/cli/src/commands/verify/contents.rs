@@ -94,6 +94,7 @@ enum Payload<'a> {
     ReplaceApplication { new_key: MemberPublicKey, name: &'a str },
     Holds { holds_generation: u32 },
     Erased { confirms_erasures: u64 },
+    Erase { erases_key: String, map: &'a str, version: Option<String> },
     Unregister { removes: String },
 }
 
@@ -296,6 +297,11 @@ fn act(message: &governance::Message) -> Payload<'_> {
         }
         governance::Message::Holds(generation) => Payload::Holds { holds_generation: *generation },
         governance::Message::Erased(number) => Payload::Erased { confirms_erasures: *number },
+        governance::Message::Erase(request) => Payload::Erase {
+            erases_key: name_of(&request.key),
+            map: &request.map,
+            version: request.version.map(|version| version.to_string()),
+        },
         governance::Message::Unregister(address) => {
             Payload::Unregister { removes: format!("0x{}", hex::encode(address)) }
         }

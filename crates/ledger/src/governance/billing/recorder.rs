@@ -278,6 +278,9 @@ impl Made {
             let [old, new] = [before, Some(entry)].map(|it| charge(it.filter(is_tombstone)));
             self.tombstones.changes.replace(old, new);
         }
+        if self.tombstones.counts_detached(&map, &key) {
+            self.tombstones.replace_detached(charge(before), charge(Some(entry)));
+        }
         let first = if is_system { NOBODY } else { payer };
         let counted = self.counts.entry(map.clone()).or_insert_with(|| count_in(base, &map, first));
         counted.now.count += u64::from(entry.stored().is_some());

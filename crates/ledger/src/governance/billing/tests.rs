@@ -179,3 +179,26 @@ fn an_upgraded_group_counts_its_tombstones_in_steps_while_members_write() {
     assert!(!Usage::of(&state, &account).is_counting);
     assert_eq!((rows(&state, USAGE), rows(&state, DELETED)), (sums(&state), tombstones(&state)));
 }
+
+#[test]
+fn revision_2_counts_each_entry_of_a_detached_value_once_while_members_write() {
+    let account = member(1).public().address();
+    let entered = |base: &State, keys: &[u32]| {
+        written(base, |view| {
+            for key in keys {
+                view.put(governance::detached::ENTRIES, key.to_be_bytes(), []).unwrap();
+            }
+            view.bill(0);
+        })
+    };
+    let old = Vec::from_iter(1..2 * MAX_COUNTED_AT_ONCE as u32 + 9);
+    let state = entered(&revised(&State::new()), &old);
+    assert_eq!(Usage::of(&state, &account).deleted, Some(0));
+    let state = written(&state, |view| view.put(GROUP, REVISION, [2]).unwrap());
+    // One key lies before the place that the count has reached, and one behind it.
+    let state = entered(&state, &[0, u32::MAX]);
+    assert!(Usage::of(&state, &account).is_counting);
+    let state = entered(&state, &[u32::MAX - 1]);
+    assert!(!Usage::of(&state, &account).is_counting);
+    assert_eq!(rows(&state, DELETED), sums(&state));
+}

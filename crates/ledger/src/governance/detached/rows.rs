@@ -14,8 +14,12 @@ use crate::state::Maps;
 pub const ENTRIES: &str = "quorate.detached";
 /// An [`Erasure`] for each time that a series has lost its bytes.
 pub const ERASURES: &str = "quorate.detached.erasures";
+/// An [`Erasure`] for each value that was erased alone, by its series and its commitment.
+pub const ERASED_VALUES: &str = "quorate.detached.erased";
+/// For a series, the block (8) of its last erasure, and the bytes (8) of the values that were erased alone since then.
+pub const REFUNDS: &str = "quorate.detached.refunds";
 /// The maps in which each erasure adds a row whose key begins with its series.
-pub const ERASURE_MAPS: &[&str] = &[ERASURES];
+pub const ERASURE_MAPS: &[&str] = &[ERASURES, ERASED_VALUES];
 /// For the address of a node's key, the number (8) up to which it has carried out all erasures. The empty key has the
 /// last number.
 pub const CONFIRMED: &str = "quorate.detached.confirmed";
@@ -55,7 +59,7 @@ pub fn confirmed(state: &dyn Maps, key: &Address) -> u64 {
     number(state, CONFIRMED, key).unwrap_or_default()
 }
 
-/// The detached values that one member has written to one key. An erasure ends all of them at once.
+/// The detached values that one member has written to one key. An erasure ends all of them, or one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Series {
     /// The beginning of a hash of map and key.
@@ -113,21 +117,44 @@ impl Series {
         Entry::decode(&key, &state.get(ENTRIES, &key)?)
     }
 
-    /// Its erasures, the latest first.
+    /// The erasures of the whole series, the latest first.
     pub fn erasures<'a>(&self, state: &'a dyn Maps) -> impl Iterator<Item = Erasure> + use<'a> {
         self.rows(state, ERASURES, Erasure::decode)
     }
 
-    /// The block of its last erasure, or block 0. The entries up to that block are erased.
+    /// The block of the last erasure of the whole series, or block 0. The entries up to that block are erased.
     #[must_use]
     pub fn erased_in(&self, state: &dyn Maps) -> BlockId {
         self.erasures(state).next().map_or(BlockId(0), |erasure| erasure.block)
     }
 
-    /// Its last entry, unless that is erased.
+    /// Its last entry, unless the whole series was erased since. That entry may have been erased alone.
     #[must_use]
     pub fn last(&self, state: &dyn Maps) -> Option<Entry> {
-        self.entries(state).next().filter(|entry| !entry.is_erased(state))
+        self.entries(state).next().filter(|entry| entry.version.block > self.erased_in(state))
+    }
+
+    /// The erasure that has ended only the value with this commitment.
+    #[must_use]
+    pub fn erasure_of(&self, state: &dyn Maps, commitment: &Digest) -> Option<Erasure> {
+        let row = state.get(ERASED_VALUES, &self.row(&commitment.0))?;
+        let (block, rest) = row.split_first_chunk::<8>()?;
+        Erasure::decode(&self.row(block), rest)
+    }
+
+    /// The part of the last entry's [total](Entry::total) that its writer has got back for values that were erased alone.
+    #[must_use]
+    pub fn refunded(&self, state: &dyn Maps) -> u64 {
+        let Some(row) = state.get(REFUNDS, &self.row(&[])) else { return 0 };
+        let bytes = row.strip_prefix(&self.erased_in(state).0.to_be_bytes()[..]);
+        bytes.and_then(<[u8]>::first_chunk).copied().map_or(0, u64::from_be_bytes)
+    }
+
+    /// Its key and its value in [`REFUNDS`], after a further refund of so many bytes.
+    #[must_use]
+    pub fn encode_refund(&self, state: &dyn Maps, bytes: u64) -> (Vec<u8>, Vec<u8>) {
+        let numbers = [self.erased_in(state).0, self.refunded(state) + bytes];
+        (self.row(&[]), numbers.map(u64::to_be_bytes).concat())
     }
 
     /// The series of all members that have written a detached value to a key.
@@ -175,6 +202,12 @@ pub struct Entry {
 }
 
 impl Entry {
+    /// The entry that the write with this version has made for a key, whoever its writer is.
+    #[must_use]
+    pub fn find(state: &dyn Maps, map: &str, key: &[u8], version: Version) -> Option<Self> {
+        Series::all(state, map, key).find_map(|series| series.entry(state, version))
+    }
+
     /// Its key and its value in [`ENTRIES`].
     #[must_use]
     pub fn encode(&self) -> (Vec<u8>, Vec<u8>) {
@@ -216,17 +249,20 @@ impl Entry {
     /// The erasure that has ended it.
     #[must_use]
     pub fn erasure(&self, state: &dyn Maps) -> Option<Erasure> {
-        self.series.erasures(state).take_while(|it| it.block >= self.version.block).last()
+        let of_series = self.series.erasures(state).take_while(|it| it.block >= self.version.block);
+        let alone = self.series.erasure_of(state, &self.commitment);
+        of_series.chain(alone).min_by_key(|erasure| erasure.number)
     }
 
-    /// Whether a later write has erased it. No block has an entry behind an erasure of its series.
+    /// Whether it is erased. No block has an entry behind an erasure of its series.
     #[must_use]
     pub fn is_erased(&self, state: &dyn Maps) -> bool {
         self.series.erased_in(state) >= self.version.block
+            || self.series.erasure_of(state, &self.commitment).is_some()
     }
 }
 
-/// The end of all entries of a series up to a block.
+/// The end of all entries of a series up to a block, or of those with one commitment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Erasure {
     /// The series.
@@ -247,6 +283,13 @@ impl Erasure {
     pub fn encode(&self) -> (Vec<u8>, Vec<u8>) {
         let value = [&self.number.to_be_bytes()[..], &self.eraser, &self.time.to_be_bytes()];
         (self.series.row(&self.block.0.to_be_bytes()), value.concat())
+    }
+
+    /// Its key and its value in [`ERASED_VALUES`].
+    #[must_use]
+    pub fn encode_for(&self, commitment: &Digest) -> (Vec<u8>, Vec<u8>) {
+        let (_, rest) = self.encode();
+        (self.series.row(&commitment.0), [&self.block.0.to_be_bytes()[..], &rest].concat())
     }
 
     /// Reads a row of [`ERASURES`].

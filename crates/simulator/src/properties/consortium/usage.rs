@@ -19,12 +19,15 @@ pub(super) type Usage = BTreeMap<Address, (u64, u64)>;
 /// The usage of each account, if the state has the same.
 pub(super) fn counted(state: &State, accounts: &BTreeSet<Address>) -> Result<Usage, Violation> {
     let (mut sums, spares) = (Usage::new(), governance::revision(state).spares_deleted_keys());
+    let spares_detached = governance::revision(state).spares_detached_entries();
     for (map, key, entry) in state.all_entries() {
         if accounts.contains(&entry.payer) {
             let bytes = (64 + map.len() + key.len() + entry.encode().len()) as u64;
             let (all, deleted) = sums.entry(entry.payer).or_default();
             *all += bytes;
-            *deleted += if spares && entry.stored().is_none() { bytes } else { 0 };
+            let is_spared = (spares && entry.stored().is_none())
+                || (spares_detached && map == "quorate.detached");
+            *deleted += if is_spared { bytes } else { 0 };
         } else if entry.payer != [0; 20] || !map.starts_with("quorate.") {
             return Err(Violation::new(
                 "usage_counted",
@@ -33,7 +36,7 @@ pub(super) fn counted(state: &State, accounts: &BTreeSet<Address>) -> Result<Usa
         }
     }
     let has = |map, part: fn(&(u64, u64)) -> u64| {
-        let stored = state.iter(map).filter(|(account, _)| !account.is_empty());
+        let stored = state.iter(map).filter(|(account, _)| account.len() == 20);
         let own = sums.iter().filter(|(_, sum)| part(sum) > 0);
         let own = own.map(|(account, sum)| (account.to_vec(), part(sum).to_be_bytes().to_vec()));
         stored.map(|(account, bytes)| (account.to_vec(), bytes.to_vec())).eq(own)

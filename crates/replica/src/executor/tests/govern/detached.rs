@@ -1,5 +1,7 @@
 //! DET-1 to DET-6. The members are `Firm a` to `Firm e`.
 
+mod erasing;
+
 use quorate_ledger::chain::result::{Breach, BreachCause};
 use quorate_ledger::governance::detached::{self, ERASED, Readers, Reference, Series};
 use quorate_ledger::state::sealed;
