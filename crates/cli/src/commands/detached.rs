@@ -90,22 +90,40 @@ pub enum Resolved {
     Bytes(Box<(Reference, Download)>),
 }
 
-fn lacks_detached_values(error: &ApiError) -> bool {
+/// Whether the node says that a value is an ordinary one, although it reads like a reference or the mark of an erasure.
+fn is_called_ordinary(error: &ApiError) -> bool {
     matches!(error, ApiError::Refused { code, .. } if code == "NoDetachedValues" || code == "NotDetached")
-        || error.status() == Some(404)
+}
+
+/// The error for a reference or a mark whose meaning the node or a proxy denies.
+fn withheld(error: ApiError) -> CliError {
+    if !is_called_ordinary(&error) && error.status() != Some(404) {
+        return error.into();
+    }
+    CliError::failed(format!(
+        "the key has a detached or erased value, but the node answers: {}",
+        inline(&error.to_string())
+    ))
+    .hint("ask another reader's node with --api URL; `--reference` prints what the ledger has")
 }
 
 impl Resolved {
-    /// Begins to read the bytes if the value is a reference. Outside a consortium any value is an ordinary one.
+    /// Begins to read the bytes if the value is a reference. Outside a consortium any value is an ordinary one, but
+    /// only the node says so. A read that `is_proved` does not take its word.
     ///
     /// # Errors
     /// Also if the value is the mark of an erasure.
-    pub async fn of(kv: &KvApi, (map, key): (&str, &str), stored: &[u8]) -> Result<Self> {
+    pub async fn of(
+        kv: &KvApi,
+        (map, key): (&str, &str),
+        stored: &[u8],
+        is_proved: bool,
+    ) -> Result<Self> {
+        let is_ordinary = |error: &ApiError| !is_proved && is_called_ordinary(error);
         if let Some(reference) = Reference::decode(stored) {
             return match kv.download(map, key.as_bytes(), &reference).await {
-                Err(TransferError::Node(error)) if lacks_detached_values(&error) => {
-                    Ok(Self::Stored)
-                }
+                Err(TransferError::Node(error)) if is_ordinary(&error) => Ok(Self::Stored),
+                Err(TransferError::Node(error)) => Err(withheld(error)),
                 download => Ok(Self::Bytes(Box::new((reference, download?)))),
             };
         }
@@ -113,8 +131,8 @@ impl Resolved {
             return Ok(Self::Stored);
         }
         let copies = match kv.copies(map, key.as_bytes()).await {
-            Err(error) if lacks_detached_values(&error) => return Ok(Self::Stored),
-            copies => copies?.answer,
+            Err(error) if is_ordinary(&error) => return Ok(Self::Stored),
+            copies => copies.map_err(withheld)?.answer,
         };
         let last =
             copies.versions.iter().filter_map(|it| it.erased.as_ref()).max_by_key(|it| it.block);
@@ -178,13 +196,13 @@ pub fn words(value: &[u8]) -> Option<String> {
     if value == ERASED {
         return Some("(erased)".to_owned());
     }
-    let Reference { size, readers, .. } = Reference::decode(value)?;
+    let Reference { size, writer, readers, .. } = Reference::decode(value)?;
     let readers = if let Readers::Named(names) = readers {
         names.join(", ")
     } else {
         "all members".to_owned()
     };
-    Some(inline(&format!("(detached: {} for {readers})", count(size, "byte"))))
+    Some(inline(&format!("(detached: {} from {writer} for {readers})", count(size, "byte"))))
 }
 
 fn state_of(Holder { former, state, .. }: &Holder) -> String {

@@ -128,11 +128,12 @@ impl Showing {
         kv: &KvApi,
         name: (&str, &str),
         stored: &[u8],
+        is_proved: bool,
     ) -> Result<Resolved> {
         if self.reference || self.show_version {
             return Ok(Resolved::Stored);
         }
-        Resolved::of(kv, name, stored).await
+        Resolved::of(kv, name, stored, is_proved).await
     }
 }
 
@@ -466,7 +467,7 @@ async fn get(
         print_line(&inline(version));
         return Ok(None);
     }
-    let resolved = showing.resolve(kv, (map, key), &found.body).await?;
+    let resolved = showing.resolve(kv, (map, key), &found.body, false).await?;
     let Some((value, described)) = resolved.show(&found.body, format).await? else {
         return Ok(None);
     };

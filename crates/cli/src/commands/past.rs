@@ -122,25 +122,25 @@ impl Reader<'_> {
         // A file of the present has the field `version` also for a key without one.
         let is_of_present = self.file.is_some() && self.flags.at.is_none();
         let (mut unit, mut version) = ("block", is_of_present.then_some(None));
-        let (facts, source) =
-            match (self.flags.at, self.file.is_some() || self.flags.anchor.is_some()) {
-                (Some(at), false) => {
-                    let kv = self.kv();
-                    let past = indexed(|| kv.read_at(map, key, at, self.consistency))
-                        .await
-                        .map_err(explain)?;
-                    unit = self.unit().await;
-                    print_note(&format!("after {unit} {}", past.block));
-                    version = Some(past.found.as_ref().and_then(|found| found.version.clone()));
-                    let content =
-                        past.found.map_or(Content::Absent, |found| Content::Plain(found.body));
-                    (
-                        vec![KeyFact::unversioned(map, key.as_bytes(), content)],
-                        Source { at: past.block, ..Source::default() },
-                    )
-                }
-                _ => self.proved(map, Some(key.as_bytes())).await?,
-            };
+        let is_proved = self.file.is_some() || self.flags.anchor.is_some();
+        let (facts, source) = match (self.flags.at, is_proved) {
+            (Some(at), false) => {
+                let kv = self.kv();
+                let past = indexed(|| kv.read_at(map, key, at, self.consistency))
+                    .await
+                    .map_err(explain)?;
+                unit = self.unit().await;
+                print_note(&format!("after {unit} {}", past.block));
+                version = Some(past.found.as_ref().and_then(|found| found.version.clone()));
+                let content =
+                    past.found.map_or(Content::Absent, |found| Content::Plain(found.body));
+                (
+                    vec![KeyFact::unversioned(map, key.as_bytes(), content)],
+                    Source { at: past.block, ..Source::default() },
+                )
+            }
+            _ => self.proved(map, Some(key.as_bytes())).await?,
+        };
         let fact =
             facts.into_iter().find(|fact| fact.key == key.as_bytes()).ok_or_else(other_proof)?;
         let present = fact.content != Content::Absent;
@@ -169,7 +169,7 @@ impl Reader<'_> {
                 // The proof of an erasure is an answer, as that of a key's absence is.
                 let reference = showing.reference || (self.file.is_some() && stored == ERASED);
                 let resolved = Showing { reference, ..showing }
-                    .resolve(&self.kv(), (map, key), stored)
+                    .resolve(&self.kv(), (map, key), stored, is_proved)
                     .await?;
                 self.file.iter().try_for_each(|file| resolved.complete(file))?;
                 if let Some((value, described)) = resolved.show(stored, format).await? {

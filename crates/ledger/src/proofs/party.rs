@@ -15,6 +15,15 @@ pub struct Party {
     pub key: String,
 }
 
+impl Party {
+    /// Whether it is the member with this name, or one of that member's applications.
+    #[must_use]
+    pub fn acts_for(&self, member: &str) -> bool {
+        let rest = self.name.as_deref().and_then(|name| name.strip_prefix(member));
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    }
+}
+
 impl fmt::Display for Party {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.name {

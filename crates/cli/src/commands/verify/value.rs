@@ -27,7 +27,7 @@ use crate::commands::detached::Salted;
 use crate::commands::kv::Stored;
 use crate::error::{CliError, Result};
 use crate::input;
-use crate::output::{Report, count};
+use crate::output::{Report, count, inline};
 
 #[derive(Serialize)]
 struct ShownKey<'a> {
@@ -38,6 +38,9 @@ struct ShownKey<'a> {
     unreadable: bool,
     version: Option<String>,
     writer: Option<&'a WrittenBy>,
+    /// Its `writer` has written the bytes. The field above names who has last written the key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reference: Option<Reference>,
     #[serde(flatten)]
     value: Stored<'a>,
 }
@@ -52,6 +55,7 @@ impl<'a> ShownKey<'a> {
             unreadable: fact.content == Content::Unreadable,
             version: fact.version.map(|version| version.to_string()),
             writer: fact.writer.as_ref(),
+            reference: fact.content.plain().and_then(Reference::decode),
             value: Stored::of(fact.content.plain()),
         }
     }
@@ -112,7 +116,6 @@ pub(super) fn with_bytes(
     #[derive(Serialize)]
     struct Matched<'a> {
         file: &'a Path,
-        reference: &'a Reference,
     }
     let (file, trust) = (read(&args.file)?, trust::of_blocks(args, None)?);
     let not_detached = || CliError::failed("the proof is not that of one detached value");
@@ -129,7 +132,7 @@ pub(super) fn with_bytes(
         return Err(CliError::failed(format!("{name} is not the value that the proof shows")));
     }
     report.human = format!("{name} is exactly this value:\n{}", report.human);
-    Ok(report.with(&Matched { file: bytes, reference: &reference }))
+    Ok(report.with(&Matched { file: bytes }))
 }
 
 fn of_claim(
@@ -281,7 +284,14 @@ fn sentence(fact: &KeyFact, says: Verb) -> String {
 /// The sentence, and after `separator` who has written the key.
 fn with_writer(fact: &KeyFact, says: Verb, separator: &str) -> String {
     let verb = if fact.content == Content::Absent { "deleted" } else { "written" };
-    let by = fact.writer.as_ref().map(|writer| format!("{separator}{verb} by {writer}"));
+    let reference = fact.content.plain().and_then(Reference::decode);
+    let by = fact.writer.as_ref().map(|writer| match &reference {
+        Some(reference) if !writer.party.acts_for(&reference.writer) => format!(
+            "{separator}the reference says that the bytes were written by {}; the key's last write is from {writer}",
+            inline(&reference.writer)
+        ),
+        _ => format!("{separator}{verb} by {writer}"),
+    });
     sentence(fact, says) + &by.unwrap_or_default()
 }
 
