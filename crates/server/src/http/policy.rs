@@ -52,6 +52,8 @@ const HEADERS: [(&str, Term); 5] = [
     (SESSION, Session),
     (IDEMPOTENCY, Idempotency),
 ];
+/// The parameters by which a caller may try to keep a value private, as [`letters`] spells them.
+const PRIVACY: [&str; 5] = ["detach", "detached", "reader", "readers", "onlywriter"];
 
 impl Term {
     const fn hint(self) -> &'static str {
@@ -89,6 +91,8 @@ pub struct Policy {
     /// Whether the handler itself obeys the session and the consistency.
     by_handler: bool,
     is_batch: bool,
+    /// Whether the path has a field for detached values or their readers.
+    knows_privacy: bool,
     /// The fields of the path, if it refuses their near misses. Quorum's paths do not.
     fields: Option<&'static [Field]>,
 }
@@ -100,7 +104,14 @@ impl Policy {
         obeyed: &'static [Term],
         fields: &'static [Field],
     ) -> Self {
-        Self { obeyed, reads, by_handler: true, is_batch: false, fields: Some(fields) }
+        Self {
+            obeyed,
+            reads,
+            by_handler: true,
+            is_batch: false,
+            knows_privacy: false,
+            fields: Some(fields),
+        }
     }
 
     /// The policy of an endpoint. A new endpoint refuses all terms but those that [`Self::apply`] obeys.
@@ -112,8 +123,9 @@ impl Policy {
             (true, false) => &[Session],
             (false, _) => &[],
         });
+        let knows_privacy = fields.iter().any(|field| PRIVACY.contains(&field.name));
         let fields = (manner != Manner::Lenient).then_some(fields);
-        Self { obeyed, reads, by_handler, is_batch, fields }
+        Self { obeyed, reads, by_handler, is_batch, knows_privacy, fields }
     }
 
     /// The largest body, in bytes. `gid` is the group that the path names.
@@ -149,12 +161,18 @@ impl Policy {
                 return Err(refusal.hint(term.hint()));
             }
         }
-        for (name, _) in pairs(parts.uri.query().unwrap_or_default()) {
+        for (name, value) in pairs(parts.uri.query().unwrap_or_default()) {
             match term_of(&PARAMETERS, name) {
                 Some(term) if self.takes(term, b"") => {}
                 Some(term) => {
                     let message = format!("this path does not obey the parameter `{name}`");
                     return Err(Refusal::parameter(message).hint(term.hint()));
+                }
+                None if !self.reads && !self.knows_privacy && asks_for_privacy(name, value) => {
+                    let message = format!("this path does not obey the parameter `{name}`");
+                    return Err(Refusal::parameter(message).hint(
+                        "PUT /app/detached?map=MAP&key=KEY&reader=NAME writes a value for the named readers only",
+                    ));
                 }
                 None => self.fields.map_or(Ok(()), |fields| check_spelling(fields, name))?,
             }
@@ -201,6 +219,17 @@ fn term_of(table: &[(&str, Term)], name: &str) -> Option<Term> {
     table.iter().find(|(known, _)| *known == name).map(|(_, term)| *term)
 }
 
+/// Whether the caller of a write expects from this parameter that not all members read the value.
+fn asks_for_privacy(name: &str, value: &str) -> bool {
+    let name = letters(&percent_decode_str(name).decode_utf8_lossy());
+    value != "false" && PRIVACY.iter().any(|known| known.as_bytes() == name)
+}
+
+/// The letters and digits of a name, in lower case.
+fn letters(name: &str) -> Vec<u8> {
+    name.bytes().filter(u8::is_ascii_alphanumeric).map(|b| b.to_ascii_lowercase()).collect()
+}
+
 /// Refuses a parameter that resembles a field of the path or a term.
 fn check_spelling(fields: &[Field], given: &str) -> Result<(), Refusal> {
     if fields.iter().any(|field| field.name == given) {
@@ -225,9 +254,6 @@ fn check_spelling(fields: &[Field], given: &str) -> Result<(), Refusal> {
 /// Whether a caller that has written `given` has probably meant `name`. The longer the common
 /// beginning, the more may differ after it.
 fn resembles(given: &str, name: &str) -> bool {
-    let letters = |text: &str| -> Vec<u8> {
-        text.bytes().filter(u8::is_ascii_alphanumeric).map(|b| b.to_ascii_lowercase()).collect()
-    };
     let (given, name) = (letters(given), letters(name));
     let common = given.iter().zip(&name).take_while(|(a, b)| a == b).count();
     match (name.len(), common) {
