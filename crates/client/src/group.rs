@@ -15,6 +15,7 @@ mod keys;
 mod listing;
 mod past;
 mod position;
+mod privacy;
 mod roll;
 mod rules;
 mod shared;
@@ -73,7 +74,8 @@ pub struct Proved {
     pub value: Option<Vec<u8>>,
     /// For [`Write::if_version`]; `None` without a value, and before block format 5.
     pub version: Option<String>,
-    /// Who has written or deleted it, after [`Group::with_parties`].
+    /// Who has written or deleted it, after [`Group::with_parties`]. Any writer can write a reference again, so the
+    /// member that has written detached bytes is the `writer` of [`Detached::reference`].
     pub writer: Option<WrittenBy>,
     /// The block after which the key has it. In a `cft` group, the transaction that has written it.
     pub position: Position,
@@ -149,6 +151,7 @@ pub struct Group {
     unmatched: Option<Position>,
     /// What the node has said of the last [`Self::batch`], if a rule has refused that.
     objection: Option<String>,
+    clear_maps: privacy::ClearMaps,
     blocks: blocks::Known,
     cft: cft::Known,
 }
@@ -196,6 +199,7 @@ impl Group {
             seen,
             unmatched: seen,
             objection: None,
+            clear_maps: privacy::ClearMaps::new(),
             blocks,
             cft,
         })

@@ -52,3 +52,6 @@ pub const MAX_LISTED_AT_ONCE: usize = 10_000;
 
 /// Bytes of a stream that an upload keeps in memory, so that it can send them again. Most documents are smaller.
 pub const MAX_KEPT_UPLOAD: usize = 16 * 1024 * 1024;
+
+/// Most maps of which a signing client remembers that they are not detached. One transaction can write so many.
+pub const MAX_CLEAR_MAPS: usize = 1024;

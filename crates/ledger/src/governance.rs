@@ -34,6 +34,7 @@ pub mod maps;
 mod member;
 mod message;
 mod name;
+pub mod privacy;
 mod proposal;
 mod quote;
 mod readers;

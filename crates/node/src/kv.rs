@@ -65,7 +65,7 @@ use quorate_replica::blocks::api::CommandError;
 use quorate_replica::cft::api::Command;
 pub use quorate_replica::kv::{Code, Consistency, Op, Wait};
 
-pub use self::blocks::{match_conditions, prepare_signed};
+pub use self::blocks::{check_privacy, match_conditions, prepare_signed};
 pub use self::bulk::Packing;
 pub use self::call::{Answer, Call, Content, Found, Position, Terms, only_gets};
 use self::call::{Mode, status_of};

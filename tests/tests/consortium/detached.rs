@@ -3,6 +3,7 @@
 mod erasing;
 mod keeping;
 mod others;
+mod privacy;
 mod restarts;
 mod writing;
 

@@ -9,6 +9,7 @@ use quorate_client::answers::rules::{RefusedEntry, RuleCheck, ValueRule};
 use quorate_client::calls::rules::TestedWrite;
 use quorate_client::{Api, ApiError};
 use quorate_ledger::governance::Coverage;
+use quorate_ledger::governance::privacy::{self, RuleParts};
 use quorate_replica::limits::MAX_TRX_UNITS;
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -117,6 +118,19 @@ async fn change(
 ) -> Result<Report> {
     let CoveredArgs { map, prefix, target } = keys;
     let group = &group_of(api, target).await?;
+    let is_guard = |rule: &ValueRule| {
+        let keys = Coverage { map: map.clone(), prefix: prefix.clone() };
+        rule.map == *map
+            && rule.prefix == *prefix
+            && RuleParts::of(&keys, &rule.expression).is_detached
+    };
+    // If the token may not read the rules, the node still refuses a change that drops the guard.
+    let is_detached = api.rules(group).await.is_ok_and(|listed| listed.rules.iter().any(is_guard));
+    if is_detached {
+        print_note("note: the map stays detached; `quorate kv rules apply` changes that");
+    }
+    let guarded = is_detached.then(|| privacy::guarded(expression));
+    let expression = guarded.as_deref().or(expression);
     let act =
         api.set_rule(group, (map, prefix), expression, &options(api, group, flags).await?).await?;
     made(api, group, &act, flags).await

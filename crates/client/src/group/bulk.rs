@@ -248,6 +248,15 @@ impl Group {
             prepared => prepared?,
         };
         let items = if let Some(signer) = self.signer.clone() {
+            let (_, id) = self.batch_id(&signer, key)?;
+            let repeated = keys.is_given.then(|| id.item(0));
+            for writes in batches {
+                match Box::pin(self.check_privacy(writes, repeated)).await {
+                    // Alone the writes get other ids, which a repetition as a batch would not find.
+                    Err(Error::RefusedByRule(_)) if !keys.is_given => return Ok(None),
+                    checked => checked?,
+                }
+            }
             let payload = |writes: &Vec<Write>| {
                 let entries = writes.iter().flat_map(Write::entries);
                 let entries = entries.map(|entry| encrypted(entry, &request.cipher, None, true));

@@ -26,7 +26,7 @@ pub struct RefusedByRule {
     /// The rule, the map, the key and the cause.
     pub refusal: RuleRefusal,
     /// The receipt that proves it. Without one it is only the node's word: the node has refused the write before a block
-    /// had it, or the group is a `cft` group.
+    /// had it, or the group is a `cft` group. A signer also refuses a clear value for a detached map itself.
     pub receipt: Option<Committed>,
 }
 
@@ -40,7 +40,11 @@ impl fmt::Display for RefusedByRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.receipt {
             Some(receipt) => write!(f, "{} in block {}", self.refusal, receipt.position.block),
-            None => write!(f, "{}; this is only the node's word, without a receipt", self.refusal),
+            None => write!(
+                f,
+                "{}; this is the node's word or the signer's own check, without a receipt",
+                self.refusal
+            ),
         }
     }
 }

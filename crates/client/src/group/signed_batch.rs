@@ -3,7 +3,7 @@
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::chain::generation::{Generation, Generations};
 use quorate_ledger::chain::trx::batch::{BatchDraft, BatchTag};
-use quorate_ledger::encoding::ids::Day;
+use quorate_ledger::encoding::ids::{Day, TrxId};
 use quorate_ledger::encoding::proto::TrxType;
 use quorate_ledger::proofs::ProvedItem;
 
@@ -28,6 +28,12 @@ impl Generations for InForce<'_> {
 }
 
 impl Group {
+    /// The tag and the id of the batch with an idempotency key.
+    pub(super) fn batch_id(&self, signer: &Signer, key: &str) -> Result<(BatchTag, TrxId), Error> {
+        let tag = BatchTag::of_key(self.keys.first()?, 0, key.as_bytes());
+        Ok((tag, tag.id(self.id, &signer.0.public(), Day::NEVER)))
+    }
+
     /// Sends payloads as one batch with the tag of an idempotency key, and returns its proved items. If the group's key
     /// changes meanwhile, it seals them again under the same id.
     pub(super) async fn final_batch(
@@ -38,8 +44,7 @@ impl Group {
         key: &str,
     ) -> Result<Vec<(ProvedItem, Committed)>, Error> {
         self.keys.look(&self.api, &mut self.trail, true).await?;
-        let tag = BatchTag::of_key(self.keys.first()?, 0, key.as_bytes());
-        let id = tag.id(self.id, &signer.0.public(), Day::NEVER);
+        let (tag, id) = self.batch_id(signer, key)?;
         let ids = Vec::from_iter((0..).zip(payloads).map(|(index, _)| id.item(index)));
         let items = loop {
             let (generation, sealing) = self.keys.in_force()?;

@@ -115,6 +115,7 @@ impl Group {
         let mut id = own;
         let mut refused = None;
         let (patience, signed) = if let Some(signer) = self.signer.clone() {
+            Box::pin(self.check_privacy(writes, idempotency_key.map(|_| id))).await?;
             let (nodes_seal, cipher) = (self.nodes_seal().await, self.keys.first()?);
             let entries = writes.iter().flat_map(Write::entries);
             let entries =
@@ -158,7 +159,7 @@ impl Group {
 
     /// Whether the producers seal the values, as from block format 5 on. [`Self::proves_history`] only presumes that format
     /// if the caller demands witnesses.
-    async fn nodes_seal(&mut self) -> bool {
+    pub(super) async fn nodes_seal(&mut self) -> bool {
         self.trail.proves_history()
             || (self.trail.trust().witnesses.is_none() && self.proves_history().await)
     }

@@ -111,22 +111,3 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Result<(Coverage, Option<String>)
     })?;
     Ok((coverage.ok_or(CodecError::Invalid("keys of a rule"))?, expression))
 }
-
-/// What act 9 does.
-pub(super) fn words(coverage: &Coverage, expression: Option<&str>) -> String {
-    let keys = coverage.words();
-    let limit = if *coverage == Coverage::all() {
-        " It does not cover the maps of parallel chains."
-    } else {
-        ""
-    };
-    let Some(expression) = expression else { return format!("Delete the rule for {keys}.") };
-    if let Some(map) = coverage.map.strip_prefix(ERASING) {
-        let of = Coverage { map: map.to_owned(), prefix: coverage.prefix.clone() };
-        return format!(
-            "Set the rule for {keys}: a member may erase the detached values that others have written to {of} if {}.",
-            quoted(expression)
-        );
-    }
-    format!("Set the rule for {keys}: each write must satisfy {}.{limit}", quoted(expression))
-}

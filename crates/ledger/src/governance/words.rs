@@ -6,6 +6,7 @@
 mod alone;
 mod items;
 mod replacing;
+mod rules;
 
 use std::collections::BTreeMap;
 
@@ -129,7 +130,7 @@ pub fn words(proposal: &Proposal, names: &Names<'_>) -> Vec<String> {
                 |n| format!("Set {whose} to {n} bytes."),
             )
         }
-        Act::Rule { coverage, expression } => super::rule::words(coverage, expression.as_deref()),
+        Act::Rule { coverage, expression } => rules::words(coverage, expression.as_deref()),
         Act::Index { indexed, adds: true } => format!(
             "Add an index on {}. What it indexes is then as visible as the names of keys.",
             index_words(indexed)

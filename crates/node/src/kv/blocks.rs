@@ -3,6 +3,7 @@
 
 mod outcome;
 mod prepare;
+mod privacy;
 mod results;
 pub mod together;
 mod values;
@@ -25,6 +26,7 @@ use tokio::time::{Instant, timeout_at};
 pub use self::outcome::status;
 use self::prepare::Preparer;
 pub use self::prepare::prepare_signed;
+pub use self::privacy::check_privacy;
 pub use self::values::{entries_of, match_conditions, open, open_all};
 use super::call::Mode;
 use super::{
@@ -205,7 +207,7 @@ async fn write(
     permit: &mut ResultPermit,
 ) -> Result<Answer, Error> {
     let plain = prepare::entries(group, ops)?;
-    let permitted = Preparer::of(group, caller).await.and_then(|mut it| it.prepare(&plain));
+    let permitted = async { Preparer::of(group, caller).await?.prepare(&plain).await }.await;
     let mut sealed = values::seal(group, &plain).await?;
     // The expected value may be in a block that this node lacks.
     if sealed.must_fail && wait != Wait::Response && permitted.is_ok() {

@@ -56,6 +56,11 @@ pub enum Error {
     /// group. `current` is what the key has, if the call has only this operation.
     #[error("{message}")]
     ConditionFailed { message: String, ordered: Option<(TrxId, BlockId)>, current: Option<Current> },
+    /// A condition has a clear value, and its key has or had a detached one. The node has sent nothing.
+    #[error(
+        "key {key:?} of map {map:?} has or had a detached value, and every member could read the expected value of this condition, so the node has sent nothing"
+    )]
+    ClearCondition { map: String, key: String },
     /// The group's block format has neither `add` nor versions.
     #[error("`add` and versions need block format 5")]
     NoEntries,

@@ -14,12 +14,13 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::group::Encryption;
 use quorate_ledger::chain::keyring::KeyRing;
 use quorate_ledger::chain::map_write::read_map_writes;
-use quorate_ledger::chain::result::{Breach, Reason, TrxResult};
+use quorate_ledger::chain::result::{Breach, BreachCause, Reason, TrxResult};
 use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::encoding::proto::{MapWrite, TrxType};
 use quorate_ledger::governance::maps::RULES;
-use quorate_ledger::governance::{self, Act, Coverage, RuleRefusal, rule_value};
+use quorate_ledger::governance::privacy::{self, RuleParts};
+use quorate_ledger::governance::{self, Act, Coverage, RuleRefusal, detached, rule_value};
 use quorate_ledger::parallel::Title;
 use quorate_ledger::proofs::ProvedItem;
 use quorate_ledger::service::stamp;
@@ -59,6 +60,14 @@ impl Refused {
     /// What the leader of a `cft` group has answered.
     pub(super) fn by_leader(message: String, BrokenRule { map, key, breach }: BrokenRule) -> Self {
         Self { message, breach, write: (map, key), chain: None, ordered: None }
+    }
+
+    /// The refusal of the entry at `place`, which has a clear value or condition for a detached map.
+    pub(super) fn of_detached_map(entries: &[MapWrite], place: usize) -> Self {
+        let write = u16::try_from(place).unwrap_or_default();
+        let breach = Breach { write, cause: BreachCause::False, scope: 0 };
+        let refused = Self::new(None, breach, entries, None);
+        Self { message: format!("{} {}", refused.message, privacy::OBJECTION), ..refused }
     }
 
     /// The rule and the key, with the names that the group has for their maps.
@@ -103,6 +112,11 @@ impl Draft {
         expression: &str,
     ) -> Result<Self, String> {
         values::check(&coverage, matches!(group, Hosted::Group(group) if is_private(group)))?;
+        if RuleParts::of(&coverage, expression).is_detached && !has_detached_values(group) {
+            return Err(format!(
+                "{coverage} cannot be detached: only a consortium of revision 1 or later that is not private has detached values"
+            ));
+        }
         let rule = reviewer.review(&coverage, expression).and_then(|_| Rule::parse(expression));
         let rule = rule.map_err(|error| {
             format!("the expression has a mistake {}", located(expression, error.span, &error))
@@ -113,6 +127,20 @@ impl Draft {
 
 fn is_private(group: &Group) -> bool {
     group.descriptor().encryption == Encryption::Private
+}
+
+fn has_detached_values(group: &Hosted) -> bool {
+    let Hosted::Group(group) = group else { return false };
+    !is_private(group) && group.permissions().is_some_and(|known| detached::applies(known.state()))
+}
+
+/// Whether this rule for some keys, or with `None` the removal of their rule, would let a detached map take clear values.
+#[must_use]
+pub fn ends_privacy(group: &Hosted, keys: &Coverage, expression: Option<&str>) -> bool {
+    let Hosted::Group(group) = group else { return false };
+    keys.prefix.is_empty()
+        && group.permissions().is_some_and(|known| privacy::is_detached(known.state(), &keys.map))
+        && !expression.is_some_and(|rule| RuleParts::of(keys, rule).is_detached)
 }
 
 /// What a batch does in `state` if its conditions hold; `None` if it breaks a limit, or has no sum.

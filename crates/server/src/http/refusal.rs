@@ -10,6 +10,7 @@ use quorate_client::answers::error::{Cause, ErrorBody, NestedError};
 use quorate_client::answers::kv::{StreamError, StreamRefusal};
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::governance::privacy;
 use quorate_node::groups::AskError;
 use quorate_node::kv::past::Unread;
 use quorate_node::kv::prover::Unproved;
@@ -21,6 +22,10 @@ use serde_json::{Value, json};
 use super::error::{OPEN, PRUNED_TRX, UPGRADE, challenge};
 use super::headers::{TRANSACTION, tx_header};
 use crate::ApiError;
+
+/// The hint for a write that would show a private value to all members.
+const WRITE_DETACHED: &str = "write with `quorate kv put MAP KEY VALUE --detached --reader NAME` or PUT /app/detached; \
+    for a condition add `--if-version VERSION` or If-Match";
 
 /// An error answer, with a [`NestedError`].
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -221,6 +226,9 @@ impl From<Error> for Refusal {
             Error::SystemMap(_) => {
                 forbidden(message, "use a map whose name does not begin with quorate.").cause(Cause::ReservedMap)
             }
+            Error::ClearCondition { .. } => {
+                Self::new(StatusCode::BAD_REQUEST, "ClearCondition", message, WRITE_DETACHED)
+            }
             Error::Detached(error) => error.into(),
             Error::TooLarge { conditions: false, .. } => Self::too_large_for_a_block(),
             Error::TooLarge { .. } => Self::of(Code::RequestBodyTooLarge, message).cause(Cause::ConditionTooLarge).hint(
@@ -252,6 +260,9 @@ impl From<Error> for Refusal {
             }
             Error::Rule(refused) => {
                 let mut refusal = Self::of(Code::RefusedByRule, message).cause(Cause::RefusedByRule);
+                if refused.message.ends_with(privacy::OBJECTION) {
+                    refusal = refusal.hint(WRITE_DETACHED);
+                }
                 if let Some((id, block)) = refused.ordered {
                     refusal = in_block(refusal, id, block);
                 }

@@ -231,6 +231,9 @@ async fn carry_out(
         for ParallelPart { title, writes } in &item.parts {
             let writes = writes.as_ref().map_or(&[][..], |batch| &batch.entries);
             members::check_sender_in(pass, blocks, TrxType::Parallel, title, writes)?;
+            if title.is_empty() {
+                quorate_node::kv::check_privacy(blocks, writes).await.map_err(refuse)?;
+            }
         }
     }
     let may_propose = match group {

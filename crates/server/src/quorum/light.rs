@@ -18,7 +18,7 @@ use quorate_ledger::encoding::proto::{AnnounceItem, AnnounceType, Trx};
 use quorate_node::govern::Governance;
 use quorate_node::groups::Hosted;
 use quorate_node::groups::blocks::Group;
-use quorate_node::kv::prepare_signed;
+use quorate_node::kv::{self, prepare_signed};
 use quorate_node::node::NodeError;
 use serde_json::{Value, json};
 
@@ -42,7 +42,13 @@ pub async fn forward(
     trx: Trx,
 ) -> Result<Json<AcceptedTrx>, ApiError> {
     seeds::check_sender(pass, group, &trx, has_posted(ctx, group, &trx.sender_pubkey)).await?;
-    prepare_signed(group, &trx).await.map_err(|error| Refusal::from(error).into_api())?;
+    prepare_signed(group, &trx).await.map_err(|error| match error {
+        // A client expects the refusal by a rule to name a write of each item that it fails.
+        kv::Error::Rule(refused) if !trx.is_envelope() => {
+            ApiError::refused_by_rule(refused.message.clone(), refused.names())
+        }
+        error => Refusal::from(error).into_api(),
+    })?;
     Ok(accepted(group.order_signed(trx).await?))
 }
 

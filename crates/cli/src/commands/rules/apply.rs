@@ -9,7 +9,7 @@ use quorate_client::Api;
 use quorate_client::answers::consortium::Difference;
 use quorate_client::answers::rules::{IndexChange, RuleChange, ValueRule, WritersEdit};
 use quorate_client::calls::kv::KvApi;
-use quorate_ledger::governance::{Coverage, quoted};
+use quorate_ledger::governance::{Coverage, privacy, quoted};
 use quorate_ledger::state::index::Indexed;
 use quorate_node::review::{Party, Reviewer, warning_of_index};
 use serde::Serialize;
@@ -33,10 +33,18 @@ struct Present {
     private: bool,
 }
 
+/// A group's rule as a file would have it. Nodes recognise only the exact guard, so tidying must not make one.
+fn comparable(expression: String) -> String {
+    let tidy = plain(&expression);
+    let gains_guard = tidy.starts_with(privacy::GUARD) && !expression.starts_with(privacy::GUARD);
+    if gains_guard { expression } else { tidy }
+}
+
 impl Present {
     async fn of(api: &Api, group: &str) -> Result<Self> {
         let (info, listed) = (api.group(group).await?, api.rules(group).await?.answer);
-        let rules = listed.rules.into_iter().map(|it| ((it.map, it.prefix), plain(&it.expression)));
+        let rules =
+            listed.rules.into_iter().map(|it| ((it.map, it.prefix), comparable(it.expression)));
         let mut set = RuleSet { rules: rules.collect(), ..RuleSet::default() };
         let is_cft = info.consensus_type.eq_ignore_ascii_case("cft");
         if !is_cft {
@@ -127,7 +135,8 @@ fn changed<'a, T: PartialEq>(
 
 impl Findings {
     fn review(&mut self, file: &RulesFile, reviewer: &Reviewer) -> Result<()> {
-        for (keys, rule) in &file.wanted.rules {
+        for keys in file.wanted.rules.keys() {
+            let Some(rule) = file.expression(keys) else { continue };
             let warnings = reviewer.review(&coverage(keys), rule);
             let warnings =
                 warnings.map_err(|it| file.mistake(file.place(keys, it.span), &it.to_string()))?;

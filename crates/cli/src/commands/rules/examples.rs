@@ -1,11 +1,13 @@
 //! Runs the example writes of a file with the executor's own judge, on maps that begin empty.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message as _;
+use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::proto::{MapWrite, WritersItem};
+use quorate_ledger::governance::detached::{Readers, Reference};
 use quorate_ledger::governance::maps::{RULES, WRITERS};
 use quorate_ledger::governance::{quoted, rule_value};
 use quorate_ledger::state::index::{INDEXES, Index};
@@ -38,11 +40,23 @@ pub struct Example {
     #[serde(default)]
     put: ByKey<String>,
     #[serde(default)]
+    detached: ByKey<DetachedValue>,
+    #[serde(default)]
     add: ByKey<i64>,
     #[serde(default)]
     delete: BTreeMap<String, Vec<String>>,
     /// `true`, or a part of the refusal.
     refused: Option<Value>,
+}
+
+/// What a rule sees of a detached value that an example writes.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct DetachedValue {
+    #[serde(default)]
+    size: u64,
+    /// The readers beside the writer; `None` for all members.
+    readers: Option<BTreeSet<String>>,
 }
 
 fn entries<T>(all: &ByKey<T>) -> impl Iterator<Item = (&str, &str, &T)> {
@@ -134,6 +148,30 @@ impl<'a> Bench<'a> {
         Ok(failures)
     }
 
+    /// The reference that an upload of this sender would get.
+    fn reference(&self, sender: &str, value: &DetachedValue) -> Result<Reference, String> {
+        let member = |name: &str| {
+            let member = self.party(name).map(|party| party.member().to_owned());
+            member.ok_or_else(|| format!("no member has the name {}", quoted(name)))
+        };
+        let readers = match &value.readers {
+            None => Readers::All,
+            Some(names) => {
+                let names = names.iter().map(String::as_str).chain([sender]).map(member);
+                Readers::Named(Vec::from_iter(names.collect::<Result<BTreeSet<_>, String>>()?))
+            }
+        };
+        let writer = member(sender)?;
+        Ok(Reference {
+            commitment: Digest::default(),
+            size: value.size,
+            writer,
+            readers,
+            after: 0,
+            until: 0,
+        })
+    }
+
     fn writes(&mut self, example: &Example) -> Result<WriteSet, String> {
         let (mut given, mut writes) = (WriteSet::new(), WriteSet::new());
         entries(&example.given)
@@ -141,6 +179,9 @@ impl<'a> Bench<'a> {
         self.state.apply(&given);
         entries(&example.put)
             .try_for_each(|(map, key, value)| add(&mut writes, map, key, Some(value)))?;
+        for (map, key, value) in entries(&example.detached) {
+            add(&mut writes, map, key, Some(&self.reference(&example.sender, value)?.encode()))?;
+        }
         for (map, key, amount) in entries(&example.add) {
             let sum = number::sum(self.state.get(map, key.as_bytes()).as_deref(), *amount);
             let sum = sum.ok_or_else(|| {
@@ -152,7 +193,7 @@ impl<'a> Bench<'a> {
             keys.iter().try_for_each(|key| add(&mut writes, map, key, None))?;
         }
         if writes.is_empty() {
-            Err("it needs `put`, `add` or `delete`".to_owned())
+            Err("it needs `put`, `detached`, `add` or `delete`".to_owned())
         } else {
             Ok(writes)
         }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use quorate_cel::Span;
+use quorate_ledger::governance::privacy::{self, RuleParts};
 use quorate_ledger::governance::{Coverage, quoted, visible};
 use quorate_ledger::state::index::{Field, Indexed};
 use quorate_replica::executor::values;
@@ -59,6 +60,7 @@ struct Toml {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Table {
+    detached: Option<Spanned<bool>>,
     rule: Option<Spanned<String>>,
     writers: Option<Spanned<Value>>,
     #[serde(default)]
@@ -113,7 +115,7 @@ impl RulesFile {
     }
 
     fn add(&mut self, keys: Keys, table: Table, at: usize) -> Result<()> {
-        let Table { rule, writers, indexes, prefix_index, .. } = table;
+        let Table { detached, rule, writers, indexes, prefix_index, .. } = table;
         let named = indexes.iter().map(|name| (name.get_ref().parse::<Field>(), name.span().start));
         for (field, at) in named.chain(prefix_index.then_some((Ok(Field::PREFIX), at))) {
             let indexed = Indexed {
@@ -134,6 +136,9 @@ impl RulesFile {
             self.wanted.rules.insert(keys.clone(), plain(preset.map_or(rule.get_ref(), |it| it.1)));
             self.strings.insert(keys.clone(), rule.span());
         }
+        if let Some(detached) = detached {
+            self.set_detached(&keys, &detached)?;
+        }
         let Some(writers) = writers else { return Ok(()) };
         let list = match writers.get_ref() {
             Value::String(word) if word == EVERYONE => Some(Writers::Everyone),
@@ -153,6 +158,26 @@ impl RulesFile {
         Ok(())
     }
 
+    /// Puts the guard before the rule of a map with `detached = true`.
+    fn set_detached(&mut self, keys: &Keys, detached: &Spanned<bool>) -> Result<()> {
+        let at = detached.span().start;
+        if !privacy::can_be_detached(&coverage(keys)) {
+            let why = "`detached` is for one whole map of the group: not for a prefix, `*`, `erase:MAP` or a chain's map";
+            return Err(self.mistake(at, why));
+        }
+        if *detached.get_ref() {
+            values::check(&coverage(keys), false).map_err(|why| self.mistake(at, &why))?;
+            let rule = privacy::guarded(self.wanted.rules.get(keys).map(String::as_str));
+            self.wanted.rules.insert(keys.clone(), rule);
+        }
+        Ok(())
+    }
+
+    /// The expression that the file has for some keys, without the guard of a detached map.
+    pub fn expression(&self, keys: &Keys) -> Option<&str> {
+        RuleParts::of(&coverage(keys), self.wanted.rules.get(keys)?).further
+    }
+
     /// A finding about the part of the text that begins at this byte.
     pub fn finding(&self, at: usize, what: &str) -> String {
         let (line, column) = Span { start: at, end: at }.line_and_column(&self.text);
@@ -164,9 +189,10 @@ impl RulesFile {
             .hint("docs/reference/rules-file.md describes the file")
     }
 
-    /// The byte of the text for a part of a rule. With escapes in its string, that is where the string begins.
+    /// The byte of the text for a part of [`Self::expression`]. With escapes in its string, that is where the string begins.
     pub fn place(&self, keys: &Keys, part: Span) -> usize {
-        let (string, rule) = (&self.strings[keys], &self.wanted.rules[keys]);
+        let string = &self.strings[keys];
+        let rule = self.expression(keys).unwrap_or_default();
         let within = self.text.get(string.clone()).and_then(|text| text.find(rule));
         string.start + within.map_or(0, |start| start + part.start)
     }
@@ -204,8 +230,12 @@ impl RuleSet {
             let below =
                 if prefix.is_empty() { String::new() } else { format!(".prefix.{}", key(prefix)) };
             let mut text = format!("[map.{}{below}]\n", key(map));
-            if let Some(rule) = self.rules.get(keys) {
-                let preset = PRESETS.iter().find(|(_, expression)| expression == rule);
+            let parts = self.rules.get(keys).map(|rule| RuleParts::of(&coverage(keys), rule));
+            if parts.is_some_and(|parts| parts.is_detached) {
+                text += "detached = true\n";
+            }
+            if let Some(rule) = parts.and_then(|parts| parts.further) {
+                let preset = PRESETS.iter().find(|(_, expression)| *expression == rule);
                 text += &format!("rule = {}\n", string(preset.map_or(rule, |it| it.0)));
             }
             text.extend(self.writers.get(keys).map(|writers| match writers {
@@ -252,6 +282,12 @@ mod tests {
             ("\n[map.'quorate.rules']\nrule = 'true'", "line 2, column 6: no rule covers"),
             ("[map.a]\nindexes = ['b..c']", "line 2, column 12: a field is a name"),
             ("[map.a.prefix.b]\nindexes = ['c']", "an index is on a whole map"),
+            (
+                "[map.a.prefix.b]\ndetached = false",
+                "line 2, column 12: `detached` is for one whole map",
+            ),
+            ("[map.'*']\ndetached = true", "`detached` is for one whole map"),
+            ("[map.a]\ndetached = 'yes'", "line 2, column 12"),
             ("# nothing", "names no map"),
         ] {
             let error = RulesFile::parse("f".to_owned(), text).err().expect(text);
@@ -261,6 +297,15 @@ mod tests {
             .expect("a file");
         let at = file.place(&("a".to_owned(), String::new()), Span { start: 10, end: 11 });
         assert_eq!(file.finding(at, "x"), "f, line 4, column 3: x");
+    }
+
+    #[test]
+    fn a_detached_map_is_exported_as_it_was_written() {
+        let text = "[map.a]\ndetached = true\n\n[map.b]\ndetached = true\nrule = \"old == x\"\n";
+        let file = RulesFile::parse("f".to_owned(), text).expect("a file");
+        assert_eq!(file.wanted.to_toml(), text);
+        let at = file.place(&("b".to_owned(), String::new()), Span { start: 7, end: 8 });
+        assert_eq!(file.finding(at, "x"), "f, line 6, column 16: x");
     }
 
     proptest! {

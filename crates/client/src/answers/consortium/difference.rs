@@ -5,6 +5,7 @@ use quorate_crypto::hash::sha256;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::encoding::proto::WritersItem;
 use quorate_ledger::governance::maps::{RULES, WRITERS};
+use quorate_ledger::governance::privacy::RuleParts;
 use quorate_ledger::governance::{
     self, Act, Coverage, Names, OwnerItem, Proposal, rule_expression, visible,
 };
@@ -89,7 +90,22 @@ impl Difference {
     pub fn of_rule(keys: &Coverage, before: Option<&str>, after: Option<&str>) -> Self {
         let limit = if *keys == Coverage::all() { " but those of parallel chains" } else { "" };
         let what = format!("the rule for {}{limit}", keys.words());
-        Self::new(&what, before.map(lines_of), after.map(lines_of))
+        let before = before.map(|rule| RuleParts::of(keys, rule));
+        let after = after.map(|rule| RuleParts::of(keys, rule));
+        let lines = |parts: RuleParts<'_>| -> Vec<String> {
+            let setting = parts.is_detached.then(|| "detached = true".to_owned());
+            setting.into_iter().chain(parts.further.into_iter().flat_map(lines_of)).collect()
+        };
+        let mut difference = Self::new(&what, before.map(lines), after.map(lines));
+        difference.title += match [before, after].map(|rule| rule.is_some_and(|it| it.is_detached))
+        {
+            [false, true] => " The map then takes only detached values.",
+            [true, false] => {
+                " The map is then no longer detached: every member can read a clear value for ever."
+            }
+            _ => "",
+        };
+        difference
     }
 
     /// That of a list of writers. `None` stands for no list.

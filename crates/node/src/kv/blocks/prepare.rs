@@ -7,6 +7,7 @@ use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::proto::{MapWrite, Trx, TrxType};
 use quorate_replica::kv::check_ops;
 
+use super::privacy::check_privacy;
 use super::values;
 use crate::groups::blocks::Group;
 use crate::groups::{AskError, Hosted};
@@ -42,7 +43,8 @@ impl<'a> Preparer<'a> {
 
     /// Checks one write against the present state. An error does not apply to a repetition, which gets the outcome of
     /// the first request.
-    pub fn prepare(&mut self, writes: &[MapWrite]) -> Result<(), Error> {
+    pub async fn prepare(&mut self, writes: &[MapWrite]) -> Result<(), Error> {
+        check_privacy(self.group, writes).await?;
         let (caller, guest) = match &self.origin {
             // The group itself applies lists and rules to a signer, which then gets a receipt of the refusal.
             Origin::Signer(signer) => return Ok(self.detached.admit_signed(signer, writes)?),
@@ -69,12 +71,14 @@ pub(super) fn entries(group: &Group, ops: &[Op]) -> Result<Arc<Vec<MapWrite>>, E
 pub async fn prepare_signed(group: &Group, trx: &Trx) -> Result<(), Error> {
     let (Some(id), Some(signer)) = (trx.id(), trx.sender()) else { return Ok(()) };
     let mut preparer = Preparer::new(group, Origin::Signer(signer));
-    let prepared = trx
+    let batches: Vec<_> = trx
         .items()
         .filter_map(|item| read_map_writes(&values::payload_of(group, &item)?).ok())
-        .try_for_each(|batch| preparer.prepare(&batch.entries));
-    if prepared.is_err() && idempotency::find(group, id, None).await?.is_some() {
-        return Ok(());
+        .collect();
+    for batch in batches {
+        if let Err(refusal) = preparer.prepare(&batch.entries).await {
+            return idempotency::find(group, id, None).await?.map(drop).ok_or(refusal);
+        }
     }
-    prepared
+    Ok(())
 }

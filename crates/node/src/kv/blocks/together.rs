@@ -147,7 +147,7 @@ impl Writes<'_> {
         let mut preparer = Preparer::of(self.group, self.caller).await.ok()?;
         for ops in &self.lines {
             let plain = prepare::entries(self.group, ops).ok()?;
-            preparer.prepare(&plain).ok()?;
+            preparer.prepare(&plain).await.ok()?;
             let sealed = values::seal(self.group, &plain).await.ok()?;
             bytes += sealed.payload.len();
             if sealed.must_fail

@@ -8,7 +8,7 @@ use quorate_cel::{Budget, Edition, Error, Fault, Rule, Scope, Store, Transaction
 use quorate_ledger::chain::result::{Breach, BreachCause};
 use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::proto::MapWrite;
-use quorate_ledger::governance::{self, Owners, rule_expression, visible};
+use quorate_ledger::governance::{self, Owners, privacy, rule_expression, visible};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::sealed::is_encrypted;
 use quorate_ledger::state::{SYSTEM, StateView, Value, WriteSet, index};
@@ -161,6 +161,11 @@ impl Objection {
     #[must_use]
     pub fn part(&self) -> Option<String> {
         let (rule, error) = self.failed.as_ref()?;
+        let is_of_guard =
+            rule.source().starts_with(privacy::GUARD) && error.span.end <= privacy::GUARD.len();
+        if is_of_guard && error.fault == Fault::False {
+            return Some(privacy::OBJECTION.to_owned());
+        }
         let part = located(rule.source(), error.span, error);
         Some(match &self.reasons[..] {
             [] => part,

@@ -126,6 +126,11 @@ async fn change(
         draft(&hosted, &input)?;
         Some(input.text("expression")?)
     };
+    if rules::ends_privacy(&hosted, &coverage(&input)?, expression.as_deref()) {
+        return Err(invalid("the map is detached, and this change would let it take clear values").hint(
+            "keep the first line of its rule; `quorate kv rules apply` and POST …/rules/changes can end the setting",
+        ));
+    }
     propose_with_outlook(&ctx.node, &hosted, Intent::Rule { map, prefix, expression }, terms).await
 }
 
