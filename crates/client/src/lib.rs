@@ -5,6 +5,7 @@
 //! | [`answers`] | the types of all answers |
 //! | [`at`] | points in the past of a ledger |
 //! | [`calls`] | one method for each call, on [`Api`] or [`KvApi`] |
+//! | [`export`] | saves a member's values and files with their proofs, and checks such a folder |
 //! | [`group`] | reads, writes and posts, and verifies each answer from an anchor or a seed |
 //! | [`http`] | requests, timeouts and errors |
 //! | `proxy` | which proxy the environment names for a URL |
@@ -15,6 +16,7 @@
 pub mod answers;
 pub mod at;
 pub mod calls;
+pub mod export;
 pub mod group;
 pub mod http;
 pub mod limits;

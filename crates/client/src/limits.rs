@@ -55,3 +55,6 @@ pub const MAX_KEPT_UPLOAD: usize = 16 * 1024 * 1024;
 
 /// Most maps of which a signing client remembers that they are not detached. One transaction can write so many.
 pub const MAX_CLEAR_MAPS: usize = 1024;
+
+/// Longest record of an export, in bytes. The first record can have 16 MiB of links between views, in base64.
+pub const MAX_EXPORT_RECORD: u64 = 32 * 1024 * 1024;

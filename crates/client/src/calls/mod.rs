@@ -5,6 +5,7 @@ pub mod bulk;
 mod cft;
 pub mod consortium;
 pub mod detached;
+mod export;
 pub mod kv;
 pub mod ledger;
 mod operations;

@@ -11,6 +11,7 @@ use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::proofs::ProofError;
 use quorate_ledger::proofs::anchored::{Basis, Earlier, PartiesGatherer, PartiesProof};
 use quorate_ledger::state::entry::Discloser;
+use quorate_ledger::state::part::StatePart;
 use quorate_ledger::state::{State, StateTree};
 
 use super::super::{BlockLedger, block_bytes, storage};
@@ -34,6 +35,18 @@ pub struct Present {
 }
 
 impl Present {
+    /// The state after the head.
+    #[must_use]
+    pub const fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// Proves the values of these keys of these maps, or that they have none.
+    #[must_use]
+    pub fn part<'a>(&self, keys: impl IntoIterator<Item = (&'a str, &'a [u8])>) -> StatePart {
+        self.tree.part(&self.state, keys, &self.discloser)
+    }
+
     /// See [`PartiesGatherer::finish`].
     pub fn finish(
         &self,
