@@ -6,6 +6,7 @@ mod bench;
 mod cft;
 mod committee;
 mod consortium;
+mod export;
 mod group;
 mod help;
 mod import;
@@ -46,6 +47,7 @@ pub use self::consortium::{
     ApplicationArgs, ApplicationCommand, CloseArgs, MembersCommand, OwnerFlags, OwnersArgs,
     OwnersCommand, ProposalCommand, Quota, SignArgs, Threshold, VoteArgs, WaitFlags,
 };
+pub use self::export::{KvExportArgs, VerifyExportArgs};
 pub use self::group::{
     AnnounceArgs, AnnounceAs, BlockCommand, ChangeArgs, ConsensusCommand, GroupCommand,
     SeedCommand, TakeoverArgs, TrxCommand, TrxListArgs, UpgradeArgs, UserArgs, UserCommand,

@@ -213,6 +213,9 @@ pub enum KvCommand {
     /// Write the rows of a CSV file, or of a file with one JSON object on each line. After an interruption run the
     /// same command again: it writes only what is missing.
     Import(KvImportArgs),
+    /// Save this member's values and files to a folder, with proofs that `quorate verify` checks. The node needs no
+    /// peer for that, and may be removed or restored.
+    Export(super::KvExportArgs),
     /// List the maps that have keys.
     Maps {
         /// Also list the maps that the group itself writes.

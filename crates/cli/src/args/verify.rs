@@ -8,8 +8,8 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Subcommand, value_parser};
 use quorate_ledger::proofs::tlog::VerifierKey;
 
-use super::VerifyHistoryArgs;
 use super::witness::witness_key;
+use super::{VerifyExportArgs, VerifyHistoryArgs};
 use crate::input::time;
 
 /// `quorate verify`.
@@ -78,7 +78,7 @@ impl AnyFile {
 impl Args for Verify {
     fn augment_args(command: Command) -> Command {
         let paths = Arg::new(PATHS).value_name("FILE").value_parser(value_parser!(PathBuf)).help(
-            "A file or a ledger's directory. The command finds its kind, names it, and checks it as the command of that \
+            "A file, an export or a ledger's directory. The command finds its kind, names it, and checks it as the command of that \
              kind does. Write ./state for a file that has a command's name",
         );
         VerifyCommand::augment_subcommands(command)
@@ -155,6 +155,8 @@ pub enum VerifyCommand {
     },
     /// Check the history of a row of a database: a file written by `source prove`.
     Row(VerifyArgs),
+    /// Check all values and files of a folder written by `kv export`.
+    Export(VerifyExportArgs),
     /// Check every entry of a cft ledger directory.
     Ledger {
         /// The directory with the files `ledger_...`, or its parent. Further directories supply

@@ -218,6 +218,7 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
         }
         KvCommand::Batch { ops, flags } => batch(&kv(&flags.target.group), &ops, &flags).await?,
         KvCommand::Import(args) => super::bulk::import::run(api, args).await?,
+        KvCommand::Export(args) => super::export::run(api, args).await?,
         KvCommand::Maps { system, target: args } => maps(&kv(&args.group), system).await?,
         KvCommand::Rules(command) => super::rules::run(api, command).await?,
         KvCommand::Index(command) => super::indexes::run(api, command).await?,

@@ -18,6 +18,7 @@ pub(crate) mod consensus;
 mod consortium;
 mod detached;
 mod doctor;
+mod export;
 mod future;
 mod group;
 mod idempotency;

@@ -4,6 +4,7 @@
 
 mod anchors;
 mod contents;
+mod export;
 mod footing;
 mod fork;
 mod history;
@@ -70,6 +71,7 @@ pub async fn run(command: VerifyCommand) -> Result<Report> {
             value::run(args, service_cert.as_deref(), (written, *at))
         }
         VerifyCommand::Row(args) => row::check(args),
+        VerifyCommand::Export(args) => export::run(args),
         VerifyCommand::History(args) => history::run(args).await,
         VerifyCommand::Anchors { one, other, proof } => {
             anchors::run([one, other], proof.as_deref())

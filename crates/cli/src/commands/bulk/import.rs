@@ -100,6 +100,7 @@ pub async fn run(api: &Api, args: KvImportArgs) -> Result<Report> {
             bar.suspend(|| print_note(&format!("line {line} is refused: {message}")));
             refused += 1;
             if listed.len() < LISTED_REFUSALS {
+                let key = String::from_utf8_lossy(&key).into_owned();
                 listed.push(Refusal { line, key, message });
             }
         }
@@ -127,10 +128,10 @@ pub async fn run(api: &Api, args: KvImportArgs) -> Result<Report> {
 }
 
 /// The condition under which a key gets a value; `None` if it has that value.
-fn condition(found: OperationResult, value: &str) -> Option<Condition> {
+fn condition(found: OperationResult, value: &[u8]) -> Option<Condition> {
     let old = found.value.flatten().and_then(|text| STANDARD.decode(text).ok());
     Some(match (old, found.version) {
-        (Some(old), _) if old == value.as_bytes() => return None,
+        (Some(old), _) if old == value => return None,
         (_, Some(version)) => Condition::Version(version),
         (None, _) if !found.unreadable => Condition::Absent,
         (Some(old), _) if old.len().max(value.len()) <= LONGEST_EXPECTED => Condition::Equals(old),
@@ -153,10 +154,9 @@ impl Importer {
             };
             let (mut changed, mut writes) = (Vec::new(), Vec::new());
             for (record, found) in open.into_iter().zip(found) {
-                let (key, value) = (record.key.as_bytes(), record.text.as_bytes());
-                match condition(found, &record.text) {
+                match condition(found, &record.value) {
                     Some(condition) => {
-                        writes.push(put_line(&self.map, key, value, &condition));
+                        writes.push(put_line(&self.map, &record.key, &record.value, &condition));
                         changed.push(record);
                     }
                     None if is_first => tally.unchanged += 1,
@@ -176,7 +176,7 @@ impl Importer {
 
     /// What the keys have now.
     async fn read(&self, records: &[Record]) -> Result<Vec<OperationResult>, ApiError> {
-        let keys = Vec::from_iter(records.iter().map(|record| record.key.as_str()));
+        let keys = Vec::from_iter(records.iter().map(|record| record.key.as_slice()));
         let (mut found, mut most) = (Vec::new(), keys.len());
         while let Some(keys) = keys[found.len()..].chunks(most).next() {
             match self.kv.read_all(&self.map, keys, self.consistency).await {

@@ -67,7 +67,7 @@ fn read(mut lines: Lines, key: Option<&str>) -> Result<(Records, Digest)> {
             return Err(lines.mistake(lines.number, what).hint("split it over several posts"));
         }
         hasher = hasher.field(text.as_bytes());
-        spool.push(lines.number, "", text)?;
+        spool.push(lines.number, b"", text.as_bytes())?;
     }
     let records = spool.finish()?;
     if records.count == 0 {
@@ -155,7 +155,9 @@ async fn send(
     key: &str,
     limit: Duration,
 ) -> Result<AcceptedPosts, ApiError> {
-    let posts = Vec::from_iter(part.iter().map(|record| record.text.as_str()));
+    let posts = Vec::from_iter(
+        part.iter().map(|record| str::from_utf8(&record.value).expect("a post is text")),
+    );
     let mut backoff = Backoff::new(limit);
     loop {
         match api.post_all(group, &posts, Some(key)).await {

@@ -33,7 +33,7 @@ pub fn first(records: &mut Records, memory: usize) -> Result<Option<(Record, u64
     let mut parts = (0..PARTS).map(|_| Spool::new()).collect::<Result<Vec<_>>>()?;
     records.rewind()?;
     while let Some(Record { line, key, .. }) = records.next()? {
-        parts[hasher.hash_one(&key) as usize % PARTS].push(line, &key, "")?;
+        parts[hasher.hash_one(&key) as usize % PARTS].push(line, &key, b"")?;
     }
     let mut found = Vec::new();
     for part in parts {
@@ -51,12 +51,12 @@ mod tests {
         let found = |further: &[u64]| {
             let mut spool = Spool::new().expect("a file");
             for (line, key) in (0..).zip((0..2000).chain(further.iter().copied())) {
-                spool.push(line, &key.to_string(), "v").expect("room");
+                spool.push(line, key.to_string().as_bytes(), b"v").expect("room");
             }
             let found = first(&mut spool.finish().expect("room"), 70 * OVERHEAD).expect("room");
             found.map(|(record, earlier)| (record.key, record.line, earlier))
         };
         assert_eq!(found(&[]), None);
-        assert_eq!(found(&[1500, 3, 700, 3]), Some(("1500".to_owned(), 2000, 1500)));
+        assert_eq!(found(&[1500, 3, 700, 3]), Some((b"1500".to_vec(), 2000, 1500)));
     }
 }

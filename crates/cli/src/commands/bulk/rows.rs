@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use quorate_client::export::{BASE64, ENCODING};
 use quorate_client::limits::MAX_BYTES_AT_ONCE;
 use quorate_ledger::state::MAX_KEY;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
@@ -60,6 +63,7 @@ pub fn read(mut lines: Lines, flags: &ColumnFlags) -> Result<Rows> {
     }
     if let Some((Record { line, key, .. }, first)) = repeats::first(&mut records, repeats::MEMORY)?
     {
+        let key = String::from_utf8_lossy(&key);
         let error = lines.mistake(line, format!("has the key {key:?}, as line {first} has"));
         return Err(
             error.hint("keep one of the rows, or name a column without repetitions by --key")
@@ -76,9 +80,14 @@ struct Table {
 
 impl Table {
     fn add(&mut self, lines: &Lines, line: u64, key: &str, value: &str) -> Result<()> {
-        let what = if key.is_empty() {
-            "has an empty key".to_owned()
-        } else if key.len() > MAX_KEY {
+        if key.is_empty() {
+            return Err(lines.mistake(line, "has an empty key"));
+        }
+        self.add_bytes(lines, line, key.as_bytes(), value.as_bytes())
+    }
+
+    fn add_bytes(&mut self, lines: &Lines, line: u64, key: &[u8], value: &[u8]) -> Result<()> {
+        let what = if key.len() > MAX_KEY {
             format!("has a key of more than {MAX_KEY} bytes")
         } else if value.len() > MAX_BYTES_AT_ONCE {
             format!("has a value of more than {} KiB", MAX_BYTES_AT_ONCE >> 10)
@@ -137,6 +146,23 @@ fn read_json(lines: &mut Lines, flags: &ColumnFlags, table: &mut Table) -> Resul
         let key = member(&flags.key, "--key")?;
         if !key.starts_with(|first: char| matches!(first, '"' | '-' | '0'..='9')) {
             return Err(lines.mistake(number, "has a key that is neither a text nor a number"));
+        }
+        if members.iter().any(|(name, _)| name == ENCODING) {
+            let wrong = || {
+                let what =
+                    format!("has the field {ENCODING:?}, but is not a key and a value in base64");
+                lines.mistake(number, what)
+            };
+            if members.len() != 3 || plain(member(ENCODING, "--key")?)? != BASE64 {
+                return Err(wrong());
+            }
+            let value = member(flags.value.as_deref().unwrap_or("value"), "--value")?;
+            let decode = |json: &str| {
+                let text = serde_json::from_str::<String>(json).ok();
+                text.and_then(|text| STANDARD.decode(text).ok()).ok_or_else(wrong)
+            };
+            table.add_bytes(lines, number, &decode(key)?, &decode(value)?)?;
+            continue;
         }
         let is_pair = flags.key != "value"
             && members.len() == 2

@@ -14,8 +14,8 @@ pub struct Record {
     /// Where it begins in the input.
     pub line: u64,
     /// Empty for a post.
-    pub key: String,
-    pub text: String,
+    pub key: Vec<u8>,
+    pub value: Vec<u8>,
 }
 
 fn failed(error: io::Error) -> CliError {
@@ -34,10 +34,10 @@ impl Spool {
         Ok(Self { file: BufWriter::new(tempfile::tempfile().map_err(failed)?), count: 0 })
     }
 
-    pub fn push(&mut self, line: u64, key: &str, text: &str) -> Result<()> {
-        let head = [line, key.len() as u64, text.len() as u64].map(u64::to_le_bytes);
+    pub fn push(&mut self, line: u64, key: &[u8], value: &[u8]) -> Result<()> {
+        let head = [line, key.len() as u64, value.len() as u64].map(u64::to_le_bytes);
         self.count += 1;
-        let parts = [head.as_flattened(), key.as_bytes(), text.as_bytes()];
+        let parts = [head.as_flattened(), key, value];
         parts.iter().try_for_each(|part| self.file.write_all(part)).map_err(failed)
     }
 
@@ -74,7 +74,7 @@ impl Records {
         let (mut part, mut bytes) = (Vec::new(), 0);
         while part.len() < most && self.taken < self.count {
             let record = self.next.take().map_or_else(|| self.read(), Ok).map_err(failed)?;
-            bytes += record.key.len() + record.text.len() + 1;
+            bytes += record.key.len() + record.value.len() + 1;
             if bytes > MAX_BYTES_AT_ONCE && !part.is_empty() {
                 self.next = Some(record);
                 break;
@@ -88,13 +88,12 @@ impl Records {
     fn read(&mut self) -> io::Result<Record> {
         let mut head = [[0; 8]; 3];
         self.file.read_exact(head.as_flattened_mut())?;
-        let [line, key, text] = head.map(u64::from_le_bytes);
+        let [line, key, value] = head.map(u64::from_le_bytes);
         let mut take = |length: u64| {
             let mut bytes = vec![0; length as usize];
-            self.file.read_exact(&mut bytes)?;
-            String::from_utf8(bytes).map_err(io::Error::other)
+            self.file.read_exact(&mut bytes).map(|()| bytes)
         };
-        Ok(Record { line, key: take(key)?, text: take(text)? })
+        Ok(Record { line, key: take(key)?, value: take(value)? })
     }
 }
 

@@ -7,7 +7,7 @@ use crate::args::{
     ChangeArgs, ChangeFlags, CloseArgs, Command, CommitteeCommand, CommitteeSettings,
     ConsensusCommand, CoveredArgs, CreateTokenArgs, EraseArgs, EventsArgs, GroupCommand, GroupFlag,
     HistoryArgs, ImportCommand, ImportPostsArgs, IncidentArgs, IndexArgs, IndexCommand, KvCommand,
-    KvImportArgs, LedgerCommand, MemberCommand, MembersCommand, NatsArgs, OwnersArgs,
+    KvExportArgs, KvImportArgs, LedgerCommand, MemberCommand, MembersCommand, NatsArgs, OwnersArgs,
     OwnersCommand, ParaAmount, ParaAsset, ParaCommand, ParaCreate, ParaMember, ParaProposed,
     ParaStream, ParaSubject, PostgresArgs, ProposalCommand, ProveRowArgs, RecordArgs, RecoverArgs,
     RestoreArgs, RevokeTokenArgs, RuleArgs, RuleTestArgs, RulesCommand, ShowArgs, SinkArgs,
@@ -193,6 +193,7 @@ pub const fn flag_of(command: &mut Command) -> Option<&mut GroupFlag> {
             | KvCommand::Cas { flags: WriteFlags { target, .. }, .. }
             | KvCommand::Delete { flags: WriteFlags { target, .. }, .. }
             | KvCommand::Batch { flags: WriteFlags { target, .. }, .. }
+            | KvCommand::Export(KvExportArgs { target, .. })
             | KvCommand::Import(KvImportArgs { target, .. })
             | KvCommand::Erase { flags: WriteFlags { target, .. }, .. }
             | KvCommand::Upload { target, .. }

@@ -7,6 +7,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use clap::FromArgMatches as _;
+use quorate_client::export::is_export;
 use quorate_connect::source::prove::RowFile;
 use quorate_ledger::parallel::FINAL_MAP;
 use quorate_ledger::proofs::anchored::Claim;
@@ -57,6 +58,8 @@ impl Kind {
     const FORK: Self = Self::new("fork", "a proof of a fork", "that the group has two histories");
     const LEDGER: Self =
         Self::new("ledger", "a cft ledger", "its entries up to the last signature");
+    const EXPORT: Self =
+        Self::new("export", "an export", "whole maps and a member's files after one block");
     const ANCHORS: Self =
         Self::new("anchors", "an anchor", "whether a second anchor is of the same history");
 
@@ -72,7 +75,7 @@ impl Kind {
     /// `None` if the file is of no known kind. `name` is how messages call it.
     fn of(path: &Path, name: &str) -> Result<Option<Self>> {
         if path.is_dir() {
-            return Ok(Some(Self::LEDGER));
+            return Ok(Some(if is_export(path) { Self::EXPORT } else { Self::LEDGER }));
         }
         // A state may be larger than memory, so this reads only its beginning.
         if checkpoint::read_proof(&mut input::open(path)?, path).is_ok() {

@@ -9,13 +9,28 @@ fn all_of(file: &[u8], code_page: CodePage, header_line: Option<u64>) -> Result<
     read(lines, &ColumnFlags { key: "id".to_owned(), value: None, header_line })
 }
 
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8(bytes.to_vec()).expect("UTF-8")
+}
+
 fn rows_in(file: &[u8], code_page: CodePage) -> Result<Vec<(String, String)>> {
     let records = all_of(file, code_page, None)?.records.part(100)?;
-    Ok(records.into_iter().map(|record| (record.key, record.text)).collect())
+    Ok(records.into_iter().map(|record| (text(&record.key), text(&record.value))).collect())
 }
 
 fn rows(file: &str) -> Result<Vec<(String, String)>> {
     rows_in(file.as_bytes(), CodePage::Utf8)
+}
+
+#[test]
+fn only_a_line_with_the_mark_of_an_export_is_decoded() {
+    let line = r#"{"id":"","value":"YQ==","quorate.encoding":"base64"}"#;
+    assert_eq!(rows(line).expect("a row"), [(String::new(), "a".to_owned())]);
+    for (from, to) in [("base64", "hex"), ("YQ==", "?"), ("\"YQ==\"", "null"), ("{", "{\"a\":1,")] {
+        assert!(rows(&line.replace(from, to)).is_err(), "{to}");
+    }
+    let unmarked = r#"{"id":"YQ==","value":"YQ==","encoding":"base64"}"#;
+    assert_eq!(rows(unmarked).expect("a row"), [("YQ==".to_owned(), unmarked.to_owned())]);
 }
 
 #[test]
@@ -71,7 +86,11 @@ fn headings_are_left_out_and_a_doubtful_row_is_named() {
     ] {
         let mut found = all_of(file.as_bytes(), CodePage::Utf8, header_line).expect(file);
         let records = found.records.part(9).expect("the rows");
-        assert_eq!(Vec::from_iter(records.iter().map(|it| &*it.key)).join(" "), keys, "{file}");
+        assert_eq!(
+            Vec::from_iter(records.iter().map(|it| text(&it.key))).join(" "),
+            keys,
+            "{file}"
+        );
         let notes = found.notes.concat();
         assert!(notes.contains(note) && notes.is_empty() == note.is_empty(), "{file}: {notes}");
     }

@@ -1,0 +1,166 @@
+//! `quorate kv export`, and the words in which it and `quorate verify` describe an export.
+
+use std::path::Path;
+
+use quorate_client::Api;
+use quorate_client::at::format_time;
+use quorate_client::export::{self, Checked, ExportError, Summary};
+use quorate_ledger::chain::anchor::Anchor;
+use quorate_ledger::encoding::ids::{BlockId, GroupId};
+use serde::Serialize;
+
+use super::verified;
+use crate::args::KvExportArgs;
+use crate::error::{CliError, Result};
+use crate::output::{Report, count, inline, print_for_people, spinner};
+
+/// How many maps the text for people names. The JSON output has all.
+const NAMED_MAPS: usize = 50;
+
+impl From<ExportError> for CliError {
+    fn from(error: ExportError) -> Self {
+        let message = inline(&error.to_string());
+        match error {
+            ExportError::Proof(error) => error.into(),
+            ExportError::NotEmpty(_) => Self::usage(message).hint("name a new or empty directory"),
+            ExportError::Disk { .. } => Self::usage(message),
+            ExportError::Read(_) | ExportError::Cut => Self::failed(message)
+                .hint("run `quorate kv export` again, with a new directory"),
+            ExportError::Added(_) => {
+                Self::failed(message).hint("nothing proves it: move it out of the folder")
+            }
+            ExportError::ChangedLine { .. } | ExportError::Malformed { .. } => Self::failed(message)
+                .hint("get an unchanged copy; an editor or a transfer that converts line ends or encodings also changes a file"),
+            ExportError::Unproved => Self::failed(message)
+                .hint("`quorate kv export` writes proofs unless it has --unproved"),
+            ExportError::Part(_)
+            | ExportError::False(_)
+            | ExportError::Removed(_)
+            | ExportError::ChangedFile(_) => Self::failed(message),
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct Exported {
+    dir: String,
+    group_id: GroupId,
+    block_id: BlockId,
+    /// The anchor of the export's block, if it is later than that of `--anchor`.
+    next_anchor: Option<Anchor>,
+}
+
+/// Runs `quorate kv export`.
+pub async fn run(api: &Api, args: KvExportArgs) -> Result<Report> {
+    let KvExportArgs { dir, map, anchor, allow_gaps, unproved, target } = args;
+    let group = target.group.ok_or_else(|| {
+        CliError::usage("an export needs a poa or bft group")
+            .hint("name one with --group; `quorate kv list MAP` gives the values of a cft group")
+    })?;
+    if unproved {
+        return without_proofs(api, &group, &dir, allow_gaps).await;
+    }
+    let name = inline(&dir.display().to_string());
+    let answer = api.export(&group, &map, anchor).await?;
+    let Checked { claim, summary } =
+        saving(move || export::save(answer, &dir, &verified::trust(anchor))).await?;
+    let block = &claim.block;
+    if let Some(anchor) = &anchor {
+        verified::require_tied(&claim.standing, anchor)?;
+        verified::require_present(block, anchor)?;
+    }
+    if block.group.to_string() != group.to_lowercase()
+        || !map.iter().all(|map| summary.maps.contains_key(map))
+    {
+        return Err(verified::other_proof());
+    }
+    let time = format_time(block.timestamp);
+    let mut lines = vec![format!("wrote {name} with the data after block {} of {time}", block.id)];
+    lines.extend(describe(&summary));
+    if summary.unproved_files > 0 {
+        lines.push(format!(
+            "warning: the node holds {} that its ledger lacks; run `quorate kv export OTHER_DIR --unproved`",
+            count(summary.unproved_files, "further file")
+        ));
+    }
+    lines.push(format!("check it with `quorate verify {name} --anchor ANCHOR`"));
+    let exported = Exported {
+        dir: name,
+        group_id: block.group,
+        block_id: block.id,
+        next_anchor: claim.anchor,
+    };
+    let report = Report::of(&exported, lines.join("\n  ")).with(&summary);
+    if summary.has_gaps() && !allow_gaps {
+        return Err(gaps(&report, &summary).hint(
+            "the folder has everything else, and verifies with --allow-gaps. Another reader's node or a backup may have the rest",
+        ));
+    }
+    Ok(report)
+}
+
+async fn without_proofs(api: &Api, group: &str, dir: &Path, allow_gaps: bool) -> Result<Report> {
+    let answer = api.export_unproved(group).await?;
+    let folder = dir.to_owned();
+    let counts = saving(move || export::save_unproved(answer, &folder)).await?;
+    let text = format!(
+        "wrote {} with {} that the node's ledger lacks; {} damaged\n  \
+         warning: nothing proves these files, and their writers may have erased them since",
+        inline(&dir.display().to_string()),
+        count(counts.saved, "file"),
+        counts.damaged
+    );
+    let report = Report::of(&counts, text);
+    if counts.damaged > 0 && !allow_gaps {
+        return Err(gaps(&report, &counts).hint("the folder has all other files"));
+    }
+    Ok(report)
+}
+
+async fn saving<T: Send + 'static>(
+    save: impl FnOnce() -> Result<T, ExportError> + Send + 'static,
+) -> Result<T> {
+    let bar = spinner("exporting");
+    let saved = tokio::task::spawn_blocking(save).await.expect("no task panics");
+    bar.finish_and_clear();
+    Ok(saved?)
+}
+
+/// Prints the report of an export with gaps, and returns the command's error.
+pub fn gaps(report: &Report, counts: &impl Serialize) -> CliError {
+    print_for_people(&report.human);
+    CliError::failed("the export has gaps").with(counts)
+}
+
+/// Lines that say what an export has and lacks.
+pub fn describe(summary: &Summary) -> Vec<String> {
+    let Summary { maps, files, .. } = summary;
+    let holder = inline(&summary.holder);
+    let named = maps.iter().take(NAMED_MAPS);
+    let mut lines = Vec::from_iter(
+        named.map(|(map, keys)| format!("map {map:?} has exactly {}", count(*keys, "key"))),
+    );
+    if maps.is_empty() {
+        lines.push("the export has no map".to_owned());
+    }
+    let counted = [
+        (maps.len().saturating_sub(NAMED_MAPS) as u64, "further maps, which --output json names"),
+        (files.saved, &format!("files that {holder} reads, with their bytes")),
+        (files.replaced, "of these, files whose keys were since overwritten or deleted"),
+        (files.erased, "files that are erased"),
+        (files.for_others, &format!("files of which {holder} is no reader")),
+        (files.missing, "gap: files that the node did not hold (see files.jsonl)"),
+        (files.damaged, "gap: files that were damaged on the node (see files.jsonl)"),
+        (files.unlisted, "gap: files that references/ names and files.jsonl lacks"),
+        (summary.unreadable, "gap: values that the node did not decrypt (see unreadable/)"),
+    ];
+    let counted = counted.iter().filter(|(number, _)| *number > 0);
+    lines.extend(counted.map(|(number, what)| format!("{what}: {number}")));
+    if summary.restored {
+        lines.push(
+            "warning: the node was restored and had not caught up, so the export may have files that were erased after its block"
+                .to_owned(),
+        );
+    }
+    lines
+}
