@@ -17,14 +17,13 @@
 //! | `tiles` | the hashes of all blocks, also of pruned ones, with the tree over them |
 //! | `snapshot` | snapshots of the state |
 //! | [`states`] | the files of states that have outgrown their memory |
-//! | [`blob`] | files as sources of long bytes |
+//! | [`file_source`] | files as sources of long bytes |
 //! | [`store`] | all of them behind the trait `Journal`. After a crash an append is there as a whole or not at all |
 //! | [`cft`] | the log of a `cft` node in CCF's files, with its vote, snapshots and secrets |
 //! | [`background`] | threads for long work that may wait |
 //! | [`check`] | finds damage without changing anything, and repairs it |
 
 pub mod background;
-pub mod blob;
 pub mod blocks;
 pub mod cft;
 pub mod check;
@@ -32,6 +31,7 @@ mod chunk;
 pub mod disk;
 mod entry;
 pub mod error;
+pub mod file_source;
 mod frame;
 mod index;
 mod journal;

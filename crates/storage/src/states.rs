@@ -36,7 +36,7 @@ use self::recent::RecentRows;
 use self::schedule::Schedule;
 use crate::disk::{Disk, DiskError};
 use crate::limits::MAX_BLOCK_THREADS;
-use crate::{background, blob};
+use crate::{background, file_source};
 
 /// The directory of these files, in that of the group.
 pub const DIR: &str = "state";
@@ -304,7 +304,7 @@ struct Spool {
 impl BlobFile for Spool {
     fn read(&self, range: Range<u64>) -> Result<Vec<u8>, BlobError> {
         let disk = self.folder.reader.read();
-        blob::read(disk.as_deref().ok_or_else(closed)?, &path(self.number), range)
+        file_source::read(disk.as_deref().ok_or_else(closed)?, &path(self.number), range)
     }
 
     fn write(&self, offset: u64, bytes: &[u8]) -> Result<(), BlobError> {

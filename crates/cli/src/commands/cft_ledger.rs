@@ -9,8 +9,8 @@ use quorate_ledger::service::ccf::files::ChunkName;
 use quorate_ledger::service::ccf::maps::{SERVICE_INFO, SINGLE, ServiceInfo, read_row};
 use quorate_ledger::service::ccf::snapshot::{self, Snapshot};
 use quorate_ledger::service::ccf::{Transaction, TxId};
-use quorate_storage::blob::FileSource;
 use quorate_storage::disk::RealDisk;
+use quorate_storage::file_source::FileSource;
 use serde::Serialize;
 
 use crate::error::{CliError, Result};

@@ -7,11 +7,11 @@ use quorate_ledger::service::ccf::files::ChunkName;
 use quorate_ledger::service::ccf::snapshot::{self, Snapshot, SnapshotError};
 use quorate_ledger::service::ccf::validate::{EcVerifier, Validator};
 
-use crate::blob::FileSource;
 use crate::check::{Problem, Report};
 use crate::chunk::read_all;
 use crate::disk::{Disk, DiskError};
 use crate::error::{Corruption, StoreError};
+use crate::file_source::FileSource;
 use crate::vault;
 
 use super::archive::Archive;

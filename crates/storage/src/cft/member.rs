@@ -14,9 +14,9 @@ use quorate_ledger::state::file::{BlobFile, StateFiles};
 use super::names::FileName as _;
 use super::{CftLog, Options, Recovered, SnapshotName, snapshots};
 use crate::background;
-use crate::blob::StoredBlob;
 use crate::disk::Disk;
 use crate::error::{OpenError, StoreError};
+use crate::file_source::StoredBlob;
 use crate::states::{Closer, StateFolder};
 
 /// Is told what a member's log writes: for metrics, and for checkers.
