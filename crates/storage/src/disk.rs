@@ -15,13 +15,13 @@
 
 mod handles;
 
-use std::fs::{File, OpenOptions};
+use std::fs::{DirBuilder, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rustix::fs::OFlags;
+use rustix::fs::{FallocateFlags, OFlags};
 use rustix::io::Errno;
 use thiserror::Error;
 
@@ -173,12 +173,25 @@ pub trait Disk: Send + 'static {
     fn exists(&self, path: &str) -> Result<bool>;
 }
 
+/// A disk that several threads change at the same time, each through a handle of its own.
+pub trait SharedDisk: Disk + Sync {
+    /// Another handle of the same directory. A removed file takes space until each handle that has used it is dropped.
+    fn share(&self) -> Box<dyn SharedDisk>;
+
+    /// How many more bytes the disk can take. The directory need not exist.
+    fn free(&self) -> Result<u64>;
+
+    /// Gives a range of a file back to the disk. It counts as a write of zeros that needs no space, and the file keeps
+    /// its length. It fails on a file system without holes.
+    fn punch(&mut self, path: &str, offset: u64, len: u64) -> Result<()>;
+}
+
 /// The smallest unit that disks write, in bytes.
 pub const SECTOR: usize = 512;
 /// Alignment in memory of data for direct writes: enough for every disk.
 const ALIGNMENT: usize = 4096;
 /// The unit in which most file systems allocate space. Writes of whole blocks do not affect others.
-const BLOCK: usize = 4096;
+pub(crate) const BLOCK: usize = 4096;
 /// Shortest write for which going past the cache is faster. Such a write waits for the device, and
 /// a write to the cache does not.
 const LEAST_PAST: usize = 32 * BLOCK;
@@ -191,6 +204,8 @@ const LEAST_PAST: usize = 32 * BLOCK;
 pub struct RealDisk {
     root: PathBuf,
     writable: bool,
+    /// Whether only the owner may open new files and directories.
+    private: bool,
     handles: Handles,
     /// Writes that are durable when they return. They need half the system calls.
     through: Direct,
@@ -276,12 +291,19 @@ impl RealDisk {
         Self { writable: true, ..Self::read_only(root) }
     }
 
+    /// As [`RealDisk::existing`], but only their owner can open the files and directories that this disk creates.
+    #[must_use]
+    pub fn private(root: impl Into<PathBuf>) -> Self {
+        Self { private: true, ..Self::existing(root) }
+    }
+
     /// The directory `root`, which need not exist (yet): its files are read, never changed.
     #[must_use]
     pub fn read_only(root: impl Into<PathBuf>) -> Self {
         Self {
             root: root.into(),
             writable: false,
+            private: false,
             handles: Handles::new(),
             through: Direct::new(Mode::Through, OFlags::DSYNC),
             past: Direct::new(Mode::Past, OFlags::empty()),
@@ -311,6 +333,7 @@ impl RealDisk {
             .write(self.writable)
             .create(create)
             .truncate(false)
+            .mode(if self.private { 0o600 } else { 0o666 })
             .open(self.full(path))
             .map_err(|e| DiskError::of(path, &e))?;
         Ok(self.handles.keep(Mode::Cached, path, file))
@@ -467,11 +490,17 @@ impl Disk for RealDisk {
         if full.is_dir() {
             return Ok(());
         }
-        std::fs::create_dir_all(&full).map_err(|e| DiskError::of(dir, &e))?;
-        // The new name lives in the directory above, which for the root is outside of it.
-        let above = full.parent().filter(|p| !p.as_os_str().is_empty());
-        File::open(above.unwrap_or_else(|| Path::new(".")))
-            .and_then(|d| d.sync_all())
+        let new = ancestors(&full).take_while(|path| !path.is_dir()).count();
+        DirBuilder::new()
+            .recursive(true)
+            .mode(if self.private { 0o700 } else { 0o777 })
+            .create(&full)
+            .map_err(|e| DiskError::of(dir, &e))?;
+        // Each new name lives in the directory above, which for the root is outside of it.
+        ancestors(&full)
+            .skip(1)
+            .take(new.max(1))
+            .try_for_each(|above| File::open(above)?.sync_all())
             .map_err(|e| DiskError::of(dir, &e))
     }
 
@@ -482,6 +511,38 @@ impl Disk for RealDisk {
             Err(e) => Err(DiskError::of(path, &e)),
         }
     }
+}
+
+impl SharedDisk for RealDisk {
+    fn share(&self) -> Box<dyn SharedDisk> {
+        Box::new(Self {
+            writable: self.writable,
+            private: self.private,
+            ..Self::read_only(&self.root)
+        })
+    }
+
+    fn free(&self) -> Result<u64> {
+        let found = ancestors(&self.root)
+            .map(rustix::fs::statvfs)
+            .find(|found| !matches!(found, Err(Errno::NOENT)))
+            .unwrap_or(Err(Errno::NOENT))
+            .map_err(|e| DiskError::of(".", &e.into()))?;
+        Ok(found.f_bavail.saturating_mul(found.f_frsize))
+    }
+
+    fn punch(&mut self, path: &str, offset: u64, len: u64) -> Result<()> {
+        self.assert_writable(path);
+        let file = self.handle(path, false)?;
+        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        rustix::fs::fallocate(&**file, flags, offset, len)
+            .map_err(|e| DiskError::of(path, &e.into()))
+    }
+}
+
+/// A path and the directories above it. Those of a relative path end with `.`.
+fn ancestors(path: &Path) -> impl Iterator<Item = &Path> {
+    path.ancestors().map(|path| if path.as_os_str().is_empty() { Path::new(".") } else { path })
 }
 
 #[cfg(test)]

@@ -20,10 +20,12 @@
 //! | [`file_source`] | files as sources of long bytes |
 //! | [`store`] | all of them behind the trait `Journal`. After a crash an append is there as a whole or not at all |
 //! | [`cft`] | the log of a `cft` node in CCF's files, with its vote, snapshots and secrets |
+//! | [`blobs`] | the bytes of detached values, and the node's account of the space for them |
 //! | [`background`] | threads for long work that may wait |
 //! | [`check`] | finds damage without changing anything, and repairs it |
 
 pub mod background;
+pub mod blobs;
 pub mod blocks;
 pub mod cft;
 pub mod check;

@@ -70,3 +70,10 @@ pub const MAX_TAILS: usize = 128;
 
 /// Most threads that work on one block. The trxs run on one, so further ones would gain little.
 pub const MAX_BLOCK_THREADS: usize = 4;
+
+/// How often the blob store reads a slot or a piece before it reports damage. A fault that lasts longer is left to a
+/// later check.
+pub const MAX_BLOB_READS: usize = 3;
+
+/// Most pieces of a large blob that are written and not synced. A ledger's sync on the same disk waits for them.
+pub const MAX_UNSYNCED_PIECES: usize = 4;

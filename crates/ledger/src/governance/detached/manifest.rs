@@ -107,7 +107,7 @@ impl Manifest {
 }
 
 /// Hashes a value piece by piece.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct PieceHashes {
     size: u64,
     pieces: Vec<Digest>,
