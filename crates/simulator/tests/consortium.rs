@@ -155,6 +155,12 @@ fn operators_who_follow_the_status_bring_four_partners_back_from_each_loss() {
 
 #[test]
 #[ignore = "slow"]
+fn the_owners_end_a_view_that_two_undetected_snapshots_have_stopped() {
+    holds(&Options { first: 109, ..losses(Protocol::Poa, 4, 1) }, &["takeover"]);
+}
+
+#[test]
+#[ignore = "slow"]
 fn seven_partners_and_those_of_poa_come_back_too() {
     for (protocol, partners) in [(Protocol::Bft, 7), (Protocol::Poa, 4), (Protocol::Poa, 7)] {
         holds(&losses(protocol, partners, share(32)), &["takeover", "return_to_snapshot"]);

@@ -9,6 +9,7 @@ use quorate_client::answers::own::{Finding, RunBy, command_line};
 use quorate_consensus::committee::Committee;
 use quorate_ledger::chain::certificate::Takeover;
 use quorate_ledger::chain::view::View;
+use quorate_replica::limits::BARREN_QUORUM_MS;
 
 use super::judge::finding;
 use super::{Absence, Facts, Kind, Voter};
@@ -69,6 +70,22 @@ pub(super) fn anchor_warning(group: &str) -> String {
         "That is a takeover: every earlier anchor then fails, and applications and auditors need a new anchor from \
          `quorate group anchor {group}`"
     )
+}
+
+/// The advice for a group that stands still although all its producers say that they vote. Several snapshots can go
+/// undetected together, contradict their earlier messages, and so stop an epoch for ever.
+pub(super) fn if_stuck(facts: &Facts) -> Option<String> {
+    let all_vote =
+        facts.voters.len() > 1 && facts.voters.iter().all(|voter| voter.absence.is_none());
+    (all_vote && facts.renewal.by_takeover).then(|| {
+        format!(
+            ". If they all run, and the group has stood still for minutes since several machines went back to snapshots, \
+             run `{}` on an owner's node. The owners end the view about {} minutes after their approval. {}",
+            command_line(&["consensus", "renew", &facts.group]),
+            BARREN_QUORUM_MS / 60_000,
+            anchor_warning(&facts.group),
+        )
+    })
 }
 
 impl Voter {

@@ -210,7 +210,10 @@ fn of_wait(facts: &Facts, wait: &Wait) -> Finding {
         let members = wait.there.unwrap_or_default() + wait.missing.len();
         facts.if_gone(&wait.missing, members.max(facts.voters.len()))
     };
-    let for_producers = || format!("{again}, and nothing that was accepted is lost{}", if_gone());
+    let for_producers = || {
+        let if_stuck = super::dead_view::if_stuck(facts).unwrap_or_default();
+        format!("{again}, and nothing that was accepted is lost{}{if_stuck}", if_gone())
+    };
     let for_nodes = || {
         format!(
             "{again}, and nothing that was committed is lost. If so many are gone for ever that no quorum is \

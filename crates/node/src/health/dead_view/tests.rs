@@ -103,3 +103,11 @@ fn the_change_leaves_out_producers_that_cannot_get_the_earlier_ids() {
     let (remedies, _) = after_pruning(&[NoKeys, NoKeys, NoKeys, NoKeys]);
     assert!(remedies.contains("from an archive"), "{remedies}");
 }
+
+#[test]
+fn a_standstill_of_all_voters_names_the_way_out_and_leaves_it_to_a_person() {
+    let (remedies, commands) = advice(&waits(Awaited::Epoch, firms(4, &[])));
+    assert!(commands.is_empty() && remedies.contains("consensus renew G"), "{remedies}");
+    let (remedies, _) = advice(&waits(Awaited::Epoch, firms(4, &[Unreachable, Unreachable])));
+    assert!(!remedies.contains("snapshots"), "{remedies}");
+}

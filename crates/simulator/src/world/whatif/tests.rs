@@ -151,10 +151,10 @@ fn who_comes_back_catches_up_when_its_links_are_there() {
     late.costs.link_wait += 400_000_000;
     let mut far = soon.clone();
     far.conditions.rtt_ms = vec![vec![1.0, 400.0], vec![400.0, 1.0]];
-    let catch_up = |scenario| of(scenario).recovery.expect("a crash was asked for").catch_up_ms;
-    let at_once = catch_up(&soon);
-    assert!(catch_up(&late) > at_once + 300.0);
-    assert!(catch_up(&far) > at_once + 100.0);
+    let [soon, late, far] =
+        [soon, late, far].map(|it| of(&it).recovery.expect("a crash was asked for"));
+    assert!(late.catch_up_ms > soon.catch_up_ms + 300.0, "{late:?} {soon:?}");
+    assert!(far.catch_up_ms > soon.catch_up_ms + 100.0, "{far:?} {soon:?}");
 }
 
 #[test]

@@ -4,10 +4,12 @@
 //! |---|---|---|
 //! | more than `f` producers have lost keys or votes | `view_dead` | renew the keys |
 //! | a producer of `poa` lacks its keys | `voter_without_keys` | the same; in `bft` they wait for the election |
+//! | all vote, and order nothing for minutes after several snapshots | `stands_still` | renew the keys |
 //! | a partner is gone for ever | `voter_unreachable` | remove it |
 //! | an owner's node does not sign a takeover by itself | `takeover_waits` | accept lost writes |
 
 use quorate_replica::blocks::api::{Command, GroupStatus, Silence};
+use quorate_replica::limits::BARREN_QUORUM_MS;
 
 use super::operators::Goal;
 use super::{PoaWorld, at};
@@ -17,6 +19,8 @@ use crate::world::MS;
 /// Pause between two looks at the statuses, in ms. It is shorter than a round trip, so that the operators act on each
 /// moment in which a status promises too much.
 const LOOK_MS: u64 = 10;
+/// For how many ms the operators watch a group stand still whose producers all say that they vote.
+const PATIENCE_MS: u64 = 120_000;
 
 fn votes(status: &GroupStatus) -> bool {
     status.producing && status.silence.is_none() && status.regaining.is_none()
@@ -45,7 +49,15 @@ impl<C: ObservedCore> PoaWorld<C> {
         what: &str,
         done: impl Fn(&Self) -> bool,
     ) -> Option<()> {
-        let end = self.now + self.plan.heal_ms * MS;
+        let began = self.now;
+        // Snapshots that nobody detects contradict their earlier messages, and more than `f` of them can stop an epoch for
+        // ever. They say that they can vote, so the roll call takes its longest time.
+        let loss = self.consortium().loss.as_ref();
+        let may_be_stuck = loss.is_some_and(|it| {
+            it.snapshots > 0 && it.snapshots + it.backups > self.plan.tolerated()
+        });
+        let end =
+            began + (self.plan.heal_ms + if may_be_stuck { BARREN_QUORUM_MS } else { 0 }) * MS;
         while self.violation.is_none() && !done(self) {
             if self.now > end {
                 let text = format!(
@@ -55,7 +67,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 self.fail("group_comes_back", text);
             }
             if self.consortium().goals.is_empty()
-                && let Some(goal) = self.advice()
+                && let Some(goal) = self.advice(may_be_stuck && self.now > began + PATIENCE_MS * MS)
             {
                 self.consortium_mut().goals.push((0, goal));
             }
@@ -75,7 +87,7 @@ impl<C: ObservedCore> PoaWorld<C> {
     }
 
     /// What the owners have to propose. The status names a command when all partners that stay run and have caught up.
-    fn advice(&self) -> Option<Goal> {
+    fn advice(&self, has_lost_patience: bool) -> Option<Goal> {
         let view = self.last_view().filter(|_| self.has_one_head())?;
         let staying = (0..self.plan.producers).filter(|node| !self.is_gone(*node));
         let statuses: Vec<_> = staying.map(|node| self.status_at(node)).collect::<Option<_>>()?;
@@ -85,7 +97,9 @@ impl<C: ObservedCore> PoaWorld<C> {
         let is_dead =
             statuses.iter().filter(|it| has_lost_data(it)).count() > self.plan.tolerated();
         let lacks_keys = statuses.iter().any(|status| !status.producing);
-        (is_dead || (lacks_keys && !view.protocol.elects_committees()))
+        let is_stuck =
+            has_lost_patience && statuses.iter().all(|it| votes(it) && it.waiting_for.is_some());
+        (is_dead || is_stuck || (lacks_keys && !view.protocol.elects_committees()))
             .then_some(Goal::Renew(view.number))
     }
 
