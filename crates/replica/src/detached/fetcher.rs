@@ -327,3 +327,6 @@ impl Fetcher {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
