@@ -7,6 +7,7 @@ mod blocks;
 mod bulk;
 mod cft;
 mod detached;
+mod erasing;
 mod error;
 mod govern;
 mod idempotency;

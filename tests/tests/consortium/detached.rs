@@ -4,6 +4,7 @@ mod erasing;
 mod keeping;
 mod others;
 mod privacy;
+mod remains;
 mod restarts;
 mod writing;
 

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum};
 use quorate_client::calls::kv::Consistency;
+use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::state::index::Condition;
 
 use super::ReadFlags;
@@ -126,11 +127,15 @@ pub enum KvCommand {
         target: GroupFlag,
     },
     /// Make all readers destroy the detached values that this member has written to a key, also earlier ones.
+    #[command(disable_version_flag = true)]
     Erase {
         /// Map.
         map: String,
         /// Key.
         key: String,
+        /// Erase only this version, as `kv copies` lists it.
+        #[arg(long)]
+        version: Option<Version>,
         /// Flags of the write.
         #[command(flatten)]
         flags: WriteFlags,
@@ -141,7 +146,8 @@ pub enum KvCommand {
         map: String,
         /// Key.
         key: String,
-        /// Exit with 1 unless each present reader holds each value, or has confirmed its erasure.
+        /// Exit with 1 if a present reader lacks a value or has not confirmed its erasure, or if an erasure of the key has
+        /// left values of other members.
         #[arg(long)]
         strict: bool,
         /// Which group.

@@ -16,6 +16,10 @@ use crate::error::{CliError, Result};
 use crate::input;
 use crate::output::{Report, count, inline, print_line, print_note, table};
 
+/// The hint for values that an erasure has left.
+pub const WHO_ERASES: &str =
+    "a writer erases its own; the owners can let others do that with a rule for `erase:MAP`";
+
 impl From<TransferError> for CliError {
     fn from(error: TransferError) -> Self {
         let message = error.to_string();
@@ -107,6 +111,23 @@ fn withheld(error: ApiError) -> CliError {
     .hint("ask another reader's node with --api URL; `--reference` prints what the ledger has")
 }
 
+/// Refuses to write the mark of an erasure to a key that has had detached values. A script may pass on a stranger's text.
+pub async fn refuse_mark(kv: &KvApi, map: &str, key: &str, value: &[u8]) -> Result<()> {
+    if value != ERASED {
+        return Ok(());
+    }
+    match kv.copies(map, key.as_bytes()).await {
+        Err(error) if lacks_detached_values(&error) => Ok(()),
+        Err(error) => Err(error.into()),
+        Ok(_) => {
+            let message = format!(
+                "the value for key {key:?} is the mark that erases the key's detached values"
+            );
+            Err(CliError::usage(message).hint("to erase them, run `quorate kv erase MAP KEY`"))
+        }
+    }
+}
+
 impl Resolved {
     /// Begins to read the bytes if the value is a reference. Outside a consortium any value is an ordinary one, but
     /// only the node says so. A read that `is_proved` does not take its word.
@@ -134,6 +155,11 @@ impl Resolved {
             Err(error) if is_ordinary(&error) => return Ok(Self::Stored),
             copies => copies.map_err(withheld)?.answer,
         };
+        if let Some(left) = left_by_erasure(&copies) {
+            let message =
+                format!("key {key:?} of map {map:?} has the mark of an erasure, but {left}");
+            return Err(CliError::failed(message).hint(WHO_ERASES));
+        }
         let last =
             copies.versions.iter().filter_map(|it| it.erased.as_ref()).max_by_key(|it| it.block);
         let who = last.map(|it| format!(" by {} at {}", inline(&it.by), inline(&it.time)));
@@ -223,7 +249,7 @@ pub fn left_by_erasure(copies: &Copies) -> Option<String> {
     let writers =
         std::collections::BTreeSet::from_iter(kept.map(|version| inline(&version.writer)));
     let writers = Vec::from_iter(writers).join(", ");
-    (copies.kept > 0)
+    (copies.left.unwrap_or(copies.kept) > 0)
         .then(|| format!("the key still has {} of {writers}", count(copies.kept, "detached value")))
 }
 
@@ -253,6 +279,15 @@ pub async fn copies(kv: &KvApi, (map, key): (&str, &str), strict: bool) -> Resul
     };
     if former > 0 {
         human += &format!("\ncopies that removed or replaced nodes may still have: {former}");
+    }
+    // A node that does not count them cannot tell such values from later ones.
+    if let Some(left) = copies.left.and_then(|_| left_by_erasure(&copies)) {
+        let message = format!("the erasure is incomplete: {left}");
+        if strict {
+            crate::output::print_for_people(&human);
+            return Err(CliError::failed(message).hint(WHO_ERASES).with(&copies));
+        }
+        human += &format!("\n{message}");
     }
     if strict && pending > 0 {
         crate::output::print_for_people(&human);

@@ -15,6 +15,7 @@ use quorate_client::calls::kv::{Condition, Consistency, KeyRange, WriteOptions};
 use quorate_client::limits::MAX_TEXT;
 use quorate_client::{Api, ApiError, KvApi};
 use quorate_ledger::chain::anchor::Anchor;
+use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::proofs::anchored::KeyFact;
 use quorate_ledger::proofs::{Content, ProofFile, ProvedWrite, Trust, WriteFile};
 use quorate_ledger::service::request::version_of;
@@ -253,13 +254,14 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             } else {
                 bytes_of(value)?
             };
+            detached::refuse_mark(&kv, &map, &key, &value).await?;
             report(kv.put(&map, &key, value, &options).await, None, &once, &flags)?
         }
         KvCommand::Upload { map, key, value, readers, target } => detached::uploaded(
             &detached::upload(&kv(&target.group), (&map, &key, value), &readers, None).await?,
         ),
-        KvCommand::Erase { map, key, flags } => {
-            erase(&kv(&flags.target.group), &map, &key, &flags).await?
+        KvCommand::Erase { map, key, version, flags } => {
+            erase(&kv(&flags.target.group), &map, &key, version, &flags).await?
         }
         KvCommand::Copies { map, key, strict, target } => {
             detached::copies(&kv(&target.group), (&map, &key), strict).await?
@@ -327,14 +329,25 @@ fn bytes_of(value: String) -> Result<Vec<u8>> {
 }
 
 /// `quorate kv erase`. It fails if the key keeps values of other members, so that no script takes that for the end.
-async fn erase(kv: &KvApi, map: &str, key: &str, flags: &WriteFlags) -> Result<Report> {
+async fn erase(
+    kv: &KvApi,
+    map: &str,
+    key: &str,
+    version: Option<Version>,
+    flags: &WriteFlags,
+) -> Result<Report> {
     let (options, once) = options(flags, Condition::None)?;
-    let mut report = report(kv.erase(map, key.as_bytes(), &options).await, None, &once, flags)?;
+    let written = match version {
+        Some(version) => kv.erase_version(map, key.as_bytes(), version, &options).await,
+        None => kv.erase(map, key.as_bytes(), &options).await,
+    };
+    let mut report = report(written, None, &once, flags)?;
     if !flags.early
+        && version.is_none()
         && let Some(left) = detached::left_by_erasure(&*kv.copies(map, key.as_bytes()).await?)
     {
         return Err(CliError::failed(format!("what this member may erase is erased, but {left}"))
-            .hint("a writer erases its own; the owners can let others do that with a rule for `erase:MAP`")
+            .hint(detached::WHO_ERASES)
             .with(&report.value));
     }
     report.human += "
@@ -363,6 +376,7 @@ async fn put(
     flags: &WriteFlags,
 ) -> Result<Report> {
     let (options, once) = options(flags, condition)?;
+    detached::refuse_mark(kv, map, key, &value).await?;
     report(kv.put(map, key, value, &options).await, None, &once, flags)
 }
 

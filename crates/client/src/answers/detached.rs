@@ -72,6 +72,13 @@ pub struct Erased {
     pub time: String,
 }
 
+/// The answer to a check before or after an erasure.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ErasureCheck {
+    /// Always true: a check that fails has the status 409, and says why.
+    pub passed: bool,
+}
+
 /// One detached value of a key.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct VersionCopies {
@@ -97,6 +104,10 @@ pub struct Copies {
     pub versions: Vec<VersionCopies>,
     /// How many are not erased.
     pub kept: u64,
+    /// How many of those an erasure of the whole key has left, because other members have written them. Nodes of release
+    /// 0.5.0 do not tell.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub left: Option<u64>,
     /// How many are erased.
     pub erased: u64,
     /// How many copies of present members are neither held nor confirmed as erased.

@@ -67,6 +67,9 @@ pub struct TransactionStatus {
     /// The blocks that this node lacks, in which an unknown transaction may be.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missing: Option<BlockRange>,
+    /// Only in the answer to the erasure of a whole key: how many detached values of other members remain.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub left: Option<u64>,
 }
 
 impl TransactionStatus {
@@ -80,6 +83,7 @@ impl TransactionStatus {
             refused: None,
             message: None,
             missing: None,
+            left: None,
         }
     }
 }

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use http_body::Frame;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use quorate_crypto::hash::Digest;
+use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::encoding::codec::Reader;
 use quorate_ledger::governance::detached::{
     MAX_DETACHED_VALUE, Manifest, PIECE, PieceHashes, Salt,
@@ -63,7 +64,7 @@ pub struct Destination<'a> {
     pub readers: Option<&'a [String]>,
 }
 
-fn named(map: &str, key: &[u8]) -> String {
+pub(crate) fn named(map: &str, key: &[u8]) -> String {
     format!("map={}&key={}", escape(map), percent_encode(key, NON_ALPHANUMERIC))
 }
 
@@ -358,6 +359,18 @@ impl KvApi {
     ) -> Result<Written, ApiError> {
         let path = format!("/app/detached?{}&", named(map, key));
         self.write(Method::DELETE, &path, Vec::new(), options).await
+    }
+
+    /// Erases one version of a key's detached values. The group needs revision 2.
+    pub async fn erase_version(
+        &self,
+        map: &str,
+        key: &[u8],
+        version: Version,
+        options: &WriteOptions,
+    ) -> Result<Written, ApiError> {
+        let path = format!("/app/erasures?{}&version={version}&", named(map, key));
+        self.write(Method::POST, &path, Vec::new(), options).await
     }
 
     /// Who holds the detached values of a key, and who has confirmed their erasure, on the node's word.

@@ -18,7 +18,7 @@ pub enum DetachedError {
     /// The transfer of the bytes has failed.
     #[error(transparent)]
     Transfer(#[from] TransferError),
-    /// A proof shows that the key has the mark of an erasure.
+    /// A proof shows that the key has the mark of an erasure, and the node says that no earlier value remains.
     #[error("the key's detached values were erased")]
     Erased(Box<Proved>),
     /// A proof shows that the key has an ordinary value, or none.
@@ -73,17 +73,15 @@ impl Group {
         let mut proved = self.get(map, &key).await?;
         let Some(reference) = proved.value.as_deref().and_then(Reference::decode) else {
             let is_erased = proved.value.as_deref() == Some(ERASED);
+            if is_erased {
+                self.require_erased(map, key.as_ref(), proved.position.block).await?;
+            }
             let error = if is_erased { DetachedError::Erased } else { DetachedError::NotDetached };
             return Err(error(Box::new(proved)));
         };
         let download = self.kv().download(map, key.as_ref(), &reference).await?;
         proved.proof["salt"] = hex::encode(download.salt()).into();
         Ok(Detached { reference, proved, download })
-    }
-
-    /// Erases the detached values of a key that this member has written, and those that a rule lets it erase.
-    pub async fn erase(&mut self, map: &str, key: impl AsRef<[u8]>) -> Result<Committed, Error> {
-        self.put(map, key, ERASED).await
     }
 
     /// Who holds the detached values of a key, and who has confirmed their erasure. This is the node's word.

@@ -8,6 +8,9 @@ use super::RefusedByRule;
 use crate::ApiError;
 use crate::answers::error::Cause;
 
+/// The client's own words for what a node of release 0.5.0 only counts.
+pub(super) const VERSIONS_REMAIN: &str = "the node says that the key still has detached values";
+
 /// Why a verifying call has failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Error {
@@ -67,6 +70,13 @@ impl Error {
     #[must_use]
     pub const fn is_refused_by_rule(&self) -> bool {
         matches!(self, Self::RefusedByRule(_))
+    }
+
+    /// Whether an erasure has left detached values of other members. This is the node's word.
+    #[must_use]
+    pub fn is_versions_remain(&self) -> bool {
+        matches!(self, Self::Unverifiable(VERSIONS_REMAIN))
+            || matches!(self, Self::Node(ApiError::Refused { code, .. }) if code == "VersionsRemain")
     }
 
     /// Whether an add has found a value that is no number, or would overflow. A `cft` group has no proof of that.

@@ -147,6 +147,15 @@ pub fn seeds() -> Vec<Vec<u8>> {
         tagged(0, Message::Join(Box::new(join)).to_bytes()),
         tagged(0, Message::Register(Box::new(application)).to_bytes()),
         tagged(0, Message::Register(Box::new(spelled)).to_bytes()),
+        tagged(
+            0,
+            Message::Erase(governance::detached::Erase {
+                map: "m".into(),
+                key: vec![1],
+                version: "2.0".parse().ok(),
+            })
+            .to_bytes(),
+        ),
         tagged(0, Message::Unregister([1; 20]).to_bytes()),
         tagged(0, Message::Vote { proposal: Digest::default(), vote }.to_bytes()),
     ];

@@ -1,5 +1,6 @@
 //! Why a detached value cannot be written, read or erased.
 
+use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::governance::detached::MAX_DETACHED_VALUE;
 
 use crate::limits::MAX_UNNAMED_BYTES;
@@ -45,9 +46,19 @@ pub enum DetachedError {
     #[error("{by} has erased this value at {time}")]
     Erased { by: String, time: String },
     #[error(
-        "this member has no detached value of this key left, and no rule lets it erase those of others"
+        "the erasure names no detached value that this member has left, and no rule lets it erase those of others"
     )]
     NotErasable,
+    #[error("the key has no detached value with the version {0}")]
+    NoSuchVersion(Version),
+    #[error("erasing one version needs revision 2, which this consortium lacks")]
+    NoVersionErasure,
+    #[error(
+        "nothing is erased, because the mark of the erasure would replace the key's present value, which {0} has written"
+    )]
+    WouldReplace(String),
+    #[error("the key still has detached values of {writers}, {count} in all")]
+    VersionsRemain { count: u64, writers: String },
     #[error("this node lacks the bytes of this value, and no reader's node has sent them")]
     Missing,
     #[error("this node has yet to compare its detached values with the group's present ledger")]

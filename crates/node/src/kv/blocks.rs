@@ -1,6 +1,7 @@
 //! Calls to a `poa` or `bft` group. A read uses the certified state of this node. A
 //! write is a MAP_WRITE trx of its member, and counts as done only in a certified block.
 
+pub mod erasing;
 mod outcome;
 mod prepare;
 mod privacy;
@@ -287,6 +288,7 @@ struct Submission<'a> {
     /// The writes that the caller asks for, before their values are encrypted.
     plain: Arc<Vec<MapWrite>>,
     /// `None` for an item of this member's batch. A batch's id covers its sender, so only this member can have sent the item.
+    /// Also `None` for an erasure, which compares its trx itself.
     payload: Option<Vec<u8>>,
     replayed: bool,
 }

@@ -6,6 +6,7 @@
 //! | module | what it does |
 //! |---|---|
 //! | `upload`, `download` | take the bytes from a caller, and give them to one |
+//! | `erasing` | erases values, and tells what remains |
 //! | `copies` | tells who holds a key's values, and who has confirmed their erasure |
 //! | `sole` | counts the values that leave with some members |
 //! | `keeper` | follows the ledger: names, erases and confirms, and lets uploads expire |
@@ -17,6 +18,7 @@
 mod context;
 mod copies;
 mod download;
+mod erasing;
 mod keeper;
 mod peers;
 mod relay;

@@ -3,6 +3,8 @@
 //! They have paths of their own, because a node of an earlier release would ignore a parameter of `/app/kv`, and write
 //! the bytes to the ledger.
 
+mod erasing;
+
 use std::io;
 use std::sync::Arc;
 
@@ -59,7 +61,7 @@ const MANY: &[Field] =
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
-    vec![
+    let mut endpoints = vec![
         endpoint!(PUT "/app/detached", Post, write,
             "Writes a detached value of up to 1 GiB, which is the body. Each `reader` is a member's name; without one, and \
              without `only_writer`, all members read it", WRITE;
@@ -69,11 +71,6 @@ pub fn endpoints() -> Vec<Endpoint> {
             "Reads the bytes of a key's detached value, or of the one with this `writer` and `commitment`", READ;
             gives(Bytes).refusals(&[409, 410])
             .note("with manifest=true the salt and the hash of each MiB come first")),
-        endpoint!(DELETE "/app/detached", Post, erase,
-            "Erases the detached values of a key that this member has written, and those that a rule lets it erase",
-            [MAP, KEY, WAIT, TIMEOUT];
-            json::<TransactionStatus>().statuses(&[200, 202]).refusals(&[409])
-            .handler_obeys(&[Session, Consistency, Idempotency, Wait])),
         endpoint!(GET "/app/uploads", Post, room,
             "Checks that the node would take an upload of this `size`", ROOM; refusals(&[409, 413])),
         endpoint!(PUT "/app/uploads", Post, upload,
@@ -85,7 +82,9 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(GET "/app/copies", KvRead, copies,
             "Who holds the detached values of a key, and who has confirmed their erasure", [MAP, KEY];
             refusals(&[409])),
-    ]
+    ];
+    endpoints.extend(erasing::endpoints());
+    endpoints
 }
 
 fn query_of(parts: &Parts) -> &str {
@@ -235,6 +234,9 @@ async fn open(store: &Store, parts: &Parts) -> Result<(Download, Option<String>)
                 let absent =
                     || Refusal::not_found("the map has no such key").cause(Cause::NoSuchKey);
                 let (value, version) = found.versioned()?.ok_or_else(absent)?;
+                if *value == *ERASED {
+                    store.require_erased(&map, &key, None).await?;
+                }
                 let other = || store.why_no_download(&map, &key, *value == *ERASED);
                 let Reference { writer, commitment, .. } =
                     Reference::decode(&value).ok_or_else(other)?;
@@ -275,11 +277,6 @@ async fn read(State(ctx): State<Context>, store: Store, parts: Parts) -> Served 
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     version::tag(headers, version.as_deref());
     Ok(response)
-}
-
-async fn erase(store: Store, parts: Parts) -> Served {
-    let (map, key) = name_of(query_of(&parts))?;
-    Ok(written(&store.erase(&map, &key, terms_of(&store, &parts)?).await?, None))
 }
 
 async fn copies(store: Store, parts: Parts) -> Result<Json<Copies>, Refusal> {

@@ -20,6 +20,7 @@ use super::rows::{self, Rows};
 use super::spool::{Record, span};
 use super::{Backoff, is_passing, stopped};
 use crate::args::KvImportArgs;
+use crate::commands::detached::refuse_mark;
 use crate::commands::kv::explain;
 use crate::error::{CliError, ErrorKind, Result};
 use crate::input::Lines;
@@ -156,6 +157,7 @@ impl Importer {
             for (record, found) in open.into_iter().zip(found) {
                 match condition(found, &record.value) {
                     Some(condition) => {
+                        refuse_mark(&self.kv, &self.map, &record.key, value).await?;
                         writes.push(put_line(&self.map, &record.key, &record.value, &condition));
                         changed.push(record);
                     }

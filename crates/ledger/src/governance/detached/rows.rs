@@ -18,7 +18,7 @@ pub const ERASURES: &str = "quorate.detached.erasures";
 pub const ERASED_VALUES: &str = "quorate.detached.erased";
 /// For a series, the block (8) of its last erasure, and the bytes (8) of the values that were erased alone since then.
 pub const REFUNDS: &str = "quorate.detached.refunds";
-/// The maps in which each erasure adds a row whose key begins with its series.
+/// The maps in which each erasure adds a row whose key begins with its series, and whose value with its number.
 pub const ERASURE_MAPS: &[&str] = &[ERASURES, ERASED_VALUES];
 /// For the address of a node's key, the number (8) up to which it has carried out all erasures. The empty key has the
 /// last number.
@@ -138,7 +138,7 @@ impl Series {
     #[must_use]
     pub fn erasure_of(&self, state: &dyn Maps, commitment: &Digest) -> Option<Erasure> {
         let row = state.get(ERASED_VALUES, &self.row(&commitment.0))?;
-        let (block, rest) = row.split_first_chunk::<8>()?;
+        let (rest, block) = row.split_last_chunk::<8>()?;
         Erasure::decode(&self.row(block), rest)
     }
 
@@ -289,7 +289,7 @@ impl Erasure {
     #[must_use]
     pub fn encode_for(&self, commitment: &Digest) -> (Vec<u8>, Vec<u8>) {
         let (_, rest) = self.encode();
-        (self.series.row(&commitment.0), [&self.block.0.to_be_bytes()[..], &rest].concat())
+        (self.series.row(&commitment.0), [&rest[..], &self.block.0.to_be_bytes()].concat())
     }
 
     /// Reads a row of [`ERASURES`].

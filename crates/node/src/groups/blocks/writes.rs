@@ -6,6 +6,7 @@ use std::sync::Arc;
 use quorate_ledger::chain::trx::TrxType;
 use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::governance::Message;
 use quorate_ledger::state::write_log::BlockWrites;
 use quorate_replica::api::QueryError;
 use tokio::sync::Mutex;
@@ -41,6 +42,20 @@ impl Group {
         let draft =
             self.author.draft(&mut rand::rng(), now_ns(), TrxType::MapWrite, payload, &[])?;
         self.order_draft(draft.with_id(id), twin, true).await.map(drop)
+    }
+
+    /// As [`Self::write_maps`], for a GOVERN trx.
+    pub(crate) async fn send_message(
+        &self,
+        id: TrxId,
+        twin: Option<TrxId>,
+        message: &Message,
+    ) -> Result<(), AskError> {
+        self.port.check_room()?;
+        let payload = message.to_bytes();
+        let draft =
+            self.author.draft(&mut rand::rng(), now_ns(), TrxType::Govern, &payload, &[])?;
+        self.order_draft(draft.with_id(id), twin, false).await.map(drop)
     }
 
     /// Signs a PARALLEL trx of this node's member. Returns when it is durable on this node.

@@ -9,7 +9,7 @@ use quorate_client::answers::detached::{Copies, CopyState, Erased, Holder, Versi
 use quorate_client::at::format_time;
 use quorate_ledger::encoding::ids::{Address, BlockId};
 use quorate_ledger::governance;
-use quorate_ledger::governance::detached::{self, ERASED, Entry, Erasure, Series};
+use quorate_ledger::governance::detached::{self, Entry, Erasure, Series};
 use tokio::time::timeout;
 
 use super::context::{Context, with_blocks};
@@ -17,7 +17,7 @@ use super::peers::{Failure, Peer};
 use crate::detached::wire::{Id, Row};
 use crate::detached::{DetachedError, blocking};
 use crate::groups::blocks::Group;
-use crate::kv::{Answer, Caller, Consistency, Error, Local, Op, Store, Terms, blocks, deadline};
+use crate::kv::{Caller, Consistency, Error, Local, Store, blocks, deadline};
 use crate::limits::{MAX_LISTED_VERSIONS, MAX_PARCELS};
 
 /// How long the other nodes have for their answers.
@@ -35,6 +35,8 @@ struct Found {
     /// The latest first.
     versions: Vec<(Entry, Option<Erasure>)>,
     nodes: Vec<Node>,
+    /// See [`Copies::left`].
+    left: u64,
 }
 
 impl Found {
@@ -52,7 +54,10 @@ impl Found {
         };
         let mut nodes = Vec::from_iter(firms.map(node));
         nodes.sort_by_cached_key(|node| (context.name(&node.key), node.removed));
-        Self { versions, nodes }
+        let erased_in = Series::all(state, map, key).map(|series| series.erased_in(state)).max();
+        let kept = versions.iter().filter(|(_, erasure)| erasure.is_none());
+        let left = kept.filter(|(entry, _)| Some(entry.version.block) <= erased_in).count() as u64;
+        Self { versions, nodes, left }
     }
 
     /// The entries whose bytes a member must hold.
@@ -92,7 +97,7 @@ async fn held(
 }
 
 fn shown(context: &Context, found: &Found, held: &BTreeMap<(Address, Row), bool>) -> Copies {
-    let mut copies = Copies::default();
+    let mut copies = Copies { left: Some(found.left), ..Copies::default() };
     for (entry, erasure) in &found.versions {
         let may_have = |node: &&Node| {
             entry.is_for(&node.account)
@@ -139,7 +144,7 @@ fn shown(context: &Context, found: &Found, held: &BTreeMap<(Address, Row), bool>
 
 impl<C: Caller> Store<C> {
     /// The group as it is after a look at the producers' heads, if this node's state has no detached value of a key.
-    async fn context_with(&self, map: &str, key: &[u8]) -> Result<Context, Error> {
+    pub(super) async fn context_with(&self, map: &str, key: &[u8]) -> Result<Context, Error> {
         let group = with_blocks(&self.group)?;
         let has_some = |context: &Context| Series::all(context.state(), map, key).next().is_some();
         if !has_some(&Context::of(group)?) {
@@ -156,12 +161,5 @@ impl<C: Caller> Store<C> {
             blocking(move || Ok((Found::of(&context, &name.0, &name.1), context))).await?;
         let held = held(with_blocks(&self.group)?, &context, &found).await;
         Ok(blocking(move || Ok(shown(&context, &found, &held))).await?)
-    }
-
-    /// Erases the detached values of a key that this node's member has written, and those that a rule lets it erase.
-    pub async fn erase(&self, map: &str, key: &[u8], terms: Terms) -> Result<Answer, Error> {
-        self.context_with(map, key).await?;
-        let put = Op::Put { map: map.into(), key: key.to_vec(), value: ERASED.into() };
-        self.call(terms.transaction(self, vec![put])?).await
     }
 }

@@ -71,6 +71,23 @@ impl From<DetachedError> for Refusal {
                 "NotErasable",
                 "`quorate kv copies MAP KEY` names the writers; the owners can let others erase with a rule for `erase:MAP`",
             ),
+            NoSuchVersion(_) => {
+                (CONFLICT, "NotDetached", "`quorate kv copies MAP KEY` lists the versions")
+            }
+            NoVersionErasure => {
+                (CONFLICT, "NeedsUpgrade", "an owner can run `quorate group upgrade GROUP`")
+            }
+            WouldReplace(_) => (
+                CONFLICT,
+                "WouldReplace",
+                "from revision 2 on (`quorate group upgrade GROUP`), `quorate kv erase` and clients without a signer \
+                 leave that value alone; if it may go, delete the key first",
+            ),
+            VersionsRemain { .. } => (
+                CONFLICT,
+                "VersionsRemain",
+                "a writer erases its own; the owners can let others do that with a rule for `erase:MAP`",
+            ),
             Missing => {
                 (UNAVAILABLE, "NotHeld", "`quorate kv copies MAP KEY` shows which nodes hold it")
             }
