@@ -1,32 +1,23 @@
-//! The bytes of detached values on this node. `kv::detached` decides what to hold, to send and to destroy.
+//! Shares a group's [blob store](quorate_storage::blobs) and its [keeper](quorate_replica::detached) among tasks and
+//! threads. [`kv::detached`](crate::kv::detached) connects both to callers, peers and the group.
 //!
 //! | module | what it does |
 //! |---|---|
-//! | [`wire`] | describes a value, and encodes the messages of transfers |
-//! | `slots`, `pieces` | the files: encrypted records that can be overwritten, and the pieces of large values |
-//! | `shelf` | the values of one group in these files |
-//! | `holdings` | what the tasks and callers of one open group share |
+//! | `handle` | opens and closes the store, and lets callers wait until they may use it |
+//! | `machine` | the keeper behind its lock, and the leases that it gives |
+//! | `shares` | permits of which each peer, or each set of readers, has its own |
+//! | `threads` | moves work off the runtime's threads |
 
 mod error;
-pub(crate) mod holdings;
-mod pieces;
-pub(crate) mod shelf;
-mod slots;
+mod handle;
+mod machine;
+mod shares;
 mod threads;
-pub mod wire;
 
 pub use self::error::DetachedError;
-pub(crate) use self::threads::{aside, blocking};
-#[doc(hidden)]
-pub use self::{shelf::Record, slots::Slots};
+pub(crate) use self::handle::{Handle, SmallUpload};
+pub(crate) use self::machine::{Leased, Machine, clock};
+pub(crate) use self::shares::Shares;
+pub(crate) use self::threads::{aside, blocking, clean_up};
 
 pub(crate) type Result<T> = std::result::Result<T, DetachedError>;
-
-/// A file among a group's detached values that a restore has left. While it exists, the node gives out none of them,
-/// because the group may have erased some since the backup.
-pub(crate) const RESTORED: &str = "restored";
-/// The ending of a file that lacks pieces.
-pub(crate) const INCOMPLETE: &str = "part";
-
-#[cfg(test)]
-mod tests;

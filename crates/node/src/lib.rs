@@ -18,7 +18,7 @@
 //! | [`review`] | finds the mistakes in a rule for one group |
 //! | `verify` | checks packets on a few threads |
 //! | [`groups`] | runs each group and parallel chain on a thread of its own |
-//! | [`detached`] | keeps the bytes of detached values on the disk, and encodes them for other nodes |
+//! | [`detached`] | shares a group's blob store and its keeper among tasks and threads |
 //! | [`cosigner`] | cosigns the checkpoints of other logs |
 //! | [`data_dir`] | locks the data directory, and stores the seeds of groups in it |
 //! | [`audit`] | records administrative acts |

@@ -240,13 +240,6 @@ pub const MAX_EXAMINED_BYTES: usize = 4 << 20;
 /// Most states that a group keeps for the further pages of lists. They share all rows that no block has replaced.
 pub const MAX_PINNED_STATES: usize = 16;
 
-/// Most bytes of a detached value that lies in a slot with its description. A larger one has a file.
-pub const MAX_SLOT_VALUE: u64 = 60 * 1024;
-
-/// Most bytes that a node holds for one writer in one group while no write names them: four of the largest values. A
-/// value counts as at least [`MAX_SLOT_VALUE`].
-pub const MAX_UNNAMED_BYTES: u64 = 4 << 30;
-
 /// Detached values leave so many bytes of the disk free, so that the ledgers can go on.
 pub const MIN_FREE_FOR_LEDGERS: u64 = 256 << 20;
 
@@ -258,7 +251,8 @@ pub const MAX_LARGE_STREAMS: usize = 16;
 /// leaves most of [`MAX_TRANSFERS_OF_PEER`] to transfers for which a caller waits.
 pub const MAX_RELAYS: usize = 4;
 
-/// Most batches of small detached values that one group copies at once. Values that arrive meanwhile share the next one.
+/// Most batches of small detached values that one group copies at once for the same readers, and to the same peer.
+/// Values that arrive meanwhile share the next one.
 pub const MAX_SMALL_COPIES: usize = 4;
 
 /// Most links and nodes that one search for a group's margin looks at. They take a few milliseconds, and each status
@@ -267,9 +261,6 @@ pub const MAX_MARGIN_STEPS: usize = 1_000_000;
 
 /// Most missing links that get a finding of their own. All links of six voters fit.
 pub const MAX_LINK_FINDINGS: usize = 15;
-
-/// Most detached values in one message between nodes.
-pub const MAX_PARCELS: usize = 2048;
 
 /// Most transfers that one peer has open at this node. Each holds up to one message in memory.
 pub const MAX_TRANSFERS_OF_PEER: usize = 16;

@@ -26,6 +26,7 @@ use quorate_ledger::chain::view::Protocol;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::GroupId;
 use quorate_p2p::{Network, NetworkError, Relaying, Settings};
+use quorate_storage::blobs::Space;
 use tokio::sync::{SetOnce, broadcast};
 
 pub use self::address::address_of;
@@ -43,7 +44,7 @@ use crate::groups::{Hosted, Registry, ReservedError};
 use crate::health::{Observer, Upkeep};
 use crate::incident::{Ring, Subject};
 use crate::keystore::{Keystore, KeystoreError, password_of};
-use crate::limits::MAX_GROUPS;
+use crate::limits::{MAX_GROUPS, MIN_FREE_FOR_LEDGERS};
 use crate::memory::{MemoryBudget, NoRoom};
 use crate::resources::DiskMonitor;
 use crate::stop::{ExitReason, Stop};
@@ -207,6 +208,8 @@ struct Inner {
     forks: Arc<Forks>,
     health: Arc<Observer>,
     disk: Arc<DiskMonitor>,
+    /// The detached values of all groups reserve their disk space here.
+    space: Space,
     memory: Arc<MemoryBudget>,
     verifier: Verifier,
     files: Files,
@@ -304,6 +307,7 @@ impl Node {
         let inner = Arc::new(Inner {
             kind,
             disk: DiskMonitor::start(&config),
+            space: Space::new(MIN_FREE_FOR_LEDGERS),
             memory,
             config: Arc::new(config),
             network,

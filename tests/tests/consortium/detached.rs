@@ -65,13 +65,13 @@ impl Consortium {
         wait_for("all copies", copies, |copies| copies["pending"] == 0).await
     }
 
-    fn shelf(&self, node: &str) -> PathBuf {
+    fn blob_dir(&self, node: &str) -> PathBuf {
         Path::new(&self.net.data_dir(node)).join("detached")
     }
 
     /// Whether the files of a node's detached values have nothing but zeros.
     fn holds_nothing(&self, node: &str) -> bool {
-        files_in(&self.shelf(node)).values().flatten().all(|byte| *byte == 0)
+        files_in(&self.blob_dir(node)).values().flatten().all(|byte| *byte == 0)
     }
 
     /// The first series of a metric, or 0.

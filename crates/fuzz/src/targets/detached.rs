@@ -1,4 +1,4 @@
-//! What a node reads of detached values: transfers from peers, its own slots, and references and rows of the ledger.
+//! What a node reads of detached values: transfers from peers, stored blobs, and references and rows of the ledger.
 
 use std::io;
 use std::pin::Pin;
@@ -6,11 +6,13 @@ use std::task::{Context, Poll};
 
 use futures::{AsyncRead, AsyncWrite};
 use quorate_ledger::chain::map_write::Version;
+use quorate_ledger::encoding::codec::{Reader, Writer};
 use quorate_ledger::encoding::ids::BlockId;
-use quorate_ledger::governance::detached::{Entry, Erasure, Manifest, Readers, Reference, Series};
-use quorate_node::detached::Record;
-use quorate_node::detached::wire::{Parcel, Refusal, Reply, Request, readers_digest};
+use quorate_ledger::governance::detached::{
+    Blob, Entry, Erasure, Manifest, Readers, Reference, Series, readers_digest,
+};
 use quorate_p2p::Transfer;
+use quorate_replica::detached::wire::{Refusal, Reply, Request};
 
 use crate::fixtures::group::GROUP;
 use crate::input::{choose, tagged};
@@ -19,7 +21,7 @@ use crate::input::{choose, tagged};
 const MOST: usize = 4096;
 
 pub fn check(input: &[u8]) {
-    choose(&[transfer, request, reply, reference, rows, slot], input);
+    choose(&[transfer, request, reply, reference, rows, stored], input);
 }
 
 /// A peer that sends these bytes, and takes all.
@@ -70,8 +72,8 @@ fn transfer(bytes: &[u8]) {
     RUNTIME.with(|runtime| runtime.block_on(serve));
 }
 
-fn assert_genuine(parcels: &[Parcel]) {
-    for Parcel { manifest, bytes, .. } in parcels.iter().filter(|parcel| !parcel.is_large()) {
+fn assert_genuine(blobs: &[Blob]) {
+    for Blob { manifest, bytes, .. } in blobs.iter().filter(|blob| !blob.is_large()) {
         assert_eq!(*manifest, Manifest::of(*manifest.salt(), bytes));
     }
 }
@@ -79,16 +81,16 @@ fn assert_genuine(parcels: &[Parcel]) {
 fn request(bytes: &[u8]) {
     let Ok((group, request)) = Request::decode(bytes) else { return };
     assert_eq!(request.encode(group), bytes);
-    if let Request::Keep(parcels) = request {
-        assert_genuine(&parcels);
+    if let Request::Keep(blobs) = request {
+        assert_genuine(&blobs);
     }
 }
 
 fn reply(bytes: &[u8]) {
     let Ok(reply) = Reply::decode(bytes) else { return };
     assert_eq!(reply.encode(), bytes);
-    if let Reply::Parcels(parcels) = reply {
-        assert_genuine(&parcels);
+    if let Reply::Blobs(blobs) = reply {
+        assert_genuine(&blobs);
     }
 }
 
@@ -107,28 +109,41 @@ fn rows(bytes: &[u8]) {
     }
 }
 
-fn slot(bytes: &[u8]) {
-    assert!(Record::decode(bytes).is_none_or(|record| bytes.starts_with(&record.encode())));
+fn encoded(blob: &Blob) -> Vec<u8> {
+    let mut writer = Writer::new();
+    blob.write(&mut writer);
+    writer.finish()
+}
+
+/// A record of the store begins with its blob.
+fn stored(bytes: &[u8]) {
+    let Ok(blob) = Blob::read(&mut Reader::new(bytes)) else { return };
+    assert_eq!(encoded(&blob), bytes[..blob.length()]);
+    assert_genuine(&[blob]);
 }
 
 pub fn seeds() -> Vec<Vec<u8>> {
     let (series, readers) = (Series::new("files", b"key", [1; 20]), vec![[1; 20], [2; 20]]);
     let (version, digest) = (Version { block: BlockId(9), place: 1 }, readers_digest(&readers));
-    let parcel = |value: &[u8]| {
+    let blob = |value: &[u8]| {
         let manifest = Manifest::of([7; 32], value);
-        let parcel =
-            Parcel { series, readers: digest, after: 8, until: 99, manifest, bytes: vec![] };
-        Parcel { bytes: if parcel.is_large() { vec![] } else { value.to_vec() }, ..parcel }
+        let blob = Blob { series, readers: digest, after: 8, until: 99, manifest, bytes: vec![] };
+        Blob { bytes: if blob.is_large() { vec![] } else { value.to_vec() }, ..blob }
     };
-    let (small, large, row) = (parcel(b"1200"), parcel(&vec![1; 70_000]), (series, version));
+    let (small, large, row) = (blob(b"1200"), blob(&vec![1; 70_000]), (series, version));
     let requests = [
-        Request::Keep(vec![small.clone(), parcel(b"")]),
+        Request::Keep(vec![small.clone(), blob(b"")]),
         Request::Keep(vec![large.clone()]),
         Request::Fetch(vec![row]),
         Request::Pieces(row, vec![0, 3]),
         Request::Ask(vec![row, row]),
-        Request::Follow { parcel: large.clone(), readers: readers.clone(), source: [2; 20] },
-        Request::Relay { id: large.id(), readers: readers.clone(), pieces: vec![0, 3] },
+        Request::Follow { blob: large.clone(), readers: readers.clone(), source: [2; 20] },
+        Request::Relay {
+            series,
+            name: large.id().name,
+            readers: readers.clone(),
+            pieces: vec![0, 3],
+        },
     ];
     let (mut seeds, mut frames) = (Vec::new(), Vec::new());
     for message in requests.map(|request| request.encode(GROUP)) {
@@ -138,11 +153,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
         frames.extend([2, 0, 0, 0, 1, 0, 0, 0, 5]);
         seeds.extend([tagged(0, &frames), tagged(1, message)]);
     }
-    seeds.extend([&small, &large].map(|it| tagged(5, Record::new(it.clone(), 1).encode())));
+    seeds.extend([&small, &large].map(|it| tagged(5, encoded(it))));
     let commitment = small.manifest.commitment();
     let replies = [
         Reply::Lacks(vec![1, 2]),
-        Reply::Parcels(vec![small, large]),
+        Reply::Blobs(vec![small, large]),
         Reply::Holds(vec![true]),
         Reply::Refused(Refusal::Disk),
     ];

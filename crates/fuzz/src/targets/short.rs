@@ -16,13 +16,14 @@ use quorate_ledger::encoding::ids::{BlockId, Epoch, TrxId};
 use quorate_ledger::governance::retention::Ended;
 use quorate_ledger::governance::{self, Invitation, Role, detached, sponsors};
 use quorate_ledger::state::{KeptState, Key, Maps, State, Value, index};
-use quorate_node::detached::Slots;
 use quorate_p2p::Arriving;
 use quorate_replica::blocks::rest::leap;
 use quorate_replica::blocks::wire::{self, VerifyContext};
 use quorate_replica::cft;
 use quorate_replica::executor::proposal::{self, Proposal};
 use quorate_replica::kv::BrokenRule;
+use quorate_storage::blobs::{BlobStore, slot_key};
+use quorate_storage::disk::RealDisk;
 use quorate_testbed::signatures;
 use serde_json::json;
 
@@ -110,14 +111,10 @@ fn link(mut bytes: &[u8]) {
 /// The input is what a slot seals, and also a file of slots.
 fn slot(bytes: &[u8]) {
     let (dir, nonce, mut text) = (scratch(), [1; 12], bytes.to_vec());
-    let tag = GcmKey::new(&KEY).seal_in_place(nonce, &[], &mut text);
+    let tag = GcmKey::new(&slot_key(&KEY)).seal_in_place(nonce, &[], &mut text);
     write(&dir.path().join("slots-512"), [&nonce[..], &text, &tag].concat());
     write(&dir.path().join("slots-1024"), bytes);
-    let found = |_, record: &[u8]| {
-        assert!(bytes[4..].starts_with(record));
-        true
-    };
-    Slots::open(dir.path(), KEY, found).expect("damaged slots are cleared");
+    drop(BlobStore::read_only(RealDisk::read_only(dir.path()), &KEY));
 }
 
 fn note(bytes: &[u8]) {

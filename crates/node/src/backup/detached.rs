@@ -8,11 +8,11 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use quorate_ledger::encoding::ids::GroupId;
+use quorate_storage::blobs::RESTORED;
 
 use super::file::Sealer;
 use super::{BackupError, io};
 use crate::data_dir::detached_dir;
-use crate::detached::{INCOMPLETE, RESTORED};
 
 /// How the names of these items begin. Group, file and the number of the part follow.
 pub const ITEMS: &str = "detached/";
@@ -33,7 +33,9 @@ pub fn save(
     for entry in entries {
         let entry = entry.map_err(io(&dir))?;
         let (path, name) = (entry.path(), entry.file_name());
-        if path.extension().is_some_and(|ending| ending == INCOMPLETE) || name == RESTORED {
+        if path.extension().is_some_and(|ending| ending == "part" || ending == "new")
+            || name == RESTORED
+        {
             continue;
         }
         let file = match File::open(&path) {

@@ -2,8 +2,9 @@
 
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::governance::detached::MAX_DETACHED_VALUE;
-
-use crate::limits::MAX_UNNAMED_BYTES;
+use quorate_replica::detached::Refused;
+use quorate_replica::limits::MAX_UNNAMED_BYTES;
+use quorate_storage::blobs::BlobStoreError;
 
 /// Why a detached value cannot be written, read or erased. Nothing was written to the ledger's maps.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -63,6 +64,10 @@ pub enum DetachedError {
     Missing,
     #[error("this node has yet to compare its detached values with the group's present ledger")]
     NotReady,
+    #[error(
+        "this node was restored, and serves no detached value until it has caught up with the group's erasures"
+    )]
+    Restored,
     #[error("this node cannot use the files of its detached values: {0}")]
     Disk(String),
 }
@@ -70,5 +75,29 @@ pub enum DetachedError {
 impl From<std::io::Error> for DetachedError {
     fn from(error: std::io::Error) -> Self {
         Self::Disk(error.to_string())
+    }
+}
+
+impl From<BlobStoreError> for DetachedError {
+    fn from(error: BlobStoreError) -> Self {
+        match error {
+            BlobStoreError::Missing | BlobStoreError::Damaged | BlobStoreError::Incomplete => {
+                Self::Missing
+            }
+            BlobStoreError::TooLarge => Self::TooLarge,
+            BlobStoreError::Closed => Self::NotReady,
+            other => Self::Disk(other.to_string()),
+        }
+    }
+}
+
+impl From<Refused> for DetachedError {
+    fn from(refused: Refused) -> Self {
+        match refused {
+            Refused::NotNow => Self::NotReady,
+            Refused::Stranger => Self::NoMember,
+            Refused::Outdated => Self::Outdated,
+            Refused::TooManyUploads => Self::TooManyUploads,
+        }
     }
 }

@@ -23,3 +23,11 @@ pub fn aside<T: Send + 'static>(
         result.await.map_err(|_| DetachedError::NotReady)?
     })
 }
+
+/// Runs the part of a destructor that blocks, and does not wait for it.
+pub fn clean_up(work: impl FnOnce() + Send + 'static) {
+    match tokio::runtime::Handle::try_current() {
+        Ok(runtime) => drop(runtime.spawn_blocking(work)),
+        Err(_) => work(),
+    }
+}

@@ -130,7 +130,7 @@ pub struct Group {
     block_users: all_blocks::BlockUsers,
     /// The invitation with which this node has joined.
     pub invitation: Option<InvitationTicket>,
-    pub(crate) detached: crate::detached::holdings::Holdings,
+    pub(crate) detached: crate::detached::Handle,
     port: Arc<Port>,
     live: Arc<ArcSwap<Live>>,
 }

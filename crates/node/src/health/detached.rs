@@ -4,7 +4,8 @@ use std::fmt::Write as _;
 
 use quorate_client::answers::own::Finding;
 use quorate_client::answers::own::Level::Warning;
-use quorate_ledger::governance::{self, detached, quoted};
+use quorate_ledger::governance::detached::{self, Entry};
+use quorate_ledger::governance::{self, quoted};
 
 use super::judge::{NEEDS_ATTENTION, finding};
 use crate::groups::Hosted;
@@ -13,21 +14,63 @@ use crate::groups::blocks::Group;
 /// What keeps this node from holding all detached values of which its member is a reader.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Shortage {
-    /// How many it lacks, and the map, the key and the writer of one, once that has lasted.
-    pub missing: Option<(usize, [String; 3])>,
+    /// The values that it lacks, once one of them is overdue.
+    lack: Option<Lack>,
     /// Why it cannot use their files.
-    pub failure: Option<String>,
+    failure: Option<String>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+struct Lack {
+    missing: u64,
+    damaged: u64,
+    example: Entry,
+    /// The name of the example's writer.
+    writer: String,
+    /// Whether the group's revision can erase a single version.
+    erases_versions: bool,
+}
+
+impl Lack {
+    fn of(group: &Group) -> Option<Self> {
+        let shortage = group.detached.shortage()?;
+        let example = shortage.damaged.example.or(shortage.missing.example)?;
+        let known = group.permissions()?;
+        Some(Self {
+            missing: shortage.missing.count,
+            damaged: shortage.damaged.count,
+            writer: governance::name_of(known.state(), &example.series.writer)?,
+            example,
+            erases_versions: governance::revision(known.state()).erases_by_request(),
+        })
+    }
+
+    fn finding(&self) -> Finding {
+        let Self { missing, damaged, example, writer, erases_versions } = self;
+        let map = quoted(&example.map);
+        let key = quoted(&String::from_utf8_lossy(&example.key));
+        let version = example.version;
+        let message = format!(
+            "this node lacks {} of its detached values ({missing} missing, {damaged} damaged), such as that of \
+             {writer} for key {key} of map {map}, version {version}",
+            missing + damaged
+        );
+        let erasure = if *erases_versions {
+            format!("`quorate kv erase MAP KEY --version {version}`")
+        } else {
+            "`quorate kv erase MAP KEY`. That erases all versions that the writer has at this key, also the present one; \
+             after `quorate group upgrade GROUP` it can erase a single version".to_owned()
+        };
+        finding("detached_missing", Warning, NEEDS_ATTENTION, &message).remedy(format!(
+            "the node fetches them from the other readers: `quorate kv copies MAP KEY` shows which hold a value. If \
+             none does, restore a backup that was made with --detached, or let the writer give the value up: {erasure}"
+        ))
+    }
 }
 
 impl Shortage {
     pub(super) fn of(group: &Group) -> Self {
-        let (count, overdue) = group.detached.shortage();
-        let missing = overdue.zip(group.permissions()).and_then(|((series, version), known)| {
-            let entry = series.entry(known.state(), version)?;
-            let writer = governance::name_of(known.state(), &series.writer)?;
-            Some((count, [entry.map, String::from_utf8_lossy(&entry.key).into_owned(), writer]))
-        });
-        Self { missing, failure: group.detached.failure.lock().as_ref().map(ToString::to_string) }
+        Self { lack: Lack::of(group), failure: group.detached.failure().map(|it| it.to_string()) }
     }
 
     pub(super) fn findings(&self) -> impl Iterator<Item = Finding> {
@@ -35,24 +78,15 @@ impl Shortage {
             finding("detached_failing", Warning, NEEDS_ATTENTION, why)
                 .remedy("make room on the disk of the data directory, or mend it; the node then goes on by itself")
         });
-        let missing = self.missing.as_ref().map(|(count, [map, key, writer])| {
-            let (map, key) = (quoted(map), quoted(key));
-            let message = format!(
-                "this node lacks {count} of its detached values, such as that of {writer} for key {key} of map {map}"
-            );
-            finding("detached_missing", Warning, NEEDS_ATTENTION, &message).remedy(
-                "the node fetches them from the other readers: `quorate kv copies MAP KEY` shows which hold a value. If \
-                 none does, restore a backup that was made with --detached, or give the value up: `quorate kv erase MAP KEY`",
-            )
-        });
-        [failure, missing].into_iter().flatten()
+        [failure, self.lack.as_ref().map(Lack::finding)].into_iter().flatten()
     }
 }
 
-const GAUGES: [&str; 6] = [
+const GAUGES: [&str; 7] = [
     "quorate_detached_values",
     "quorate_detached_bytes",
     "quorate_detached_missing",
+    "quorate_detached_damaged_values",
     "quorate_detached_unnamed_bytes",
     "quorate_detached_usage_bytes",
     "quorate_detached_quota_bytes",
@@ -60,12 +94,15 @@ const GAUGES: [&str; 6] = [
 
 /// The values of [`GAUGES`]; `None` for a group without detached values.
 fn read(group: &Group) -> Option<[u64; GAUGES.len()]> {
-    let known = group.permissions().filter(|_| group.detached.ready.initialized())?;
-    let (state, totals) = (known.state(), group.detached.totals());
+    let totals = group.detached.machine_now().ok()?.store.totals();
+    let shortage = group.detached.shortage()?;
+    let known = group.permissions()?;
+    let state = known.state();
     let account = governance::account(state, &group.keys().member.public().address());
     let (usage, quota) = (detached::usage(state, &account), detached::quota(state, &account));
-    let missing = group.detached.shortage().0 as u64;
-    Some([totals.values, totals.bytes, missing, totals.unnamed_bytes, usage, quota])
+    let damaged = shortage.damaged.count;
+    let lacking = shortage.missing.count + damaged;
+    Some([totals.values, totals.bytes, lacking, damaged, totals.unnamed_bytes, usage, quota])
 }
 
 /// The gauges in the text format of Prometheus.

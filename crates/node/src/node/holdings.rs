@@ -2,6 +2,7 @@
 //! values, and links between voters. Removals, replacements, leaving and retirements all ask [`Node::holdings`].
 
 mod chains;
+mod copies;
 mod links;
 mod retiring;
 
@@ -13,8 +14,6 @@ use quorate_replica::cft::api::NodeId;
 use super::Node;
 use crate::govern::{Departure, Governance, Parting};
 use crate::groups::Hosted;
-use crate::kv::detached::sole_copies;
-use crate::limits::MAX_SURVEYED_ROWS;
 
 fn holding(kind: &str, needed: bool, message: String, remedy: impl Into<String>) -> Holding {
     Holding { kind: kind.to_owned(), needed, message, remedy: Some(remedy.into()) }
@@ -33,7 +32,7 @@ impl Node {
         );
         holdings.extend(chains::seats_and_assets(self, group, &governance, departure).await);
         if departure.parting != Parting::Demotion {
-            holdings.extend(copies(group, &governance, departure).await);
+            holdings.extend(copies::sole(group, &governance, departure).await);
         }
         // A reader still relays, and a retired node has already ceased to.
         if !matches!(departure.parting, Parting::Demotion | Parting::Retired) {
@@ -62,26 +61,5 @@ impl Node {
         } else if let Some(departure) = governance.departure_by(&acts) {
             proposal.outlook.add_holdings(&self.holdings(group, &departure).await);
         }
-    }
-}
-
-async fn copies(group: &Hosted, governance: &Governance, departure: &Departure) -> Option<Holding> {
-    let Hosted::Group(group) = group.clone() else { return None };
-    let keys = departure.keys.clone();
-    let sole = tokio::task::spawn_blocking(move || sole_copies(&group, &keys)).await.ok()?;
-    let who = governance.listed(&departure.keys);
-    let among = if sole.is_partial {
-        format!(
-            "the first {MAX_SURVEYED_ROWS} detached values, and this node has not looked at the others"
-        )
-    } else {
-        "the group's detached values".to_owned()
-    };
-    let message = format!("no member but {who} has a copy of {} of {among}", sole.count);
-    let remedy = "first save such values on that member's node (`quorate backup FILE --detached`), or write them again \
-                  with a further `--reader`";
-    match sole.count {
-        0 => sole.is_partial.then(|| holding("unknown", false, message, remedy)),
-        _ => Some(holding("sole_copies", true, message, remedy)),
     }
 }

@@ -38,8 +38,8 @@ impl Node {
         }
         self.inner.groups.insert(group.clone());
         if let Hosted::Group(group) = &group {
-            let keep = || self.inner.stop.spawn(crate::kv::detached::keep(Arc::clone(group)));
-            group.detached.keeper.get_or_init(keep);
+            let drive = || self.inner.stop.spawn(crate::kv::detached::drive(Arc::clone(group)));
+            group.detached.driver.get_or_init(drive);
         }
         let changes = match &group {
             Hosted::Group(_) => Changes::Blocks(self.inner.events.subscribe()),
@@ -129,6 +129,7 @@ impl Node {
                     recording: inner.incidents.sink(id.into(), &sealing_key),
                     dir,
                     detached_dir: crate::data_dir::detached_dir(&inner.config.data_dir, id),
+                    space: inner.space.clone(),
                     sealing_key,
                     keystore,
                     network,

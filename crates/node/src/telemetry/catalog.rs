@@ -24,6 +24,7 @@ pub const METRICS: &[(&str, &str)] = &[
     ("quorate_detached_values", "Detached values that this node holds."),
     ("quorate_detached_bytes", "The bytes of these values."),
     ("quorate_detached_missing", "Detached values of which the member is a reader, and that this node lacks."),
+    ("quorate_detached_damaged_values", "Those of the lacking values whose files this node cannot read."),
     ("quorate_detached_unnamed_bytes", "Bytes of the uploads on this node that no write names yet."),
     ("quorate_detached_usage_bytes", "Detached bytes that the member has written and not erased."),
     ("quorate_detached_quota_bytes", "The limit of these bytes."),

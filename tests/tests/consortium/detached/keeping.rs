@@ -9,7 +9,7 @@ use super::{FOR_BOB, MIB, files_in, random};
 
 /// The file of a node's only large value, and that of its smallest slots.
 fn files_of(firms: &Consortium, node: &str) -> [PathBuf; 2] {
-    let files = files_in(&firms.shelf(node));
+    let files = files_in(&firms.blob_dir(node));
     let large = files.iter().find(|(_, bytes)| bytes.len() > MIB).expect("a large value").0;
     let slots = files.keys().find(|path| path.ends_with("slots-512")).expect("slots");
     [large.clone(), slots.clone()]
@@ -91,7 +91,7 @@ async fn readers_pass_an_upload_on_so_that_its_writer_sends_it_once() {
         let is_whole = |(path, bytes): (&PathBuf, &Vec<u8>)| {
             bytes.len() > large.len() && path.extension().is_none()
         };
-        let holds = async || files_in(&firms.shelf(node)).iter().any(is_whole);
+        let holds = async || files_in(&firms.blob_dir(node)).iter().any(is_whole);
         wait_for("the upload at each reader", holds, |holds| *holds).await;
     }
     assert_eq!(firms.metric("p1", "sent_bytes_total").await, large.len());

@@ -8,11 +8,13 @@ use quorate_ledger::chain::seed::Seed;
 use quorate_ledger::encoding::codec::Reader;
 use quorate_ledger::encoding::ids::{Address, GroupId};
 use quorate_ledger::governance::audience::Audience;
-use quorate_ledger::governance::detached::{MAX_DETACHED_VALUE, Manifest, Reference, Series};
+use quorate_ledger::governance::detached::{
+    Blob, BlobId, MAX_DETACHED_VALUE, Manifest, Reference, Series, readers_digest,
+};
 use quorate_node::config::Secret;
-use quorate_node::detached::wire::{Id, Parcel, Refusal, Reply, Request, Row, readers_digest};
 use quorate_node::keystore::Keystore;
 use quorate_p2p::{Delivery, Network, Settings};
+use quorate_replica::detached::wire::{Refusal, Reply, Request, Row};
 use quorate_tests::prelude::*;
 
 use super::super::firms::{Consortium, PATIENT, field};
@@ -81,9 +83,9 @@ impl Own {
 
     /// How many of the two ways to ask for a large value give something.
     async fn gets(&self, row: Row) -> usize {
-        let parcels = self.ask(&Request::Fetch(vec![row])).await.map(|it| Reply::decode(&it));
+        let blobs = self.ask(&Request::Fetch(vec![row])).await.map(|it| Reply::decode(&it));
         let piece = self.ask(&Request::Pieces(row, vec![0])).await;
-        usize::from(matches!(parcels, Some(Ok(Reply::Parcels(some))) if !some.is_empty()))
+        usize::from(matches!(blobs, Some(Ok(Reply::Blobs(some))) if !some.is_empty()))
             + usize::from(piece.is_some_and(|piece| piece.len() == MIB))
     }
 
@@ -99,8 +101,13 @@ impl Own {
         let (mut named, mut readers) = ([self.alice.address(), reader], claimed.to_vec());
         named.sort_unstable();
         readers.sort_unstable();
-        let id = Id::new(self.row(firms, key).0, &reference.commitment, &readers_digest(&named));
-        let piece = self.ask(&Request::Relay { id, readers, pieces: vec![0] }).await;
+        let BlobId { series, name, .. } = BlobId::new(
+            self.row(firms, key).0,
+            &reference.commitment,
+            &readers_digest(&named),
+            reference.size,
+        );
+        let piece = self.ask(&Request::Relay { series, name, readers, pieces: vec![0] }).await;
         piece.is_some_and(|piece| piece.len() == MIB)
     }
 
@@ -123,7 +130,7 @@ async fn a_partner_that_is_no_reader_gets_nothing_and_a_removed_one_no_more() {
     firms.attach("p1", "terms", &secret, "--reader 'Carol SA'");
     firms.level(&[]).await;
     assert!(firms.refused("p4", "kv get files price").contains("can read this value"));
-    assert!(!firms.shelf("p4").exists() || firms.holds_nothing("p4"));
+    assert!(!firms.blob_dir("p4").exists() || firms.holds_nothing("p4"));
     let reference =
         |key| firms.at("p4", &format!("kv get files {key} --reference"))["value"].clone();
     let (price, again) = (reference("price"), reference("again"));
@@ -190,7 +197,7 @@ async fn uploads_are_bounded(carol: &Own) {
         let manifest =
             Manifest::read(&mut Reader::new(&hashes), MAX_DETACHED_VALUE).expect("a manifest");
         let series = Series::new("files", &[number], writer);
-        let parcel = Parcel {
+        let blob = Blob {
             series,
             readers: Digest::default(),
             after: 1,
@@ -198,7 +205,7 @@ async fn uploads_are_bounded(carol: &Own) {
             manifest,
             bytes: vec![],
         };
-        let answer = carol.ask(&Request::Keep(vec![parcel])).await.expect("an answer");
+        let answer = carol.ask(&Request::Keep(vec![blob])).await.expect("an answer");
         Reply::decode(&answer).expect("a reply")
     };
     assert!(offer(carol.alice.address(), 0).await == Reply::Refused(Refusal::Stranger));

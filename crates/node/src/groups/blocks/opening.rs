@@ -17,6 +17,7 @@ use quorate_replica::blocks::OpenError as ReplicaError;
 use quorate_replica::blocks::api::{GroupConfig, GroupStatus};
 use quorate_replica::incident::Sink;
 use quorate_replica::limits::SNAPSHOT_BLOCKS;
+use quorate_storage::blobs::Space;
 use quorate_storage::disk::{DiskError, RealDisk};
 use quorate_storage::error::OpenError as StoreError;
 use quorate_storage::store::{GroupStore, Options};
@@ -32,7 +33,7 @@ use super::{
     trx_ids,
 };
 use crate::data_dir::AnchorFile;
-use crate::detached::holdings::Holdings;
+use crate::detached;
 use crate::dropped::Drops;
 use crate::groups::parallel::Followers;
 use crate::groups::{Callers, Died, Timer, rng, waiting};
@@ -119,6 +120,8 @@ pub(crate) struct Opening {
     pub dir: PathBuf,
     /// Directory of its detached values.
     pub detached_dir: PathBuf,
+    /// The node's account of disk space for detached values.
+    pub space: Space,
     /// The key that encrypts the group's secrets on the disk.
     pub sealing_key: SymmetricKey,
     /// The keystore, which also stores the keys of a producer without which the group could order
@@ -217,8 +220,12 @@ impl Group {
             has_archive: opening.archive.keeps_copies(),
             from_checkpoint: opening.from_checkpoint,
         };
-        let detached =
-            Holdings::new(opening.detached_dir, &opening.sealing_key, opening.network.clone());
+        let detached = detached::Handle::new(
+            opening.detached_dir,
+            opening.sealing_key.clone(),
+            opening.space,
+            opening.network.clone(),
+        );
         let mut worker = BlockWorker {
             block_users: block_users.clone(),
             group,

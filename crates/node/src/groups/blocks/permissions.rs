@@ -27,6 +27,8 @@ pub(crate) type Obstacles = Mutex<BTreeMap<Digest, Option<String>>>;
 pub struct Permissions {
     /// That block.
     pub head: BlockId,
+    /// Its time, in seconds since the Unix epoch.
+    pub(crate) time: i64,
     state: State,
     pub(crate) view: Arc<View>,
     pub(crate) obstacles: Arc<Obstacles>,
@@ -54,7 +56,8 @@ impl BlockWorker {
             // A copy of all maps would make the next block's writes slower.
             let state = state.system_maps();
             let (view, lists) = (Arc::clone(view), OnceLock::new());
-            let known = Permissions { head, state, view, obstacles: Arc::default(), lists };
+            let time = self.driver.status().last_update.div_euclid(1_000_000_000);
+            let known = Permissions { head, time, state, view, obstacles: Arc::default(), lists };
             self.port.permissions.store(Some(Arc::new(known)));
         }
     }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::group::Encryption;
 use quorate_ledger::encoding::ids::Address;
-use quorate_ledger::governance::detached::{self, Entry};
-use quorate_ledger::governance::{self, sponsors};
+use quorate_ledger::governance::{self, detached, sponsors};
 use quorate_ledger::state::State;
+use quorate_replica::detached::Ledger;
 
 use crate::detached::{DetachedError, Result};
 use crate::groups::Hosted;
@@ -21,6 +21,7 @@ pub struct Context {
     pub known: Arc<Permissions>,
     /// That of this node's member.
     pub account: Address,
+    is_member: bool,
 }
 
 /// The handle of a group that makes blocks.
@@ -32,8 +33,14 @@ pub fn with_blocks(group: &Hosted) -> Result<&Arc<Group>> {
 }
 
 impl Context {
-    /// The present one.
+    /// The latest context of a node whose key is a present member.
     pub fn of(group: &Group) -> Result<Self> {
+        let context = Self::of_holder(group)?;
+        if context.is_member { Ok(context) } else { Err(DetachedError::NoMember) }
+    }
+
+    /// As [`Self::of`], also for a removed or replaced key, whose node still reads what it holds.
+    pub fn of_holder(group: &Group) -> Result<Self> {
         if group.descriptor().encryption == Encryption::Private {
             return Err(DetachedError::NoConsortium("a private group"));
         }
@@ -44,9 +51,17 @@ impl Context {
         if !detached::applies(known.state()) {
             return Err(DetachedError::OldRevision);
         }
-        let account =
-            detached::account_of_node(known.state(), &group.keys().member.public().address());
-        Ok(Self { account: account.ok_or(DetachedError::NoMember)?, known })
+        let key = group.keys().member.public().address();
+        let standing = governance::standing(known.state(), &key)
+            .filter(|standing| standing.sponsor.is_none())
+            .ok_or(DetachedError::NoMember)?;
+        let account = governance::first_address(known.state(), &key);
+        Ok(Self { known, account, is_member: standing.removed.is_none() })
+    }
+
+    /// The same state, as the keeper takes it.
+    pub fn ledger(&self) -> Ledger {
+        Ledger { head: self.known.head, time: self.known.time, state: self.state().clone() }
     }
 
     pub fn state(&self) -> &State {
@@ -92,11 +107,5 @@ impl Context {
         let accounts =
             firms.map(|it| (governance::first_address(self.state(), &it.key.address()), it.key));
         accounts.filter(|(account, _)| *account != self.account).collect()
-    }
-
-    /// Whether the node with this key may get the bytes of an entry.
-    pub fn may_get(&self, key: &Address, entry: &Entry) -> bool {
-        detached::account_of_node(self.state(), key).is_some_and(|account| entry.is_for(&account))
-            && !entry.is_erased(self.state())
     }
 }

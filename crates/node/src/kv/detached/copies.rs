@@ -9,16 +9,16 @@ use quorate_client::answers::detached::{Copies, CopyState, Erased, Holder, Versi
 use quorate_client::at::format_time;
 use quorate_ledger::encoding::ids::{Address, BlockId};
 use quorate_ledger::governance;
-use quorate_ledger::governance::detached::{self, Entry, Erasure, Series};
+use quorate_ledger::governance::detached::{self, BlobId, BlobIndex as _, Entry, Erasure, Series};
+use quorate_replica::detached::wire::Row;
 use tokio::time::timeout;
 
 use super::context::{Context, with_blocks};
-use super::peers::{Failure, Peer};
-use crate::detached::wire::{Id, Row};
+use super::peers;
 use crate::detached::{DetachedError, blocking};
 use crate::groups::blocks::Group;
 use crate::kv::{Caller, Consistency, Error, Local, Store, blocks, deadline};
-use crate::limits::{MAX_LISTED_VERSIONS, MAX_PARCELS};
+use crate::limits::MAX_LISTED_VERSIONS;
 
 /// How long the other nodes have for their answers.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -75,23 +75,18 @@ async fn held(
 ) -> BTreeMap<(Address, Row), bool> {
     let row = |entry: &Entry| (entry.series, entry.version);
     let ask = async |(account, key)| {
-        let (rows, mut said) =
-            (Vec::from_iter(found.due(&account).into_iter().map(row)), Vec::new());
-        let asked = async {
-            for rows in rows.chunks(MAX_PARCELS) {
-                let held = Peer::open(group, key).await?.holds(rows.to_vec()).await?;
-                said.extend(rows.iter().map(|row| (account, *row)).zip(held));
-            }
-            Ok::<_, Failure>(())
-        };
-        drop(timeout(PATIENCE, asked).await);
-        said
+        let rows = Vec::from_iter(found.due(&account).into_iter().map(row));
+        let said = timeout(PATIENCE, peers::holds(group, key, &rows)).await;
+        let Ok(Ok(said)) = said else { return Vec::new() };
+        Vec::from_iter(rows.into_iter().map(|row| (account, row)).zip(said))
     };
     let mut held =
         BTreeMap::from_iter(join_all(context.others().into_iter().map(ask)).await.concat());
-    if let Ok(shelf) = group.detached.shelf().await {
+    if let Ok(store) = group.detached.store().await {
         let own = found.due(&context.account).into_iter();
-        held.extend(own.map(|entry| ((context.account, row(entry)), shelf.has(&Id::of(entry)))));
+        held.extend(
+            own.map(|entry| ((context.account, row(entry)), store.has(&BlobId::of(entry)))),
+        );
     }
     held
 }
@@ -147,11 +142,11 @@ impl<C: Caller> Store<C> {
     pub(super) async fn context_with(&self, map: &str, key: &[u8]) -> Result<Context, Error> {
         let group = with_blocks(&self.group)?;
         let has_some = |context: &Context| Series::all(context.state(), map, key).next().is_some();
-        if !has_some(&Context::of(group)?) {
+        if !has_some(&Context::of_holder(group)?) {
             blocks::catch_up(group, &Local, Some(Consistency::Linearizable), None, deadline(None))
                 .await?;
         }
-        Ok(Some(Context::of(group)?).filter(has_some).ok_or(DetachedError::NotDetached)?)
+        Ok(Some(Context::of_holder(group)?).filter(has_some).ok_or(DetachedError::NotDetached)?)
     }
 
     /// The detached values that a key has had, each with the nodes of its readers.

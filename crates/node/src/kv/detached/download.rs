@@ -6,23 +6,21 @@ use std::time::Duration;
 use quorate_client::at::format_time;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::governance;
-use quorate_ledger::governance::detached::{Entry, Erasure, Manifest, Series};
+use quorate_ledger::governance::detached::{
+    BlobId, BlobIndex as _, Entry, Erasure, Manifest, Series, is_large,
+};
+use quorate_replica::detached::Holding;
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout_at};
 
 use super::context::{Context, with_blocks};
-use super::peers::Large;
-use super::repair;
-use crate::detached::shelf::Shelf;
-use crate::detached::wire::{Id, Parcel};
-use crate::detached::{DetachedError, Result, blocking};
+use super::transfer::Source;
+use crate::detached::{DetachedError, Machine, Result, blocking};
 use crate::groups::blocks::Group;
 use crate::kv::{Caller, Error, Store};
 
 /// A read fails when no reader's node has sent anything of a missing value for this long.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// The pause between two looks at a value that is missing or on its way.
-const PAUSE: Duration = Duration::from_millis(100);
 /// How often a read lets a value be repaired before it gives up on the disk.
 const REPAIRS: usize = 3;
 
@@ -31,88 +29,119 @@ fn erased(context: &Context, erasure: &Erasure) -> DetachedError {
     DetachedError::Erased { by: context.name(&erasure.eraser), time: format_time(erasure.time) }
 }
 
-/// A value that a caller is reading.
-pub struct Download {
+/// The entry whose value a caller wants.
+struct Wanted {
     group: Arc<Group>,
-    shelf: Arc<Shelf>,
+    machine: Arc<Machine>,
     entry: Entry,
-    parcel: Parcel,
-    large: Option<Arc<Large>>,
-    next: u32,
-    _permit: Option<OwnedSemaphorePermit>,
+    id: BlobId,
 }
 
-/// Returns when the shelf has the value of an entry.
-async fn obtain(group: &Arc<Group>, shelf: &Arc<Shelf>, entry: &Entry) -> Result<()> {
-    let (id, mut until) = (Id::of(entry), Instant::now() + PATIENCE);
-    loop {
-        let context = Context::of(group)?;
-        if let Some(erasure) = entry.erasure(context.state()) {
-            return Err(erased(&context, &erasure));
+impl Wanted {
+    /// Whether the store has all bytes. Fails if the value is erased.
+    fn is_held(&self) -> Result<bool> {
+        let context = Context::of_holder(&self.group)?;
+        match self.entry.erasure(context.state()) {
+            Some(erasure) => Err(erased(&context, &erasure)),
+            None => Ok(self.machine.store.has(&self.id)),
         }
-        if shelf.has(&id) {
-            return Ok(());
-        }
-        if shelf.claim(id).is_none() {
-            until = Instant::now() + PATIENCE;
-        } else if Instant::now() >= until {
-            return Err(DetachedError::Missing);
-        } else if repair::fetch(group, shelf, std::slice::from_ref(entry)).await? > 0 {
-            continue;
-        }
-        sleep(PAUSE).await;
     }
-}
 
-impl Download {
-    async fn open(group: &Arc<Group>, entry: Entry) -> Result<Self> {
-        let (shelf, id) = (group.detached.shelf().await?, Id::of(&entry));
+    /// Opens the blob as soon as the store has all its bytes.
+    async fn open(&self) -> Result<Source> {
         for _ in 0..REPAIRS {
-            obtain(group, &shelf, &entry).await?;
-            let store = Arc::clone(&shelf);
-            let Some(parcel) = blocking(move || Ok(store.record(&id)?.map(|it| it.parcel))).await?
-            else {
-                group.detached.note_damage(id.series);
-                continue;
-            };
-            let mut permit = None;
-            if parcel.is_large() {
-                permit = Arc::clone(&group.detached.downloads).acquire_owned().await.ok();
+            if !self.is_held()? {
+                self.obtain().await?;
             }
-            let group = Arc::clone(group);
-            return Ok(Self { group, shelf, entry, parcel, large: None, next: 0, _permit: permit });
+            match Source::open(&self.machine, self.id).await {
+                Err(DetachedError::Missing) => {}
+                opened => return opened,
+            }
         }
         Err(DetachedError::Missing)
     }
 
+    /// Tries the disk again, because a fault may have passed, and then waits for the other readers.
+    async fn obtain(&self) -> Result<()> {
+        let id = self.id;
+        let has_peers = Context::of(&self.group)
+            .is_ok_and(|context| context.others().keys().any(|account| self.entry.is_for(account)));
+        if !has_peers || Holding::of(&*self.machine.store, &id) == Holding::Damaged {
+            drop(self.machine.read(id, move |store| store.check(&id)).await);
+        }
+        // The keeper may not have seen the entry yet.
+        self.group.detached.refresh().await;
+        self.machine.call(move |keeper, _| keeper.hurry(&id)).await?;
+
+        let mut changes = self.machine.changes();
+        let mut deadline = Instant::now() + PATIENCE;
+        let mut pulling_since = None;
+        while !self.is_held()? {
+            let now = Instant::now();
+            // The time of a transfer does not count. A transfer that fails at once so gains the caller no time.
+            deadline += pulling_since.map_or(Duration::ZERO, |since: Instant| now - since);
+            if !has_peers || now >= deadline {
+                return Err(DetachedError::Missing);
+            }
+            pulling_since =
+                self.machine.ask(|keeper, _| keeper.is_pulling(&id)).await.then_some(now);
+            drop(
+                timeout_at(
+                    if pulling_since.is_some() { now + PATIENCE } else { deadline },
+                    changes.changed(),
+                )
+                .await,
+            );
+        }
+        Ok(())
+    }
+}
+
+/// A value that a caller is reading.
+pub struct Download {
+    wanted: Wanted,
+    source: Source,
+    next: u32,
+    _permit: Option<OwnedSemaphorePermit>,
+}
+
+impl Download {
+    async fn open(group: &Arc<Group>, entry: Entry) -> Result<Self> {
+        let machine = Arc::clone(group.detached.machine().await?);
+        let wanted = Wanted { group: Arc::clone(group), machine, id: BlobId::of(&entry), entry };
+        let source = wanted.open().await?;
+        let mut permit = None;
+        if is_large(wanted.id.size) {
+            permit = Arc::clone(&group.detached.traffic.downloads).acquire_owned().await.ok();
+        }
+        Ok(Self { wanted, source, next: 0, _permit: permit })
+    }
+
     /// The value's salt and hashes.
     #[must_use]
-    pub const fn manifest(&self) -> &Manifest {
-        &self.parcel.manifest
+    pub fn manifest(&self) -> &Manifest {
+        &self.source.blob().manifest
     }
 
     /// The next piece; `None` after the last. A damaged piece is fetched again first.
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>> {
-        let piece = self.next;
-        if piece == self.parcel.manifest.pieces() {
+        if self.next == self.manifest().pieces() {
             return Ok(None);
         }
+        let bytes = self.read(self.next).await?;
         self.next += 1;
-        if !self.parcel.is_large() {
-            return Ok(Some(std::mem::take(&mut self.parcel.bytes)));
+        Ok(Some(bytes))
+    }
+
+    async fn read(&mut self, piece: u32) -> Result<Vec<u8>> {
+        if !self.source.blob().is_large() {
+            return Ok(self.source.blob().bytes.clone());
         }
         for _ in 0..REPAIRS {
-            if self.large.is_none() {
-                obtain(&self.group, &self.shelf, &self.entry).await?;
-                self.large = Large::open(&self.shelf, Id::of(&self.entry)).await?;
+            if let Some(bytes) = self.source.read(piece).await? {
+                return Ok(bytes);
             }
-            match &self.large {
-                Some(large) => match large.read(&self.group, piece).await? {
-                    Some(bytes) => return Ok(Some(bytes)),
-                    None => self.large = None,
-                },
-                None => self.group.detached.note_damage(self.entry.series),
-            }
+            self.source = self.wanted.open().await?;
         }
         Err(DetachedError::Missing)
     }
@@ -127,7 +156,7 @@ impl<C: Caller> Store<C> {
         (writer, commitment): (&str, Digest),
     ) -> std::result::Result<Download, Error> {
         let group = with_blocks(&self.group)?;
-        let context = Context::of(group)?;
+        let context = Context::of_holder(group)?;
         let writer = governance::member_by_name(context.state(), writer)
             .ok_or(DetachedError::NotDetached)?;
         let series =
@@ -149,12 +178,13 @@ impl<C: Caller> Store<C> {
 
     /// Why a key whose value is no reference has nothing to download.
     pub fn why_no_download(&self, map: &str, key: &[u8], is_marked: bool) -> Error {
-        let why = with_blocks(&self.group).and_then(|group| Context::of(group)).map(|context| {
-            let last = Series::all(context.state(), map, key)
-                .filter_map(|it| it.erasures(context.state()).next());
-            let last = last.max_by_key(|erasure| erasure.number).filter(|_| is_marked);
-            last.map_or(DetachedError::NotDetached, |erasure| erased(&context, &erasure))
-        });
+        let why =
+            with_blocks(&self.group).and_then(|group| Context::of_holder(group)).map(|context| {
+                let last = Series::all(context.state(), map, key)
+                    .filter_map(|it| it.erasures(context.state()).next());
+                let last = last.max_by_key(|erasure| erasure.number).filter(|_| is_marked);
+                last.map_or(DetachedError::NotDetached, |erasure| erased(&context, &erasure))
+            });
         why.unwrap_or_else(|error| error).into()
     }
 }

@@ -1,209 +1,43 @@
-//! The transfers that this node opens, and the exchange of pieces on either side.
+//! The transfers that this node opens.
 
-use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
-use futures::stream::FuturesOrdered;
-use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::encoding::ids::Address;
-use quorate_ledger::governance::detached::{self, Entry, Manifest, PIECE};
+use quorate_ledger::governance::detached::{Blob, BlobId};
 use quorate_p2p::Transfer;
 use quorate_p2p::limits::MAX_TRANSFER_MESSAGE;
-use rand::seq::SliceRandom as _;
-use tokio::time::Instant;
+use quorate_replica::detached::access::may_get_upload;
+use quorate_replica::detached::wire::{Reply, Request, Row};
+use quorate_replica::limits::MAX_BLOBS_IN_MESSAGE;
 
 use super::context::Context;
-use crate::detached::shelf::{Pieces, Record, Shelf};
-use crate::detached::wire::{Id, Parcel, Refusal, Reply, Request, Row};
-use crate::detached::{DetachedError, aside, blocking};
+use super::transfer::{Failure, Sink, Source};
+use crate::detached::Machine;
 use crate::groups::blocks::Group;
-use crate::limits::MAX_PARCELS;
-
-/// So many pieces are read or stored at once, so that the link does not wait for the disk.
-const AT_ONCE: usize = 3;
-
-/// Why a transfer has ended early.
-#[derive(Debug, thiserror::Error)]
-pub enum Failure {
-    #[error("{0}")]
-    Link(#[from] std::io::Error),
-    #[error(transparent)]
-    Refused(Refusal),
-    #[error("its node sends what this one has not asked for")]
-    Wrong,
-    /// The fault is on this node.
-    #[error(transparent)]
-    Own(#[from] DetachedError),
-}
-
-/// The other present members that `reads` accepts, those with a recent failure last.
-pub fn candidates(
-    group: &Group,
-    context: &Context,
-    reads: impl Fn(&Address) -> bool,
-) -> Vec<(Address, MemberPublicKey)> {
-    let mut all =
-        Vec::from_iter(context.others().into_iter().filter(|(account, _)| reads(account)));
-    all.shuffle(&mut rand::rng());
-    let failed = group.detached.failed.lock();
-    all.sort_by_key(|(account, _)| failed.get(account).copied());
-    all
-}
-
-/// Remembers how a transfer with an account has ended.
-pub fn note<T>(group: &Group, account: Address, ended: &Result<T, Failure>) {
-    let mut failed = group.detached.failed.lock();
-    match ended {
-        Ok(_) => drop(failed.remove(&account)),
-        Err(error) => {
-            tracing::debug!(group = %group.id(), %error, "a transfer of detached values has failed");
-            failed.insert(account, Instant::now());
-        }
-    }
-}
-
-/// The file of a large value.
-pub struct Large {
-    pub id: Id,
-    pub manifest: Manifest,
-    shelf: Arc<Shelf>,
-    file: Pieces,
-}
-
-impl Large {
-    /// Opens it; `None` if the shelf lacks the value.
-    pub async fn open(shelf: &Arc<Shelf>, id: Id) -> Result<Option<Arc<Self>>, DetachedError> {
-        let shelf = Arc::clone(shelf);
-        blocking(move || {
-            let Some(record) = shelf.record(&id)? else { return Ok(None) };
-            let (manifest, file) = (record.parcel.manifest, shelf.pieces(&id)?);
-            Ok(file.map(|file| Arc::new(Self { id, manifest, shelf, file })))
-        })
-        .await
-    }
-
-    /// `None` if the value has ended, or the file lacks the piece. The keeper hears of it if the file counted as whole.
-    pub async fn read(
-        self: &Arc<Self>,
-        group: &Group,
-        piece: u32,
-    ) -> Result<Option<Vec<u8>>, DetachedError> {
-        if piece >= self.manifest.pieces() || !self.shelf.lists(&self.id) {
-            return Ok(None);
-        }
-        // A piece that arrives during the read is no damage.
-        let (large, was_whole) = (Arc::clone(self), self.shelf.has(&self.id));
-        let bytes =
-            aside(move || Ok(large.file.read(piece, large.manifest.length_of(piece)))).await?;
-        if bytes.is_none() && was_whole && self.shelf.has(&self.id) {
-            tracing::warn!(group = %group.id(), piece, "a piece of a detached value is damaged");
-            let large = Arc::clone(self);
-            blocking(move || large.shelf.set_whole(&large.id, false)).await?;
-            group.detached.note_damage(self.id.series);
-        }
-        Ok(bytes)
-    }
-
-    /// The pieces that the file lacks.
-    pub async fn lacking(self: &Arc<Self>) -> Result<Vec<u32>, DetachedError> {
-        let large = Arc::clone(self);
-        aside(move || {
-            let Self { id, manifest, shelf, file } = &*large;
-            let pieces = 0..if shelf.has(id) { 0 } else { manifest.pieces() };
-            Ok(pieces.filter(|at| file.read(*at, manifest.length_of(*at)).is_none()).collect())
-        })
-        .await
-    }
-
-    /// [`send_pieces`] for pieces that the file has now.
-    pub async fn send(
-        self: &Arc<Self>,
-        (group, transfer): (&Group, &mut Transfer),
-        pieces: &[u32],
-        may_go_on: impl Fn() -> bool,
-    ) -> Result<(), Failure> {
-        let reads = Vec::from_iter(pieces.iter().map(|piece| self.read(group, *piece)));
-        send_pieces(transfer, reads, may_go_on).await
-    }
-
-    /// Receives and checks the pieces that the file lacks. It keeps those that come, also if the peer lacks others.
-    pub async fn receive(
-        self: &Arc<Self>,
-        transfer: &mut Transfer,
-        pieces: &[u32],
-    ) -> Result<(), Failure> {
-        let (mut has_all, mut storing) = (true, FuturesOrdered::new());
-        for &piece in pieces {
-            let (bytes, large) = (transfer.receive(PIECE).await?, Arc::clone(self));
-            if bytes.is_empty() {
-                has_all = false;
-                continue;
-            }
-            storing.push_back(aside(move || {
-                let is_right = large.manifest.has(piece, &bytes);
-                Ok(is_right.then(|| large.file.write(piece, bytes)).transpose()?.is_some())
-            }));
-            if storing.len() == AT_ONCE && storing.try_next().await? == Some(false) {
-                return Err(Failure::Wrong);
-            }
-        }
-        if !storing.try_all(std::future::ready).await? {
-            return Err(Failure::Wrong);
-        }
-        Ok(has_all.then(|| self.complete()).ok_or(DetachedError::Missing)?.await?)
-    }
-
-    /// Makes the value whole. The file must have all pieces.
-    pub async fn complete(self: &Arc<Self>) -> Result<(), DetachedError> {
-        let large = Arc::clone(self);
-        let completed = blocking(move || {
-            large.file.sync()?;
-            large.shelf.set_whole(&large.id, true)
-        });
-        completed.await
-    }
-}
-
-/// Sends pieces while `may_go_on` holds. An empty message stands for one that this node cannot give.
-pub async fn send_pieces(
-    transfer: &mut Transfer,
-    reads: Vec<impl Future<Output = Result<Option<Vec<u8>>, DetachedError>>>,
-    may_go_on: impl Fn() -> bool,
-) -> Result<(), Failure> {
-    let mut reads = stream::iter(reads).buffered(AT_ONCE);
-    while let Some(bytes) = reads.try_next().await? {
-        let bytes = bytes.filter(|_| may_go_on()).unwrap_or_default();
-        transfer.send(&bytes).await?;
-        metrics::counter!("quorate_detached_sent_bytes_total").increment(bytes.len() as u64);
-    }
-    Ok(())
-}
-
-/// How many of these parcels go into one message; at least one.
-pub fn fitting(parcels: &[Parcel]) -> usize {
-    let mut length = 0;
-    let fits = |parcel: &&Parcel| {
-        length += parcel.length();
-        length <= MAX_TRANSFER_MESSAGE / 2
-    };
-    parcels.iter().take(MAX_PARCELS).take_while(fits).count().max(1)
-}
 
 /// A transfer to the node of another member.
 pub struct Peer<'a> {
-    group: &'a Arc<Group>,
-    key: MemberPublicKey,
+    group: &'a Group,
+    /// The address of that member's key.
+    key: Address,
     transfer: Transfer,
+    /// How many pieces this node has begun to send.
+    pub sent_pieces: u32,
 }
 
 impl<'a> Peer<'a> {
-    pub async fn open(group: &'a Arc<Group>, key: MemberPublicKey) -> Result<Self, Failure> {
-        Ok(Self {
-            group,
-            key,
-            transfer: group.detached.network.open_transfer(group.id(), &key).await?,
-        })
+    pub async fn open(group: &'a Group, key: MemberPublicKey) -> Result<Self, Failure> {
+        let transfer = group.detached.network.open_transfer(group.id(), &key).await?;
+        Ok(Self { group, key: key.address(), transfer, sent_pieces: 0 })
+    }
+
+    /// Opens a transfer to the node that has the present key of an account.
+    pub async fn of(group: &'a Group, account: Address) -> Result<Self, Failure> {
+        let removed = || io::Error::new(ErrorKind::NotFound, "it is no member any more");
+        let key = Context::of(group)?.others().remove(&account).ok_or_else(removed)?;
+        Self::open(group, key).await
     }
 
     async fn reply(&mut self) -> Result<Reply, Failure> {
@@ -218,101 +52,74 @@ impl<'a> Peer<'a> {
         self.reply().await
     }
 
-    /// Sends a request for pieces, and stores them.
-    pub async fn pull(
-        &mut self,
-        large: &Arc<Large>,
-        request: &Request,
-        pieces: &[u32],
-    ) -> Result<(), Failure> {
-        self.transfer.send(&request.encode(self.group.id())).await?;
-        large.receive(&mut self.transfer, pieces).await
-    }
-
-    /// Which of these values the node has.
-    pub async fn holds(&mut self, rows: Vec<Row>) -> Result<Vec<bool>, Failure> {
-        let count = rows.len();
-        match self.ask(&Request::Ask(rows)).await? {
-            Reply::Holds(held) if held.len() == count => Ok(held),
-            _ => Err(Failure::Wrong),
-        }
-    }
-
-    /// Returns when the node holds these values durably: small ones, or one large one.
+    /// Returns when the peer holds these blobs durably: small ones, or one large one.
     pub async fn push(
         &mut self,
-        shelf: &Arc<Shelf>,
-        mut parcels: &[Parcel],
+        machine: &Arc<Machine>,
+        mut blobs: &[Blob],
+        readers: &[Address],
     ) -> Result<(), Failure> {
-        while !parcels.is_empty() {
-            let (now, later) = parcels.split_at(fitting(parcels));
+        while !blobs.is_empty() {
+            let (now, later) = blobs.split_at(fitting(blobs));
             let mut reply = self.ask(&Request::Keep(now.to_vec())).await?;
-            if let (Reply::Lacks(pieces), [parcel]) = (&reply, now)
+            if let (Reply::Lacks(pieces), [blob]) = (&reply, now)
                 && !pieces.is_empty()
             {
-                let large =
-                    Large::open(shelf, parcel.id()).await?.ok_or(DetachedError::Outdated)?;
-                if pieces.iter().any(|piece| *piece >= large.manifest.pieces()) {
-                    return Err(Failure::Wrong);
-                }
-                let (group, key) = (self.group, self.key.address());
-                let is_member = || {
+                let source = Source::open(machine, blob.id()).await?;
+                let Self { group, key, transfer, sent_pieces } = &mut *self;
+                let may_get = || {
+                    *sent_pieces += 1;
                     Context::of(group)
-                        .is_ok_and(|it| detached::account_of_node(it.state(), &key).is_some())
+                        .is_ok_and(|it| may_get_upload(it.state(), key, blob, readers))
                 };
-                large.send((group, &mut self.transfer), pieces, is_member).await?;
+                source.send(transfer, pieces.clone(), |piece| source.read(piece), may_get).await?;
                 reply = self.reply().await?;
             }
             if reply != Reply::Lacks(Vec::new()) {
                 return Err(Failure::Wrong);
             }
-            parcels = later;
-        }
-        Ok(())
-    }
-
-    /// Stores those of these values that the node gives.
-    pub async fn fetch(
-        &mut self,
-        shelf: &Arc<Shelf>,
-        mut wanted: BTreeMap<Id, &Entry>,
-    ) -> Result<(), Failure> {
-        while !wanted.is_empty() {
-            let rows = wanted.values().take(MAX_PARCELS).map(|entry| (entry.series, entry.version));
-            let Reply::Parcels(parcels) = self.ask(&Request::Fetch(rows.collect())).await? else {
-                return Err(Failure::Wrong);
-            };
-            if parcels.is_empty() {
-                break;
-            }
-            let (mut records, mut large) = (Vec::new(), Vec::new());
-            for parcel in parcels {
-                // The id covers the commitment, and that the manifest.
-                let (id, size) = (parcel.id(), parcel.manifest.size());
-                let entry =
-                    wanted.remove(&id).filter(|it| it.size == size).ok_or(Failure::Wrong)?;
-                large.extend(parcel.is_large().then_some((id, (entry.series, entry.version))));
-                // The peer's numbers prove nothing. With this one, each erasure of the entry is a later block.
-                let parcel = Parcel { after: entry.version.block.0 - 1, until: 0, ..parcel };
-                records.push((id, Record::new(parcel, 0)));
-            }
-            let (group, store) = (Arc::clone(self.group), Arc::clone(shelf));
-            blocking(move || store.add(records, true, |_, parcel| is_unerased(&group, parcel)))
-                .await?;
-            for (id, row) in large {
-                let Some(_claim) = shelf.claim(id) else { continue };
-                let large = Large::open(shelf, id).await?.ok_or(DetachedError::Outdated)?;
-                let pieces = large.lacking().await?;
-                self.pull(&large, &Request::Pieces(row, pieces.clone()), &pieces).await?;
-            }
+            blobs = later;
         }
         Ok(())
     }
 }
 
-/// Whether the latest state has no erasure that ends this value.
-pub fn is_unerased(group: &Group, parcel: &Parcel) -> bool {
-    group
-        .permissions()
-        .is_some_and(|known| parcel.series.erased_in(known.state()).0 <= parcel.after)
+/// How many of these blobs go into one message; at least one.
+fn fitting(blobs: &[Blob]) -> usize {
+    let mut length = 0;
+    let fits = |blob: &&Blob| {
+        length += blob.length();
+        length <= MAX_TRANSFER_MESSAGE / 2
+    };
+    blobs.iter().take(MAX_BLOBS_IN_MESSAGE).take_while(fits).count().max(1)
+}
+
+/// Sends a `request` for the pieces that a large blob lacks to the node of an account, and stores them.
+pub async fn pull(
+    group: &Group,
+    machine: &Arc<Machine>,
+    account: Address,
+    id: BlobId,
+    request: impl FnOnce(Vec<u32>) -> Request,
+) -> Result<(), Failure> {
+    let sink = Sink::open(machine, id).await?;
+    let mut peer = Peer::of(group, account).await?;
+    peer.transfer.send(&request(sink.lacking.clone()).encode(group.id())).await?;
+    sink.receive(&mut peer.transfer).await
+}
+
+/// For each of these entries, whether the node with this key says that it has the value.
+pub async fn holds(
+    group: &Group,
+    key: MemberPublicKey,
+    rows: &[Row],
+) -> Result<Vec<bool>, Failure> {
+    let mut all = Vec::new();
+    for rows in rows.chunks(MAX_BLOBS_IN_MESSAGE) {
+        match Peer::open(group, key).await?.ask(&Request::Ask(rows.to_vec())).await? {
+            Reply::Holds(held) if held.len() == rows.len() => all.extend(held),
+            _ => return Err(Failure::Wrong),
+        }
+    }
+    Ok(all)
 }

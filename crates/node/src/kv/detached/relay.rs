@@ -1,103 +1,96 @@
 //! Passes the pieces of a large upload from reader to reader while they arrive.
 //!
-//! The writer's link then carries the value once, and all readers have it at about the time of the write. Nothing rests
-//! on a relay: it holds no claim that could block the writer's own transfer, and `repair` fetches what it leaves out.
+//! The writer's link then carries the value once, and all readers have it at about the time of the write. No promise
+//! rests on a relay, because the keeper fetches what it leaves out.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_crypto::member::MemberPublicKey;
+use quorate_crypto::hash::Digest;
 use quorate_ledger::encoding::ids::Address;
-use quorate_ledger::governance::detached;
-use quorate_p2p::Transfer;
-use tokio::time::{Instant, sleep};
+use quorate_ledger::governance::detached::{Blob, BlobId, BlobIndex as _, Series};
+use quorate_replica::detached::wire::{Reply, Request};
+use tokio::time::{Instant, timeout_at};
 
-use super::context::Context;
-use super::peers::{Failure, Large, Peer, is_unerased, send_pieces};
-use crate::detached::shelf::Shelf;
-use crate::detached::wire::{Id, Parcel, Refusal, Reply, Request, readers_digest};
-use crate::detached::{DetachedError, blocking};
+use super::peers::{self, Peer};
+use super::transfer::{Failure, Source};
+use crate::detached::{DetachedError, Machine};
 use crate::groups::blocks::Group;
 
 /// How long a node waits for the next piece to pass on. It is less than the silence that ends a transfer.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// The pause between two looks at a value that is on its way: about one piece at 500 Mbit/s.
-const PAUSE: Duration = Duration::from_millis(20);
 
 /// The writer's part. It tells each of `others` to follow the one before, and the first to follow `source`.
 pub async fn line_up(
     group: Arc<Group>,
-    (parcel, readers): (Parcel, Vec<Address>),
+    blob: Blob,
+    readers: Vec<Address>,
     mut source: Address,
-    others: Vec<(Address, MemberPublicKey)>,
+    others: Vec<Address>,
 ) {
-    for (account, key) in others {
-        let request = Request::Follow { parcel: parcel.clone(), readers: readers.clone(), source };
-        let reply = async { Peer::open(&group, key).await?.ask(&request).await };
+    for account in others {
+        let request = Request::Follow { blob: blob.clone(), readers: readers.clone(), source };
+        let reply = async { Peer::of(&group, account).await?.ask(&request).await };
         if matches!(reply.await, Ok(Reply::Lacks(_))) {
             source = account;
         }
     }
 }
 
-/// Takes the pieces of an upload from another reader, until the ledger names the value or it ends.
+/// Takes the pieces of an upload from another reader, until a write names the blob or an erasure ends it.
 pub async fn follow(
-    group: &Arc<Group>,
-    shelf: &Arc<Shelf>,
-    (id, readers): (Id, Vec<Address>),
-    source: MemberPublicKey,
+    group: &Group,
+    machine: &Arc<Machine>,
+    id: BlobId,
+    readers: Vec<Address>,
+    source: Address,
 ) -> Result<(), Failure> {
-    let receive = async {
-        let large = Large::open(shelf, id).await?.ok_or(DetachedError::Outdated)?;
-        let pieces = large.lacking().await?;
-        let request = Request::Relay { id, readers, pieces: pieces.clone() };
-        Peer::open(group, source).await?.pull(&large, &request, &pieces).await
-    };
-    let is_over = async {
-        while shelf.lists(&id) && !shelf.is_named(&id) {
-            sleep(10 * PAUSE).await;
-        }
-    };
-    tokio::select! { received = receive => received, () = is_over => Ok(()) }
-}
-
-/// Sends the pieces of an upload to the node with this key, if that is of one of its readers.
-pub async fn pass_on(
-    (group, shelf): (&Group, &Arc<Shelf>),
-    (key, transfer): (&Address, &mut Transfer),
-    (id, readers): (Id, &[Address]),
-    pieces: &[u32],
-) -> Result<(), Failure> {
-    // The follower's request can overtake the writer's.
-    let large = awaited(|| Large::open(shelf, id)).await?;
-    let store = Arc::clone(shelf);
-    let parcel = blocking(move || store.record(&id)).await?.ok_or(DetachedError::Missing)?.parcel;
-    let may_get = || {
-        let account =
-            Context::of(group).ok().and_then(|now| detached::account_of_node(now.state(), key));
-        account.is_some_and(|account| readers.is_empty() || readers.contains(&account))
-            && is_unerased(group, &parcel)
-    };
-    // No entry names the readers yet. The writer's parcel has their hash, so the follower cannot add itself.
-    if parcel.readers != readers_digest(readers) || !may_get() {
-        return Err(Failure::Refused(Refusal::Stranger));
+    let request = |pieces| Request::Relay { series: id.series, name: id.name, readers, pieces };
+    tokio::select! {
+        pulled = peers::pull(group, machine, source, id, request) => pulled,
+        () = machine.until(|keeper| !keeper.is_upload(&id)) => Ok(()),
     }
-    let large = &large;
-    let read = |piece: u32| async move { awaited(|| large.read(group, piece)).await.map(Some) };
-    send_pieces(transfer, pieces.iter().copied().map(read).collect(), may_get).await
 }
 
-/// Looks until something has arrived.
-async fn awaited<T, F>(look: impl Fn() -> F) -> Result<T, DetachedError>
+/// Waits for the header of an upload, because a follower's request can overtake the writer's.
+pub async fn await_header(
+    machine: &Arc<Machine>,
+    series: Series,
+    name: Digest,
+) -> Result<Source, DetachedError> {
+    let look = || {
+        // A request has no size, which is the last part of an id, and is not 0 for a large blob.
+        let next = machine.store.next(Some(BlobId { series, name, size: 0 })).map(|(id, _)| id);
+        std::future::ready(Ok(next.filter(|id| id.series == series && id.name == name)))
+    };
+    let id = awaited(machine, look).await?;
+    Source::open(machine, id).await
+}
+
+/// [`Source::read`] for a piece that may still be on its way.
+pub async fn await_piece(
+    machine: &Machine,
+    source: &Source,
+    piece: u32,
+) -> Result<Option<Vec<u8>>, DetachedError> {
+    awaited(machine, || source.read(piece)).await.map(Some)
+}
+
+/// Looks again after each arrival, until `look` finds something.
+async fn awaited<T, F>(machine: &Machine, look: impl Fn() -> F) -> Result<T, DetachedError>
 where
     F: Future<Output = Result<Option<T>, DetachedError>>,
 {
-    let until = Instant::now() + PATIENCE;
-    while Instant::now() < until {
+    let deadline = Instant::now() + PATIENCE;
+    let mut arrivals = machine.arrivals.subscribe();
+    loop {
+        let is_last = Instant::now() >= deadline;
         if let Some(found) = look().await? {
             return Ok(found);
         }
-        sleep(PAUSE).await;
+        if is_last {
+            return Err(DetachedError::Missing);
+        }
+        drop(timeout_at(deadline, arrivals.changed()).await);
     }
-    Err(DetachedError::Missing)
 }

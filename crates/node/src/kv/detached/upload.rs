@@ -2,39 +2,33 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use futures::future::{BoxFuture, OptionFuture};
 use quorate_client::answers::detached::Room;
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_ledger::chain::map_write::check_write;
 use quorate_ledger::encoding::ids::{Address, TrxId};
+use quorate_ledger::encoding::limits::MAX_SMALL_BLOB;
 use quorate_ledger::encoding::proto::{MapWrite, TrxType};
 use quorate_ledger::governance::detached::{
-    self, MAX_DETACHED_VALUE, Manifest, PIECE, PieceHashes, Readers, Reference, Salt, Series,
+    self, Blob, BlobId, MAX_DETACHED_VALUE, Manifest, PIECE, Readers, Reference, Salt, Series,
+    is_large, readers_digest,
 };
 use quorate_ledger::governance::quoted;
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
-use tokio::time::{Instant, sleep};
+use quorate_replica::detached::Origin;
+use quorate_replica::detached::access::is_outdated;
+use quorate_storage::blobs::BlobStore;
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::context::{Context, with_blocks};
-use super::peers::{self, Failure, Peer, is_unerased};
-use super::relay;
-use crate::clock::now_ms;
-use crate::detached::holdings::Job;
-use crate::detached::shelf::{NewFile, Record, Shelf};
-use crate::detached::wire::{Id, Parcel, is_large, readers_digest};
-use crate::detached::{DetachedError, aside, blocking};
+use super::copying::Copier;
+use super::spool::Spool;
+use crate::detached::{DetachedError, Machine, blocking, clock};
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
 use crate::kv::{Caller, Code, Consistency, Error, Local, Store, blocks, deadline};
 
 /// How long a reference lasts, in seconds. Its upload takes up the writer's allowance for as long if no write follows.
 const LIFETIME: i64 = 3_600;
-/// An upload fails when no reader's node has worked on it for this long.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// The pause between two rounds of asking the readers.
-const PAUSE: Duration = Duration::from_millis(200);
 
 /// The key for which a caller uploads a value, and who reads it.
 #[derive(Clone, Debug, Default)]
@@ -96,7 +90,7 @@ impl Audience {
 /// takes no earlier erasure for a later one.
 struct Uploader {
     group: Arc<Group>,
-    shelf: Arc<Shelf>,
+    machine: Arc<Machine>,
     context: Context,
     writer: String,
 }
@@ -110,16 +104,16 @@ impl Uploader {
         blocks::catch_up(group, &Local, Some(Consistency::Linearizable), None, deadline(None))
             .await?;
         let context = Context::of(group)?;
-        let (shelf, writer) = (group.detached.shelf().await?, context.name(&context.account));
-        Ok(Self { group: Arc::clone(group), shelf, context, writer })
+        let machine = Arc::clone(group.detached.machine().await?);
+        let writer = context.name(&context.account);
+        Ok(Self { group: Arc::clone(group), machine, context, writer })
     }
 
-    /// Checks that a caller may write these keys, with values of so many bytes together.
+    /// Checks that a caller may write these keys.
     fn admit<'a>(
         &self,
         caller: &dyn Caller,
         all: impl Iterator<Item = &'a Destination>,
-        size: u64,
     ) -> Result<(), Error> {
         if !caller.may_write(self.group.id()) {
             return Err(Error::ReadOnly);
@@ -137,53 +131,67 @@ impl Uploader {
         caller.may_send(&self.group, TrxType::MapWrite, &writes).map_err(AskError::from)?;
         let (founder, own) = (&self.group.descriptor().owner, self.group.keys().member.public());
         self.context.known.permit_writes(founder, own, "", &writes).map_err(AskError::from)?;
+        Ok(())
+    }
+
+    /// Checks that the writer's allowance and the disk have room for a value now.
+    async fn check_room(&self, size: u64) -> Result<(), DetachedError> {
         if size > MAX_DETACHED_VALUE {
-            return Err(DetachedError::TooLarge.into());
+            return Err(DetachedError::TooLarge);
         }
-        Ok(self.shelf.has_room(Some(&self.context.account), size)?)
+        let machine = Arc::clone(&self.machine);
+        let check = move || {
+            if !machine.ask_blocking(|keeper, _| keeper.has_allowance(size)) {
+                return Err(DetachedError::TooManyUploads);
+            }
+            Ok(machine.store.has_room(size)?)
+        };
+        blocking(check).await
     }
 
     /// The expiry of a reference that is made now.
     fn until(&self) -> i64 {
-        let ledger = self.group.live().status.last_update.div_euclid(1_000_000_000);
-        ledger.max((now_ms() / 1_000).cast_signed()) + LIFETIME
+        self.group.permissions().map_or(0, |known| known.time).max(clock()) + LIFETIME
     }
 
-    fn parcel(
+    fn blob(
         &self,
         to: &Destination,
         audience: &Audience,
         manifest: Manifest,
         bytes: Vec<u8>,
-    ) -> Parcel {
-        let series = Series::new(&to.map, &to.key, self.context.account);
-        let (readers, after) = (audience.digest, self.context.known.head.0);
-        Parcel { series, readers, after, until: self.until(), manifest, bytes }
+    ) -> Blob {
+        Blob {
+            series: Series::new(&to.map, &to.key, self.context.account),
+            readers: audience.digest,
+            after: self.context.known.head.0,
+            until: self.until(),
+            manifest,
+            bytes,
+        }
+    }
+
+    fn copier(&self, readers: Vec<Address>) -> Copier {
+        Copier { group: Arc::clone(&self.group), machine: Arc::clone(&self.machine), readers }
     }
 
     /// The earlier upload that this one repeats. Its write must get the same reference, and so the same salt.
-    async fn earlier(
-        &self,
-        parcel: &Parcel,
-        request: Request,
-    ) -> Result<Option<Parcel>, DetachedError> {
-        for id in request.earlier(&self.shelf, parcel.series) {
-            let shelf = Arc::clone(&self.shelf);
-            if let Some(Record { parcel: earlier, .. }) =
-                blocking(move || shelf.record(&id)).await?
-                && earlier.readers == parcel.readers
-                && earlier.manifest.has_bytes_of(&parcel.manifest)
-                && is_unerased(&self.group, &earlier)
-                && self.shelf.has(&id)
+    async fn earlier(&self, blob: &Blob, request: Request) -> Option<Blob> {
+        for id in request.earlier(&self.machine.store, blob.series) {
+            if let Ok(earlier) = self.machine.read(id, move |store| store.read(&id)).await
+                && earlier.readers == blob.readers
+                && earlier.manifest.has_bytes_of(&blob.manifest)
+                && !is_outdated(self.context.state(), &id, earlier.after)
+                && self.machine.ask(|keeper, env| keeper.holds(env, &id)).await
             {
-                return Ok(Some(earlier));
+                return Some(earlier);
             }
         }
-        Ok(None)
+        None
     }
 
-    fn uploaded(&self, parcel: &Parcel, audience: &Audience) -> Uploaded {
-        let Parcel { manifest, after, until, .. } = parcel;
+    fn uploaded(&self, blob: &Blob, audience: &Audience) -> Uploaded {
+        let Blob { manifest, after, until, .. } = blob;
         let reference = Reference {
             commitment: manifest.commitment(),
             size: manifest.size(),
@@ -195,14 +203,16 @@ impl Uploader {
         Uploaded { reference, salt: *manifest.salt() }
     }
 
-    /// Uploads values that fit into slots.
+    /// Uploads values that are not [large](is_large).
     async fn small(
         &self,
         values: Vec<(Destination, Vec<u8>)>,
         key: Option<&[u8]>,
     ) -> Result<Vec<Uploaded>, Error> {
-        let (mut audiences, mut jobs) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
-        let (mut uploaded, mut size) = (Vec::new(), 0);
+        let mut audiences = BTreeMap::new();
+        let mut by_readers = BTreeMap::<_, Vec<_>>::new();
+        let mut uploaded = Vec::new();
+        let mut size = 0;
         for (place, (to, bytes)) in values.into_iter().enumerate() {
             if !audiences.contains_key(&to.readers) {
                 audiences.insert(
@@ -210,21 +220,18 @@ impl Uploader {
                     Audience::of(&self.context, to.readers.as_deref())?,
                 );
             }
-            let (audience, request) = (&audiences[&to.readers], Request::of(key, place));
-            let parcel = self.parcel(&to, audience, Manifest::of(rand::random(), &bytes), bytes);
-            let earlier = self.earlier(&parcel, request).await?;
-            size += earlier.as_ref().map_or(parcel.manifest.size(), |_| 0);
-            let parcel = earlier.unwrap_or(parcel);
-            uploaded.push(self.uploaded(&parcel, audience));
-            jobs.entry(audience.accounts.clone()).or_default().push((parcel, request.number));
+            let audience = &audiences[&to.readers];
+            let request = Request::of(key, place);
+            let blob = self.blob(&to, audience, Manifest::of(rand::random(), &bytes), bytes);
+            let earlier = self.earlier(&blob, request).await;
+            size += earlier.as_ref().map_or(blob.manifest.size(), |_| 0);
+            let blob = earlier.unwrap_or(blob);
+            uploaded.push(self.uploaded(&blob, audience));
+            by_readers.entry(audience.accounts.clone()).or_default().push((blob, request.number));
         }
         self.context.check_quota(size)?;
-        let answers = jobs.into_iter().map(|(readers, parcels)| {
-            let (answer, answered) = oneshot::channel();
-            self.group.detached.jobs.lock().push(Job { readers, parcels, answer });
-            tokio::spawn(do_jobs(Arc::clone(&self.group), Arc::clone(&self.shelf)));
-            answered
-        });
+        let answers =
+            by_readers.into_iter().map(|(readers, blobs)| self.copier(readers).enqueue(blobs));
         for answered in Vec::from_iter(answers) {
             answered.await.map_err(|_| AskError::Stopped)??;
         }
@@ -235,40 +242,44 @@ impl Uploader {
     async fn large(
         &self,
         to: &Destination,
-        (file, hashes): Written,
+        mut spool: Spool,
         request: Request,
     ) -> Result<Uploaded, Error> {
         let audience = Audience::of(&self.context, to.readers.as_deref())?;
-        let mut parcel = self.parcel(to, &audience, hashes.with_salt(rand::random()), Vec::new());
-        let (group, shelf) = (Arc::clone(&self.group), Arc::clone(&self.shelf));
-        if let Some(earlier) = self.earlier(&parcel, request).await? {
-            parcel = earlier;
-            drop(tokio::task::spawn_blocking(move || drop(file)));
-        } else {
-            self.context.check_quota(parcel.manifest.size())?;
-            let new = (parcel.clone(), request.number);
-            blocking(move || shelf.adopt(file, new, |_, parcel| is_unerased(&group, parcel)))
-                .await?;
-        }
-        let id = parcel.id();
-        let _claim = self.shelf.claim(id);
-        while !self.shelf.is_named(&id) {
-            let (group, shelf, readers) = (&self.group, &self.shelf, &audience.accounts);
-            hold_twice(group, shelf, readers, vec![(parcel.clone(), request.number)]).await?;
-            // A slow link may have used up the reference's time.
-            if parcel.until > self.until() - LIFETIME / 2 {
-                break;
+        let manifest = spool.written().await?.manifest(rand::random());
+        let mut blob = self.blob(to, &audience, manifest, Vec::new());
+        let mut leases = Vec::new();
+        if let Some(earlier) = self.earlier(&blob, request).await {
+            blob = earlier;
+            if !self.machine.ask(|keeper, _| keeper.is_upload(&blob.id())).await {
+                // The earlier request's write has named it.
+                return Ok(self.uploaded(&blob, &audience));
             }
-            parcel.until = self.until();
+        } else {
+            self.context.check_quota(blob.manifest.size())?;
+            let file = spool.take().await?;
+            let adopt = move |store: &BlobStore, blobs: Vec<Blob>| {
+                store.adopt(file, &blobs[0], request.number)
+            };
+            leases.push(self.machine.admit(Origin::Caller, vec![blob.clone()], adopt).await?);
         }
-        Ok(self.uploaded(&parcel, &audience))
+        drop(spool);
+        let copier = self.copier(audience.accounts.clone());
+        loop {
+            copier.store_and_copy(vec![(blob.clone(), request.number)], &mut leases).await?;
+            if blob.until > self.until() - LIFETIME / 2 {
+                return Ok(self.uploaded(&blob, &audience));
+            }
+            // A slow link has used up the reference's time, so both holders get a later expiry.
+            blob.until = self.until();
+        }
     }
 }
 
 /// Names one value of a request by the request's idempotency key. Both numbers are 0 if it has none.
 #[derive(Clone, Copy, Default)]
 struct Request {
-    /// See [`Record::request`]. It follows from the key's open form, so it is the same for all clients.
+    /// The store keeps it with the blob. It follows from the key's open form, so it is the same for all clients.
     number: u64,
     /// Follows from the key as it was sent, as in the records of release 0.5.0.
     as_sent: u64,
@@ -287,85 +298,11 @@ impl Request {
     }
 
     /// The values that earlier requests with this key have uploaded.
-    fn earlier(self, shelf: &Shelf, series: Series) -> Vec<Id> {
+    fn earlier(self, store: &BlobStore, series: Series) -> Vec<BlobId> {
         let numbers = [self.as_sent, self.number].into_iter().filter(|number| *number != 0);
-        numbers.flat_map(|number| shelf.requested(series, number)).collect()
+        numbers.flat_map(|number| store.requested(series, number)).collect()
     }
 }
-
-/// Does the oldest job, together with all that wait for the same readers.
-async fn do_jobs(group: Arc<Group>, shelf: Arc<Shelf>) {
-    let _permit = group.detached.small_copies.acquire().await;
-    let (readers, mut jobs) = {
-        let mut waiting = group.detached.jobs.lock();
-        let Some(readers) = waiting.first().map(|job| job.readers.clone()) else { return };
-        let jobs = Vec::from_iter(waiting.extract_if(.., |job| job.readers == readers));
-        (readers, jobs)
-    };
-    let parcels = jobs.iter_mut().flat_map(|job| job.parcels.drain(..)).collect();
-    let done = hold_twice(&group, &shelf, &readers, parcels).await;
-    jobs.into_iter().for_each(|job| drop(job.answer.send(done.clone())));
-}
-
-/// Stores values here, and on the node of another reader if there is one.
-async fn hold_twice(
-    group: &Arc<Group>,
-    shelf: &Arc<Shelf>,
-    readers: &[Address],
-    parcels: Vec<(Parcel, u64)>,
-) -> Result<(), DetachedError> {
-    let (own, store) = (Arc::clone(group), Arc::clone(shelf));
-    let parcels = blocking(move || {
-        let records =
-            parcels.iter().map(|(it, request)| (it.id(), Record::new(it.clone(), *request)));
-        store.add(records.collect(), false, |_, parcel| is_unerased(&own, parcel))?;
-        Ok(Vec::from_iter(parcels.into_iter().map(|(parcel, _)| parcel)))
-    });
-    let (parcels, mut until) = (parcels.await?, Instant::now() + PATIENCE);
-    let mut resumptions =
-        parcels.first().map_or(0, |parcel| parcel.manifest.pieces().saturating_sub(1));
-    // A value of one piece is at the other readers as soon without a relay.
-    let mut to_relay = parcels.first().filter(|parcel| parcel.manifest.pieces() > 1);
-    loop {
-        let (context, mut reasons) = (Context::of(group)?, Vec::new());
-        let others =
-            peers::candidates(group, &context, |it| readers.is_empty() || readers.contains(it));
-        for (place, &(account, key)) in others.iter().enumerate() {
-            let mut began = None;
-            let push = async {
-                let mut peer = Peer::open(group, key).await?;
-                began = Some(Instant::now());
-                if let Some(parcel) = to_relay.take() {
-                    let (upload, rest) =
-                        ((parcel.clone(), readers.to_vec()), others[place + 1..].to_vec());
-                    tokio::spawn(relay::line_up(Arc::clone(group), upload, account, rest));
-                }
-                peer.push(shelf, &parcels).await
-            };
-            let ended = push.await;
-            peers::note(group, account, &ended);
-            match ended {
-                Ok(()) => return Ok(()),
-                Err(Failure::Own(error)) => return Err(error),
-                Err(failure) => reasons.push(format!("{}: {failure}", context.name(&account))),
-            }
-            // A transfer that has run for a while goes on where it has ended.
-            if resumptions > 0 && began.is_some_and(|began| began.elapsed() > 5 * PAUSE) {
-                (resumptions, until) = (resumptions - 1, Instant::now() + PATIENCE);
-            }
-        }
-        if others.is_empty() {
-            return Ok(());
-        }
-        if Instant::now() >= until {
-            return Err(DetachedError::NotCopied(reasons.join("; ")));
-        }
-        sleep(PAUSE).await;
-    }
-}
-
-/// The file of an upload, and the hashes of the pieces in it.
-type Written = (NewFile, PieceHashes);
 
 /// A value whose bytes arrive in parts.
 pub struct Upload {
@@ -374,8 +311,10 @@ pub struct Upload {
     key: Option<Vec<u8>>,
     /// The beginning of the next piece.
     piece: Vec<u8>,
-    /// Ends when the last complete piece is written; `None` before the first. The next one arrives meanwhile.
-    written: Option<BoxFuture<'static, Result<Written, DetachedError>>>,
+    /// The size that the caller has announced, or 0.
+    size: u64,
+    /// `None` while the value may be a small one.
+    spool: Option<Spool>,
     permit: Option<OwnedSemaphorePermit>,
 }
 
@@ -389,13 +328,17 @@ impl Upload {
 
     /// Takes the next bytes.
     pub async fn write(&mut self, mut bytes: &[u8]) -> Result<(), Error> {
+        let received = (self.piece.len() + bytes.len()) as u64;
+        if self.spool.is_none() && is_large(received) {
+            let permits = Arc::clone(&self.uploader.group.detached.traffic.uploads);
+            self.permit = permits.acquire_owned().await.ok();
+            self.spool = Some(Spool::new(&self.uploader.machine, self.size.max(received)).await?);
+        }
         while !bytes.is_empty() {
-            if self.permit.is_none() && is_large((self.piece.len() + bytes.len()) as u64) {
-                self.permit =
-                    Arc::clone(&self.uploader.group.detached.uploads).acquire_owned().await.ok();
-            }
-            if self.piece.len() == PIECE {
-                self.store_piece().await?;
+            if self.piece.len() == PIECE
+                && let Some(spool) = &mut self.spool
+            {
+                spool.append(std::mem::take(&mut self.piece)).await?;
                 self.piece.reserve_exact(PIECE);
             }
             let (now, later) = bytes.split_at(bytes.len().min(PIECE - self.piece.len()));
@@ -405,30 +348,9 @@ impl Upload {
         Ok(())
     }
 
-    async fn store_piece(&mut self) -> Result<(), DetachedError> {
-        let written = OptionFuture::from(self.written.take()).await.transpose()?;
-        let (piece, shelf) = (std::mem::take(&mut self.piece), Arc::clone(&self.uploader.shelf));
-        let written = aside(move || {
-            let (file, mut hashes) = match written {
-                Some(written) => written,
-                None => (shelf.new_file()?, PieceHashes::default()),
-            };
-            if hashes.size() >= MAX_DETACHED_VALUE {
-                return Err(DetachedError::TooLarge);
-            }
-            shelf.has_room(None, PIECE as u64)?;
-            let number = (hashes.size() / PIECE as u64) as u32;
-            hashes.add(&piece);
-            file.pieces.write(number, piece)?;
-            Ok((file, hashes))
-        });
-        self.written = Some(written);
-        Ok(())
-    }
-
     /// Returns when two nodes hold the value durably, or that of its only reader.
     pub async fn finish(mut self) -> Result<Uploaded, Error> {
-        if self.written.is_none() && !is_large(self.piece.len() as u64) {
+        let Some(mut spool) = self.spool.take() else {
             // The caller may have held its bytes back.
             let uploader =
                 Uploader { context: Context::of(&self.uploader.group)?, ..self.uploader };
@@ -436,11 +358,10 @@ impl Upload {
                 .small(vec![(self.to, self.piece)], self.key.as_deref())
                 .await?
                 .remove(0));
-        }
-        self.store_piece().await?;
-        let written = self.written.take().expect("a piece was stored").await?;
+        };
+        spool.append(self.piece).await?;
         let uploader = Uploader::of(&self.uploader.group).await?;
-        uploader.large(&self.to, written, Request::of(self.key.as_deref(), 0)).await
+        uploader.large(&self.to, spool, Request::of(self.key.as_deref(), 0)).await
     }
 }
 
@@ -454,15 +375,16 @@ impl<C: Caller> Store<C> {
         key: Option<&[u8]>,
     ) -> Result<Upload, Error> {
         let uploader = Uploader::of(with_blocks(&self.group)?).await?;
-        uploader.admit(&self.caller, [&to].into_iter(), size)?;
+        uploader.admit(&self.caller, [&to].into_iter())?;
+        uploader.check_room(size).await?;
         Audience::of(&uploader.context, to.readers.as_deref())?;
         let series = Series::new(&to.map, &to.key, uploader.context.account);
         // A repetition may be of the value that has filled the quota.
-        if Request::of(key, 0).earlier(&uploader.shelf, series).is_empty() {
+        if Request::of(key, 0).earlier(&uploader.machine.store, series).is_empty() {
             uploader.context.check_quota(size)?;
         }
         let key = key.map(<[u8]>::to_vec);
-        Ok(Upload { uploader, to, key, piece: Vec::new(), written: None, permit: None })
+        Ok(Upload { uploader, to, key, piece: Vec::new(), size, spool: None, permit: None })
     }
 
     /// Uploads many small values together.
@@ -472,14 +394,14 @@ impl<C: Caller> Store<C> {
         key: Option<&[u8]>,
     ) -> Result<Vec<Uploaded>, Error> {
         if values.iter().any(|(_, bytes)| is_large(bytes.len() as u64)) {
-            let most = crate::limits::MAX_SLOT_VALUE >> 10;
+            let most = MAX_SMALL_BLOB >> 10;
             let message = format!(
                 "a value among others has at most {most} KiB: upload a larger one by itself"
             );
             return Err(Error::new(Code::RequestBodyTooLarge, message));
         }
         let uploader = Uploader::of(with_blocks(&self.group)?).await?;
-        uploader.admit(&self.caller, values.iter().map(|(to, _)| to), 0)?;
+        uploader.admit(&self.caller, values.iter().map(|(to, _)| to))?;
         uploader.small(values, key).await
     }
 }

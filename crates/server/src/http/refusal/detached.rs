@@ -91,6 +91,11 @@ impl From<DetachedError> for Refusal {
             Missing => {
                 (UNAVAILABLE, "NotHeld", "`quorate kv copies MAP KEY` shows which nodes hold it")
             }
+            Restored => (
+                UNAVAILABLE,
+                Code::NodeCannotHandleRequest.name(),
+                "`quorate group status GROUP` shows what this node waits for. If the group has ended or has removed this member, `quorate kv export DIR` saves the values",
+            ),
             NotReady | Disk(_) => (
                 UNAVAILABLE,
                 Code::NodeCannotHandleRequest.name(),

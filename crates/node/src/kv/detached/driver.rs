@@ -1,0 +1,146 @@
+//! Drives the keeper of a group: gives it each new state, runs its tasks, and publishes what it lacks.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_ledger::encoding::ids::BlockId;
+use quorate_replica::detached::{Agenda, Changes, Failure as TaskFailure, Ledger, Task};
+use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::context::Context;
+use super::tasks;
+use super::transfer::Failure;
+use crate::detached::{DetachedError, Machine, Result, blocking};
+use crate::groups::blocks::Group;
+
+/// The shortest time between two states that the keeper gets, and between two reports. Many blocks then share one.
+const PAUSE: Duration = Duration::from_millis(50);
+/// The pause after a failure, and in a group that has no detached values.
+const LONG_PAUSE: Duration = Duration::from_secs(1);
+/// The longest wait for a block.
+const IDLE: Duration = Duration::from_secs(600);
+/// After a report the driver rests so many times as long as the count has taken.
+const REST: u32 = 20;
+
+/// Runs as long as the group is open.
+pub async fn drive(group: Arc<Group>) {
+    let (sender, agendas) = mpsc::unbounded_channel();
+    let run = async {
+        let machine = group.detached.running.wait().await;
+        tokio::join!(run_tasks(&group, machine, agendas), report(&group, machine));
+    };
+    tokio::join!(follow_ledger(&group, sender), run);
+}
+
+fn note_failure(group: &Group, error: &DetachedError) {
+    if matches!(error, DetachedError::Disk(_)) {
+        if group.detached.failure().is_none() {
+            tracing::error!(group = %group.id(), "{error}");
+        }
+        group.detached.set_failure(error.clone());
+    }
+}
+
+async fn follow_ledger(group: &Group, agendas: UnboundedSender<Agenda>) {
+    let mut refreshes = group.detached.refreshes.subscribe();
+    loop {
+        let refresh = *refreshes.borrow_and_update();
+        let head = group.live().status.head;
+        let followed = follow(group, &agendas).await.inspect_err(|it| note_failure(group, it));
+        group.detached.refreshed(refresh);
+        let next = async {
+            sleep(if followed.is_ok() { PAUSE } else { LONG_PAUSE }).await;
+            if !matches!(followed, Err(DetachedError::NotReady | DetachedError::Disk(_))) {
+                group.reaches(BlockId(head.0 + 1), Instant::now() + IDLE).await;
+            }
+        };
+        tokio::select! {
+            () = next => {}
+            _ = refreshes.changed() => {}
+        }
+    }
+}
+
+/// Gives the node's latest state to the keeper, or starts the keeper with it.
+async fn follow(group: &Group, agendas: &UnboundedSender<Agenda>) -> Result<()> {
+    let ledger = Context::of_holder(group)?.ledger();
+    let Some(machine) = group.detached.running.get() else {
+        return start(group, ledger, agendas.clone()).await;
+    };
+    let mut changes = Changes::default();
+    let blocks = machine.ask(|keeper, _| keeper.blocks_to_read(&ledger)).await;
+    for block in blocks {
+        // The keeper notices a gap, and then reads the whole state.
+        let Ok(Some(block)) = group.writes_of(BlockId(block)).await else { break };
+        changes.add(&block.writes);
+    }
+    machine.call(move |keeper, env| keeper.follow(env, ledger, &changes)).await
+}
+
+async fn start(group: &Group, ledger: Ledger, agendas: UnboundedSender<Agenda>) -> Result<()> {
+    let store = group.detached.open().await?;
+    let key = group.keys().member.public().address();
+    let machine = blocking(move || Ok(Machine::start(store, key, ledger, agendas))).await?;
+    drop(group.detached.running.set(Arc::new(machine)));
+    Ok(())
+}
+
+/// Begins the tasks of each agenda, and polls the keeper when the last agenda asks for that.
+async fn run_tasks(
+    group: &Arc<Group>,
+    machine: &Arc<Machine>,
+    mut agendas: UnboundedReceiver<Agenda>,
+) {
+    let mut running = JoinSet::new();
+    let mut wake_at = Some(Duration::ZERO);
+    loop {
+        tokio::select! {
+            agenda = agendas.recv() => {
+                let Some(agenda) = agenda else { return };
+                wake_at = agenda.wake_at;
+                for task in agenda.tasks {
+                    running.spawn(run_task(Arc::clone(group), Arc::clone(machine), task));
+                }
+            }
+            () = sleep_until(machine.began + wake_at.unwrap_or_default()), if wake_at.is_some() => {
+                wake_at = None;
+                drop(machine.call(|_, _| ()).await);
+            }
+            Some(_) = running.join_next() => {}
+        }
+    }
+}
+
+async fn run_task(group: Arc<Group>, machine: Arc<Machine>, task: Task) {
+    let result = tasks::run(&group, &machine, &task).await.map_err(|failure| {
+        tracing::debug!(group = %group.id(), %failure, "a task for detached values has failed");
+        let Failure::Own(error) = failure else { return TaskFailure::Peer };
+        note_failure(&group, &error);
+        TaskFailure::Local
+    });
+    drop(machine.call(move |keeper, env| keeper.finish(env, &task, result)).await);
+}
+
+/// Counts what the node lacks after the keeper has changed, so that neither status nor metrics wait for the count.
+async fn report(group: &Group, machine: &Arc<Machine>) {
+    let mut changes = machine.changes();
+    loop {
+        let machine = Arc::clone(machine);
+        let counted = blocking(move || {
+            Ok(machine.ask_blocking(|keeper, env| {
+                let began = Instant::now();
+                (keeper.shortage(env), began.elapsed())
+            }))
+        });
+        let Ok((shortage, taken)) = counted.await else { return };
+        // A new value becomes overdue without a change of the keeper.
+        let is_early = [&shortage.missing, &shortage.damaged]
+            .iter()
+            .any(|tally| tally.count > 0 && tally.example.is_none());
+        group.detached.set_shortage(shortage);
+        sleep(PAUSE + taken * REST).await;
+        drop(timeout(if is_early { LONG_PAUSE } else { IDLE }, changes.changed()).await);
+    }
+}
