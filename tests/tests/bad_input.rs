@@ -191,10 +191,15 @@ async fn what_does_not_fit_the_pool_is_refused_with_a_code_and_nothing_accepted_
 
 /// Runs a node with a small disk of its own as its data directory.
 pub fn small_disk(cluster: &Net, name: &str) -> Vec<String> {
+    own_disk(cluster, name, 64 << 20)
+}
+
+/// As [`small_disk`], with so many bytes.
+pub fn own_disk(cluster: &Net, name: &str, size: u64) -> Vec<String> {
     let dir = cluster.dir().join(name);
     std::fs::create_dir_all(&dir).expect("a directory");
     let dir = dir.to_str().expect("a path");
-    let script = format!("mount -t tmpfs -o size=64m tmpfs '{dir}' && exec \"$0\" \"$@\"");
+    let script = format!("mount -t tmpfs -o size={size} tmpfs '{dir}' && exec \"$0\" \"$@\"");
     ["unshare", "--user", "--map-root-user", "--mount", "sh", "-c", &script]
         .map(str::to_owned)
         .to_vec()

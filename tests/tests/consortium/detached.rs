@@ -3,9 +3,12 @@
 mod erasing;
 mod keeping;
 mod others;
+mod owning;
 mod privacy;
+mod references;
 mod remains;
 mod restarts;
+mod space;
 mod writing;
 
 use std::collections::BTreeMap;
@@ -72,6 +75,11 @@ impl Consortium {
     /// Whether the files of a node's detached values have nothing but zeros.
     fn holds_nothing(&self, node: &str) -> bool {
         files_in(&self.blob_dir(node)).values().flatten().all(|byte| *byte == 0)
+    }
+
+    /// Waits until a metric has a value.
+    async fn metric_reaches(&self, node: &str, name: &str, value: usize) {
+        wait_for(name, async || self.metric(node, name).await, |now| *now == value).await;
     }
 
     /// The first series of a metric, or 0.

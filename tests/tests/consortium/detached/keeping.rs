@@ -44,7 +44,7 @@ async fn nodes_that_were_away_restored_or_damaged_fetch_what_they_lack() {
         firms.gives(node, "small", b"1200");
         firms.gives(node, "large", &large);
     }
-    assert_eq!(firms.metric("p3", "bytes").await, large.len() + 4);
+    firms.metric_reaches("p3", "bytes", large.len() + 4).await;
 
     // A read meets a damaged piece, and only that piece travels.
     let sent = async |firms: &Consortium| {
@@ -116,8 +116,9 @@ async fn a_loss_shows_in_health_and_a_backup_or_a_new_key_ends_it() {
 
     firms.restore("p1", "plain.backup").await;
     firms.settled("p2", "shared").await;
+    firms.metric_reaches("p1", "missing", 1).await;
     assert!(field(&firms.finds("p1", "detached_missing").await, "message").contains("own"));
-    assert_eq!(firms.metric("p1", "missing").await, 1);
+
     assert!(firms.refused("p1", "kv get files own").contains("lacks the bytes"));
     firms.refused("p2", "kv copies files own --strict");
 
