@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use quorate_ledger::encoding::ids::Address;
 use quorate_ledger::governance::detached::Blob;
 use quorate_replica::detached::{CopyStep, Copying, Origin};
@@ -53,17 +54,19 @@ impl Copier {
         let mut leases = Vec::new();
         let all = batch.iter().flat_map(|upload| upload.blobs.iter().cloned()).collect();
         let result = self.store_and_copy(all, &mut leases).await;
-        // One request can cause these errors, and the others must not fail with it.
-        let is_split =
-            batch.len() > 1 && !matches!(result, Ok(()) | Err(DetachedError::NotCopied(_)));
-        for SmallUpload { blobs, answer, .. } in batch {
-            let result = if is_split {
-                self.store_and_copy(blobs, &mut leases).await
-            } else {
-                result.clone()
-            };
-            drop(answer.send(result));
+        if batch.len() == 1 || matches!(result, Ok(()) | Err(DetachedError::NotCopied(_))) {
+            for upload in batch {
+                drop(upload.answer.send(result.clone()));
+            }
+        } else {
+            // One request can have caused the error, and the others must not fail with it.
+            join_all(batch.into_iter().map(|upload| self.run_alone(upload))).await;
         }
+    }
+
+    async fn run_alone(&self, upload: SmallUpload) {
+        let result = self.store_and_copy(upload.blobs, &mut Vec::new()).await;
+        drop(upload.answer.send(result));
     }
 
     /// Puts blobs with the numbers of their requests into the store, and copies them. Their lease is added to `leases`.
