@@ -23,7 +23,7 @@ pub fn run(args: &SimArgs) -> Result<Report> {
     let protocol = Protocol::from_name(&args.protocol)
         .ok_or_else(|| CliError::usage("there is no such protocol"))?;
     let (nodes, faulty, byzantine) = match protocol {
-        Protocol::Poa | Protocol::Bft => (4, (!args.losses).into(), true),
+        Protocol::Poa | Protocol::Bft => (4, (!args.losses && !args.detached).into(), true),
         Protocol::Cft => (3, 0, false),
     };
     let options = Options {
@@ -39,6 +39,7 @@ pub fn run(args: &SimArgs) -> Result<Report> {
         consortium: args.consortium,
         rules: args.rules,
         losses: args.losses,
+        detached: args.detached,
         trace: args.trace,
     };
     if options.faulty > options.nodes {
@@ -57,6 +58,9 @@ pub fn run(args: &SimArgs) -> Result<Report> {
         return Err(CliError::usage(
             "--losses is for poa and bft, with --nodes 4 or more and --faulty 0",
         ));
+    }
+    if options.detached && (!byzantine || options.faulty > 0) {
+        return Err(CliError::usage("--detached is for poa and bft, with --faulty 0"));
     }
     let bar = progress(args.seeds, "seeds");
     let started = Instant::now();

@@ -5,12 +5,17 @@
 //! them independently. Of the unsynced creations, renames and removals, a crash keeps a prefix. The
 //! seed determines all these choices.
 
+mod blobs;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_storage::disk::{Disk, DiskError, Result};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+
+pub use self::blobs::Files;
+use self::blobs::Trap;
 
 /// An unsynced change to a file.
 #[derive(Clone, Debug)]
@@ -67,6 +72,12 @@ struct DiskState {
     /// Number of writes and syncs until the power fails. After that every call fails.
     fuse: Option<u64>,
     used: u64,
+    /// The bytes that it reports as used or free, unless its faults have a capacity.
+    size: u64,
+    /// See [`FaultyDisk::misread_once`].
+    wrong_read: Option<Trap>,
+    /// See [`FaultyDisk::light_fuse_here`].
+    power_loss: Option<Trap>,
     counts: BTreeMap<&'static str, u64>,
     /// The misdirected writes, each as the intended file and the file that it hit.
     strays: Vec<(String, String)>,
@@ -209,6 +220,9 @@ impl DiskState {
     }
 
     fn may_write(&mut self, path: &str) -> Result<()> {
+        if self.power_loss.take_if(|trap| trap.strikes(path)).is_some() {
+            self.fuse = Some(0);
+        }
         if let Some(calls) = &mut self.fuse {
             if *calls == 0 {
                 let message = "the power is gone".into();
@@ -238,6 +252,9 @@ impl FaultyDisk {
             faults: DiskFaults::default(),
             fuse: None,
             used: 0,
+            size: u64::MAX,
+            wrong_read: None,
+            power_loss: None,
             counts: BTreeMap::new(),
             strays: Vec::new(),
             flipped: Vec::new(),
@@ -287,6 +304,7 @@ impl FaultyDisk {
     /// Cancels a scheduled power loss, unless it has happened already.
     pub fn defuse(&self) {
         let mut state = self.state();
+        state.power_loss = None;
         if state.fuse != Some(0) {
             state.fuse = None;
         }
@@ -426,6 +444,9 @@ impl FaultyDisk {
             faults: DiskFaults::default(),
             fuse: None,
             used: state.used,
+            size: u64::MAX,
+            wrong_read: None,
+            power_loss: None,
             counts: BTreeMap::new(),
             strays: Vec::new(),
             flipped: Vec::new(),
@@ -455,7 +476,9 @@ impl Disk for FaultyDisk {
         let content = &state.file(path)?.visible;
         let start = usize::try_from(offset).unwrap_or(usize::MAX).min(content.len());
         let end = start.saturating_add(len).min(content.len());
-        Ok(content[start..end].to_vec())
+        let mut bytes = content[start..end].to_vec();
+        state.misread(path, &mut bytes);
+        Ok(bytes)
     }
 
     fn write(&mut self, path: &str, offset: u64, bytes: &[u8]) -> Result<()> {

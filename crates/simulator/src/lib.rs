@@ -13,12 +13,14 @@
 //! | [`cft`] | the properties of `cft` groups and their checkers |
 //! | [`trade`] | a bank and an order book under rules, with members that cheat |
 //! | [`store`] | the real store on the simulated disk |
+//! | [`detached`] | drives the real keeper and blob store of a node |
 //! | [`whatif`] | capacity planning: predicts the performance of a committee |
 //! | [`scenario`] | scenarios of signed Raft: text, run step by step in memory |
 //!
 //! The seed determines the whole run and its digest, so one command reproduces any failure.
 pub mod cft;
 pub mod conduct;
+pub mod detached;
 pub mod disk;
 pub mod faults;
 pub mod properties;
@@ -142,6 +144,9 @@ pub struct Options {
     /// Whether the group is a consortium whose partners return from snapshots and backups. It needs four or more
     /// members and no Byzantine one, and excludes `cft` and the options above.
     pub losses: bool,
+    /// Whether the group is a consortium whose members write and erase detached values. It has no Byzantine producer,
+    /// and excludes `cft` and the options above.
+    pub detached: bool,
     /// Whether to print what happens to standard error.
     pub trace: bool,
 }
@@ -164,6 +169,7 @@ impl Options {
             consortium: false,
             rules: false,
             losses: false,
+            detached: false,
             trace,
         }
     }
@@ -220,6 +226,9 @@ pub fn plan(options: &Options, seed: u64) -> Plan {
     };
     if options.losses {
         return plan_losses(seed, &plan);
+    }
+    if options.detached {
+        return plan_detached(seed, &plan);
     }
     let proves_history = options.consortium || options.rules || options.audit;
     let plan = Plan { batches: proves_history && seed >= BATCHES_FROM, ..plan };
@@ -330,6 +339,29 @@ fn plan_losses(seed: u64, usual: &Plan) -> Plan {
         consortium: true,
         losses: true,
         revision: if rng.random_bool(0.5) { Revision::LASTING } else { Revision::NEWEST },
+        rests: !usual.protocol.elects_committees(),
+        trace: usual.trace,
+        ..Plan::quiet(usual.producers)
+    }
+}
+
+/// No disk misdirects writes, because no store can promise a copy or an erasure on such a disk.
+fn plan_detached(seed: u64, usual: &Plan) -> Plan {
+    let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0x626c_6f62);
+    let faults = Faults { misdirect: 0.0, ..usual.faults.clone() };
+    Plan {
+        users: usual.users,
+        joiners: usual.joiners,
+        schedule: faults::schedule(&mut rng, &faults, usual.nodes(), usual.faulty_ms),
+        faults,
+        faulty_ms: usual.faulty_ms,
+        heal_ms: 300_000,
+        posts: 1,
+        protocol: usual.protocol,
+        format: Some(Format::WITH_HISTORY),
+        consortium: true,
+        detached: true,
+        revision: if rng.random_bool(0.2) { Revision::LASTING } else { Revision::NEWEST },
         rests: !usual.protocol.elects_committees(),
         trace: usual.trace,
         ..Plan::quiet(usual.producers)
@@ -499,8 +531,9 @@ fn replay(options: &Options, seed: u64) -> String {
     let consortium = if options.consortium { " --consortium" } else { "" };
     let rules = if options.rules { " --rules" } else { "" };
     let losses = if options.losses { " --losses" } else { "" };
+    let detached = if options.detached { " --detached" } else { "" };
     format!(
-        "quorate sim --protocol {} --nodes {} --faulty {} --seeds 1 --seed {seed}{real}{late}{chains}{audit}{consortium}{rules}{losses} --trace",
+        "quorate sim --protocol {} --nodes {} --faulty {} --seeds 1 --seed {seed}{real}{late}{chains}{audit}{consortium}{rules}{losses}{detached} --trace",
         options.protocol.name(),
         options.nodes,
         options.faulty

@@ -112,6 +112,8 @@ pub struct Plan {
     pub rules: bool,
     /// Whether the partners of a consortium return from snapshots and backups, in place of its usual story.
     pub losses: bool,
+    /// Whether the members of a consortium write and erase detached values, in place of its usual story.
+    pub detached: bool,
     /// Whether joiners download a state instead of all blocks. `cft` ignores it.
     pub late: bool,
     /// Number of random consensus changes and committee votes during the fault phase.
@@ -183,6 +185,7 @@ impl Plan {
             manages_keys: false,
             rules: false,
             losses: false,
+            detached: false,
             late: false,
             changes: 0,
             conflicts: false,

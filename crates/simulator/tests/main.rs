@@ -5,6 +5,7 @@ mod audit;
 mod batches;
 mod cft;
 mod consortium;
+mod detached;
 mod flow;
 mod knobs;
 mod mutants;

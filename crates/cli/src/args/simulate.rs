@@ -79,6 +79,9 @@ pub struct SimArgs {
     /// Make each group a consortium whose partners return from snapshots and backups, alone or all at once.
     #[arg(long, conflicts_with_all = ["late", "chains", "audit", "consortium", "rules"])]
     pub losses: bool,
+    /// Make each group a consortium whose members write and erase detached values. In half of the seeds one of them lies.
+    #[arg(long, conflicts_with_all = ["late", "chains", "audit", "consortium", "rules", "losses"])]
+    pub detached: bool,
     /// Write a trace of events to standard error.
     #[arg(long)]
     pub trace: bool,

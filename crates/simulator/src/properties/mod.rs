@@ -11,6 +11,7 @@
 //! | [`truth`] | format 5: the root of the history, against a model | every new block |
 //! | [`auditor`] | format 5: proofs and forgeries, by the production verifier | every visit of the auditor |
 //! | [`consortium`] | owners, members, proposals, keys and quotas, against a model | every new block |
+//! | [`detached`] | the blobs on each disk, against the ledger | every promise, destruction, confirmation and crash |
 //! | [`limits`] | buffers against their limits | every turn |
 //! | [`history`] | clients' reads and posts match the ledger's order | every read, every final block |
 //! | [`linearizability`] | short histories, by search, against a model | the end |
@@ -21,6 +22,7 @@ pub mod auditor;
 pub mod batches;
 pub mod chain;
 pub mod consortium;
+pub mod detached;
 pub mod history;
 pub mod ledger;
 pub mod limits;
@@ -49,8 +51,8 @@ pub struct Property {
     pub checker: &'static str,
 }
 
-/// All properties but those of `cft` groups ([`crate::cft`]), of [`crate::world::chains`], of a [`consortium`] and
-/// of [`crate::trade`].
+/// All properties but those of `cft` groups ([`crate::cft`]), of [`crate::world::chains`], of a [`consortium`],
+/// of [`detached`] values and of [`crate::trade`].
 pub const PROPERTIES: &[Property] = &[
     Property {
         name: "agreement",
@@ -346,6 +348,7 @@ impl Property {
             .chain(crate::cft::PROPERTIES)
             .chain(crate::world::chains::PROPERTIES)
             .chain(consortium::PROPERTIES)
+            .chain(detached::PROPERTIES)
             .chain(crate::trade::PROPERTIES)
     }
 

@@ -131,7 +131,7 @@ impl<P: SimulatedProtocol> World<P> {
     }
 
     /// Crashes a machine whose disk has reached its scheduled power loss.
-    fn power_is_cut(&mut self, node: usize) {
+    pub(super) fn power_is_cut(&mut self, node: usize) {
         let outage = self.nodes[node].outage.take();
         self.counts.add("power_cut_in_a_turn");
         let back_after_ms = START_AGAIN_MS;

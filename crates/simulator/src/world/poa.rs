@@ -85,6 +85,7 @@ pub struct Poa<C> {
     plots: BTreeMap<usize, betrayal::TraitorState>,
     twins: Vec<Twins>,
     consortium: Option<consortium::Consortium>,
+    detached: Option<consortium::Detached>,
     /// Whether committees may vote to rotate every few blocks.
     rotates: bool,
     batching: batches::Batching,
@@ -136,6 +137,11 @@ pub enum PoaEvent {
     Fresh(Box<audit::FreshHeads>),
     /// The operators, the clients and the schemer of a consortium act.
     Round,
+    /// A node's driver of detached values takes a step.
+    Blobs {
+        /// The node.
+        node: usize,
+    },
     /// Some machines send their marks.
     Heartbeat {
         /// Which of them.
@@ -206,6 +212,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 plots: BTreeMap::new(),
                 twins: Vec::new(),
                 consortium,
+                detached: None,
                 rotates: true,
                 batching: batches::Batching::default(),
                 names: names::NameWatch::default(),
@@ -277,6 +284,7 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
 
     fn dispatch(world: &mut World<Self>, place: MemberId, turn: Self::TurnOutput) {
         world.release(place, turn);
+        world.announce_head(place.node);
     }
 
     fn arrive(
@@ -285,7 +293,7 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
         to: MemberId,
         packet: &Rc<Packet<Self::PacketCache>>,
     ) {
-        if !world.takes_mark(from, to, packet) {
+        if !world.takes_mark(from, to, packet) && !world.takes_frame(from, to.node, packet) {
             world.take_in(from, to, packet);
         }
     }
@@ -310,6 +318,7 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
             PoaEvent::Audit => world.visit(),
             PoaEvent::Fresh(fresh) => world.check_freshness(&fresh),
             PoaEvent::Round => world.round(),
+            PoaEvent::Blobs { node } => world.step_driver(node),
             PoaEvent::Heartbeat { phase } => world.beat_hearts(phase),
             PoaEvent::Ambush { holders } => world.ambush(holders),
             PoaEvent::Beat { node } => world.beat(node),
@@ -318,6 +327,7 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
 
     fn stops(world: &mut World<Self>, node: usize) {
         world.hear_complaints(node);
+        world.stop_driver(node);
     }
 
     fn stopped(world: &mut World<Self>, node: usize) {
@@ -325,7 +335,7 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
     }
 
     fn harm(world: &mut World<Self>, node: usize, harm: DiskDamage) {
-        world.harm(node, harm);
+        world.risk_blobs(node, |world| world.harm(node, harm));
     }
 
     fn goes_astray(world: &mut World<Self>, node: usize) -> bool {

@@ -3,6 +3,7 @@
 mod batches;
 mod cft;
 mod consortium;
+mod detached;
 mod losses;
 mod modsmart;
 mod names;

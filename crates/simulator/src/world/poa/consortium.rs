@@ -7,6 +7,7 @@
 //! | module | job |
 //! |---|---|
 //! | `clocks` | a partner whose clock is wrong, and the time of blocks |
+//! | `detached` | another story: members write and erase detached values |
 //! | `intrusions` | attempts with replaced keys, ended invitations, and keys that the approvals do not name |
 //! | `inviting` | owners that bind invitations to keys, and end them |
 //! | `losses` | another story: partners return from snapshots and backups |
@@ -18,6 +19,7 @@
 //! | `trading` | members that trade and cheat under rules |
 
 mod clocks;
+mod detached;
 mod intrusions;
 mod inviting;
 mod losses;
@@ -46,6 +48,7 @@ use rand::RngExt;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand_chacha::ChaCha20Rng;
 
+pub(super) use self::detached::Detached;
 use self::operators::{Goal, Stance};
 use self::trading::Trading;
 use super::conflicts::{GROUP, OWNER};
@@ -211,7 +214,13 @@ impl<C: ObservedCore> PoaWorld<C> {
     /// Runs set-up, the faulty phase and the healing phase of a consortium.
     #[must_use]
     pub(super) fn run_consortium(mut self) -> SeedResult {
-        let story = if self.plan.losses { Self::survive_losses } else { Self::govern_under_faults };
+        let story = if self.plan.losses {
+            Self::survive_losses
+        } else if self.plan.detached {
+            Self::keep_detached_values
+        } else {
+            Self::govern_under_faults
+        };
         let recovery_ms = self.found().and_then(|()| story(&mut self));
         let closed = self.consortium().model.secrecy.closed_blocks;
         self.counts.add_many("block_closed_to_a_removed_member", closed);
@@ -434,6 +443,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
         if new.is_some() && self.violation.is_none() {
             self.follow_trade(block);
+            self.follow_values(block);
         }
         let (Some(consortium), None) = (&mut self.play.consortium, &self.violation) else { return };
         let mut result = consortium.model.certified(certificate);

@@ -126,7 +126,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 // The operator does what the message says.
                 Err(OpenFailure::Damaged(why)) if why.contains("join it again") => {
                     self.counts.add("joined_again");
-                    self.lose_all(node);
+                    self.risk_blobs(node, |world| world.lose_all(node));
                     return StartResult::Later;
                 }
                 Err(OpenFailure::Damaged(why)) => {

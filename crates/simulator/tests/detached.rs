@@ -1,0 +1,89 @@
+//! Detached values under faults, beside a dishonest member.
+
+use quorate_simulator::{Options, Protocol, Report, run};
+
+use crate::share;
+
+/// What the callers, the faults and the dishonest member must bring about, and what the nodes must do then.
+const EVENTS: &[&str] = &[
+    "blob_store_damaged",
+    "blobs_fetched",
+    "block_for_expiry",
+    "copy_erased",
+    "damaged_blob_found",
+    "erased_by_mark",
+    "erased_by_request",
+    "erased_by_version",
+    "erasure_confirmed",
+    "holder_removed",
+    "joiner",
+    "keeper_clock_jump",
+    "lie_about_after",
+    "lie_about_being_a_reader",
+    "lie_about_commitment",
+    "lie_about_holding",
+    "lie_about_readers",
+    "lie_about_size",
+    "lie_about_until",
+    "lie_by_silence",
+    "lie_in_pieces",
+    "lie_in_reply",
+    "lie_in_upload",
+    "lie_reference_without_bytes",
+    "no_space_for_blob",
+    "partition",
+    "pieces_pulled",
+    "power_cut_in_the_blob_store",
+    "restore_ended",
+    "restore_with_earlier_files",
+    "restore_with_surviving_files",
+    "restore_without_files",
+    "torn_write",
+    "upload_abandoned",
+    "upload_expired",
+    "upload_failed",
+    "upload_refused_by_peer",
+    "upload_relayed",
+    "upload_repeated",
+    "value_overwritten",
+    "write_error",
+    "wrong_piece_refused",
+    "wrong_read",
+];
+
+fn holds(protocol: Protocol, partners: usize, seeds: u64, happened: &[&str]) -> Report {
+    let options = Options { seeds, detached: true, ..Options::new(protocol, partners, 1) };
+    let report = run(&options, |_, _| {});
+    assert!(report.failures.is_empty(), "{:#?}", report.failures);
+    for kind in happened {
+        assert!(report.faults.contains_key(kind), "no {kind} in {:?}", report.faults);
+    }
+    report
+}
+
+#[test]
+fn readers_keep_each_value_until_its_erasure() {
+    holds(Protocol::Bft, 4, 2, &["blobs_fetched", "copy_erased", "crash", "upload_expired"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_seeds_have_each_event() {
+    holds(Protocol::Bft, 4, share(100).max(40), EVENTS);
+}
+
+#[test]
+#[ignore = "slow"]
+fn two_partners_and_those_of_poa_keep_their_values_too() {
+    for (protocol, partners) in [(Protocol::Bft, 2), (Protocol::Poa, 4)] {
+        holds(protocol, partners, share(32), &["value_written", "copy_erased"]);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_seed_repeats_exactly() {
+    let [first, second] = [(); 2].map(|()| holds(Protocol::Bft, 3, 2, &[]));
+    assert_eq!(first.digest, second.digest);
+    assert_eq!(first.faults, second.faults);
+}

@@ -1,0 +1,40 @@
+//! Deliberate bugs of detached values.
+
+use quorate_ledger::mutants::Mutant;
+use quorate_simulator::{Options, Protocol, run_seed};
+
+use super::hunt;
+
+/// Tries seeds with three partners of `bft`.
+fn caught(mutant: Mutant, property: &str) {
+    let options = Options { detached: true, ..Options::new(Protocol::Bft, 3, 1) };
+    hunt(mutant, 19, &[property], |seed| run_seed(&options, seed));
+}
+
+#[test]
+fn a_blob_without_a_sync() {
+    caught(Mutant::BlobNotSynced, "value_outlasts_a_disk");
+}
+
+#[test]
+fn a_confirmation_before_the_erasure() {
+    caught(Mutant::ConfirmedBeforeErased, "erasure_leaves_nothing");
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_acknowledgement_with_one_copy() {
+    caught(Mutant::AcknowledgedWithOneCopy, "value_outlasts_a_disk");
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_upload_that_expires_by_the_clock_of_its_holder() {
+    caught(Mutant::ExpiredByOwnClock, "written_value_stays");
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_erasure_that_takes_other_versions_too() {
+    caught(Mutant::ErasureIgnoresVersion, "written_value_stays");
+}
