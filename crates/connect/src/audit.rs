@@ -11,6 +11,8 @@ mod erasures;
 mod history;
 mod layouts;
 mod ledger;
+mod long_values;
+mod names;
 mod outcome;
 #[doc(hidden)]
 pub mod records;
@@ -34,7 +36,7 @@ use self::snapshot::Snapshot;
 use crate::SinkError;
 use crate::limits::MAX_AUDIT_SNAPSHOTS;
 use crate::source::database::Database;
-use crate::source::record::{About, MESSAGE_PREFIX};
+use crate::source::record::{About, MESSAGE_PREFIX, TableName};
 
 /// How often the audit looks whether a snapshot of the source still waits. Each look costs a block.
 const POLL: Duration = Duration::from_millis(500);
@@ -59,6 +61,8 @@ pub struct Audit<'a> {
     pub allow_takeover: bool,
     /// The gaps and differences that the ledger shows up to this block are known, and only counted.
     pub accept: u64,
+    /// The names that the audit leaves out, each as `SCHEMA.TABLE`.
+    pub except: Vec<String>,
     /// How many entries each list of the [`Outcome`] may have.
     pub limit: usize,
     /// How long the node, the database or the source may make no progress.
@@ -115,16 +119,24 @@ impl Audit<'_> {
         require_recorded(&database, &about).await?;
         let reader = database.another().await?;
         let snapshot = self.snapshot(&database, &reader, &mut ledger).await?;
-        let (mut outcome, tables, events) = ledger.finish();
+        let (mut outcome, contents) = ledger.finish();
+        contents.names.check(self, &reader, &contents.tables, &mut outcome).await?;
         let salts = about.hashes.then_some(&database);
-        let scanned =
-            scan::all(self, (&reader, salts), &snapshot, tables, events, &mut outcome).await?;
+        let scanned = scan::all(self, (&reader, salts), &snapshot, contents, &mut outcome).await?;
         // Ends the snapshot and its locks.
         drop((reader, database));
         tokio::task::yield_now().await;
         (self.progress)("comparing".to_owned());
         compare::all(scanned, &snapshot, &mut outcome)?;
+        if outcome.tables.is_empty() {
+            let text = "the audit has compared no table, because none is recorded now";
+            outcome.object(ProblemKind::NothingCompared, None, None, text);
+        }
         Ok(outcome)
+    }
+
+    fn excepts(&self, name: &TableName) -> bool {
+        self.except.contains(&name.to_string())
     }
 
     /// Opens a snapshot on `reader`, and reads the ledger until it has all transactions of that snapshot.

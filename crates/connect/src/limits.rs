@@ -39,6 +39,10 @@ pub const MAX_REMEMBERED_VALUES: usize = 65_536;
 pub const MAX_SPELLED_SCALE: usize = 6;
 /// Levels of JSON that are sorted for a comparison after such a change, which bounds the stack.
 pub const MAX_SPELLED_DEPTH: usize = 64;
+/// The largest exponent of a JSON number that is written out for that comparison. It covers all floating-point numbers.
+pub const MAX_SPELLED_EXPONENT: usize = 400;
+/// Replacements that the entry of a table lists, so that a nightly swap does not make it outgrow a transaction.
+pub const MAX_REPLACEMENTS: usize = 32;
 
 /// Bytes of records that a sorter of the audit keeps before it writes them to disk. An audit has up to three sorters.
 pub const MAX_SORTED_BYTES: usize = 16 * 1024 * 1024;

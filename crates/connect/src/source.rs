@@ -20,6 +20,7 @@ mod guard;
 pub mod hashes;
 mod ledger;
 mod migration;
+mod names;
 mod packer;
 pub mod pgoutput;
 pub mod prove;

@@ -6,6 +6,7 @@ mod groups;
 mod guest;
 mod hashes;
 mod migrations;
+mod names;
 mod operation;
 mod readers;
 mod snapshots;

@@ -31,9 +31,12 @@ pub struct AuditArgs {
     #[command(flatten)]
     pub trust: AuditTrust,
     /// Only count the gaps and differences that the ledger shows up to this block, because you have examined them.
-    /// A row that differs now is always reported.
+    /// A row that differs now is always reported, and so is an unrecorded table under a recorded name.
     #[arg(long, default_value_t = 0, value_name = "BLOCK")]
     pub accept: u64,
+    /// Leave out this table, and whatever takes its name. Repeat the flag for more tables.
+    #[arg(long, value_name = "TABLE")]
+    pub except: Vec<String>,
     /// Also fail if some rows or columns cannot be compared, as after an erasure or ALTER TABLE.
     #[arg(long)]
     pub strict: bool,

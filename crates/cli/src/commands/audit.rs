@@ -12,6 +12,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::args::{AuditArgs, AuditCommand, Format};
+use crate::commands::source::with_schema;
 use crate::error::{CliError, ErrorKind, Result};
 use crate::input;
 use crate::output::{Report, count, inline, print_line, print_note, spinner};
@@ -31,7 +32,7 @@ struct Judged<'a> {
 /// Runs the command.
 pub async fn run(api: &Api, command: AuditCommand, format: Format) -> Result<Report> {
     let AuditCommand::Postgres(args) = command;
-    let AuditArgs { group, url, name, trust, accept, strict, limit, timeout, ca } = args;
+    let AuditArgs { group, url, name, trust, accept, except, strict, limit, timeout, ca } = args;
     let bar = spinner("auditing");
     let audit = Audit {
         api,
@@ -43,6 +44,7 @@ pub async fn run(api: &Api, command: AuditCommand, format: Format) -> Result<Rep
         seed: trust.seed.as_deref().map(input::seed).transpose()?,
         allow_takeover: trust.allow_takeover,
         accept,
+        except: except.iter().map(|table| with_schema(table)).collect(),
         limit,
         timeout: Duration::from_secs(timeout),
         progress: &|text| bar.set_message(inline(&text)),
@@ -78,11 +80,13 @@ pub async fn run(api: &Api, command: AuditCommand, format: Format) -> Result<Rep
 
 fn verdict(outcome: &Outcome) -> CliError {
     if outcome.is_clean() {
-        return CliError::failed("some rows or columns cannot be compared (--strict)").hint(
-            "if you know why, record them as they are with `quorate source postgres --snapshot-again`",
-        );
+        return CliError::failed("some rows or columns cannot be compared (--strict)").hint(format!(
+            "if you know why, record them as they are with `quorate source postgres --snapshot-again`. Once you have \
+             examined the entries that name a block, audit with --accept {}",
+            outcome.block
+        ));
     }
-    let problems = count(outcome.problems.len() as u64, "other finding");
+    let problems = count(outcome.problems.len() as u64 + outcome.more_problems, "other finding");
     let rows = count(outcome.differences, "secret change");
     CliError::failed(format!("the audit has found {rows} of rows and {problems}")).hint(format!(
         "put the rows right, or record them as they are with `quorate source postgres --snapshot-again`. Once you have \
@@ -133,6 +137,8 @@ fn describe(outcome: &Outcome) -> String {
         let noticed = problem.noticed.map(|stamp| format!(" ({stamp})")).unwrap_or_default();
         lines.push(format!("{table}: {}{noticed}", problem.text));
     }
+    let more = outcome.more_problems;
+    lines.extend((more > 0).then(|| format!("and {more} more; a higher --limit names them")));
     for unchecked in &outcome.unchecked {
         lines.push(format!("not compared in {}: {}", unchecked.table, unchecked.text));
         lines.extend(unchecked.keys.iter().map(|key| format!("  row {key:?}")));

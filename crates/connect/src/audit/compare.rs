@@ -18,13 +18,15 @@ use super::{Difference, Kind, Outcome, Stamp, Summary, Version};
 use crate::source::event::{Beside, Event, Op, Row, is_same, is_unavailable};
 use crate::source::hashes::Salt;
 use crate::source::record::Column;
-use crate::source::spelling::{plain, spellings};
+use crate::source::spelling::spellings;
 
 /// Adds all differences and the tables' summaries to `outcome`.
 pub fn all(scanned: Scanned, snapshot: &Snapshot, outcome: &mut Outcome) -> io::Result<()> {
     let Scanned { mut subjects, keyed, mut keyless } = scanned;
     replay(keyed, Some(&mut keyless), &mut subjects, snapshot, outcome)?;
     replay(keyless, None, &mut subjects, snapshot, outcome)?;
+    subjects.values().try_for_each(|it| it.long_values.check())?;
+    report_stand_ins(&subjects, outcome);
     for Subject { name, rows, erased, erasures, unchecked, .. } in
         subjects.into_values().filter(|it| it.is_present)
     {
@@ -39,6 +41,19 @@ pub fn all(scanned: Scanned, snapshot: &Snapshot, outcome: &mut Outcome) -> io::
     }
     outcome.tables.sort_by(|a, b| a.table.cmp(&b.table));
     Ok(())
+}
+
+/// Names the partitions that may be edited copies of earlier ones under other names.
+fn report_stand_ins(subjects: &BTreeMap<u32, Subject>, outcome: &mut Outcome) {
+    for Subject { name, history, came_with_rows, .. } in subjects.values() {
+        if let Some(stamp) = *came_with_rows
+            && !history.has_joined_late
+            && subjects.values().any(|other| history.may_stand_in_for(&other.history))
+        {
+            let text = "the partition has come with rows after another one had left, and may be an edited copy of that";
+            outcome.skip_since(stamp, name, text.to_owned());
+        }
+    }
 }
 
 /// Replays each key of a sorter. It passes the events of tables without keys on to `keyless`, if that is given.
@@ -133,6 +148,10 @@ struct State {
     recorded: Recorded,
     /// While the events of a further snapshot are read: the rows before it.
     before_snapshot: Option<(Recorded, (u64, Stamp))>,
+    /// Between a replacement and its snapshot: the rows of the replaced table that no insert has repeated yet.
+    inherited: u64,
+    /// The rows that inserts have repeated. Without a key, only the snapshot tells whether these were further rows.
+    repeated: u64,
     /// Whether the ledger has ever had a row under this key.
     has_existed: bool,
     /// Whether the key's first event is an update that is later than the snapshot.
@@ -188,6 +207,7 @@ impl Replay<'_> {
 
     fn apply(&mut self, event: Event, stamp: Stamp, layout: usize, beside: Beside) {
         let Event { op, before, mut after, source, .. } = event;
+        let previous = self.is.seq;
         self.pass(source.seq);
         match &mut self.is.before_snapshot {
             // Without a key, an equal row can be inserted between the rows of a snapshot.
@@ -195,6 +215,7 @@ impl Replay<'_> {
             _ if op != Op::Read => self.end_snapshot(),
             _ => {}
         }
+        let is_repeated = self.repeats_inherited_row(op, previous);
         let (recorded, has_key) = (std::mem::take(&mut self.is.recorded), self.subject.has_key);
         let found = |count, row| Found {
             count,
@@ -204,6 +225,9 @@ impl Replay<'_> {
             place: Some((source.seq, stamp)),
         };
         match op {
+            Op::Create if has_key && is_repeated => {
+                self.compare(&recorded, found(1, after.clone()))
+            }
             Op::Create if has_key => self.compare(&recorded, found(0, None)),
             // Before its first snapshot a table has rows without events.
             Op::Update | Op::Delete
@@ -240,6 +264,24 @@ impl Replay<'_> {
             Recorded { count, last: kept.or(Some(Version { stamp, row: after })), layout, beside };
     }
 
+    /// Whether the present event fills a new table with a row of the table that it has replaced. `previous` is the `seq`
+    /// of the key's event before it.
+    fn repeats_inherited_row(&mut self, op: Op, previous: u64) -> bool {
+        match self.subject.history.open_replacement(&self.subject.span, self.is.seq) {
+            Some(replacement) if replacement > previous => {
+                self.is.inherited = self.is.recorded.count
+            }
+            Some(_) if !self.subject.has_key => {}
+            _ => self.is.inherited = 0,
+        }
+        let is_repeated = op == Op::Create && self.is.inherited > 0;
+        if is_repeated && !self.subject.has_key {
+            self.is.inherited -= 1;
+            self.is.repeated += 1;
+        }
+        is_repeated
+    }
+
     /// Applies the resets up to this `seq`. After the first one no row is left, so only the last one matters besides.
     fn pass(&mut self, seq: u64) {
         let after = std::mem::replace(&mut self.is.seq, seq);
@@ -254,12 +296,16 @@ impl Replay<'_> {
             let recorded = std::mem::take(&mut self.is.recorded);
             if let Reset::Snapshot(stamp) = reset {
                 self.is.before_snapshot = Some((recorded, (since, stamp)));
+            } else {
+                self.is.repeated = 0;
             }
         }
     }
 
     fn end_snapshot(&mut self) {
-        let Some((before, place)) = self.is.before_snapshot.take() else { return };
+        let Some((mut before, place)) = self.is.before_snapshot.take() else { return };
+        let lacking = before.count.saturating_sub(self.is.recorded.count);
+        before.count -= lacking.min(std::mem::take(&mut self.is.repeated));
         // The first snapshot also has the rows that have had no event.
         let lacks_events = if self.subject.has_key {
             before.last.is_none()
@@ -278,6 +324,10 @@ impl Replay<'_> {
                     place: Some(place),
                 },
             );
+        } else if self.is.recorded.count > 0
+            && self.subject.history.first_snapshot(0) == Some(place.0)
+        {
+            self.subject.came_with_rows = Some(place.1);
         }
     }
 
@@ -375,6 +425,7 @@ impl Replay<'_> {
     fn changed(&self, recorded: &Recorded, found: &Found) -> Vec<(String, bool)> {
         let Some(row) = &found.row else { return Vec::new() };
         let salt = self.is.salt.as_ref().filter(|_| found.place.is_none()).map(|it| &it.1);
+        let plain = |value: &Value| self.subject.long_values.plain(value);
         let differs = |column: &Column| {
             let new = row.get(&column.name).filter(|it| !is_unavailable(it))?;
             let (old, origin) = self.recorded_value(recorded, column, found.layout)?;

@@ -47,15 +47,19 @@ pub struct Era {
 pub struct History {
     /// Its last entry.
     pub entry: Table,
-    /// The block in which it got its state, and the one in which it or its root got its name.
-    pub stamps: [Stamp; 2],
+    /// The block in which it got its state.
+    pub stamp: Stamp,
+    /// Whether it is a partition that was written before the source could publish it.
+    pub has_joined_late: bool,
     pub layouts: Layouts,
     pub eras: Vec<Era>,
     /// The `seq` of each truncation.
     pub truncations: BTreeSet<u64>,
     /// The `seq` of each gap.
     pub gaps: BTreeSet<u64>,
-    /// The truncations that stand for the end of a partition which has returned.
+    /// The `seq` of each gap at which another table has taken its name.
+    pub replacements: BTreeSet<u64>,
+    /// The truncations that stand for the end of a table which has returned or got a successor.
     revoked: BTreeSet<u64>,
     /// By their first `seq`.
     snapshots: BTreeMap<u64, Option<Whole>>,
@@ -125,11 +129,9 @@ impl History {
             self.snapshots.entry(entry.since).or_default();
         }
         if last.state != entry.state {
-            self.stamps[0] = stamp;
+            self.stamp = stamp;
         }
-        if last.former_names != entry.former_names {
-            self.stamps[1] = stamp;
-        }
+        self.replacements.extend(entry.replaced.last().map(|it| it.seq));
     }
 
     fn begin_era(&mut self, start: u64, layout: usize, stamp: Stamp, next: &mut u32) {
@@ -168,7 +170,7 @@ impl History {
     }
 
     /// Where the first whole snapshot of an era begins.
-    fn first_snapshot(&self, era: usize) -> Option<u64> {
+    pub fn first_snapshot(&self, era: usize) -> Option<u64> {
         let end = self.eras.get(era + 1).map_or(u64::MAX, |next| next.start);
         let mut snapshots =
             self.snapshots.range(self.eras[era].start..).take_while(|it| *it.0 < end);
@@ -211,6 +213,21 @@ impl History {
     /// Whether the table's first snapshot follows this `seq` at once.
     pub fn begins_after(&self, seq: u64) -> bool {
         self.snapshots.keys().next().is_some_and(|since| since.checked_sub(1) == Some(seq))
+    }
+
+    /// The last replacement before this `seq`, unless a snapshot or a truncation has followed it by then.
+    pub fn open_replacement(&self, span: &Span, seq: u64) -> Option<u64> {
+        let last = *self.replacements.range(..seq).next_back()?;
+        span.resets.range(last..=seq).next().is_none().then_some(last)
+    }
+
+    /// Whether this is a partition that may stand in for `other`: an older one, which had left before its first snapshot.
+    pub fn may_stand_in_for(&self, other: &Self) -> bool {
+        let roots = self.entry.root.as_ref().zip(other.entry.root.as_ref());
+        other.entry.retired
+            && roots.is_some_and(|(one, other)| one.oid == other.oid)
+            && other.eras[0].stamp.block < self.eras[0].stamp.block
+            && self.first_snapshot(0).is_some_and(|since| other.entry.since < since)
     }
 
     /// Whether the audit compares an event of an era.

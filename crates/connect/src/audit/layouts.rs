@@ -102,7 +102,9 @@ impl Layouts {
 /// A phrase for each migration between two entries of a table.
 pub fn migrations(old: &Table, new: &Table) -> Vec<String> {
     let mut texts = Vec::new();
-    if old.present_name() != new.present_name() {
+    if old.replaced != new.replaced {
+        texts.push("another table has taken this name".to_owned());
+    } else if old.present_name() != new.present_name() {
         texts.push(format!("the table {} was renamed", old.present_name()));
     }
     for column in old.columns.iter().filter(|it| new.column_by_id(it.id()).is_none()) {
@@ -121,9 +123,11 @@ pub fn migrations(old: &Table, new: &Table) -> Vec<String> {
             (!was.has_type_of(column)).then(|| format!("the column {name:?} has got another type")),
         );
     }
+    let has_retired = new.retired && !old.retired;
     for (has_happened, text) in [
         (old.key_ids() != new.key_ids(), "the table has got another key"),
-        (new.retired && !old.retired, "the table was dropped or detached, with its rows"),
+        (has_retired && new.oid != 0, "the table was dropped or detached, with its rows"),
+        (has_retired && new.oid == 0, "the table has taken the name of another recorded table"),
         (
             new.reshaped.lost && !old.reshaped.lost,
             "a partition was dropped, detached, truncated or rewritten",

@@ -14,6 +14,8 @@ use tokio_postgres::types::PgLsn;
 
 use super::history::History;
 use super::layouts::migrations;
+use super::long_values::LongValues;
+use super::names::Names;
 use super::records::{Record, Tag};
 use super::sorter::Sorter;
 use super::{Audit, Error, Outcome, ProblemKind, Result, Stamp};
@@ -36,9 +38,20 @@ pub struct Ledger<'a> {
     eras: u32,
     gaps: Vec<(Gap, Stamp)>,
     events: Sorter,
+    long_values: LongValues,
+    names: Names,
     /// Rises with each gap, each migration, and each sign of a snapshot by the source.
     copies: u64,
     block: Block,
+}
+
+/// What the audit compares with the database.
+pub struct Contents {
+    /// The tables that count.
+    pub tables: Vec<History>,
+    pub events: Sorter,
+    pub long_values: LongValues,
+    pub names: Names,
 }
 
 /// What the block that is being read has written so far.
@@ -98,6 +111,8 @@ impl<'a> Ledger<'a> {
             eras: 0,
             gaps: Vec::new(),
             events: Sorter::default(),
+            long_values: LongValues::new()?,
+            names: Names::default(),
             copies: 0,
             block: Block::default(),
         };
@@ -142,7 +157,7 @@ impl<'a> Ledger<'a> {
         let compared = self
             .tables
             .values()
-            .filter(|it| it.is_whole() && !it.entry.retired && counts(it, &self.outcome));
+            .filter(|it| it.is_whole() && !it.entry.retired && counts(it, self.audit));
         compared.map(|table| &table.entry).collect()
     }
 
@@ -189,10 +204,10 @@ impl<'a> Ledger<'a> {
         Ok(())
     }
 
-    /// What the ledger alone has shown, the tables that count, and the events.
-    pub fn finish(self) -> (Outcome, Vec<History>, Sorter) {
+    /// What the ledger alone has shown, and what is left to compare.
+    pub fn finish(self) -> (Outcome, Contents) {
         let hashes = self.hashes();
-        let Self { mut outcome, tables, events, gaps, .. } = self;
+        let Self { audit, mut outcome, tables, events, gaps, long_values, names, .. } = self;
         let mut tables =
             BTreeMap::from_iter(tables.into_values().map(|it| (it.entry.name.to_string(), it)));
         for (Gap { seq, reason, table, .. }, stamp) in gaps {
@@ -211,6 +226,13 @@ impl<'a> Ledger<'a> {
             if reason == Reason::KeyChanged && history.as_deref().is_some_and(is_bridged) {
                 continue;
             }
+            // The same holds for the snapshot of a table that has replaced another.
+            let is_replacement = |it: &History| {
+                reason == Reason::PublicationChanged && it.replacements.contains(&seq)
+            };
+            if history.as_deref().is_some_and(is_replacement) {
+                continue;
+            }
             let name = history.as_ref().map(|it| it.entry.present_name().to_string()).or(table);
             // No recorded row precedes such a gap, so it hides no change of one.
             if reason == Reason::PublicationChanged
@@ -218,6 +240,7 @@ impl<'a> Ledger<'a> {
             {
                 let text = "the partition may have had changes before its record began";
                 outcome.migrate(name.unwrap_or_default(), stamp, text.to_owned());
+                history.iter_mut().for_each(|it| it.has_joined_late = true);
                 continue;
             }
             outcome.object(
@@ -234,13 +257,13 @@ impl<'a> Ledger<'a> {
             if table.is(TableState::Left) && !table.entry.retired {
                 let text =
                     "the table is not in the publication, so the ledger gets none of its changes";
-                outcome.object(ProblemKind::TableLeft, Some(name), Some(table.stamps[0]), text);
+                outcome.object(ProblemKind::TableLeft, Some(name), Some(table.stamp), text);
             } else if let Some(trouble) = &table.entry.trouble {
                 outcome.skip(&name, format!("the source's snapshot of the table waits: {trouble}"));
             }
         }
-        let tables = tables.into_values().filter(|table| counts(table, &outcome)).collect();
-        (outcome, tables, events)
+        let tables = tables.into_values().filter(|table| counts(table, audit)).collect();
+        (outcome, Contents { tables, events, long_values, names })
     }
 
     fn hashes(&self) -> bool {
@@ -292,6 +315,10 @@ impl<'a> Ledger<'a> {
         let time = origin.time.and_then(|time| time.parse().ok()).unwrap_or_default();
         self.block.stamp = Stamp { block, time };
         let understood = match (&write.key, &write.value) {
+            (Some(key), Some(piece)) if map == Maps(name).values() => {
+                self.long_values.add(key, piece)?;
+                true
+            }
             _ if map == Maps(name).values() => true,
             (Some(key), Some(value)) => self.take(map, key, value),
             _ => false,
@@ -352,6 +379,7 @@ impl<'a> Ledger<'a> {
         for text in texts {
             self.outcome.migrate(entry.present_name().to_string(), stamp, text);
         }
+        self.names.note(&history.entry, &entry, stamp);
         history.note(entry, (self.block.after + 1, stamp), hashes, &mut self.eras);
     }
 
@@ -426,9 +454,12 @@ impl<'a> Ledger<'a> {
     }
 }
 
-/// Whether the auditor has not accepted the end of a table's record.
-fn counts(table: &History, outcome: &Outcome) -> bool {
-    !(table.is(TableState::Left) && outcome.accepts(Some(table.stamps[0])))
+/// Whether the auditor has neither excepted a table, nor accepted that it has left the publication. [`Names`] watches
+/// the name of such a table all the same.
+fn counts(table: &History, audit: &Audit<'_>) -> bool {
+    let has_left = table.is(TableState::Left) && !table.entry.retired;
+    let is_accepted = has_left && table.stamp.block <= audit.accept;
+    !is_accepted && !table.entry.present_names().any(|name| audit.excepts(name))
 }
 
 /// The ledger's last block. `outcome` gets what the blocks rest on, and the anchor of that block.

@@ -15,7 +15,7 @@ use crate::source::event::Row;
 pub struct Outcome {
     /// Whether the blocks were verified from an anchor or a seed.
     pub verified: bool,
-    /// Who alone could have forged the blocks, or hidden the latest ones.
+    /// Who alone could have forged the blocks or hidden the latest ones, and which names the auditor has left out.
     pub warnings: Vec<String>,
     /// The anchor for the next audit. It fixes the ledger as it was when this one began.
     pub anchor: Option<Anchor>,
@@ -29,6 +29,8 @@ pub struct Outcome {
     pub rows: Vec<Difference>,
     /// What else is wrong.
     pub problems: Vec<Problem>,
+    /// The number of further problems, for which that list had no room.
+    pub more_problems: u64,
     /// What the audit could not compare.
     pub unchecked: Vec<Unchecked>,
     /// The migrations after the accepted blocks. They are no findings.
@@ -144,6 +146,8 @@ pub enum ProblemKind {
     ForeignWrite,
     /// The rows without salts are more or fewer than the erased ones.
     Erasures,
+    /// No table was left to compare.
+    NothingCompared,
 }
 
 /// A finding that is not about one row.
@@ -204,6 +208,8 @@ impl Outcome {
             self.accepted += 1;
         } else if self.problems.len() < self.limit.max(1) {
             self.problems.push(Problem { kind, table, noticed, text: text.into() });
+        } else {
+            self.more_problems += 1;
         }
     }
 
@@ -218,7 +224,7 @@ impl Outcome {
         if self.accepts(Some(stamp)) {
             self.accepted += 1;
         } else {
-            self.skip(table, text);
+            self.skip(table, format!("{text} ({stamp})"));
         }
     }
 

@@ -12,10 +12,12 @@ use tokio_postgres::types::Type;
 
 use super::erasures::Erasures;
 use super::history::{History, Span};
+use super::ledger::Contents;
+use super::long_values::LongValues;
 use super::records::{Record, Tag};
 use super::snapshot::Snapshot;
 use super::sorter::Sorter;
-use super::{Audit, Difference, Kind, Outcome, ProblemKind, Result};
+use super::{Audit, Difference, Kind, Outcome, ProblemKind, Result, Stamp};
 use crate::SinkError;
 use crate::error::within;
 use crate::postgres::session::SERVER;
@@ -23,14 +25,14 @@ use crate::source::catalog::Described;
 use crate::source::database::Database;
 use crate::source::event::{Row, row_key};
 use crate::source::hashes::{self, Salt, WHOLE_ROW, content_key};
-use crate::source::record::{Column, Table};
-use crate::source::spelling::plain;
+use crate::source::record::Column;
 
 /// An era of a table under comparison.
 pub struct Subject {
     /// The table's present name.
     pub name: String,
     pub history: Arc<History>,
+    pub long_values: Arc<LongValues>,
     pub span: Span,
     pub has_key: bool,
     /// Without a key, the columns that identify a row, and whether each has changed its type.
@@ -41,6 +43,8 @@ pub struct Subject {
     pub is_present: bool,
     pub rows: u64,
     pub erased: u64,
+    /// The block of the table's first snapshot, if that has rows which no event has inserted.
+    pub came_with_rows: Option<Stamp>,
     pub erasures: Erasures,
     /// For each column, the rows of which the ledger lacks its value.
     pub unchecked: BTreeMap<String, u64>,
@@ -57,7 +61,13 @@ pub struct Scanned {
 }
 
 impl Subject {
-    fn new(history: &Arc<History>, era: usize, hashes: bool, outcome: &mut Outcome) -> Self {
+    fn new(
+        history: &Arc<History>,
+        long_values: &Arc<LongValues>,
+        era: usize,
+        hashes: bool,
+        outcome: &mut Outcome,
+    ) -> Self {
         let (name, span) = (history.entry.present_name().to_string(), history.span(era, hashes));
         let (era, next, layouts) =
             (&history.eras[era], history.eras.get(era + 1), &history.layouts);
@@ -96,6 +106,8 @@ impl Subject {
         Self {
             name,
             history,
+            long_values: Arc::clone(long_values),
+            came_with_rows: None,
             span,
             has_key,
             common,
@@ -120,7 +132,7 @@ impl Subject {
                 .origin(column, layout, self.span.layout)
                 .value(row)
                 .unwrap_or(&Value::Null);
-            let respelled = is_retyped.then(|| plain(value));
+            let respelled = is_retyped.then(|| self.long_values.plain(value));
             let value = respelled.as_ref().unwrap_or(value);
             // An event may have only the hash of a long text.
             let text = match (value, value.get("sha256").and_then(Value::as_str)) {
@@ -154,22 +166,22 @@ pub async fn all(
     audit: &Audit<'_>,
     (reader, salts): (&Database, Option<&Database>),
     snapshot: &Snapshot,
-    tables: Vec<History>,
-    events: Sorter,
+    Contents { tables, events, long_values, .. }: Contents,
     outcome: &mut Outcome,
 ) -> Result<Scanned> {
     let mut scanned =
         Scanned { subjects: BTreeMap::new(), keyed: events, keyless: Sorter::default() };
-    namesakes(reader, &tables, outcome).await?;
+    let long_values = Arc::new(long_values);
     for mut history in tables {
         if let Some(found) = snapshot.tables.get(&history.entry.name) {
             catch_up(&mut history, found, outcome);
         }
         let history = Arc::new(history);
         for (index, era) in history.eras.iter().enumerate() {
-            scanned
-                .subjects
-                .insert(era.index, Subject::new(&history, index, salts.is_some(), outcome));
+            scanned.subjects.insert(
+                era.index,
+                Subject::new(&history, &long_values, index, salts.is_some(), outcome),
+            );
         }
     }
     let (mut unsalted, mut indexes) = (Sorter::default(), BTreeMap::<_, Vec<_>>::new());
@@ -245,32 +257,7 @@ fn catch_up(history: &mut History, found: &Described, outcome: &mut Outcome) {
             }
         }
     }
-    history.layouts.push(u64::MAX, history.stamps[0], &present);
-}
-
-/// Names the unrecorded tables and views that have an earlier name of a recorded table, and so get its queries.
-async fn namesakes(reader: &Database, tables: &[History], outcome: &mut Outcome) -> Result<()> {
-    let oids = |entry: &Table| [entry.oid, entry.root.as_ref().map_or(0, |root| root.oid)];
-    let recorded =
-        Vec::from_iter(tables.iter().filter(|it| !it.entry.retired).flat_map(|it| oids(&it.entry)));
-    let former = tables
-        .iter()
-        .filter(|it| !it.entry.retired)
-        .flat_map(|it| it.entry.former_names.iter().map(|name| (name, it.stamps[1])));
-    for (name, stamp) in BTreeMap::from_iter(former) {
-        let sql = "select from pg_class c join pg_namespace n on n.oid = relnamespace \
-            where (nspname, relname) = ($1::name, $2::name) and c.oid <> all($3)";
-        let parameters = [
-            (&name.schema as _, Type::TEXT),
-            (&name.table as _, Type::TEXT),
-            (&recorded as _, Type::OID_ARRAY),
-        ];
-        if !reader.query(sql, &parameters).await?.is_empty() {
-            let text = "it is not recorded, and has the name that a recorded table had";
-            outcome.skip_since(stamp, &name.to_string(), text.to_owned());
-        }
-    }
-    Ok(())
+    history.layouts.push(u64::MAX, history.stamp, &present);
 }
 
 async fn each<T>(

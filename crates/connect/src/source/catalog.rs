@@ -194,6 +194,8 @@ pub struct Catalog {
     pub tables: BTreeMap<u32, Described>,
     /// The published tables.
     pub published: BTreeMap<u32, Membership>,
+    /// The other tables that have a recorded name. The recorder adds them.
+    pub namesakes: Vec<Described>,
 }
 
 impl Database {
@@ -213,7 +215,7 @@ impl Database {
         let tables =
             BTreeMap::from_iter(self.describe(&oids).await?.into_iter().map(|it| (it.oid, it)));
         published.retain(|oid, _| tables.get(oid).is_some_and(|it| it.name.schema != OWN_SCHEMA));
-        Ok(Catalog { tables, published })
+        Ok(Catalog { tables, published, namesakes: Vec::new() })
     }
 
     async fn published(&self, publication: &str) -> Result<BTreeMap<u32, Membership>> {

@@ -145,6 +145,16 @@ impl Table {
     fn numbered(&self, mut streamed: Vec<Column>, found: Option<&Described>) -> Vec<Column> {
         let present = found.map_or(&[][..], |it| &it.columns);
         let now = |number| present.iter().find(|it| it.number == number);
+        // A table that has just replaced another can have the same columns in another order.
+        if !self.replaced.is_empty() && self.columns.iter().all(|it| it.number == 0) {
+            let by_name = |column: &Column| {
+                let number = present.iter().find(|it| it.name == column.name)?.number;
+                Some(Column { number, ..column.clone() })
+            };
+            if let Some(columns) = streamed.iter().map(by_name).collect::<Option<Vec<_>>>() {
+                return columns;
+            }
+        }
         // Each number with the column that the entry has for it.
         let known = self.known(found);
         let mut candidates = Vec::from_iter(known.iter().map(|it| (it.number, Some(it))));
@@ -232,6 +242,7 @@ impl Table {
         }
         let key = self.key_ids().into_iter().map(|id| Some(next.column_by_id(&id)?.name.clone()));
         next.key = key.collect::<Option<_>>().unwrap_or_default();
+        next.transient &= self.present_name() == name;
         next.renamed = (*name != self.name).then(|| name.clone());
         next.root = found.and_then(|it| it.root.clone()).or(next.root);
         let present = Vec::from_iter(next.present_names().cloned());

@@ -220,6 +220,19 @@ pub struct Former {
     pub is_lost: bool,
 }
 
+/// A time at which a record has gone on with another table, because that has taken its name.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Replacement {
+    /// The `seq` of the gap between the events of the two tables.
+    pub seq: u64,
+    /// When the source noticed it, in milliseconds since 1970.
+    pub ts_ms: i64,
+    /// The OID of the replaced table; 0 if that is unknown.
+    pub oid: u32,
+    /// The last name that the record had for the replaced table.
+    pub name: TableName,
+}
+
 /// The state of a table's record. Entries of release 0.4.0 end with `membership`.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Table {
@@ -266,9 +279,16 @@ pub struct Table {
     /// What has happened to these.
     #[serde(default, skip_serializing_if = "is_default")]
     pub reshaped: Reshaped,
-    /// Whether it has left as a partition that was dropped or detached.
+    /// Whether its rows have left the record: the table was dropped or detached, or continues another record.
     #[serde(default, skip_serializing_if = "is_default")]
     pub retired: bool,
+    /// The latest times at which another table has taken its name, oldest first.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub replaced: Vec<Replacement>,
+    /// Whether its name is free again once it has retired. That is so for a replaced table under the name by which it
+    /// was put aside, and for a table that was gone before the source saw it in the catalog.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub transient: bool,
     /// Why its snapshot waits.
     #[serde(default, skip_serializing_if = "is_default")]
     pub trouble: Option<String>,
@@ -386,9 +406,9 @@ pub enum Reason {
     SlotAdvanced,
     /// The database has lost transactions that the ledger has.
     Diverged,
-    /// The table has left the publication, or was dropped.
+    /// The table has left the publication.
     TableLeft,
-    /// The table has left and returned, or the publication was altered.
+    /// The table has left and returned, another table has replaced it, or the publication was altered.
     PublicationChanged,
     /// The table has another key.
     KeyChanged,

@@ -1,6 +1,7 @@
 //! Turns the stream's messages and the rows of snapshots into events and gaps.
 
 mod copying;
+mod succession;
 mod tables;
 
 use std::collections::{BTreeMap, HashMap};
@@ -206,8 +207,9 @@ impl<'a> Recorder<'a> {
     fn store(&mut self, table: Table) -> Put {
         self.cursors.remove(&table.name);
         let put = Put::json(self.maps().tables(), table.name.to_string(), &table);
-        if let Some(streamed) = self.relations.get_mut(&table.oid) {
-            streamed.bound = None;
+        let last_oid = self.tables.get(&table.name).map_or(0, |last| last.oid);
+        for oid in [last_oid, table.oid] {
+            self.relations.entry(oid).and_modify(|streamed| streamed.bound = None);
         }
         self.names.insert(table.oid, table.name.clone());
         self.tables.insert(table.name.clone(), Arc::new(table));

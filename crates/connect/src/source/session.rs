@@ -23,7 +23,7 @@ use super::publication::{self, Alteration};
 use super::record::{ABOUT_KEY, About, MESSAGE_PREFIX, Maps, Reason, Table, VERSION, quoted};
 use super::recorder::Recorder;
 use super::replication::{Reader, Replication, Writer, parse_lsn, unexpected};
-use super::{Job, State, group, setup};
+use super::{Job, State, group, names, setup};
 use crate::error::{Error, Result, SinkError, lasting, passing, within};
 use crate::postgres::session::SERVER;
 
@@ -429,10 +429,13 @@ impl Session<'_> {
         self.follow(place, |_| false).await
     }
 
-    /// Keeps the application's statements working after a migration. Returns whether it has altered anything.
+    /// After a migration, keeps the application's statements working and its names published.
+    /// Returns whether it has altered anything.
     async fn tend(&mut self) -> Result<bool> {
+        let takers = names::watch(self.job, self.database).await?;
         let (alterations, _) =
-            publication::alterations(self.job, self.database, &self.recorder.catalog, &[]).await?;
+            publication::alterations(self.job, self.database, &self.recorder.catalog, &takers)
+                .await?;
         let (mut has_altered, mut warnings) = (false, BTreeSet::new());
         for alteration in alterations {
             let warning = match alteration {
@@ -453,6 +456,15 @@ impl Session<'_> {
                 Alteration::Warn(text) | Alteration::Refuse(text) => text,
             };
             warnings.insert(warning);
+        }
+        for table in &self.recorder.catalog.namesakes {
+            if takers.iter().all(|it| it.oid != table.oid) {
+                warnings.insert(format!(
+                    "warning: {} has the name of a recorded table, and is not recorded until an administrator adds \
+                     it to the publication {}",
+                    table.name, self.about.publication
+                ));
+            }
         }
         warnings.difference(&self.said).for_each(|it| self.job.note(it));
         self.said = warnings;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use crate::limits::{MAX_SPELLED_DEPTH, MAX_SPELLED_SCALE};
+use crate::limits::{MAX_SPELLED_DEPTH, MAX_SPELLED_EXPONENT, MAX_SPELLED_SCALE};
 
 fn is_decimal(text: &str) -> bool {
     let digits = text.strip_prefix('-').unwrap_or(text);
@@ -30,6 +30,28 @@ fn shortest(text: &str) -> &str {
     }
 }
 
+/// A JSON number as `jsonb` prints it: without an exponent, and without a sign if it is zero.
+fn written_out(number: &str) -> Option<String> {
+    let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
+    let exponent: isize = exponent.parse().ok()?;
+    if !is_decimal(mantissa) || exponent.unsigned_abs() > MAX_SPELLED_EXPONENT {
+        return None;
+    }
+    let unsigned = mantissa.trim_start_matches('-');
+    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
+    let places = exponent.unsigned_abs();
+    let (digits, point) = if exponent < 0 {
+        (format!("{}{whole}{fraction}", "0".repeat(places)), whole.len())
+    } else {
+        (format!("{whole}{fraction:0<places$}"), whole.len() + places)
+    };
+    let (whole, fraction) = digits.split_at(point);
+    let sign =
+        if mantissa.starts_with('-') && digits.bytes().any(|it| it != b'0') { "-" } else { "" };
+    let dot = if fraction.is_empty() { "" } else { "." };
+    Some(format!("{sign}{:0>1}{dot}{fraction}", whole.trim_start_matches('0')))
+}
+
 /// JSON with sorted fields and without blanks. Numbers keep all their digits.
 fn sorted(json: &RawValue, depth: usize) -> String {
     let (text, below) = (json.get(), |value| sorted(value, depth + 1));
@@ -40,9 +62,10 @@ fn sorted(json: &RawValue, depth: usize) -> String {
         format!("{{{}}}", Vec::from_iter(fields).join(","))
     } else if let Ok(items) = serde_json::from_str::<Vec<&RawValue>>(text) {
         format!("[{}]", Vec::from_iter(items.into_iter().map(below)).join(","))
+    } else if let Ok(string) = serde_json::from_str::<String>(text) {
+        format!("{string:?}")
     } else {
-        serde_json::from_str::<String>(text)
-            .map_or_else(|_| text.to_owned(), |it| format!("{it:?}"))
+        written_out(text).unwrap_or_else(|| text.to_owned())
     }
 }
 
@@ -100,6 +123,10 @@ mod tests {
         assert_eq!(
             plain(&json!(r#"{"b":[1,"\u00e9"],"a":2}"#)),
             plain(&json!(r#"{"a": 2, "b": [1, "é"]}"#))
+        );
+        assert_eq!(
+            plain(&json!("[1e-07, -1.50E+1, 12.5e3, -0.0, 120e-2, true, 1e999]")),
+            json!("[0.0000001,-15.0,12500,0.0,1.20,true,1e999]")
         );
         for (old, new) in [
             (json!(10), json!("1")),

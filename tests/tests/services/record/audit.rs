@@ -199,6 +199,8 @@ async fn what_cannot_be_compared_is_named_and_fails_only_a_strict_audit() {
     record.server.execute("drop view log; alter table lines rename to log");
 
     record.secretly("update log set line = 'z'");
+    record.server.execute("alter publication p drop table only t");
+    record.report("", 1);
     record.server.execute("set client_min_messages = warning; drop table t cascade");
     let has_left = |it: &Value| it["problems"].to_string().contains("table_left");
     let report = wait_for("the gap", async || record.report("", 1), has_left).await;

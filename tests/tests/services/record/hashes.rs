@@ -162,7 +162,7 @@ async fn a_key_that_looks_like_the_number_of_its_event_is_hashed_like_any_other(
 }
 
 /// Writes the proof of a row of `t`.
-fn prove(record: &Record, key: &str, flags: &str) -> Value {
+pub(super) fn prove(record: &Record, key: &str, flags: &str) -> Value {
     let path = record.net.file("row.json");
     let line = format!(
         "source prove {} t {key} --out {path} --anchor {} {flags}",
@@ -172,7 +172,7 @@ fn prove(record: &Record, key: &str, flags: &str) -> Value {
     serde_json::from_slice(&std::fs::read(path).expect("written")).expect("JSON")
 }
 
-fn verify(record: &Record, file: &Value) -> (i32, Value) {
+pub(super) fn verify(record: &Record, file: &Value) -> (i32, Value) {
     let path = record.net.file("given.json");
     std::fs::write(&path, file.to_string()).expect("written");
     outcome(&["verify", "row", &path, "--anchor", &record.anchor])

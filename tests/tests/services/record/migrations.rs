@@ -188,3 +188,18 @@ async fn a_table_that_is_rewritten_between_the_snapshot_and_its_copy_is_copied_b
     commit_when_awaited("three", &mut three, None).await;
     record.comes_to("r1").await;
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_large_document_is_compared_by_its_contents_when_text_becomes_jsonb() {
+    let (record, _source) = Record::of_two_tables("").await;
+    let document = r#"'{"title":"a","size":1e-07,"body":"' || repeat('x', 100000) || '"}'"#;
+    record
+        .server
+        .execute(&format!("update t set v = {document}; update log set line = {document}"));
+    record.server.execute(
+        "alter table log alter line type jsonb using line::jsonb; \
+         alter table t alter v type jsonb using case id when 2 then v::jsonb - 'title' else v::jsonb end",
+    );
+    assert_eq!(named(&record.report("--strict", 1)), "changed t 2");
+}

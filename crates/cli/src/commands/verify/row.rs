@@ -8,7 +8,7 @@ use quorate_client::{Api, group};
 use quorate_connect::source::database::Database;
 use quorate_connect::source::event::{Event, Op};
 use quorate_connect::source::prove::{self, ProvedRow, Request, Revision, RowFile};
-use quorate_connect::source::record::{Gap, TableState};
+use quorate_connect::source::record::{Gap, Replacement, TableState};
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use serde::Serialize;
 
@@ -46,6 +46,7 @@ struct RowReport<'a> {
     swept: bool,
     state: &'a TableState,
     gaps: &'a [Gap],
+    replaced: &'a [Replacement],
 }
 
 #[derive(Serialize)]
@@ -142,7 +143,11 @@ pub(super) fn check(args: &VerifyArgs) -> Result<Report> {
     }));
     lines.extend(gaps.iter().map(|gap| {
         let time = utc(gap.ts_ms.saturating_mul(1_000_000));
-        format!("warning: changes before {time} may be missing: {}", gap.reason)
+        if table.replaced.iter().any(|it| it.seq == gap.seq) {
+            format!("warning: before {time} the table replaced another one of its name, which had the earlier events")
+        } else {
+            format!("warning: changes before {time} may be missing: {}", gap.reason)
+        }
     }));
     if table.state != TableState::Recorded && !table.retired {
         lines.push("warning: the table is being copied, or is not in the publication".to_owned());
@@ -170,6 +175,7 @@ pub(super) fn check(args: &VerifyArgs) -> Result<Report> {
         swept: is_swept,
         state: &table.state,
         gaps: &gaps,
+        replaced: &table.replaced,
     };
     let text = Vec::from_iter(lines.iter().map(|line| inline(line))).join("\n  ");
     Ok(Footing::of_claim(&trust, &claim).finish(Report::of(&report, text)))

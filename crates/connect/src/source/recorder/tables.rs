@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use super::Recorder;
 use crate::error::Result;
-use crate::source::catalog::{Described, Membership};
+use crate::source::catalog::{Catalog, Described, Membership};
+use crate::source::database::Database;
 use crate::source::event::{Change, Event, Op, TRUNCATE_KEY};
 use crate::source::pgoutput::Relation;
 use crate::source::record::{Reason, Table, TableName, TableState};
@@ -25,15 +26,22 @@ struct Finding {
 
 impl Recorder<'_> {
     /// The OIDs about which the catalog must tell, whether they are published or not.
-    pub fn oids(&self) -> Vec<u32> {
+    fn oids(&self) -> Vec<u32> {
         let tables = self.tables.values().filter(|it| !it.retired);
         tables.flat_map(|it| [it.oid, it.root.as_ref().map_or(0, |root| root.oid)]).collect()
+    }
+
+    /// The catalog as this connection sees it.
+    pub async fn catalog_of(&self, database: &Database) -> Result<Catalog> {
+        let mut catalog = database.catalog(&self.job.publication(), &self.oids()).await?;
+        catalog.namesakes = self.namesakes(database, &catalog).await?;
+        Ok(catalog)
     }
 
     /// Reads the catalog anew.
     pub async fn observe(&mut self) -> Result<()> {
         self.visible = Some(self.database.visible().await?);
-        self.catalog = self.database.catalog(&self.job.publication(), &self.oids()).await?;
+        self.catalog = self.catalog_of(self.database).await?;
         self.observations += 1;
         Ok(())
     }
@@ -59,6 +67,7 @@ impl Recorder<'_> {
             tokio::time::sleep(LOOKS.1 * look.min(1)).await;
             self.observe().await?;
         }
+        self.prepare_succession(oid, &relation.name);
         let last = self.last_entry(oid, &relation.name);
         let mut table =
             last.as_streamed(relation, self.catalog.tables.get(&oid), self.mark.seq + 1);
@@ -76,41 +85,17 @@ impl Recorder<'_> {
         {
             (table.state, table.retired) = (TableState::Copying, false);
         }
-        let (name, gap) = (table.name.clone(), key_gap(&last, &table));
+        let name = table.name.clone();
+        let gap = self.replacement_gap(&last, &table).or(key_gap(&last, &table));
         self.change_table(table, gap);
         Ok(Arc::clone(&self.tables[&name]))
     }
 
-    fn by_oid(&self, oid: u32) -> Option<&Arc<Table>> {
-        self.names.get(&oid).and_then(|name| self.tables.get(name)).filter(|it| it.oid == oid)
-    }
-
-    /// The entry that a table continues, or an empty one under a name that no record has.
-    fn last_entry(&self, oid: u32, name: &TableName) -> Table {
-        if let Some(table) = self.by_oid(oid) {
-            return Table::clone(table);
-        }
-        // A table that takes the place of a dropped one is compared with it. Partitions come and go.
-        let is_vacant = |it: &Table| {
-            it.oid == 0 || (it.root.is_none() && !self.catalog.tables.contains_key(&it.oid))
-        };
-        let mut replaced =
-            self.tables.values().filter(|it| !it.retired && it.present_name() == name);
-        let mut table =
-            replaced.find(|it| is_vacant(it)).map(|it| Table::clone(it)).unwrap_or_else(|| {
-                let numbered = (2_u32..)
-                    .map(|n| TableName { table: format!("{}#{n}", name.table), ..name.clone() });
-                let free = std::iter::once(name.clone())
-                    .chain(numbered)
-                    .find(|it| !self.tables.contains_key(it));
-                Table {
-                    name: free.unwrap_or_default(),
-                    renamed: Some(name.clone()),
-                    ..Table::default()
-                }
-            });
-        table.forget_numbers();
-        Table { oid, hashes: self.job.hashes, ..table }
+    /// The gap before the first event of a table that replaces another now.
+    fn replacement_gap(&self, last: &Table, next: &Table) -> Option<Reason> {
+        let has_same_key = last.key_ids() == next.key_ids();
+        let reason = if has_same_key { Reason::PublicationChanged } else { Reason::KeyChanged };
+        next.replaced.last().is_some_and(|it| it.seq == self.mark.seq + 1).then_some(reason)
     }
 
     /// Records a table's entry, if it has changed.
@@ -137,7 +122,18 @@ impl Recorder<'_> {
 
     /// Records how the catalog differs from the entries. With `again` each table needs a new snapshot.
     pub fn reconcile(&mut self, again: bool) {
-        for (oid, membership) in self.catalog.published.clone() {
+        let mut published = Vec::from_iter(self.catalog.published.clone());
+        // A record must pass to its successor before it follows the replaced table to another name.
+        published.sort_by_cached_key(|(oid, _)| {
+            self.predecessor(*oid, &self.catalog.tables[oid].name).is_none()
+        });
+        for (oid, membership) in published {
+            let name = self.catalog.tables[&oid].name.clone();
+            self.prepare_succession(oid, &name);
+            // PostgreSQL need not describe a table again after its schema was renamed.
+            if let Some(streamed) = self.relations.get_mut(&oid) {
+                Arc::make_mut(&mut streamed.relation).name = name;
+            }
             let Finding { table, gap } =
                 self.present(&self.catalog.tables[&oid], &membership, again);
             self.change_table(table, gap);
@@ -153,10 +149,15 @@ impl Recorder<'_> {
 
     fn present(&self, found: &Described, membership: &Membership, again: bool) -> Finding {
         let last = self.last_entry(found.oid, &found.name);
+        if !again && self.awaits_successor(found) {
+            return Finding { table: last, gap: None };
+        }
         let mut table = last.as_described(found, self.mark.seq + 1);
         let has_been_out =
             !membership.continues(&last.membership) || table.has_reattached_since(&last);
-        let gap = if last.since == 0 || last.retired {
+        let gap = if let Some(reason) = self.replacement_gap(&last, &table) {
+            Some(reason)
+        } else if last.since == 0 || last.retired {
             None
         } else if again && last.state != TableState::Copying {
             Some(Reason::SnapshotAgain)
@@ -179,27 +180,27 @@ impl Recorder<'_> {
         self.tables.values().filter(has_left).map(|it| Table::clone(it)).collect()
     }
 
-    /// Whether a table has ended in the ordinary way: as a partition of a table that stays, or before the source has
-    /// seen it in the catalog.
+    /// Whether a table has ended in the ordinary way: a migration has dropped it, or detached it from a table that stays.
     fn is_retiring(&self, table: &Table) -> bool {
-        let found = self.catalog.tables.get(&table.oid);
-        match &table.root {
-            Some(root) => {
-                self.catalog.tables.contains_key(&root.oid)
-                    && found.is_none_or(|it| it.root.is_none())
-            }
-            None => table.membership.is_empty() && found.is_none(),
+        let has_root =
+            table.root.as_ref().is_some_and(|root| self.catalog.tables.contains_key(&root.oid));
+        match self.catalog.tables.get(&table.oid) {
+            Some(found) => has_root && found.root.is_none(),
+            // A table without an OID is missing from a restored dump.
+            None => table.oid != 0,
         }
     }
 
     /// Records the end of a table as a truncation, because its rows have left the recorded data.
-    fn retire(&mut self, table: Table) {
+    pub(super) fn retire(&mut self, table: Table) {
         let source = self.origin(table.present_name(), None, self.reached);
         let (name, since) = (table.name.clone(), source.seq);
         let put = self.store(Table {
             since,
             state: TableState::Left,
             retired: true,
+            transient: table.transient
+                || (table.membership.is_empty() && table.replaced.is_empty()),
             trouble: None,
             membership: String::new(),
             ..table
@@ -208,7 +209,7 @@ impl Recorder<'_> {
             Event { before: None, after: None, op: Op::Truncate, ts_ms: super::now_ms(), source };
         let (key, table) = (Some(TRUNCATE_KEY.to_owned()), Arc::clone(&self.tables[&name]));
         let change = Change { key, event, table, beside: Default::default() };
-        self.step(vec![(self.maps().rows(&name).into(), change)], vec![put], true);
+        self.step(vec![(self.maps().rows(&name).into(), change)], vec![put], self.is_between());
     }
 
     fn leave(&mut self, table: Table, gap: Option<Reason>) {

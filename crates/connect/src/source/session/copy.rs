@@ -147,7 +147,7 @@ impl Session<'_> {
         self.copies.misses = 0;
         let snapshot = taken.map_err(|error| passing(error.to_string()))??;
         let (database, lsn) = (&snapshot.database, snapshot.lsn);
-        let catalog = database.catalog(&self.about.publication, &self.recorder.oids()).await?;
+        let catalog = self.recorder.catalog_of(database).await?;
         let oids = Vec::from_iter(names.iter().map(|name| self.recorder.tables[name].oid));
         let unchanged = self.lock(database, &catalog, &oids).await?;
         let mut locked = Vec::new();
@@ -168,6 +168,8 @@ impl Session<'_> {
         self.follow(lsn, |_| false).await?;
         self.recorder.reconcile(false);
         self.recorder.observe().await?;
+        // Meanwhile a record may have passed to another table.
+        locked.retain(|(name, found)| self.recorder.tables[name].oid == found.oid);
         locked.iter().for_each(|(name, _)| _ = self.copies.postponed.remove(name));
         self.recorder.begin_copies(snapshot, locked).await?;
         Ok(true)

@@ -1,0 +1,152 @@
+//! Tables that take the name of a recorded one, honestly or with edited rows.
+
+use quorate_tests::prelude::*;
+
+use super::audit::named;
+use super::hashes::{prove, verify};
+use super::{Record, Release};
+use crate::services::source::Copying;
+
+const TABLE: &str =
+    "create table t (id int primary key, v int); insert into t values (1, 10), (2, 20), (3, 30)";
+const COPY: &str = "create table copy (like t including all); insert into copy table t";
+const EDIT: &str = "update copy set v = 1 where id = 2; delete from copy where id = 3";
+const SWAP: &str = "alter table t rename to old; alter table copy rename to t";
+/// What an audit names after [`EDIT`].
+const EDITED: &str = "changed t 2, deleted t 3";
+
+async fn recording(sql: &str, flags: &str) -> (Record, Copying) {
+    let record = Record::start(Release::Debian, sql).await;
+    record.once(flags);
+    let source = record.keep_recording(flags);
+    (record, source)
+}
+
+fn accepting(report: &Value) -> String {
+    format!("--strict --accept {}", report["block"])
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn an_edited_copy_is_compared_however_it_takes_the_name() {
+    let refill = "drop table t; create table t (v int, id int primary key); insert into t select v, id from copy";
+    let schemas = "create schema next; alter table copy set schema next; alter table next.copy rename to t; \
+        alter schema public rename to last; alter schema next rename to public";
+    for (flags, steps) in [
+        ("--table t", vec![SWAP]),
+        ("--table t --hashes", vec![refill]),
+        ("--table t", vec![schemas]),
+        ("--table t", vec!["drop table t", "alter table copy rename to t"]),
+        ("--table t", vec!["alter table t rename to old", "alter table copy rename to t"]),
+        ("--table t --table copy --hashes", vec![SWAP]),
+    ] {
+        let (record, _source) = recording(&format!("{TABLE}; {COPY}; {EDIT}"), flags).await;
+        for sql in &steps {
+            // An audit makes the source record the state before each step.
+            assert_eq!(json_of(&record.audit("--output json"))["differences"], 0);
+            record.server.execute(sql);
+        }
+        let report = record.report("", 1);
+        assert_eq!(named(&report), EDITED, "{steps:?}");
+        record.server.execute("update t set v = 11 where id = 1");
+        record.report(&accepting(&report), 0);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn two_recorded_tables_cannot_exchange_their_names() {
+    let (record, _source) =
+        recording(&format!("{TABLE}; {COPY}; {EDIT}"), "--table t --table copy").await;
+    record.server.execute(&format!("{SWAP}; alter table old rename to copy"));
+    assert_eq!(named(&record.report("", 1)), format!("added copy 3, changed copy 2, {EDITED}"));
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn honest_swaps_lose_no_change_and_the_proof_of_a_row_shows_them() {
+    let (record, _source) = recording(TABLE, "--table t").await;
+    for _ in 0..2 {
+        record.server.execute(&format!("{COPY}; {SWAP}; update t set v = v + 1"));
+        record.report("--strict", 0);
+        record.server.execute("drop table old");
+        record.report("--strict", 0);
+    }
+    let (code, proved) = verify(&record, &prove(&record, "1", ""));
+    let events = proved["events"].as_array().expect("events");
+    let values = Vec::from_iter(events.iter().map(|it| &it["event"]["after"]["v"]));
+    assert_eq!(json!(values), json!([10, 11, 11, 12, 12]));
+    assert_eq!((code, proved["replaced"].as_array().map(Vec::len)), (0, Some(2)));
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn accepting_never_ends_the_watch_over_a_name() {
+    let (record, source) =
+        recording(&format!("{TABLE}; create publication p for table t"), "--publication p").await;
+    record.server.execute(&format!("{COPY}; {EDIT}; drop table t; alter table copy rename to t"));
+    source.notes("public.t has the name of a recorded table").await;
+    let accept = accepting(&record.report("", 1));
+    let report = record.report(&accept, 1);
+    assert_eq!(report["problems"][0]["kind"], "nothing_compared");
+    assert_eq!(report["unchecked"][0]["table"], "public.t");
+
+    record
+        .server
+        .execute("create table other (id int primary key); alter publication p add table t, other");
+    assert_eq!(named(&record.report(&accept, 1)), EDITED);
+
+    record.server.execute("alter publication p drop table t");
+    let accept = accepting(&record.report("", 1));
+    assert_eq!(record.report(&accept, 1)["unchecked"][0]["table"], "public.t");
+    record.report(&format!("{accept} --except t"), 0);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn no_partition_carries_an_edited_copy_past_a_strict_audit() {
+    let root = "create table whole (like t including all) partition by range (id)";
+    let attach = |name: &str| format!("alter table whole attach partition {name} default");
+    let schema = format!("{TABLE}; {COPY}; {EDIT}; {root}; {}", attach("t"));
+    for (sql, rows, unchecked) in [
+        (format!("drop table t; alter table copy rename to t; {}", attach("t")), EDITED, None),
+        (format!("drop table t; {}", attach("copy")), "", Some("public.copy")),
+        ("drop table whole; alter table copy rename to whole".to_owned(), "", Some("public.whole")),
+        (
+            format!("alter table whole rename to old; {root}; {}", attach("copy")),
+            "",
+            Some("public.whole"),
+        ),
+    ] {
+        let (record, _source) = recording(&schema, "--table whole").await;
+        record.server.execute(&sql);
+        let report = record.report("--strict", 1);
+        assert_eq!(named(&report), rows, "{sql}");
+        assert_eq!(report["unchecked"][0]["table"].as_str(), unchecked, "{sql}");
+        record.server.execute("insert into whole values (4, 40)");
+        record.report(&accepting(&report), 0);
+        assert!(record.outline().ends_with("c4"), "{sql}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_name_that_a_member_writes_to_the_ledger_publishes_no_table() {
+    let sql = format!("{TABLE}; create table salaries as select 7 as id");
+    let record = Record::start(Release::Debian, &sql).await;
+    record.once("--table t");
+    let entry = shown(&record.net.api("p1"), "kv get pg:tables public.t --group record");
+    let mut entry: Value = serde_json::from_str(&entry).expect("JSON");
+    entry["former_names"] = json!([{ "schema": "public", "table": "salaries" }]);
+    record.net.run(&[
+        "kv",
+        "put",
+        "pg:tables",
+        "public.t",
+        &entry.to_string(),
+        "--group",
+        &record.group,
+    ]);
+    assert!(record.once("--table t").errors().contains("public.salaries has the name"));
+    assert_eq!(record.outline(), "r1 r2 r3");
+}
