@@ -112,14 +112,15 @@ fn withheld(error: ApiError) -> CliError {
 }
 
 /// Refuses to write the mark of an erasure to a key that has had detached values. A script may pass on a stranger's text.
-pub async fn refuse_mark(kv: &KvApi, map: &str, key: &str, value: &[u8]) -> Result<()> {
+pub async fn refuse_mark(kv: &KvApi, map: &str, key: &[u8], value: &[u8]) -> Result<()> {
     if value != ERASED {
         return Ok(());
     }
-    match kv.copies(map, key.as_bytes()).await {
-        Err(error) if lacks_detached_values(&error) => Ok(()),
+    match kv.copies(map, key).await {
+        Err(error) if is_called_ordinary(&error) => Ok(()),
         Err(error) => Err(error.into()),
         Ok(_) => {
+            let key = String::from_utf8_lossy(key);
             let message = format!(
                 "the value for key {key:?} is the mark that erases the key's detached values"
             );

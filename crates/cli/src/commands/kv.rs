@@ -254,7 +254,7 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             } else {
                 bytes_of(value)?
             };
-            detached::refuse_mark(&kv, &map, &key, &value).await?;
+            detached::refuse_mark(&kv, &map, key.as_bytes(), &value).await?;
             report(kv.put(&map, &key, value, &options).await, None, &once, &flags)?
         }
         KvCommand::Upload { map, key, value, readers, target } => detached::uploaded(
@@ -376,7 +376,7 @@ async fn put(
     flags: &WriteFlags,
 ) -> Result<Report> {
     let (options, once) = options(flags, condition)?;
-    detached::refuse_mark(kv, map, key, &value).await?;
+    detached::refuse_mark(kv, map, key.as_bytes(), &value).await?;
     report(kv.put(map, key, value, &options).await, None, &once, flags)
 }
 

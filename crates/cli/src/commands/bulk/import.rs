@@ -157,7 +157,7 @@ impl Importer {
             for (record, found) in open.into_iter().zip(found) {
                 match condition(found, &record.value) {
                     Some(condition) => {
-                        refuse_mark(&self.kv, &self.map, &record.key, value).await?;
+                        refuse_mark(&self.kv, &self.map, &record.key, &record.value).await?;
                         writes.push(put_line(&self.map, &record.key, &record.value, &condition));
                         changed.push(record);
                     }
