@@ -24,6 +24,7 @@ PREFIX := /usr/local
 DESTDIR :=
 # The environment of tests/compat, tests/torture, tests/limits and tests/stories.
 HARNESS := target/harness
+DJANGO := target/django
 HARNESS_PYTHON := PYTHONPATH=tests $(HARNESS)/bin/python
 STORIES := $(HARNESS_PYTHON) -m stories
 SUBJECT := consortium
@@ -67,7 +68,7 @@ TESTED := $(CURDIR)/target/debug/quorate
 # A link to the program of tests/tests, which so runs while another cargo command holds the build directory.
 SUITE := $(CURDIR)/target/debug/suite
 
-.PHONY: help demo demo-build example example-client test-example install deb lab wheel npm-package program test-build test test-units test-nodes test-seeds rustdoc test-rustdoc lint-programs check-long test-compat test-clients test-python test-typescript test-web test-network test-production test-conformance test-services test-stories test-consortia stories test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
+.PHONY: help demo demo-build example example-client test-example install deb lab wheel npm-package program test-build test test-units test-nodes test-seeds rustdoc test-rustdoc lint-programs check-long test-compat test-clients test-python test-typescript test-web test-network test-production test-conformance test-services test-django test-stories test-consortia stories test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
 
 help: ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -229,6 +230,16 @@ test-services: test-build ## PostgreSQL, NATS and MinIO (needs micromamba) under
 	cd tests && $(SUITE) --ignored --list services::$(call if_short,record::tutorial::) | sed -n 's/: test$$//p' | \
 	    split --number r/$(SHARE) | grep . | \
 	    QUORATE_BIN=$(TESTED) xargs --no-run-if-empty $(SUITE) --ignored --exact --test-threads 1
+
+test-django: test-build $(DJANGO)/.installed ## Wagtail's migrations and an editor's work under a PostgreSQL source.
+	.ci/setup services sources
+	QUORATE_BIN=$(TESTED) PYTHONPATH=tests $(DJANGO)/bin/python -m unittest --verbose cms.upgrade_test
+
+$(DJANGO)/.installed: tests/cms/requirements.txt
+	.ci/setup python
+	python3 -m venv $(DJANGO)
+	$(DJANGO)/bin/pip install --quiet --disable-pip-version-check --no-compile --requirement $<
+	touch $@
 
 stories: program $(HARNESS)/.installed ## Generated stories of a SUBJECT (consortium, or source) for DURATION (1h), from SEED on.
 	.ci/setup python $(if $(filter source,$(SUBJECT)),services sources,network)
