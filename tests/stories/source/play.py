@@ -141,7 +141,7 @@ class Play:
     def digest(self, victim: int) -> str:
         """The rows with this id in the twin, with each number in its shortest form."""
         rows = f"query_to_xml(format('select * from %I where id = {victim}', tablename), false, true, '')::text"
-        tables = "pg_tables where schemaname = 'public'"
+        tables = "pg_tables where schemaname = 'public' and tablename !~ '^aside'"
         return self.sql("postgres", f"select distinct replace({rows}, '.00<', '<') from {tables} order by 1", "twin")
 
     def take(self, step: Step) -> None:
@@ -172,7 +172,7 @@ class Play:
             self.guard()
             self.start()
         else:
-            {"stop": self.stop, "start": self.start, "check": self.check}[step.kind]()
+            {"stop": self.stop, "start": self.start, "catch_up": self.catch_up, "check": self.check}[step.kind]()
 
     def check(self) -> None:
         self.start()

@@ -31,7 +31,7 @@ class Setting:
 @dataclass(frozen=True)
 class Step:
     kind: str
-    """`change`, `migrate`, `secret`, `stop`, `start`, `crash`, `update` or `check`."""
+    """`change`, `migrate`, `secret`, `stop`, `start`, `catch_up`, `crash`, `update` or `check`."""
     sql: str = ""
     events: int = 1
     """The events for each row that a change returns."""
@@ -60,6 +60,11 @@ class Table:
     def first_name(self) -> str:
         return self.name.partition("_")[0]
 
+    @property
+    def is_plain(self) -> bool:
+        """Whether it has no partitions, and has always had `id` or nothing as its key."""
+        return self.key in ("id", "") and not (self.is_rekeyed or self.is_partitioned)
+
     def partition(self, month: int) -> str:
         return f"{self.first_name}_m{month}"
 
@@ -71,6 +76,13 @@ class Story:
     tables: list[str]
     schema: str
     steps: list[Step]
+
+
+def fill(target: str, origin: str) -> str:
+    """Copies all rows, whatever columns the migrations have left."""
+    columns = f"information_schema.columns where table_name = '{origin}' and is_generated = 'NEVER'"
+    insert = f"format('insert into {target} (%1$s) select %1$s from {origin}', string_agg(column_name, ', '))"
+    return f"do $$ begin execute (select {insert} from {columns}); end $$;"
 
 
 class Author:
@@ -172,6 +184,34 @@ class Author:
         table.key, table.is_rekeyed = "id, month" if sql.endswith(add) else "", True
         return sql
 
+    def replacement(self, table: Table, edit: str = "") -> str:
+        """Puts a copy in the place of a table. `edit` changes the table `copy` before that."""
+        name, aside = table.name, f"aside{self.number()}"
+        sql = f"create table copy (like {name} including all excluding indexes); {fill('copy', name)} {edit}"
+        sql += self.random.choice([f"drop table {name};", f"alter table {name} rename to {aside};"])
+        key = f"{table.first_name}_key"
+        sql += f"alter index if exists {key} rename to {aside}_key;"
+        is_refilled = not edit and self.chance(0.4)
+        sql += (
+            f"create table {name} (like copy including all);" if is_refilled else f"alter table copy rename to {name};"
+        )
+        if table.key:
+            sql += f"alter table {name} add constraint {key} primary key (id);"
+        sql += (
+            self.identity(table, name) + f"alter table {name} owner to app; grant select on {name} to ledger, auditor;"
+        )
+        if self.setting.publication != "own":
+            sql += f"alter publication given add table {name};"
+        return sql + (f"{fill(name, 'copy')} drop table copy;" if is_refilled else "")
+
+    def swap(self, table: Table) -> list[Step]:
+        # The source watches a name from the time at which it has seen it.
+        steps = [Step("catch_up"), Step(self.random.choice(["start", "stop"]))]
+        steps.append(Step("migrate", self.replacement(table)))
+        if self.setting.guarded or self.setting.publication != "own":
+            steps += [self.change(table) for _ in range(self.random.randrange(3))]
+        return [*steps, Step("check")]
+
     def migration(self, table: Table) -> list[Step]:
         alter, fresh = f"alter table {table.name}", f"c{self.number()}"
         # One hash covers a row without a key, so no part of it can be compared after another part has gone.
@@ -221,7 +261,9 @@ class Author:
             choices += [end_partition, end_partition, lambda: f"truncate {table.partition(table.months[1])}"]
         if not table.has_secret:
             choices.append(truncate)
-        if table.key in ("id", "") and not (table.is_rekeyed or table.is_partitioned) and self.chance(0.2):
+        if table.is_plain and self.chance(0.2):
+            return self.swap(table)
+        if table.is_plain and self.chance(0.2):
             return [Step("migrate", self.rekey(table))]
         sql = self.random.choice(choices)()
         removes_rows = sql.startswith(("drop table", "truncate")) or "detach" in sql
@@ -232,7 +274,11 @@ class Author:
             return []
         table.has_secret = True
         name, amount, victim, eight = table.name, table.amount, table.victims.pop(), f"8::{table.amount_type}"
-        way = self.random.choice(["publication", "slot", "rewrite", "partition"])
+        way = self.random.choice(["publication", "slot", "rewrite", "partition", "swap"])
+        if way == "swap" and table.is_plain:
+            edit = self.random.choice([f"update copy set {amount} = {eight}", "delete from copy"])
+            sql = self.replacement(table, f"{edit} where id = {victim};")
+            return [Step("catch_up"), Step("secret", sql, victim=victim), Step("check")]
         if way == "rewrite":
             using = f"case id when {victim} then {eight} else {amount} end"
             sql = f"alter table {name} alter {amount} type {table.amount_type} using {using}"
