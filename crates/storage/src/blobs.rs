@@ -13,6 +13,7 @@
 //! | `file`, `upload`, `pieces` | the file of a large blob; how an upload fills it; how transfers read and fill it |
 //! | `index`, `locks` | what the memory has of each blob; one change of a blob at a time |
 //! | `recovery` | opens the store, and removes what a crash has left |
+//! | `upkeep` | counts, checks and copies all blobs |
 //! | `space` | the node's account of disk space |
 //!
 //! # Damage and crashes
@@ -49,6 +50,7 @@ mod recovery;
 mod slots;
 mod space;
 mod table;
+mod upkeep;
 mod upload;
 
 use std::collections::BTreeMap;
@@ -74,6 +76,7 @@ pub use self::recovery::slot_key;
 use self::slots::Slots;
 use self::space::Reservation;
 pub use self::space::Space;
+pub use self::upkeep::Census;
 pub use self::upload::NewFile;
 use crate::disk::SharedDisk;
 
@@ -383,3 +386,6 @@ impl BlobIndex for BlobStore {
         self.0.index.lock().after(after).map(|(id, held)| (*id, held.info()))
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -2,6 +2,7 @@
 //! full, fails. And a model of what a store must hold.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use quorate_consensus::core::{Journal as _, Record, Recovered, Topic};
@@ -11,7 +12,7 @@ use quorate_ledger::state::{State, WriteSet};
 use rand_chacha::ChaCha20Rng;
 use rand_core::{Rng, SeedableRng};
 
-use crate::disk::{Disk, DiskError, Result};
+use crate::disk::{Disk, DiskError, Result, SharedDisk};
 use crate::store::{GroupStore, Options};
 
 /// A generator for tests.
@@ -91,6 +92,14 @@ pub(crate) enum Fault {
     Error,
 }
 
+/// What a read gives in place of the file's bytes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum BadRead {
+    Error,
+    Garbage,
+    Zeros,
+}
+
 #[derive(Debug, Default)]
 struct Inner {
     inodes: Vec<Inode>,
@@ -105,6 +114,10 @@ struct Inner {
     read_bytes: u64,
     /// Writes to paths that begin so find the disk full.
     full: Option<String>,
+    /// The numbers of the reads that go wrong.
+    bad_reads: Option<(Range<u64>, BadRead)>,
+    /// What [`SharedDisk::free`] gives for an empty disk.
+    capacity: Option<u64>,
 }
 
 /// The disk; clones share it.
@@ -173,6 +186,18 @@ impl MemDisk {
     /// Lets the `n`-th changing call from now on (0 is the next) go wrong.
     pub fn fault(&self, n: u64, fault: Fault) {
         self.lock().fault = Some((n, fault));
+    }
+
+    /// Lets these reads from now on (0 is the next) go wrong.
+    pub fn bad_reads(&self, reads: Range<u64>, kind: BadRead) {
+        let mut inner = self.lock();
+        let next = inner.reads + 1;
+        inner.bad_reads = Some((next + reads.start..next + reads.end, kind));
+    }
+
+    /// Sets the size that the disk reports. Writes beyond it succeed.
+    pub fn set_capacity(&self, bytes: u64) {
+        self.lock().capacity = Some(bytes);
     }
 
     /// Takes back a fault that has not happened yet; whether there was one.
@@ -295,6 +320,31 @@ impl MemDisk {
     }
 }
 
+impl SharedDisk for MemDisk {
+    fn share(&self) -> Box<dyn SharedDisk> {
+        Box::new(self.clone())
+    }
+
+    fn free(&self) -> Result<u64> {
+        let inner = self.lock();
+        let used = inner.names.values().map(|inode| inner.inodes[*inode].now.len() as u64).sum();
+        Ok(inner.capacity.unwrap_or(u64::MAX).saturating_sub(used))
+    }
+
+    fn punch(&mut self, path: &str, offset: u64, len: u64) -> Result<()> {
+        let mut inner = self.lock();
+        let inode = inner.find(path)?;
+        let error = inner.change(path, false);
+        let len = len.min((inner.inodes[inode].now.len() as u64).saturating_sub(offset));
+        if len > 0 && inner.carried_out(error.as_ref()) {
+            let op = Pending::Write(offset as usize, vec![0; len as usize]);
+            op.apply(&mut inner.inodes[inode].now);
+            inner.inodes[inode].pending.push(op);
+        }
+        error.map_or(Ok(()), Err)
+    }
+}
+
 impl Disk for MemDisk {
     fn read(&self, path: &str, offset: u64, len: usize) -> Result<Vec<u8>> {
         let mut inner = self.lock();
@@ -303,7 +353,14 @@ impl Disk for MemDisk {
         let start = usize::try_from(offset).unwrap_or(usize::MAX).min(bytes.len());
         let read = bytes[start..start.saturating_add(len).min(bytes.len())].to_vec();
         inner.read_bytes += read.len() as u64;
-        Ok(read)
+        match inner.bad_reads.as_ref().filter(|(reads, _)| reads.contains(&inner.reads)) {
+            None => Ok(read),
+            Some((_, BadRead::Garbage)) => Ok(read.iter().map(|byte| !byte).collect()),
+            Some((_, BadRead::Zeros)) => Ok(vec![0; read.len()]),
+            Some((_, BadRead::Error)) => {
+                Err(DiskError::Io { path: path.to_owned(), message: "injected".to_owned() })
+            }
+        }
     }
 
     fn write(&mut self, path: &str, offset: u64, bytes: &[u8]) -> Result<()> {

@@ -108,13 +108,18 @@ fn link(mut bytes: &[u8]) {
     while futures::executor::block_on(quorate_p2p::read_heartbeat(&mut bytes)).is_ok() {}
 }
 
-/// The input is what a slot seals, and also a file of slots.
+/// The input is what a slot and a mark seal, and also a file of slots.
 fn slot(bytes: &[u8]) {
     let (dir, nonce, mut text) = (scratch(), [1; 12], bytes.to_vec());
     let tag = GcmKey::new(&slot_key(&KEY)).seal_in_place(nonce, &[], &mut text);
-    write(&dir.path().join("slots-512"), [&nonce[..], &text, &tag].concat());
+    for file in ["slots-512", "slots-2048.named"] {
+        write(&dir.path().join(file), [&nonce[..], &text, &tag].concat());
+    }
     write(&dir.path().join("slots-1024"), bytes);
-    drop(BlobStore::read_only(RealDisk::read_only(dir.path()), &KEY));
+    if let Ok(store) = BlobStore::read_only(RealDisk::read_only(dir.path()), &KEY) {
+        let damage = store.check_all().expect("damage is no error");
+        assert_eq!(damage.len() as u64, store.census().damaged);
+    }
 }
 
 fn note(bytes: &[u8]) {

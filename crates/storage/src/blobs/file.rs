@@ -52,7 +52,8 @@ fn nonce(piece: u32) -> [u8; NONCE] {
     nonce
 }
 
-const fn offset(piece: u32) -> u64 {
+/// Where a piece begins in its file.
+pub const fn offset(piece: u32) -> u64 {
     piece as u64 * (PIECE + TAG) as u64
 }
 
@@ -65,8 +66,8 @@ pub struct PieceFile {
 /// An encrypted piece.
 pub struct SealedPiece {
     number: u32,
-    pub text: Vec<u8>,
-    pub tag: [u8; TAG],
+    text: Vec<u8>,
+    tag: [u8; TAG],
 }
 
 impl PieceFile {
@@ -110,6 +111,10 @@ impl PieceFile {
 }
 
 impl SealedPiece {
+    pub fn into_bytes(self) -> Vec<u8> {
+        [self.text.as_slice(), &self.tag].concat()
+    }
+
     /// Two writes cost less than a copy of the piece that has room for the tag.
     pub fn write(
         &self,

@@ -67,7 +67,11 @@ struct OpenBlob {
 }
 
 impl Pieces {
-    fn new(store: &BlobStore, id: BlobId, Record { blob, file: key, .. }: Record) -> Self {
+    pub(super) fn new(
+        store: &BlobStore,
+        id: BlobId,
+        Record { blob, file: key, .. }: Record,
+    ) -> Self {
         let file = key.as_ref().map(PieceFile::new);
         Self(Arc::new(OpenBlob { store: store.clone(), id, blob, key, file }))
     }

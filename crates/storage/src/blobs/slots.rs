@@ -150,6 +150,27 @@ impl Slots {
         Ok(())
     }
 
+    /// The file and the offset of a slot.
+    pub fn locate(&self, place: Place) -> (String, u64) {
+        let slots = &self.class(place.class).slots;
+        (slots.path.clone(), slots.offset(place.cell))
+    }
+
+    /// The slot and the mark for a copy of the blob at a place, each with the name of its file.
+    pub fn sealed(
+        &self,
+        rng: &mut ChaCha20Rng,
+        place: Place,
+        record: Option<Vec<u8>>,
+        mark: Option<Vec<u8>>,
+    ) -> [(&str, Vec<u8>); 2] {
+        let Class { slots, marks, .. } = self.class(place.class);
+        [
+            (slots.path.as_str(), slots.sealed(rng, record)),
+            (marks.path.as_str(), marks.sealed(rng, mark)),
+        ]
+    }
+
     /// Reads the slot and the mark at a place.
     pub fn inspect(&self, disk: &dyn SharedDisk, place: Place) -> (Cell<Record>, Cell<Mark>) {
         let class = self.class(place.class);

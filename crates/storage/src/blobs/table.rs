@@ -72,6 +72,14 @@ impl<T> Table<T> {
         *tag = self.key.seal_in_place(*nonce, &[], text);
     }
 
+    /// The cell with this content, or an empty one.
+    pub fn sealed(&self, rng: &mut ChaCha20Rng, content: Option<Vec<u8>>) -> Vec<u8> {
+        let Some(content) = content else { return vec![0; self.length] };
+        let mut cell = Vec::new();
+        self.seal(rng, &content, &mut cell);
+        cell
+    }
+
     fn unseal(&self, cell: &[u8]) -> Option<T> {
         let (nonce, rest) = cell.split_first_chunk()?;
         let (text, tag) = rest.split_last_chunk()?;
