@@ -23,6 +23,7 @@ pub mod save;
 
 use std::path::PathBuf;
 
+use quorate_client::answers::detached::HeldValues;
 use serde::{Deserialize, Serialize};
 
 use crate::data_dir::StoredAnchor;
@@ -143,6 +144,9 @@ pub struct Saved {
     /// Why a restored node cannot use the stored state and executes all blocks again.
     #[serde(skip)]
     pub without_state: Option<String>,
+    /// The detached values that a restore has found in the backup.
+    #[serde(skip)]
+    pub detached: Option<HeldValues>,
 }
 
 /// The role of a node in a group.

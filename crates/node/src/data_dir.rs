@@ -118,8 +118,18 @@ pub(crate) fn group_dir(root: &Path, id: GroupId) -> PathBuf {
 }
 
 /// The directory of a group's detached values. It lies apart from the store, which other nodes can always replace.
-pub(crate) fn detached_dir(root: &Path, id: GroupId) -> PathBuf {
+#[must_use]
+pub fn detached_dir(root: &Path, id: GroupId) -> PathBuf {
     root.join("detached").join(id.to_string())
+}
+
+fn remove_tree(path: PathBuf) -> Result<(), DataDirError> {
+    match fs::remove_dir_all(&path) {
+        Err(source) if source.kind() != io::ErrorKind::NotFound => {
+            Err(DataDirError::Io { path, source })
+        }
+        _ => Ok(()),
+    }
 }
 
 fn record_path(root: &Path, id: GroupId) -> PathBuf {
@@ -298,16 +308,15 @@ impl Files {
         written.map_err(error(&self.descriptor(id)))
     }
 
+    /// Destroys the detached values of a group.
+    pub fn remove_detached(&self, id: GroupId) -> Result<(), DataDirError> {
+        remove_tree(detached_dir(&self.root, id))
+    }
+
     /// Removes a group's store, then its record. So after a crash in between, the removal can be
     /// requested again.
     pub fn remove(&self, id: GroupId) -> Result<(), DataDirError> {
-        for path in [detached_dir(&self.root, id), self.store(id)] {
-            match fs::remove_dir_all(&path) {
-                Ok(()) => {}
-                Err(source) if source.kind() == io::ErrorKind::NotFound => {}
-                Err(source) => return Err(DataDirError::Io { path, source }),
-            }
-        }
+        remove_tree(self.store(id))?;
         let anchor = AnchorFile::new(&self.root, id);
         anchor.remove().map_err(error(&anchor.path()))?;
         let path = self.descriptor(id);

@@ -95,7 +95,7 @@ pub enum KeystoreError {
     /// An import would replace the keys of a group.
     #[error(
         "{path} holds other keys for this group; if the node no longer needs them, run `quorate group leave \
-         GROUP --clear`, move that file away, and import again"
+         GROUP --clear --keep-detached`, move that file away, and import again"
     )]
     OtherKeys {
         /// The file.

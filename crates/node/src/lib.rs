@@ -12,6 +12,7 @@
 //! | [`stream`] | reads and follows the final entries of a ledger |
 //! | [`archive`] | copies of the ledgers in a directory or an S3-compatible store |
 //! | [`backup`] | one sealed file with everything that a node needs to be restored |
+//! | [`inventory`] | counts the detached values that the node holds and lacks, also while it is stopped |
 //! | [`incident`] | the ring that records the turns of groups, and the files that are made from it |
 //! | [`resources`] | measures disk and memory, and warns before the disk is full |
 //! | [`govern`] | the owners, proposals and members of a group |
@@ -46,6 +47,7 @@ pub mod govern;
 pub mod groups;
 pub mod health;
 pub mod incident;
+pub mod inventory;
 pub mod keystore;
 pub mod kv;
 pub mod limits;

@@ -99,7 +99,11 @@ fn of_groups() -> Vec<Endpoint> {
         endpoint!(POST "/api/v1/group/leave", Operate, groups::leave, "Leaves a group; data stay",
             [must("group_id", Text)]; act("leave group")),
         endpoint!(POST "/api/v1/group/clear", Operate, groups::clear,
-            "Removes the data of a group that was left; its keys stay", [must("group_id", Text)]; act("clear group")),
+            "Removes the data of a group that was left; its keys stay",
+            [must("group_id", Text), may("keep_detached", Boolean)];
+            act("clear group").note("it destroys the node's detached values, also the only copy of one, unless keep_detached is true")),
+        endpoint!(GET "/api/v1/group/{gid}/inventory", Operate, groups::inventory,
+            "How many detached values this node holds, holds alone, and lacks; also for a group that is not open"),
         endpoint!(POST "/api/v1/group/{gid}/prune", Operate, groups::prune,
             "Removes the old blocks that this node can do without"; act("prune group")),
         endpoint!(GET "/api/v1/groups", Overview, groups::list, "The groups of this node"),

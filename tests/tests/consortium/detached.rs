@@ -9,6 +9,7 @@ mod references;
 mod remains;
 mod restarts;
 mod space;
+mod upkeep;
 mod writing;
 
 use std::collections::BTreeMap;

@@ -124,9 +124,12 @@ pub enum GroupCommand {
     Leave {
         /// Id or name of the group.
         group: String,
-        /// Remove its data as well.
+        /// Remove its data as well. That destroys this node's detached values.
         #[arg(long)]
         clear: bool,
+        /// With --clear, keep the detached values, so that the node has them again after a new join.
+        #[arg(long, requires = "clear")]
+        keep_detached: bool,
         /// Do not ask for confirmation, and leave also if that stops a consortium.
         #[arg(long)]
         yes: bool,

@@ -5,6 +5,7 @@ use std::io::{self, BufReader, BufWriter, IsTerminal as _, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use quorate_client::answers::detached::{HeldValues, UnsavedValues};
 use quorate_client::{Api, ApiError};
 use quorate_node::archive::place::ArchiveStore;
 use quorate_node::archive::{self, ArchiveError, RestoreError};
@@ -22,7 +23,7 @@ use super::keys::{Act, config_of};
 use crate::args::{BackupArgs, BackupLedgers, RestoreArgs};
 use crate::error::{CliError, Result};
 use crate::input;
-use crate::output::{Report, print_note};
+use crate::output::{Report, count, print_note};
 
 fn failed(error: BackupError) -> CliError {
     let hint = match &error {
@@ -55,6 +56,7 @@ struct Backup<'a> {
     file: &'a Path,
     bytes: u64,
     left_out: &'a [String],
+    unsaved: &'a [UnsavedValues],
 }
 
 /// A backup that the command has received to its end.
@@ -71,16 +73,26 @@ enum Origin {
 }
 
 impl Origin {
-    /// Tells the node that its backup is stored. The backup is good also if that fails.
-    async fn confirm(self, api: &Api) {
+    /// Tells the node that its backup is stored, and returns the detached values that the backup lacks. The backup is
+    /// good also if the node does not answer.
+    async fn confirm(self, api: &Api) -> Vec<UnsavedValues> {
         match self {
-            Self::Stopped { dir, written, .. } => written.confirm(&dir),
+            Self::Stopped { dir, written, .. } => {
+                let unsaved = written.unsaved.clone();
+                written.confirm(&dir);
+                unsaved
+            }
             Self::Running { ticket } => match api.confirm_backup(ticket).await {
+                Ok(confirmed) => confirmed.unsaved,
                 // A node of release 0.5.0 lacks the path, and counts each backup that it has sent.
-                Ok(_) | Err(ApiError::Refused { status: 404 | 405, .. }) => {}
-                Err(error) => print_note(&format!(
-                    "warning: the backup is complete, but the node does not count it: {error}"
-                )),
+                Err(ApiError::Refused { status: 404 | 405, .. }) => Vec::new(),
+                Err(error) => {
+                    print_note(&format!(
+                        "warning: the backup is stored, but the node does not count it, and has not said whether it \
+                         lacks values: {error}"
+                    ));
+                    Vec::new()
+                }
             },
         }
     }
@@ -122,17 +134,42 @@ pub async fn save(api: &Api, args: &BackupArgs) -> Result<Report> {
         let _ = fs::remove_file(&part);
     }
     let Taken { left_out, origin } = done?;
-    origin.confirm(api).await;
+    let unsaved = origin.confirm(api).await;
     let bytes = fs::metadata(target).map_err(|e| CliError::file("read", target, &e))?.len();
-    let backup = Backup { file: target, bytes, left_out: &left_out };
-    if !left_out.is_empty() {
-        return Err(lacks(&target.display().to_string(), &left_out).with(backup));
-    }
+    let backup = Backup { file: target, bytes, left_out: &left_out, unsaved: &unsaved };
+    require_whole(&target.display().to_string(), &left_out, &unsaved)
+        .map_err(|error| error.with(&backup))?;
     let human = format!(
         "{} ({bytes} bytes); the password of the keystore opens it: keep that elsewhere",
         target.display()
     );
     Ok(Report::of(&backup, human))
+}
+
+/// Fails if an earlier backup may have what this one lacks, so that a rotation keeps that backup. A busy node is always
+/// fetching some values, so missing ones cause only a warning.
+fn require_whole(backup: &str, left_out: &[String], unsaved: &[UnsavedValues]) -> Result<()> {
+    let mut damage = Vec::new();
+    for UnsavedValues { group_id, missing, damaged } in unsaved {
+        let values =
+            |number: u64| format!("{} of group {group_id}", count(number, "detached value"));
+        if *missing > 0 {
+            print_note(&format!(
+                "warning: {backup} lacks {} that the node does not have",
+                values(*missing)
+            ));
+        }
+        damage.extend((*damaged > 0).then(|| values(*damaged)));
+    }
+    if !left_out.is_empty() {
+        return Err(lacks(backup, left_out));
+    }
+    if damage.is_empty() {
+        return Ok(());
+    }
+    Err(CliError::failed(format!("{backup} lacks what is damaged on this node: {}", damage.join(", "))).hint(
+        "it has everything else. Keep your earlier backups until `quorate group status` shows no damaged value",
+    ))
 }
 
 fn lacks(backup: &str, groups: &[String]) -> CliError {
@@ -176,8 +213,7 @@ pub async fn pipe(api: &Api, args: &BackupArgs) -> Result<()> {
     check.join().expect("the check does not panic").map_err(|error| {
         CliError::failed(error.to_string()).hint("look at the node's log, and try again")
     })?;
-    origin.confirm(api).await;
-    if left_out.is_empty() { Ok(()) } else { Err(lacks("the backup", &left_out)) }
+    require_whole("the backup", &left_out, &origin.confirm(api).await)
 }
 
 /// Copies standard input to a file, because a restore reads its backup twice.
@@ -370,6 +406,7 @@ struct RestoredGroup<'a> {
     /// The last block that the node had seen.
     seen: Option<u64>,
     without_state: Option<&'a str>,
+    detached: Option<HeldValues>,
     next: &'static str,
     command: Option<String>,
 }
@@ -393,6 +430,18 @@ fn report(contents: &Contents, dir: &Path) -> Report {
                 "  the node shows and signs nothing until it has the ledger that it had seen, up to block {block}\n"
             ));
         }
+        if let Some(HeldValues { held, missing, damaged, .. }) = group.detached {
+            human.push_str(&format!(
+                "  the backup has {}, which the node serves once it has caught up\n",
+                count(held, "detached value")
+            ));
+            if missing + damaged > 0 {
+                human.push_str(&format!(
+                    "  it lacks bytes of {} more, which only other readers can send\n",
+                    missing + damaged
+                ));
+            }
+        }
         groups.push(RestoredGroup {
             group_id: &group.id,
             name: &group.name,
@@ -400,6 +449,7 @@ fn report(contents: &Contents, dir: &Path) -> Report {
             blocks: group.ledger,
             seen,
             without_state: group.without_state.as_deref(),
+            detached: group.detached,
             next: text,
             command,
         });

@@ -1,5 +1,7 @@
 //! `quorate doctor`: checks and repairs the data of a stopped node.
 
+mod detached;
+
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -32,7 +34,8 @@ const AHEAD: Duration = Duration::from_secs(10);
 /// Advice for a state that differs from its block.
 const WRONG_STATE: &str = "repair puts it aside; recovery starts from an earlier one";
 /// Advice for a state whose block is not proved.
-const WRONG_PROOF: &str = "leave the group, clear its data, and join it again";
+const WRONG_PROOF: &str =
+    "leave the group, clear its data (--clear --keep-detached), and join it again";
 
 /// Checks every group of a data directory.
 ///
@@ -50,6 +53,8 @@ pub fn run(args: &DoctorArgs) -> Result<Report> {
     let mut found = Vec::new();
     let mut rows = table(["group", "file", "what is wrong"]);
     let mut broken = 0;
+    let mut damaged_values = 0;
+    let mut warnings = Vec::new();
     // Repairs need no key, so a keystore that does not open must not prevent them.
     let keystore = match password_of(&config) {
         Err(KeystoreError::NoPassword) => None,
@@ -63,7 +68,11 @@ pub fn run(args: &DoctorArgs) -> Result<Report> {
             .iter()
             .find(|group| group.descriptor.id.to_string() == name)
             .filter(|group| !group.descriptor.consensus.is_service());
-        let group = examine(&name, &dir, descriptor, read_only, args.repair)?;
+        let mut group = examine(&name, &dir, descriptor, read_only, args.repair)?;
+        let values = detached::examine(&args.data_dir, keystore.as_ref(), &name);
+        damaged_values += values.problems.len();
+        group.problems.extend(values.problems);
+        warnings.extend(values.warnings);
         for problem in &group.problems {
             rows.add_row([name.clone(), problem.file.clone(), problem.to_string()]);
         }
@@ -81,21 +90,38 @@ pub fn run(args: &DoctorArgs) -> Result<Report> {
     for what in &tokens {
         print_note(&format!("tokens: {what}"));
     }
-    let diagnosis =
-        Diagnosis { ok: broken == 0, repaired: args.repair, groups: found, clock, tokens };
-    if rows.is_empty() {
-        return Ok(Report::of(
-            &diagnosis,
-            format!("{count} groups: everything is as it was written"),
-        ));
+    for what in &warnings {
+        print_note(&format!("warning: {what}"));
     }
-    if broken == 0 {
-        let human =
-            format!("{rows}\nrepaired; the node fetches what is missing from peers when it starts");
+    let verdict = if warnings.is_empty() {
+        "everything is as it was written"
+    } else {
+        "the ledgers are as they were written; see the warnings about detached values"
+    };
+    // Only a running node can mend a value, so such damage must not keep a script from starting it after a repair.
+    let left = if args.repair { broken } else { broken + damaged_values };
+    let diagnosis = Diagnosis {
+        ok: left == 0,
+        repaired: args.repair,
+        groups: found,
+        clock,
+        tokens,
+        detached: warnings,
+    };
+    if rows.is_empty() {
+        return Ok(Report::of(&diagnosis, format!("{count} groups: {verdict}")));
+    }
+    if left == 0 {
+        let but = if damaged_values > 0 { ", but for the detached values" } else { "" };
+        let human = format!(
+            "{rows}\nrepaired{but}; the node fetches what is missing from peers when it starts"
+        );
         return Ok(Report::of(&diagnosis, human));
     }
-    let message = format!("{broken} problems in {}\n{rows}", args.data_dir.display());
-    let hint = if args.repair {
+    let message = format!("{left} problems in {}\n{rows}", args.data_dir.display());
+    let hint = if broken == 0 {
+        "keep your backups, and start the node: `quorate group status` says what it cannot fetch"
+    } else if args.repair {
         "keep a copy of the directory; then remove the group's directory and join again by its seed"
     } else {
         "stop the node, keep a copy of the directory, then run `quorate doctor --repair`"
@@ -164,6 +190,7 @@ struct Diagnosis {
     groups: Vec<GroupDiagnosis>,
     clock: Vec<String>,
     tokens: Vec<String>,
+    detached: Vec<String>,
 }
 
 /// The problems found in one group, and the repairs made.

@@ -97,7 +97,9 @@ pub async fn run(api: &Api, command: GroupCommand, format: args::Format) -> Resu
             let human = format!("the ledger on this node begins with block {} now", pruned.first);
             Ok(Report::of(&pruned, human))
         }
-        GroupCommand::Leave { group, clear, yes } => leave::run(api, &group, clear, yes).await,
+        GroupCommand::Leave { group, clear, keep_detached, yes } => {
+            leave::run(api, &group, leave::Data::of(clear, keep_detached), yes).await
+        }
     };
     report.map(Some)
 }
@@ -109,7 +111,9 @@ fn founded(created: CreatedGroup, founder: &str) -> Result<Report> {
         return Err(CliError::failed(format!(
             "the node's release knows no consortia, and has made the open group {group}"
         ))
-        .hint(format!("update the node, after `quorate group leave {group} --clear`")));
+        .hint(format!(
+            "update the node, after `quorate group leave {group} --clear --keep-detached`"
+        )));
     }
     let human = format!(
         "created group {group}\nit is closed, and {founder} is its only partner so far; invite each further one with\n  \

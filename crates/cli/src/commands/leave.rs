@@ -3,16 +3,17 @@
 
 use std::io::IsTerminal as _;
 
+use quorate_client::answers::detached::HeldValues;
 use quorate_client::answers::own::{Connectivity, GroupStatus, Voters};
 use quorate_client::answers::quorum::LeftGroup;
-use quorate_client::{Api, KvApi};
+use quorate_client::{Api, ApiError, KvApi};
 use serde::Serialize;
 
 use super::member::confirm;
 use super::standing::{holding, tolerated};
 use crate::args::Format;
 use crate::error::{CliError, Result};
-use crate::output::{Report, print_note};
+use crate::output::{Report, count, print_note};
 
 #[derive(Serialize)]
 struct Left {
@@ -21,7 +22,26 @@ struct Left {
     cleared: bool,
 }
 
-pub async fn run(api: &Api, group: &str, clear: bool, yes: bool) -> Result<Report> {
+/// What becomes of the group's data.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Data {
+    Stay,
+    DetachedStay,
+    Go,
+}
+
+impl Data {
+    pub const fn of(clear: bool, keep_detached: bool) -> Self {
+        match (clear, keep_detached) {
+            (false, _) => Self::Stay,
+            (true, true) => Self::DetachedStay,
+            (true, false) => Self::Go,
+        }
+    }
+}
+
+pub async fn run(api: &Api, group: &str, data: Data, yes: bool) -> Result<Report> {
+    let clear = data != Data::Stay;
     let status = api.status(group).await.ok().map(|status| status.answer);
     // A removed member's ledger may end before its removal.
     let status = status.filter(|status| status.cft().is_some() || !is_let_go(status));
@@ -29,6 +49,12 @@ pub async fn run(api: &Api, group: &str, clear: bool, yes: bool) -> Result<Repor
     if let Some(status) = &status {
         warnings.extend(holdings(api, status).await);
         warnings.extend(consequence(api, status, clear).await);
+    }
+    match data {
+        Data::Stay => {}
+        // A node of release 0.5.0 fails here, before it has left.
+        Data::DetachedStay => api.inventory(group).await.map(drop)?,
+        Data::Go => warnings.extend(destroyed_values(api, group).await),
     }
     if !warnings.is_empty() {
         warnings.iter().for_each(|warning| print_note(warning));
@@ -45,11 +71,38 @@ pub async fn run(api: &Api, group: &str, clear: bool, yes: bool) -> Result<Repor
         }
     }
     let answer = api.leave_group(group).await?;
-    if clear {
-        api.clear_group(group).await?;
-    }
-    let rest = if clear { "and removed its data" } else { "its data stays" };
+    let rest = match data {
+        Data::Stay => "its data stays",
+        Data::DetachedStay => {
+            api.clear_ledger(group).await.map(|_| "and removed its data, but no detached value")?
+        }
+        Data::Go => api.clear_group(group).await.map(|_| "and removed its data")?,
+    };
     Ok(Report::of(&Left { answer, cleared: clear }, format!("left group {group}; {rest}")))
+}
+
+/// The warning for `--clear` on a node that has detached values. A removed member gets it, too, because no peer would
+/// send these values again.
+async fn destroyed_values(api: &Api, group: &str) -> Option<String> {
+    let what = match api.inventory(group).await {
+        Ok(HeldValues { held: 0, damaged: 0, .. })
+        | Err(ApiError::Refused { status: 400..500, .. }) => return None,
+        Ok(HeldValues { held, damaged, sole, .. }) => {
+            let elsewhere = match sole {
+                Some(0) => "other readers give their copies only to a present member".to_owned(),
+                Some(sole) => format!("this node has the only copy of {sole}"),
+                None => "this node may have the only copy of some".to_owned(),
+            };
+            format!("{}, and {elsewhere}", count(held + damaged, "detached value"))
+        }
+        Err(error @ ApiError::Refused { .. }) => {
+            format!("all detached values, which the node cannot count: {error}")
+        }
+        Err(_) => return None,
+    };
+    Some(format!(
+        "warning: --clear destroys {what}\n  add --keep-detached to keep them, or save them first with `quorate kv export DIR`"
+    ))
 }
 
 /// Whether the node itself advises to leave.

@@ -16,6 +16,30 @@ pub struct Room {
     pub quota: u64,
 }
 
+/// How many of a group's detached values a node has, and how many it lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct HeldValues {
+    /// The values of which the node has all bytes.
+    pub held: u64,
+    /// Those among them of which no other present member is a reader; null if the node lacks the state that says so.
+    pub sole: Option<u64>,
+    /// The values that the node should hold, and that have not arrived.
+    pub missing: u64,
+    /// The values whose files the node has failed to read.
+    pub damaged: u64,
+}
+
+/// The detached values of a group that a backup should have and lacks.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct UnsavedValues {
+    /// The group.
+    pub group_id: String,
+    /// Those that the node did not have when the backup began.
+    pub missing: u64,
+    /// Those whose files the node could not read.
+    pub damaged: u64,
+}
+
 /// A value that the nodes of two readers hold, or that of the only one.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Upload {

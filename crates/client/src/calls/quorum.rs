@@ -6,6 +6,7 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use crate::answers::Received;
+use crate::answers::detached::HeldValues;
 use crate::answers::quorum::{
     AcceptedTrx, Announced, Announcement, ChangeProof, ChangeProofs, ConsensusInfo, CreatedGroup,
     GroupInfo, Groups, JoinedGroup, LeftGroup, PrunedGroup, SeedUrl, ShownBlock, ShownTrx,
@@ -143,7 +144,19 @@ impl Api {
         self.post("/api/v1/group/leave", &json!({ "group_id": group })).await
     }
 
-    /// Removes the data of a group that was left.
+    /// How many detached values of a group the node holds and lacks. The group need not be open.
+    pub async fn inventory(&self, group: &str) -> Result<HeldValues, ApiError> {
+        self.get(&format!("/api/v1/group/{group}/inventory")).await
+    }
+
+    /// As [`Self::clear_group`], but the detached values stay. A node that lacks [`Self::inventory`] would destroy
+    /// them, so this call asks for that first.
+    pub async fn clear_ledger(&self, group: &str) -> Result<LeftGroup, ApiError> {
+        self.inventory(group).await?;
+        self.post("/api/v1/group/clear", &json!({ "group_id": group, "keep_detached": true })).await
+    }
+
+    /// Removes the data of a group that was left, with its detached values.
     pub async fn clear_group(&self, group: &str) -> Result<LeftGroup, ApiError> {
         self.post("/api/v1/group/clear", &json!({ "group_id": group })).await
     }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use parking_lot::Mutex;
+use quorate_client::answers::detached::UnsavedValues;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::encoding::ids::{GroupId, ViewNumber};
 use serde::{Deserialize, Serialize};
@@ -65,6 +66,8 @@ pub struct Written {
     pub(super) begun_ms: u64,
     /// Whether it has all groups of the node.
     pub(super) is_whole: bool,
+    /// The detached values that it should have and lacks.
+    pub unsaved: Vec<UnsavedValues>,
 }
 
 impl Written {
@@ -124,7 +127,7 @@ impl LastBackup {
 
     /// Notes a backup that is stored. One that lacks a group does not renew the time.
     pub fn note(&self, backup: Written) {
-        let Written { inventory, begun_ms, is_whole } = backup;
+        let Written { inventory, begun_ms, is_whole, .. } = backup;
         self.store(inventory, |times| {
             if is_whole {
                 times.backup = Some(begun_ms);
@@ -165,16 +168,15 @@ impl LastBackup {
         unconfirmed.push_back((ticket, backup));
     }
 
-    /// Notes the backup with this ticket. Returns whether there is one.
-    pub fn confirm(&self, ticket: u32) -> bool {
+    /// Notes the backup with this ticket, if there is one, and returns what it lacks.
+    pub fn confirm(&self, ticket: u32) -> Option<Vec<UnsavedValues>> {
         let mut unconfirmed = self.unconfirmed.lock();
         let place = unconfirmed.iter().position(|(other, _)| *other == ticket);
-        let Some((_, backup)) = place.and_then(|place| unconfirmed.remove(place)) else {
-            return false;
-        };
+        let (_, backup) = unconfirmed.remove(place?)?;
         drop(unconfirmed);
+        let unsaved = backup.unsaved.clone();
         self.note(backup);
-        true
+        Some(unsaved)
     }
 
     /// When the last backup began, in milliseconds since the Unix epoch.

@@ -28,9 +28,10 @@ use super::file::{MAX_ITEM, Opener};
 use super::last::{Inventory, Written};
 use super::{BackupError, CONTENTS, Contents, FORMAT, cft, io};
 use crate::config::Secret;
-use crate::data_dir::{AnchorFile, Files, GroupRecord, group_dir, make_private};
+use crate::data_dir::{AnchorFile, Files, GroupRecord, detached_dir, group_dir, make_private};
 use crate::groups::blocks::{Ordering, trx_ids};
 use crate::groups::rng;
+use crate::inventory::StoredValues;
 use crate::keystore::{Keystore, open_backup_key};
 use crate::memory::Scratch;
 use crate::{audit, cosigner, tokens};
@@ -107,7 +108,7 @@ pub fn restore_with<E: From<BackupError>>(
     }
     let half = dir.join(HALF);
     make_private(dir).and_then(|()| make_private(&half)).map_err(io(&half))?;
-    let done = write(file, password, &half, &contents)
+    let done = write(file, password, &half, &mut contents)
         .map_err(E::from)
         .and_then(|()| add(&half, &mut contents))
         .and_then(|()| Ok(note_restore(&half, &contents)?))
@@ -132,7 +133,7 @@ fn write(
     file: &Path,
     password: &Secret,
     half: &Path,
-    contents: &Contents,
+    contents: &mut Contents,
 ) -> Result<(), BackupError> {
     let mut items = open(file, password)?;
     let keystore = OnceCell::new();
@@ -180,13 +181,22 @@ fn write(
         let file = AnchorFile::new(half, seen.anchor.group);
         file.create(seen.into()).map_err(io(file.path()))?;
     }
+    for group in &mut contents.groups {
+        let id: GroupId = group.id.parse().map_err(|_| BackupError::Damaged)?;
+        if detached_dir(half, id).is_dir() {
+            // Values that do not open must not keep the keys from being restored. The node's status reports them.
+            let checked = StoredValues::open(half, keys()?, id, None)
+                .and_then(|values| values.store.check_all().map(|_| values.count()));
+            group.detached = checked.ok();
+        }
+    }
     // This file is the last backup of the restored node.
     let inventory = match keystore.get() {
         Some(keys) => Inventory::take(keys, &contents.groups)?,
         None => Inventory::default(),
     };
     let begun_ms = u64::try_from(contents.made_at / 1_000_000).unwrap_or_default();
-    Written { inventory, begun_ms, is_whole: true }.confirm(half);
+    Written { inventory, begun_ms, is_whole: true, unsaved: Vec::new() }.confirm(half);
     Ok(())
 }
 

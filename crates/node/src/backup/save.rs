@@ -30,6 +30,7 @@ use crate::config::NodeConfig;
 use crate::data_dir::{AnchorFile, Files, GroupRecord, StoredAnchor, group_dir};
 use crate::groups::blocks::{Group, trx_ids};
 use crate::groups::{Hosted, Registry, rng};
+use crate::inventory::StoredValues;
 use crate::keystore::{Keystore, ProducerKeys};
 use crate::limits::MAX_SMALL_FILE;
 use crate::memory::MemoryBudget;
@@ -152,6 +153,7 @@ impl Running {
             read: &read,
             producing: &role,
             seen: &seen,
+            hosted: &|id| self.groups.get(id),
             archived,
             knows_settings: true,
         };
@@ -245,6 +247,7 @@ pub fn stopped(
         read: &read,
         producing: &producing,
         seen: &|_| None,
+        hosted: &|_| None,
         archived: &archived,
         knows_settings,
     };
@@ -259,6 +262,8 @@ struct LedgerSource<'a> {
     producing: &'a dyn Fn(GroupId) -> Option<bool>,
     /// The latest anchor of a group whose thread may be writing it into the record.
     seen: &'a dyn Fn(GroupId) -> Option<Seen>,
+    /// The group, if it is open.
+    hosted: &'a dyn Fn(GroupId) -> Option<Hosted>,
     /// What the node's archive has of a group.
     archived: &'a dyn Fn(GroupId) -> Archived,
     /// Whether the configuration is the one that the node runs with.
@@ -275,9 +280,8 @@ fn write(
 ) -> Result<Written, BackupError> {
     let root = &config.data_dir;
     let begun_ms = now_ms();
-    let mut sealer = Sealer::begin(out, &keystore.master_file()?, |salt| keystore.backup_key(salt))
-        .map_err(BackupError::Write)?;
     let mut open = Vec::new();
+    let mut stores = Vec::new();
     let mut services = Vec::new();
     let mut groups = Vec::new();
     for (id, record, seed) in &from.listed {
@@ -311,8 +315,13 @@ fn write(
             archived,
             seen: seen.map(StoredAnchor::from),
             without_state: None,
+            detached: None,
         });
         open.extend(ledger.map(|ledger| (*id, ledger)));
+        if from.with_detached {
+            let values = StoredValues::open(root, keystore, *id, (source.hosted)(*id).as_ref());
+            stores.push((*id, values.map_err(|error| of_group(*id)(error.to_string()))?));
+        }
     }
     let inventory = Inventory::take(keystore, &groups)?;
     let release = crate::release::version().to_owned();
@@ -328,6 +337,9 @@ fn write(
         settings_left_out,
     };
     let contents = serde_json::to_vec(&contents).expect("texts and numbers are JSON");
+    // Each refusal above comes before the first byte, so that an HTTP answer can still give its reason.
+    let mut sealer = Sealer::begin(out, &keystore.master_file()?, |salt| keystore.backup_key(salt))
+        .map_err(BackupError::Write)?;
     sealer.item(CONTENTS, &contents).map_err(BackupError::Write)?;
     for (name, bytes) in keystore.key_files()? {
         sealer.item(&format!("keystore/{name}"), &bytes).map_err(BackupError::Write)?;
@@ -352,11 +364,12 @@ fn write(
         let add = |name: &str, bytes: &[u8]| sealer.item(&format!("groups/{id}/{name}"), bytes);
         cft::files(&group_dir(root, id), add).map_err(BackupError::Write)?;
     }
-    for (id, ..) in from.listed.iter().filter(|_| from.with_detached) {
-        super::detached::save(&mut sealer, root, *id)?;
+    let mut unsaved = Vec::new();
+    for (id, values) in stores {
+        unsaved.extend(super::detached::save(&mut sealer, id, &values)?);
     }
     sealer.end().map_err(BackupError::Write)?;
-    Ok(Written { inventory, begun_ms, is_whole: from.left_out.is_empty() })
+    Ok(Written { inventory, begun_ms, is_whole: from.left_out.is_empty(), unsaved })
 }
 
 fn role(keys: Option<&ProducerKeys>, producing: Option<bool>) -> GroupRole {

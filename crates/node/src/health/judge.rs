@@ -105,7 +105,7 @@ fn of_this_node(facts: &Facts) -> Vec<Finding> {
     let other_history = || {
         let message = "the ledger on this node does not pass through the anchor of its seed";
         finding("other_history", Unready, "has another history on this node", message).remedy(format!(
-            "ask other members for a seed, run `quorate group leave {group} --clear`, and join again"
+            "ask other members for a seed, run `quorate group leave {group} --clear --keep-detached`, and join again"
         ))
     };
     let stopped = |why| finding("stopped", Unready, "has stopped on this node", why);
@@ -118,8 +118,9 @@ fn of_this_node(facts: &Facts) -> Vec<Finding> {
     // Any peer can refuse, so a refusal alone must not take the node out of service.
     let refused = || finding("refused", Fault, "lacks blocks on this node", REFUSED);
     let wrong_seed = |why| {
-        finding("wrong_seed", Unready, "was joined with a changed seed", why)
-            .remedy(format!("`quorate group leave {group} --clear`, and join with the true seed"))
+        finding("wrong_seed", Unready, "was joined with a changed seed", why).remedy(format!(
+            "`quorate group leave {group} --clear --keep-detached`, and join with the true seed"
+        ))
     };
     let no_key = |generation| {
         let message =
@@ -173,7 +174,7 @@ fn of_lag(facts: &Facts, Behind { own, head, pruned_to }: Behind) -> Finding {
     let group = &facts.group;
     let find_blocks = format!(
         "connect it to a node that has all blocks (`quorate peer add`), or give it the group's archive. A node \
-         that is not the owner's can begin with a state instead: `quorate group leave {group} --clear`, then \
+         that is not the owner's can begin with a state instead: `quorate group leave {group} --clear --keep-detached`, then \
          `quorate group join SEED --from-checkpoint`"
     );
     if let Some(first) = pruned_to {

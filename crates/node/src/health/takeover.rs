@@ -30,5 +30,5 @@ pub(super) fn of_rival(facts: &Facts) -> Option<Finding> {
     );
     Some(finding("other_history", Fault, "has another history on this node", &message).remedy(format!(
             "copy this node's data directory, which proves the lost writes, and tell the owners. To follow their \
-             history, run `quorate group leave {} --clear`, and join again", facts.group)))
+             history, run `quorate group leave {} --clear --keep-detached`, and join again", facts.group)))
 }

@@ -155,7 +155,7 @@ pub(super) fn of_lost_blocks(facts: &Facts) -> Option<Finding> {
             finding("other_history", Unready, "is offered another past on this node", &message)
                 .remedy(format!(
                     "{connect}. Tell the other members, because a node runs from an old backup or has rewritten the \
-                     ledger. To forget what this node has seen, run `quorate group leave {group} --clear`, and join \
+                     ledger. To forget what this node has seen, run `quorate group leave {group} --clear --keep-detached`, and join \
                      with a new seed from a member that you trust"
                 ))
         }

@@ -16,6 +16,7 @@ use quorate_replica::blocks::govern::{Intent, Request, Terms};
 use tokio::time::Instant;
 use uuid::Uuid;
 
+use super::groups::Clearing;
 use super::{NewGroup, Node, NodeError};
 use crate::data_dir::GroupRecord;
 use crate::govern::{self, Until};
@@ -77,7 +78,7 @@ impl Node {
 
     /// Removes a group whose founding as a consortium has not been completed. No caller has received its id.
     pub(super) fn remove_unfounded(&self, id: GroupId) {
-        if let Err(error) = self.clear_alone(id) {
+        if let Err(error) = self.clear_alone(id, Clearing::Everything) {
             tracing::warn!(%error, "a consortium that was not founded is still in the data directory");
         }
     }

@@ -27,6 +27,14 @@ use crate::groups::Hosted;
 use crate::limits::MAX_GROUPS;
 use crate::memory::noted_in;
 
+/// What the node removes of a group that it has left.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Clearing {
+    /// All but the detached values, which other nodes may not be able to replace.
+    Ledger,
+    Everything,
+}
+
 impl Node {
     /// The maps of a group, with all rights of this node's member.
     pub fn kv(&self, id: GroupId) -> Result<crate::kv::Store, NodeError> {
@@ -290,16 +298,25 @@ impl Node {
 
     /// Removes the data of a group that this node has left. The member's keys stay in the keystore.
     pub async fn clear_group(&self, id: GroupId) -> Result<(), NodeError> {
+        self.clear(id, Clearing::Everything).await
+    }
+
+    /// As [`Self::clear_group`], but the detached values stay, and the node has them again after a new join.
+    pub async fn clear_ledger(&self, id: GroupId) -> Result<(), NodeError> {
+        self.clear(id, Clearing::Ledger).await
+    }
+
+    async fn clear(&self, id: GroupId, clearing: Clearing) -> Result<(), NodeError> {
         let node = self.clone();
         self.change(async move {
             // Removing a ledger may take long, because it has many files.
-            let cleared = tokio::task::spawn_blocking(move || node.clear_alone(id)).await;
+            let cleared = tokio::task::spawn_blocking(move || node.clear_alone(id, clearing)).await;
             cleared.map_err(|_| NodeError::Stopping)?
         })
         .await
     }
 
-    pub(super) fn clear_alone(&self, id: GroupId) -> Result<(), NodeError> {
+    pub(super) fn clear_alone(&self, id: GroupId, clearing: Clearing) -> Result<(), NodeError> {
         if self.inner.groups.has(id) {
             return Err(NodeError::Joined);
         }
@@ -313,6 +330,9 @@ impl Node {
         // closed.
         self.inner.keystore.remove_recovering_keys(id)?;
         self.inner.incidents.remove(id);
+        if clearing == Clearing::Everything {
+            self.inner.files.remove_detached(id)?;
+        }
         Ok(self.inner.files.remove(id)?)
     }
 

@@ -4,6 +4,7 @@ use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_client::answers::detached::UnsavedValues;
 use quorate_crypto::member::MemberKey;
 use quorate_ledger::encoding::ids::GroupId;
 use quorate_p2p::Network;
@@ -179,8 +180,9 @@ impl Node {
         Ok(())
     }
 
-    /// Counts the backup with this ticket, and returns whether there is one. Blocks the calling thread.
-    pub fn confirm_backup(&self, ticket: u32) -> bool {
+    /// Counts the backup with this ticket, and returns what it lacks; `None` if there is no such backup. Blocks the
+    /// calling thread.
+    pub fn confirm_backup(&self, ticket: u32) -> Option<Vec<UnsavedValues>> {
         self.inner.last_backup.confirm(ticket)
     }
 

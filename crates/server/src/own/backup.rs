@@ -2,17 +2,19 @@
 //! may continue.
 
 use std::io::{self, Write};
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
+use futures::StreamExt as _;
 use quorate_client::answers::operations::{
     ArchiveRun, ArchiveStatus, ConfirmedBackup, ResumedGroup,
 };
 use quorate_node::archive::Archive;
-use quorate_node::backup::{LEFT_OUT, Ledgers, save};
+use quorate_node::backup::{BackupError, LEFT_OUT, Ledgers, save};
 use quorate_node::govern::Operation;
 use quorate_node::groups::Hosted;
 use tokio::sync::mpsc;
@@ -27,6 +29,8 @@ use crate::{ApiError, Context};
 
 /// Which ledgers a backup can have. The first is the default.
 const LEDGERS: &[&str] = &["needed", "all", "none"];
+/// How long the answer waits for the first part of a backup, or for its refusal. Proxies wait longer for a status.
+const FIRST_PART: Duration = Duration::from_secs(10);
 
 /// The paths of this module.
 pub fn endpoints() -> Vec<Endpoint> {
@@ -37,7 +41,7 @@ pub fn endpoints() -> Vec<Endpoint> {
             act("take backup").gives(Bytes)
             .note("the file; ledgers: needed (of groups whose only producer this node is), all, none; detached: also the bytes of detached values; ticket: a random number, with which the backup counts as the last one only when it is confirmed; the header quorate-left-out names groups that it lacks, because their descriptors cannot be read")),
         endpoint!(POST "/api/v1/backup", Backup, confirm,
-            "Confirms that the backup which was taken with this `ticket` is stored", [must("ticket", Integer)];
+            "Confirms that the backup which was taken with this `ticket` is stored, and says which detached values it lacks", [must("ticket", Integer)];
             act("confirm backup")),
         endpoint!(GET "/api/v1/archive", Archive, archive, "What the archive has of each group"),
         endpoint!(POST "/api/v1/archive", Archive, archive_now, "Sends what is new to the archive";
@@ -73,10 +77,15 @@ impl Write for BodyWriter {
 pub(crate) fn download(
     write: impl FnOnce(mpsc::Sender<io::Result<Vec<u8>>>) + Send + 'static,
 ) -> Response {
-    let (sender, mut parts) = mpsc::channel(MAX_BACKUP_PARTS);
+    let (sender, parts) = mpsc::channel(MAX_BACKUP_PARTS);
     tokio::task::spawn_blocking(move || write(sender));
+    file_of(None, parts)
+}
+
+fn file_of(first: Option<Vec<u8>>, mut rest: mpsc::Receiver<io::Result<Vec<u8>>>) -> Response {
     // The layer that compresses answers polls this once more after its end.
-    let parts = futures::stream::poll_fn(move |context| parts.poll_recv(context));
+    let rest = futures::stream::poll_fn(move |context| rest.poll_recv(context));
+    let parts = futures::stream::iter(first.map(Ok)).chain(rest);
     ([(header::CONTENT_TYPE, "application/octet-stream")], Body::from_stream(parts)).into_response()
 }
 
@@ -98,20 +107,33 @@ async fn take(State(ctx): State<Context>, params: Params) -> Result<Response, Ap
     let groups = groups.map_err(|error| ApiError::internal(error.to_string()))?;
     let groups = groups.with_detached(params.flag("detached", false)?);
     let left_out = groups.left_out();
-    let mut answer = download(move |sender| {
+    let (sender, mut parts) = mpsc::channel(MAX_BACKUP_PARTS);
+    tokio::task::spawn_blocking(move || {
         let out = BodyWriter(sender.clone());
         if let Err(error) = ctx.node.back_up_with_ticket(&groups, ledgers, ticket, out) {
             tracing::error!(%error, "a backup was not finished");
             // End the connection with an error, so that the client does not take the partial file for a
             // complete one.
-            let _ = sender.blocking_send(Err(io::Error::other(error.to_string())));
+            let _ = sender.blocking_send(Err(io::Error::other(error)));
         }
     });
+    let first = tokio::time::timeout(FIRST_PART, parts.recv()).await.ok().flatten();
+    let mut answer = file_of(first.transpose().map_err(refusal)?, parts);
     if !left_out.is_empty() {
         let ids = HeaderValue::try_from(left_out.join(",")).expect("ids are visible ASCII");
         answer.headers_mut().insert(LEFT_OUT, ids);
     }
     Ok(answer)
+}
+
+fn refusal(error: io::Error) -> ApiError {
+    let message = error.to_string();
+    match error.downcast::<BackupError>() {
+        Ok(BackupError::Group { .. }) => {
+            ApiError::invalid(message).hint("the node has made no backup")
+        }
+        _ => ApiError::internal(message),
+    }
 }
 
 fn bad_ticket() -> ApiError {
@@ -125,8 +147,8 @@ async fn confirm(
 ) -> Result<Json<ConfirmedBackup>, ApiError> {
     let ticket = input.number("ticket")?.and_then(|number| u32::try_from(number).ok());
     let ticket = ticket.ok_or_else(bad_ticket)?;
-    if blocking(move || ctx.node.confirm_backup(ticket)).await? {
-        return Ok(Json(ConfirmedBackup { ticket }));
+    if let Some(unsaved) = blocking(move || ctx.node.confirm_backup(ticket)).await? {
+        return Ok(Json(ConfirmedBackup { ticket, unsaved }));
     }
     Err(ApiError::invalid(format!("no finished backup with the ticket {ticket} waits for its confirmation"))
         .hint("take one with GET /api/v1/backup?ticket=NUMBER, and confirm it once, before the node restarts"))

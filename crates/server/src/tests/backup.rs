@@ -85,6 +85,11 @@ async fn a_backup_has_the_ledger_of_a_group_that_was_left() {
         let (status, answer) = host.post(path, body.clone()).await;
         assert_eq!((status.as_u16(), &answer["code"]), (429, &json!("busy")), "{answer}");
     }
+    let (status, answer) = host.get("/api/v1/backup").await;
+    assert!(
+        status.as_u16() == 400 && answer.to_string().contains(&gid),
+        "a refusal has its reason: {answer}"
+    );
     drop(reserved);
     host.good_post("/api/v2/group/join", join).await;
     assert!(host.node.reserve_left(group).await.expect("no backup").is_none(), "it is joined");

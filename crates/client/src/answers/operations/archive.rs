@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::answers::detached::UnsavedValues;
+
 /// What the archive has of each group.
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct ArchiveStatus {
@@ -33,6 +35,9 @@ pub struct ArchivedGroup {
 #[derive(Serialize, Deserialize, ToSchema)]
 pub struct ConfirmedBackup {
     pub ticket: u32,
+    /// For a backup with detached values, the groups of which it lacks some.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unsaved: Vec<UnsavedValues>,
 }
 
 /// A run that sends what is new to the archive.

@@ -1,0 +1,72 @@
+//! Reads the detached values of a stopped node. It repairs none, because only the other readers have the bytes.
+
+use std::path::Path;
+
+use quorate_ledger::encoding::ids::GroupId;
+use quorate_node::data_dir::detached_dir;
+use quorate_node::inventory::StoredValues;
+use quorate_node::keystore::Keystore;
+use quorate_storage::check::Problem;
+use quorate_storage::error::Corruption;
+
+use crate::output::count;
+
+/// What the operator does about a damaged value.
+const REMEDY: &str = "the running node fetches a damaged value from another reader; if the value has none, \
+                          restore a backup that was made with --detached";
+
+/// What the command has found in the values of one group.
+#[derive(Default)]
+pub struct Findings {
+    pub problems: Vec<Problem>,
+    /// What the command could not check, and what a crash can also explain.
+    pub warnings: Vec<String>,
+}
+
+pub fn examine(root: &Path, keystore: Option<&Keystore>, name: &str) -> Findings {
+    let mut findings = Findings::default();
+    let Some(id) = name.parse::<GroupId>().ok().filter(|id| detached_dir(root, *id).is_dir())
+    else {
+        return findings;
+    };
+    let mut warn = |what: &str| findings.warnings.push(format!("group {id}: {what}"));
+    let Some(keystore) = keystore else {
+        warn("its detached values are not checked, because that needs the keystore's password");
+        return findings;
+    };
+    let dir = format!("detached/{id}");
+    let checked = StoredValues::open(root, keystore, id, None)
+        .and_then(|values| Ok((values.store.check_all()?, values)));
+    let (damage, values) = match checked {
+        Ok(checked) => checked,
+        Err(error) => {
+            let hint = "the node cannot use any detached value of this group";
+            findings.problems.push(Problem {
+                file: dir,
+                offset: 0,
+                id: None,
+                what: error.to_string(),
+                hint,
+            });
+            return findings;
+        }
+    };
+    let missing = values.count().missing;
+    if missing > 0 {
+        warn(&format!(
+            "the node lacks pieces of {}: a transfer has not ended, or a file was removed",
+            count(missing, "detached value")
+        ));
+    }
+    let unidentified = values.store.unidentified() as u64;
+    if unidentified > 0 {
+        warn(&format!(
+            "{} in {dir} cannot be read: a crash has cut an upload, or the disk has damaged a value",
+            count(unidentified, "slot")
+        ));
+    }
+    findings.problems.extend(damage.into_iter().map(|Corruption { file, offset, id, what }| {
+        Problem { file: format!("{dir}/{file}"), offset, id, what, hint: REMEDY }
+    }));
+    findings
+}

@@ -1,0 +1,69 @@
+//! `backup`, `restore`, `doctor` and `group leave --clear` say what they find of detached values.
+
+use std::os::unix::fs::FileExt as _;
+
+use quorate_tests::prelude::*;
+
+use super::super::firms::{Consortium, PATIENT, field};
+use super::{FOR_BOB, MIB, files_in, random};
+
+#[tokio::test]
+async fn backup_and_doctor_report_a_damaged_value_and_save_the_others() {
+    let mut firms = Consortium::found(1, 1).await;
+    firms.attach("p1", "small", b"1200", "");
+    firms.attach("p1", "large", &random(MIB), "");
+    assert_eq!(firms.at("p1", "backup monday --detached")["unsaved"], json!([]));
+
+    // The node has not noticed this damage when the backup begins.
+    let files = files_in(&firms.blob_dir("p1"));
+    let large = files.iter().find(|(_, bytes)| bytes.len() > MIB).expect("a large value").0;
+    let file = std::fs::OpenOptions::new().write(true).open(large).expect("it opens");
+    file.write_all_at(b"rust", 5_000).expect("damaged");
+    let lacks = "lacks what is damaged on this node: 1 detached value";
+    let refusal = firms.refused("p1", "backup tuesday --detached");
+    assert!(refusal.contains(lacks), "{refusal}");
+
+    firms.net.kill("p1");
+    let dir = firms.net.data_dir("p1");
+    let before = files_in(&firms.blob_dir("p1"));
+    let wednesday = firms.net.file("wednesday");
+    let backup = firms.net.with_password(&["backup", &wednesday, "--detached", "--data-dir", &dir]);
+    assert!(!backup.status.success() && backup.errors().contains(lacks), "{backup:?}");
+    let doctor = firms.net.with_password(&["doctor", "--data-dir", &dir, "--output", "json"]);
+    assert!(!doctor.status.success(), "{doctor:?}");
+    assert!(
+        doctor.printed().contains("a detached value of 1048576 bytes is damaged"),
+        "{doctor:?}"
+    );
+    firms.net.with_password(&["doctor", "--data-dir", &dir, "--repair"]).succeeded();
+    assert!(files_in(&firms.blob_dir("p1")) == before, "a command has changed the files");
+
+    firms.net.restart("p1").await;
+    let restored = firms.restore("p1", "wednesday").await;
+    let found = json!({ "held": 1, "sole": null, "missing": 1, "damaged": 0 });
+    assert_eq!(restored["groups"][0]["detached"], found);
+    firms.net.stop().await;
+}
+
+#[tokio::test]
+async fn clearing_a_group_warns_of_the_only_copy_and_can_keep_it() {
+    let mut firms = Consortium::found(1, 2).await;
+    firms.admit("p2", "writer").await;
+    firms.attach("p2", "own", b"1200", FOR_BOB);
+    let seed = firms.at("p2", "group seed trade");
+    firms.at("p2", "group leave trade --clear --keep-detached");
+    firms.at("p2", &format!("group join {}", field(&seed, "seed")));
+    firms.is_well("p2").await;
+    firms.gives("p2", "own", b"1200");
+
+    // The node of a removed member gets no other warning.
+    firms.at("p1", &format!("group remove trade 'Bob Ltd' --wait {PATIENT}"));
+    firms.finds("p2", "retired").await;
+    let said = firms.read("p2", "group leave trade --clear");
+    assert!(
+        said.contains("destroys 1 detached value, and this node has the only copy of 1"),
+        "{said}"
+    );
+    assert!(files_in(&firms.blob_dir("p2")).is_empty());
+    firms.net.stop().await;
+}
