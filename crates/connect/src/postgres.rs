@@ -57,6 +57,9 @@ const ADD_CHANGES: &str = "alter table SCHEMA.writes add column step int not nul
     add column before bytea, add column before_known boolean not null default false, \
     drop constraint writes_pkey, add primary key (group_id, block, event, step)";
 
+/// The migration that follows [`ADD_CHANGES`].
+const ADD_JSON: &str = include_str!("postgres/json.sql");
+
 /// The keys that group `$1` has written after block `$2`, and the last earlier write to each of them.
 /// `ORDER` sorts the writes of a block.
 const WITHDRAWN: &str = "
@@ -121,14 +124,20 @@ async fn migrate(job: &Job<'_>, session: &mut Session) -> Result<(bool, bool)> {
     let has_hashes = session.finds(&format!("{columns} and attname = 'hashes'"), schema).await?
         || session.accepts(ADD_HASHES, &SqlState::INSUFFICIENT_PRIVILEGE).await?;
     let column = columns.replace(".copies", ".writes") + " and attname = 'before_known'";
-    let mut has_changes = session.finds(&column, schema).await?;
-    if !has_changes {
-        // The server builds the new primary key over all rows.
-        session.extra_time = SCAN_TIME;
-        has_changes = session.accepts(ADD_CHANGES, &SqlState::INSUFFICIENT_PRIVILEGE).await?;
-        session.extra_time = Duration::ZERO;
-    }
+    // The server builds the new primary key, and computes the JSON, over all rows.
+    session.extra_time = SCAN_TIME;
+    let has_changes = session.finds(&column, schema).await?
+        || session.accepts(ADD_CHANGES, &SqlState::INSUFFICIENT_PRIVILEGE).await?;
+    let column = columns.replace(".copies", ".state") + " and attname = 'value_json'";
+    let has_json = session.finds(&column, schema).await?
+        || session.accepts(ADD_JSON, &SqlState::INSUFFICIENT_PRIVILEGE).await?;
+    session.extra_time = Duration::ZERO;
     session.run("commit").await?;
+    if !has_json {
+        job.note(format!(
+            "the table {name}.state lacks the column value_json until the owner of the tables runs this command once"
+        ));
+    }
     if !has_hashes {
         job.note(format!(
             "this copy cannot notice another history or selection until the owner of its tables runs `{}`",

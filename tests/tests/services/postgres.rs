@@ -378,3 +378,32 @@ async fn rows_have_their_transaction_and_the_value_before_also_in_migrated_table
     );
     assert_eq!(chained, format!("{count}|t|t"));
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn no_value_breaks_a_query_of_the_json_column_also_in_an_earlier_copy() {
+    let (server, source) = (Server::start().await, SourceNode::start("cft").await);
+    let deep = "[".repeat(5000) + &"]".repeat(5000);
+    let values = [
+        r#"{"n":"a\u0000\\u0000"}"#,
+        r#"{"n":"\ude00\ud83d\ude00\ud83d"}"#,
+        r#"{"n":1e999999}"#,
+        "text",
+        &deep,
+    ];
+    for (key, value) in values.iter().enumerate() {
+        succeeds(&source.command(&format!("kv put m {key} {value}")), "");
+    }
+    let sink = server.sink("postgres", "postgres --map m");
+    let query = "select coalesce(value_json ->> 'n', value_json::text, '-') from quorate.state order by key";
+    let expected = r"a␀\u0000 �😀� 1e999999 - -";
+    succeeds(&source.copy(&sink), "copied 5 events");
+    assert_eq!(server.ask(query), expected);
+
+    server.execute("alter table quorate.state drop value_json; drop function quorate.as_json");
+    succeeds(&source.copy(&sink), "copied 0 events");
+    assert_eq!(server.ask(query), expected);
+    // An earlier release sets only the bytes.
+    server.execute(r"update quorate.state set value = '\xff00'");
+    assert_eq!(server.ask(query), "- - - - -");
+}
