@@ -35,6 +35,9 @@ pub const MAX_COPIED_PAGES: u64 = 32;
 pub const MAX_EARLY_ROWS: usize = 262_144;
 /// Maximum number of long values of which a source remembers that the ledger has their pieces: 2 MiB of hashes.
 pub const MAX_REMEMBERED_VALUES: usize = 65_536;
+/// Maximum number of events of a table without a key that a sweep holds until it finds their row's deletion: about
+/// 200 MiB. The default quota has room for fewer events.
+pub const MAX_CHAINED_EVENTS: usize = 1024 * 1024;
 /// Digits after the point up to which a number is spelled after a change of its type. Each costs a hash in an event.
 pub const MAX_SPELLED_SCALE: usize = 6;
 /// Levels of JSON that are sorted for a comparison after such a change, which bounds the stack.

@@ -25,6 +25,7 @@ mod packer;
 pub mod pgoutput;
 pub mod prove;
 mod publication;
+mod quota;
 pub mod reader;
 pub mod record;
 mod recorder;
@@ -46,6 +47,7 @@ pub use self::erase::erase;
 pub use self::group::CREATE_GROUP;
 use self::group::Terms;
 use self::ledger::Ledger;
+use self::quota::Quota;
 use self::record::{ABOUT_KEY, About, Maps, Reason, Table};
 use self::recorder::Recorder;
 use crate::Error;
@@ -115,6 +117,7 @@ struct State {
     /// Whether the last connection has written to the ledger, and has lasted some seconds.
     has_worked: Cell<bool>,
     seq: Cell<u64>,
+    quota: Quota,
     /// Since when the ledger may lack a committed transaction, in milliseconds since 1970.
     lacks_since: Cell<Option<i64>>,
 }
@@ -188,10 +191,25 @@ pub async fn record(job: &Job<'_>) -> Result<u64, Error> {
     metrics::counter!("quorate_source_gaps_total", &job.labels()).increment(0);
     metrics::gauge!("quorate_source_last_gap_timestamp_seconds", &job.labels()).set(0.0);
     let (mut pause, mut failing_since, mut said) = (PAUSES[0], Instant::now(), String::new());
+    let mut needs_room = false;
     loop {
         state.show(job, false, None);
-        let error = match session::run(job, &state).await {
+        let ended = if needs_room {
+            quota::make_room(job, &state).await
+        } else {
+            session::run(job, &state).await
+        };
+        let error = match ended.map_err(|error| state.quota.tolerate(job, error)) {
+            Ok(()) if needs_room => {
+                needs_room = false;
+                failing_since = Instant::now();
+                continue;
+            }
             Ok(()) => return Ok(state.seq.get()),
+            Err(SinkError::Lasting(error)) if quota::is_exceeded(&error) => {
+                needs_room = true;
+                continue;
+            }
             Err(SinkError::Lasting(error)) => {
                 if state.has_slot.get() {
                     let slot = job.slot();
@@ -228,8 +246,10 @@ pub async fn statements(job: &Job<'_>) -> Result<Vec<String>, Error> {
         session::identify(job, &state, &database, stored.as_ref()).await?;
         let mut statements =
             setup::plan(job, &database, &ledger.list::<Table>(&maps.tables()).await?).await?;
+        statements.extend(guard::creation(job, &database).await?);
         if job.hashes {
             statements.extend(hashes::creation(&database).await?);
+            statements.extend(hashes::grants(&database).await?.for_owners);
         }
         if setup::slot(&database, &job.slot()).await?.is_none() {
             statements.push(setup::slot_creation(&database, &job.slot()));
@@ -271,8 +291,10 @@ async fn try_remove(job: &Job<'_>) -> Result<Vec<String>> {
         setup::drop_slot(&database, &name).await?;
         done.push(format!("dropped the slot {name}"));
     }
-    let mut statements = guard::undoing(job, &database).await?;
-    statements.extend(publication::undoing(job, &database).await?);
+    if guard::remove(job, &database).await? {
+        done.push(format!("dropped the event trigger {}", job.default_slot()));
+    }
+    let statements = publication::undoing(job, &database).await?;
     if !statements.is_empty() {
         match setup::alter(job, &database, &statements).await {
             Ok(()) => done.push(format!("dropped the publication {}", job.default_slot())),

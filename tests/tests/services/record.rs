@@ -8,6 +8,7 @@ mod hashes;
 mod migrations;
 mod names;
 mod operation;
+mod quota;
 mod readers;
 mod snapshots;
 mod tables;

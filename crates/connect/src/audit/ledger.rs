@@ -65,6 +65,10 @@ struct Block {
     entries: Vec<Table>,
     /// They wait for the entries, which a block has after them.
     events: Vec<Written>,
+    /// The ids of the transactions that have written the position.
+    positioned: Vec<String>,
+    /// The transactions that have deleted keys of rows, each with what the audit reports unless it is the source's.
+    deleting: BTreeMap<String, String>,
 }
 
 /// An event in a map.
@@ -314,6 +318,10 @@ impl<'a> Ledger<'a> {
         let origin = write.origin.unwrap_or_default();
         let time = origin.time.and_then(|time| time.parse().ok()).unwrap_or_default();
         self.block.stamp = Stamp { block, time };
+        let trx = origin.trx_id.unwrap_or_default();
+        if is_position {
+            self.block.positioned.push(trx.clone());
+        }
         let understood = match (&write.key, &write.value) {
             (Some(key), Some(piece)) if map == Maps(name).values() => {
                 self.long_values.add(key, piece)?;
@@ -325,9 +333,15 @@ impl<'a> Ledger<'a> {
         };
         if !understood {
             let (key, sender) = (write.key.unwrap_or_default(), origin.sender.unwrap_or_default());
-            self.foreign(format!(
+            let text = format!(
                 "the key {key:?} of the map {map:?} has a write by {sender} that no source makes"
-            ));
+            );
+            // A source frees keys near its quota. That hides nothing, because the audit has read their events.
+            if write.deleted && self.tables.contains_key(map) {
+                self.block.deleting.insert(trx, text);
+            } else {
+                self.foreign(text);
+            }
         }
         Ok(())
     }
@@ -435,6 +449,12 @@ impl<'a> Ledger<'a> {
         let mut events = std::mem::take(&mut self.block.events);
         events.sort_by_key(|event| event.seq);
         events.iter().try_for_each(|event| self.sort(event))?;
+        for trx in self.block.positioned.drain(..) {
+            self.block.deleting.remove(&trx);
+        }
+        for text in std::mem::take(&mut self.block.deleting).into_values() {
+            self.foreign(text);
+        }
         // A member that may write to the maps could otherwise slip in an event that passes for an old one.
         let (after, last) = (self.block.after, self.position.as_ref().map_or(0, |it| it.seq));
         self.block.seqs.sort_unstable();

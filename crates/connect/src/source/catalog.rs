@@ -92,9 +92,6 @@ pub struct Described {
     /// The names of its generated columns.
     #[serde(skip)]
     pub generated: Vec<String>,
-    /// Whether one of these is not stored.
-    #[serde(skip)]
-    pub has_virtual: bool,
 }
 
 #[derive(Deserialize)]
@@ -121,7 +118,6 @@ impl Described {
                 let value = event::value(column.type_oid, missing_text.as_deref());
                 table.columns.push(Column { missing: Some(Missing { value }), ..column });
             } else {
-                table.has_virtual |= generated == "v";
                 table.generated.push(column.name);
             }
         }

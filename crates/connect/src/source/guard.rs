@@ -1,66 +1,98 @@
 //! An event trigger that keeps the source's publication fit for the application within each migration.
 //!
 //! The source itself sees a migration only after it has been committed. Until then PostgreSQL refuses the updates of a
-//! published table that has lost its key, also those of the migration itself. Only a superuser can create the trigger.
+//! published table that has lost its key, also those of the migration itself.
+//!
+//! PostgreSQL lets only a superuser create an event trigger, but hosted servers allow it to roles of their own. No
+//! query tells that, so the source tries.
 
 use tokio_postgres::types::Type;
 
-use super::Job;
 use super::database::Database;
-use crate::error::Result;
+use super::publication::IDENTITY;
+use super::{Job, setup};
+use crate::error::{Result, SinkError};
 
-/// Creates the function of the trigger. It has the schema and the publication in place of `{name}`.
-const FUNCTION: &str = include_str!("guard.sql");
+/// The commands that can create a partition, or change a key. A `DROP … CASCADE` can take a key's column with it.
+const COMMANDS: &str = "'CREATE TABLE', 'CREATE SCHEMA', 'ALTER TABLE', 'DROP INDEX', 'DROP TYPE', 'DROP DOMAIN', \
+    'DROP COLLATION', 'DROP EXTENSION', 'DROP SCHEMA', 'DROP OWNED'";
 
 /// What the operator of a source without the trigger should know.
-const ADVICE: &str = "a migration that drops a table's key makes its updates fail for some seconds. To prevent that, start the \
-    source once as a superuser, which installs an event trigger";
+const ADVICE: &str = "a migration that drops a table's key can make its updates fail for some seconds. To prevent that, \
+    start the source once as a superuser, or as another role that may create event triggers";
 
-/// Whether the trigger's schema exists, and whether the role is a superuser.
-async fn find(name: &str, database: &Database) -> Result<(bool, bool)> {
-    let sql = "select to_regnamespace($1) is not null, current_setting('is_superuser')::bool";
-    let found = database.one(sql, &[(&name, Type::TEXT)]).await?;
-    Ok((found.get(0), found.get(1)))
+/// The body of the trigger's function, on one line as `--dry-run` prints each statement.
+fn body(name: &str) -> String {
+    let one_line = |sql: &str| {
+        Vec::from_iter(sql.lines().map(str::trim).filter(|line| !line.starts_with("--"))).join(" ")
+    };
+    one_line(include_str!("guard.sql"))
+        .replace("{identity}", &one_line(IDENTITY))
+        .replace("{name}", name)
 }
 
-/// The statements that create the trigger, if it is missing and the role can. Otherwise a new record gets advice.
-pub async fn creation(job: &Job<'_>, database: &Database, is_new: bool) -> Result<Vec<String>> {
-    let name = job.default_slot();
-    let (exists, is_superuser) = find(&name, database).await?;
-    if !exists && !is_superuser && is_new {
-        job.note(ADVICE);
-    }
-    if exists || !is_superuser {
+/// The statements that drop the trigger; none if its schema does not exist.
+async fn removal(name: &str, database: &Database) -> Result<Vec<String>> {
+    let sql = "select from pg_namespace where nspname = $1";
+    if database.query(sql, &[(&name, Type::TEXT)]).await?.is_empty() {
         return Ok(Vec::new());
     }
-    // `--dry-run` prints each statement on one line.
-    let code = FUNCTION.lines().map(str::trim).filter(|line| !line.starts_with("--"));
-    // The schema is new, so no other role can own or replace the function, which runs as the superuser.
     Ok(vec![
-        format!("create schema {name};"),
-        Vec::from_iter(code).join(" ").replace("{name}", &name),
-        format!(
-            "create event trigger {name} on ddl_command_end when tag in ('CREATE TABLE', 'ALTER TABLE', 'DROP INDEX') \
-             execute function {name}.guard();"
-        ),
-    ])
-}
-
-/// The statements that drop the trigger. A role that cannot run them gets them as a note.
-pub async fn undoing(job: &Job<'_>, database: &Database) -> Result<Vec<String>> {
-    let name = job.default_slot();
-    let statements = [
         format!("drop event trigger if exists {name};"),
         format!("drop function if exists {name}.guard();"),
         format!("drop schema {name};"),
-    ];
-    Ok(match find(&name, database).await? {
-        (true, true) => statements.into(),
-        (true, false) => {
-            let statements = statements.join(" ");
-            job.note(format!("to drop the event trigger, a superuser runs: {statements}"));
-            Vec::new()
+    ])
+}
+
+/// The statements that create the trigger, or replace that of another release. There are none if an administrator has
+/// disabled the trigger, or if the publication is not the source's own.
+pub async fn creation(job: &Job<'_>, database: &Database) -> Result<Vec<String>> {
+    let name = job.default_slot();
+    let body = body(&name);
+    let sql = "select from pg_event_trigger join pg_proc f on f.oid = evtfoid \
+        where evtname = $1 and (evtenabled = 'D' or evtenabled = 'A' and prosrc = $2)";
+    let kept = database.query(sql, &[(&name, Type::TEXT), (&body, Type::TEXT)]).await?;
+    if !kept.is_empty() || job.publication() != name {
+        return Ok(Vec::new());
+    }
+    // The schema is always new, so no other role can own or replace the function, which runs with this role's rights.
+    let mut statements = removal(&name, database).await?;
+    statements.extend([
+        format!("create schema {name};"),
+        format!(
+            "create function {name}.guard() returns event_trigger language plpgsql security definer \
+             set search_path = pg_catalog, pg_temp set lock_timeout = '200ms' as $${body}$$;"
+        ),
+        format!(
+            "create event trigger {name} on ddl_command_end when tag in ({COMMANDS}) execute function {name}.guard();"
+        ),
+        // Migrations set `session_replication_role` to turn foreign keys off, which also stops an ordinary trigger.
+        format!("alter event trigger {name} enable always;"),
+    ]);
+    Ok(statements)
+}
+
+/// Runs the statements of [`creation`]. If the server refuses them, the source goes on and advises the operator.
+pub async fn install(job: &Job<'_>, database: &Database) -> Result<()> {
+    let statements = creation(job, database).await?;
+    match setup::alter(job, database, &statements).await {
+        Err(SinkError::Lasting(_)) => {
+            job.note(format!(
+                "this role cannot install or update the source's event trigger, so {ADVICE}"
+            ));
+            Ok(())
         }
-        (false, _) => Vec::new(),
-    })
+        other => other,
+    }
+}
+
+/// Drops the trigger, and returns whether it has done so. A role that cannot drop it gets the statements as a note.
+pub async fn remove(job: &Job<'_>, database: &Database) -> Result<bool> {
+    let statements = removal(&job.default_slot(), database).await?;
+    if setup::alter(job, database, &statements).await.is_err() {
+        let statements = statements.join(" ");
+        job.note(format!("to drop the event trigger, its owner or a superuser runs: {statements}"));
+        return Ok(false);
+    }
+    Ok(!statements.is_empty())
 }

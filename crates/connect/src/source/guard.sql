@@ -1,10 +1,9 @@
-create function {name}.guard() returns event_trigger language plpgsql
-security definer set search_path = pg_catalog, pg_temp set lock_timeout = '200ms' as $$
+-- The body of the event trigger's function. guard.rs fills in the source's name and identity.sql.
 declare
     published oid[] := array(select prrelid from pg_publication_rel r
         join pg_publication p on p.oid = prpubid where pubname = '{name}');
-    noted oid[] := array(select prrelid from pg_publication_rel r
-        join pg_publication p on p.oid = prpubid where pubname = '{name}_notes');
+    notes oid := (select oid from pg_publication where pubname = '{name}_notes');
+    noted oid[] := array(select prrelid from pg_publication_rel where prpubid = notes);
     callers text;
     t record;
 begin
@@ -13,33 +12,32 @@ begin
     if published || noted = '{}' or callers like '%{name}.guard()%{name}.guard()%' then
         return;
     end if;
-    -- An identity that the application sets itself must outlast `source remove`.
-    if tg_tag = 'ALTER TABLE' and current_query() ~* 'replica[[:space:]]+identity[[:space:]]+full' then
-        for t in select distinct c.oid::regclass as name from pg_event_trigger_ddl_commands()
-            join pg_class c on c.oid = objid where relkind = 'r' and c.oid = any(noted)
-        loop
-            execute format('alter publication {name}_notes drop table only %s', t.name);
-        end loop;
-    end if;
+    -- An identity that the application sets itself is not the source's to take back.
+    for t in select distinct c.oid, c.oid::regclass as name from pg_event_trigger_ddl_commands()
+        join pg_class c on c.oid = objid where relkind = 'r' and c.oid = any(noted)
+        and (relreplident <> 'f' or exists (
+            select from string_to_table(lower(concat(current_query(), ';', callers)), ';') as command
+            where command ~ 'replica[[:space:]]+identity[[:space:]]+full' and strpos(command, lower(relname)) > 0))
+    loop
+        execute format('alter publication {name}_notes drop table only %s', t.name);
+        noted := array_remove(noted, t.oid);
+    end loop;
     -- Only the tables that the migration has locked, so that it waits for no other.
-    for t in select c.oid, c.oid::regclass as name, relreplident = 'f' as is_full,
-        not (above || c.oid) && published as joins,
-        exists (select from pg_index where indrelid = c.oid and indimmediate and indisvalid
-            and case relreplident when 'i' then indisreplident when 'd' then indisprimary end) as has_key,
-        exists (select from pg_attribute where attrelid = c.oid and attgenerated = 'v') as has_virtual
+    for t in select c.oid, c.oid::regclass as name, ({identity}) as need, not (above || c.oid) && published as joins,
+        exists (select from pg_publication_rel r
+            where prpubid = notes and prrelid = c.oid and age(r.xmin) <= 0) as is_just_noted
         from pg_class c, lateral (select array(select relid::oid from pg_partition_ancestors(c.oid)
             where relid <> c.oid)) as a (above)
         where relkind = 'r' and relpersistence = 'p' and ((above || c.oid) && published or above && noted)
         and c.oid = any(array(select relation from pg_locks where pid = pg_backend_pid()
             and mode in ('AccessExclusiveLock', 'ShareUpdateExclusiveLock')))
     loop
-        if t.has_virtual and not t.has_key then
+        if t.need = 'refuse' then
             if t.oid = any(published) then
                 execute format('alter publication {name} drop table only %s', t.name);
             end if;
             continue;
-        end if;
-        if not t.has_key and not t.is_full then
+        elsif t.need = 'full' then
             execute format('alter table %s replica identity full', t.name);
             if not exists (select from pg_publication where pubname = '{name}_notes') then
                 create publication {name}_notes with (publish = '');
@@ -49,6 +47,12 @@ begin
             if t.oid <> all(noted) then
                 execute format('alter publication {name}_notes add table only %s', t.name);
             end if;
+        -- A table that had no key before this transaction keeps FULL until the source has copied it under its key.
+        elsif t.need = 'default' or t.need = 'release' and t.is_just_noted then
+            execute format('alter table %s replica identity default', t.name);
+            if t.oid = any(noted) then
+                execute format('alter publication {name}_notes drop table only %s', t.name);
+            end if;
         end if;
         if t.joins then
             execute format('alter publication {name} add table only %s', t.name);
@@ -57,4 +61,4 @@ begin
 exception when others then
     -- The migration must not fail here. The source repairs the same things at its next check.
     raise log 'quorate: %', sqlerrm;
-end $$;
+end

@@ -17,7 +17,8 @@ use super::database::{Database, Parameter, sort};
 use super::event::{Change, Event, Formerly, Op, Row, is_unavailable};
 use super::record::Table;
 use super::spelling::spellings;
-use crate::error::{Result, lasting, passing};
+use super::{Job, setup};
+use crate::error::{Result, SinkError, lasting, passing};
 
 /// The only field of a hashed row of a table without a key. No column can have this name.
 pub const WHOLE_ROW: &str = "";
@@ -107,6 +108,45 @@ pub(super) async fn creation(database: &Database) -> Result<Vec<String>> {
         .enumerate()
         .filter(|it| !found.get::<_, bool>(it.0));
     Ok(missing.map(|(_, statement)| format!("{statement};")).collect())
+}
+
+/// The statements that open the table of salts to the roles whose `pg_dump` would fail only because of it.
+#[derive(Default)]
+pub(super) struct Grants {
+    /// For the roles that own the database or one of its tables. The source runs these.
+    pub for_owners: Vec<String>,
+    /// For the roles that only read. The table has the keys of deleted rows, so an administrator decides.
+    for_readers: Vec<String>,
+}
+
+pub(super) async fn grants(database: &Database) -> Result<Grants> {
+    let mut grants = Grants::default();
+    for row in database.query(include_str!("dumpers.sql"), &[]).await? {
+        let role: &str = row.get(0);
+        let is_owner: bool = row.get(1);
+        let statements = if is_owner { &mut grants.for_owners } else { &mut grants.for_readers };
+        statements.push(format!("grant usage on schema quorate to {role};"));
+        statements.push(format!("grant select on quorate.salts to {role};"));
+    }
+    Ok(grants)
+}
+
+/// Lets the owners read the table of salts, and tells the operator of each role whose dump still fails.
+pub(super) async fn keep_dumps_working(job: &Job<'_>, database: &Database) -> Result<()> {
+    let granted = setup::alter(job, database, &grants(database).await?.for_owners).await;
+    if matches!(granted, Err(SinkError::Passing(_))) {
+        return granted;
+    }
+    // The server only warns a role that may not grant, so the source asks what is still missing.
+    let Grants { for_owners, for_readers } = grants(database).await?;
+    let missing = [for_owners, for_readers].concat().join(" ");
+    if !missing.is_empty() {
+        job.note(format!(
+            "pg_dump fails for a role that cannot read quorate.salts. If these roles make dumps, an administrator \
+             runs: {missing}"
+        ));
+    }
+    Ok(())
 }
 
 impl<'a> Hashes<'a> {

@@ -13,7 +13,8 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_client::answers::kv::{TransactionStatus, TxStatus};
+use quorate_client::answers::error::Cause;
+use quorate_client::answers::kv::{Listed, TransactionStatus, TxStatus};
 use quorate_client::calls::kv::{Consistency, KeyRange};
 use quorate_client::{ApiError, KvApi};
 use serde::Serialize;
@@ -34,18 +35,23 @@ const DECISION_TIME: Duration = Duration::from_secs(30);
 pub struct Put {
     pub map: Arc<str>,
     pub key: String,
-    pub value: String,
+    /// `None` deletes the key.
+    pub value: Option<String>,
 }
 
 impl Put {
     pub fn json(map: impl Into<Arc<str>>, key: String, value: &impl Serialize) -> Self {
-        Self { map: map.into(), key, value: serde_json::to_string(value).expect("it is JSON") }
+        Self {
+            map: map.into(),
+            key,
+            value: Some(serde_json::to_string(value).expect("it is JSON")),
+        }
     }
 
     /// About its size in a transaction. A control character counts as the 6 bytes that it takes in a request.
     pub fn bytes(&self) -> usize {
         let size = |text: &str| text.len() + 5 * text.bytes().filter(u8::is_ascii_control).count();
-        self.map.len() + size(&self.key) + size(&self.value) + 16
+        self.map.len() + size(&self.key) + self.value.as_deref().map_or(0, size) + 16
     }
 }
 
@@ -123,6 +129,23 @@ fn waits(message: &str) -> SinkError {
     SinkError::Passing(Error::failed(message, hint))
 }
 
+/// The error for a transaction that a block has refused. A full quota has the same form as in the node's own answer.
+fn refusal(reason: &str) -> SinkError {
+    let message = format!("the group refuses a transaction: {reason}");
+    let hint = "the group's writers, rules and quota must allow the writes of this node's member";
+    if reason != "quota" {
+        return lasting(message, hint);
+    }
+    sort(ApiError::Refused {
+        status: 403,
+        message,
+        code: "QuotaExceeded".to_owned(),
+        cause: Some(Cause::OverQuota),
+        hint: hint.to_owned(),
+        details: None,
+    })
+}
+
 /// Reads a value of the source's maps.
 pub fn parse<T: DeserializeOwned>(map: &str, value: &[u8]) -> Result<T> {
     serde_json::from_slice(value).map_err(|error| {
@@ -131,12 +154,17 @@ pub fn parse<T: DeserializeOwned>(map: &str, value: &[u8]) -> Result<T> {
     })
 }
 
+async fn page(kv: &KvApi, map: &str, from: Option<&str>) -> Result<Listed> {
+    let range = KeyRange { from, ..KeyRange::default() };
+    kv.list(map, range, 1000, Consistency::Committed).await.map_err(sort)
+}
+
 /// All final values of a map.
 pub async fn list<T: DeserializeOwned>(kv: &KvApi, map: &str) -> Result<Vec<T>> {
-    let (mut values, mut from) = (Vec::new(), None);
+    let mut values = Vec::new();
+    let mut from: Option<String> = None;
     loop {
-        let range = KeyRange { from: from.as_deref(), ..KeyRange::default() };
-        let page = kv.list(map, range, 1000, Consistency::Committed).await.map_err(sort)?;
+        let page = page(kv, map, from.as_deref()).await?;
         for (_, value) in page.entries {
             values.push(parse(map, &value.unwrap_or_default())?);
         }
@@ -167,10 +195,10 @@ impl<'a> Ledger<'a> {
             let queue = self.queue.borrow();
             let mut puts = queue.lines.iter().flat_map(|queued| &queued.line.puts);
             let put = puts.rfind(|put| put.key == key && *put.map == *map);
-            put.map(|put| parse(map, put.value.as_bytes()))
+            put.map(|put| put.value.as_ref().map(|value| parse(map, value.as_bytes())))
         };
         match queued {
-            Some(value) => value.map(Some),
+            Some(value) => value.transpose(),
             None => self.read(map, key).await?.map(|value| parse(map, &value)).transpose(),
         }
     }
@@ -189,6 +217,11 @@ impl<'a> Ledger<'a> {
     /// All final values of a map.
     pub async fn list<T: DeserializeOwned>(&self, map: &str) -> Result<Vec<T>> {
         list(&self.kv, map).await
+    }
+
+    /// The final entries of a map, from the token of the page before.
+    pub async fn page(&self, map: &str, from: Option<&str>) -> Result<Listed> {
+        page(&self.kv, map, from).await
     }
 
     async fn until(&self, holds: impl Fn(&Queue) -> bool) {
@@ -290,9 +323,7 @@ impl<'a> Ledger<'a> {
             && let Some(reason) = self.decided(done).await?.reason
             && !["condition_failed", "trx_dropped", "trx_expired"].contains(&reason.as_str())
         {
-            let hint =
-                "the group's writers, rules and quota must allow the writes of this node's member";
-            return Err(lasting(format!("the group refuses a transaction: {reason}"), hint));
+            return Err(refusal(&reason));
         }
         self.settle(done);
         let queue = &mut *self.queue.borrow_mut();
@@ -310,17 +341,19 @@ fn text_of(name: &str, line: &Line) -> String {
         op: &'a str,
         map: &'a str,
         key: &'a str,
-        value: &'a str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        value: Option<&'a str>,
         #[serde(skip_serializing_if = "Option::is_none")]
         expected: Option<&'a str>,
     }
     let expected = line.before.as_deref();
-    let position = Operation { op: "cas", map: POSITIONS, key: name, value: &line.after, expected };
+    let position =
+        Operation { op: "cas", map: POSITIONS, key: name, value: Some(&line.after), expected };
     let puts = line.puts.iter().map(|Put { map, key, value }| Operation {
-        op: "put",
+        op: if value.is_some() { "put" } else { "delete" },
         map,
         key,
-        value,
+        value: value.as_deref(),
         expected: None,
     });
     let ops = Vec::from_iter(std::iter::once(position).chain(puts));

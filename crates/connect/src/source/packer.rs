@@ -76,7 +76,12 @@ impl Packer {
     /// The value of a key in the line that is not whole yet.
     pub fn get(&self, map: &str, key: &str) -> Option<&str> {
         let put = self.puts.iter().find(|put| put.key == key && *put.map == *map);
-        put.map(|put| put.value.as_str())
+        put.and_then(|put| put.value.as_deref())
+    }
+
+    /// Forgets which long values the ledger has, because a sweep may delete their pieces.
+    pub fn forget_values(&mut self) {
+        self.stored.clear();
     }
 
     pub fn add(&mut self, Step { changes, mut puts, mark, ts_ms, is_last }: Step) {
@@ -84,7 +89,7 @@ impl Packer {
         for (map, Change { key, mut event, beside, .. }) in changes {
             let key = key.unwrap_or_else(|| seq_key(event.source.seq));
             let mut put = Put::json(map, key, &Written { event: &event, beside: &beside });
-            if put.value.len() > MAX_ROW_BYTES {
+            if put.value.as_ref().is_some_and(|value| value.len() > MAX_ROW_BYTES) {
                 event.before.iter_mut().chain(&mut event.after).for_each(|row| self.shorten(row));
                 put = Put::json(put.map, put.key, &Written { event: &event, beside: &beside });
             }
@@ -146,7 +151,7 @@ impl Packer {
                     .expect("a character fits");
                 let (map, key) = (Arc::clone(&self.values), format!("{hash}/{pieces:05}"));
                 if is_new {
-                    self.append(vec![Put { map, key, value: piece.to_owned() }]);
+                    self.append(vec![Put { map, key, value: Some(piece.to_owned()) }]);
                 }
                 pieces += 1;
             }
@@ -211,8 +216,9 @@ mod tests {
         let lines = packed(&[("a", &long)]);
         let puts = Vec::from_iter(lines.iter().flat_map(|line| &line.puts));
         let (event, pieces) = puts.split_last().expect("puts");
-        assert_eq!(String::from_iter(pieces.iter().map(|put| put.value.as_str())), long);
-        let event: Event = serde_json::from_str(&event.value).expect("an event");
+        assert_eq!(String::from_iter(pieces.iter().filter_map(|put| put.value.as_deref())), long);
+        let event: Event =
+            serde_json::from_str(event.value.as_deref().expect("a value")).expect("an event");
         let reference = &event.after.expect("a row")["v"];
         assert!(is_same(reference, &long.into()) && !is_same(reference, &"€".into()));
         assert_eq!(reference["pieces"], pieces.len());

@@ -11,7 +11,7 @@ use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::anchor::Anchor;
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::proofs::anchored::{Facts, KeyFact, ProvedClaim, WriteFact};
-use quorate_ledger::proofs::{ProofFile, Trust};
+use quorate_ledger::proofs::{Content, ProofFile, Trust};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -328,6 +328,11 @@ impl RowFile {
             Revision { write, event }
         };
         let mut revisions = Vec::from_iter(writes.into_iter().rev().map(revision));
+        // The source frees the key of a row that is gone, which is no event. The proof shows any other deletion.
+        revisions.dedup_by(|next, last| {
+            let is_gone = |it: &Event| it.after.is_none() || it.source.seq < table.since;
+            next.write.entry.content == Content::Absent && last.event.as_ref().is_some_and(is_gone)
+        });
         if let Some(salt) = salt {
             self.reveal(&salt, &table, &mut revisions);
         }

@@ -8,9 +8,9 @@
 //! the source has given `REPLICA IDENTITY FULL`, and the partitioned tables whose partitions it adds one by one. Unlike
 //! a list of names or OIDs, it outlasts both renamings and dumps.
 //!
-//! `guard.sql` follows the same rules within a migration, where a superuser has installed it.
+//! [`IDENTITY`] decides which identity a table needs, both here and in the event trigger.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tokio_postgres::types::Type;
 
@@ -22,6 +22,18 @@ use crate::error::Result;
 
 /// The first `server_version_num` that checks the generated columns of a replica identity.
 const CHECKS_GENERATED: i32 = 180_000;
+
+/// The query for the [`Need`] of one table.
+pub const IDENTITY: &str = include_str!("identity.sql");
+
+/// What must become of a table's replica identity. `identity.sql` describes the cases.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Need {
+    Full,
+    Default,
+    Release,
+    Refuse,
+}
 
 /// The hint for [`Alteration::Refuse`].
 pub const REMEDY: &str =
@@ -77,6 +89,14 @@ impl Found {
         statements
     }
 
+    /// The statement that takes a table out, if it is a member.
+    fn remove(&mut self, table: &Described) -> Option<String> {
+        let was_member = self.members.remove(&table.oid);
+        was_member.then(|| {
+            format!("alter publication {} drop table only {};", self.name, table.name.sql())
+        })
+    }
+
     fn create(&mut self, options: &str) -> Vec<String> {
         let is_missing = !std::mem::replace(&mut self.exists, true);
         Vec::from_iter(is_missing.then(|| format!("create publication {}{options};", self.name)))
@@ -85,6 +105,50 @@ impl Found {
 
 fn full(table: &Described) -> String {
     format!("alter table {} replica identity full;", table.name.sql())
+}
+
+/// The statements that give a table the default identity. The note goes first, or the event trigger would drop it too.
+fn reset(table: &Described, memory: &mut Found) -> Vec<String> {
+    let mut statements = Vec::from_iter(memory.remove(table));
+    statements.push(format!("alter table {} replica identity default;", table.name.sql()));
+    statements
+}
+
+/// What these tables need, by their OIDs. A table with the right identity has no entry.
+async fn needs(database: &Database, memory: &Found, oids: &[u32]) -> Result<BTreeMap<u32, Need>> {
+    let sql = format!(
+        "select c.oid, ({IDENTITY}) from pg_class c, (select $2) as n (noted) where c.oid = any($1)"
+    );
+    let noted = Vec::from_iter(memory.members.iter().copied());
+    let mut needs = BTreeMap::new();
+    for row in database.query(&sql, &[(&oids, Type::OID_ARRAY), (&noted, Type::OID_ARRAY)]).await? {
+        let need = match row.get::<_, Option<&str>>(1) {
+            None => continue,
+            Some("full") => Need::Full,
+            Some("default") => Need::Default,
+            Some("release") => Need::Release,
+            Some(_) => Need::Refuse,
+        };
+        needs.insert(row.get(0), need);
+    }
+    Ok(needs)
+}
+
+/// Takes back the source's `REPLICA IDENTITY FULL` from tables that have got a primary key. `copied` are the tables
+/// with a snapshot under that key: before the snapshot, only whole old rows let an audit tie changes to earlier rows.
+pub async fn releases(
+    job: &Job<'_>,
+    database: &Database,
+    copied: &[u32],
+) -> Result<Vec<Alteration>> {
+    if copied.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut memory = Found::memory(job, database).await?;
+    let mut released = needs(database, &memory, copied).await?;
+    released.retain(|_, need| *need == Need::Release);
+    let tables = database.describe(&Vec::from_iter(released.into_keys())).await?;
+    Ok(tables.iter().map(|table| Alteration::Run(reset(table, &mut memory))).collect())
 }
 
 /// What the publication and its tables need, and which tables then join it. `chosen` are those of `--table`.
@@ -150,13 +214,14 @@ pub async fn alterations(
             .flat_map(|it| &it.parts)
             .map(|it| it.oid),
     );
+    let oids =
+        Vec::from_iter(catalog.published.keys().copied().chain(joining.iter().map(|it| it.oid)));
+    let needs = needs(database, &memory, &oids).await?;
     for (table, joins) in published.map(|it| (it, false)).chain(joining.iter().map(|it| (it, true)))
     {
         let (name, mut statements) = (&table.name, Vec::new());
-        let identity_has_generated = checks_generated
-            && !table.generated.is_empty()
-            && (table.is_full || table.key.is_empty());
-        if identity_has_generated && table.has_virtual {
+        let need = needs.get(&table.oid).copied();
+        if need == Some(Need::Refuse) {
             let why = format!(
                 "{name} has a virtual column in its replica identity, so PostgreSQL refuses its updates while it is published"
             );
@@ -165,22 +230,21 @@ pub async fn alterations(
                 continue;
             }
             all.push(Alteration::Warn(format!("warning: {why}; {REMEDY}")));
-            if own.members.contains(&table.oid) {
-                all.push(Alteration::Run(vec![format!(
-                    "alter publication {} drop table only {};",
-                    own.name,
-                    name.sql()
-                )]));
-            }
+            all.extend(own.remove(table).map(|statement| Alteration::Run(vec![statement])));
             continue;
         }
+        let identity_has_generated = checks_generated
+            && !table.generated.is_empty()
+            && (table.is_full || need == Some(Need::Full));
         if identity_has_generated && !std::mem::replace(&mut own.has_generated, true) {
             statements.push(format!(
                 "alter publication {} set (publish_generated_columns = stored);",
                 own.name
             ));
         }
-        if table.key.is_empty() && !table.is_full {
+        if need == Some(Need::Default) {
+            statements.extend(reset(table, &mut memory));
+        } else if need == Some(Need::Full) {
             statements.push(full(table));
             statements.extend(memory.add(table, NOTHING));
             if !joins && !own.members.contains(&table.oid) {

@@ -128,10 +128,14 @@ impl<'a> Reader<'a> {
     }
 
     fn take(&mut self, event: &stream::Event, block: u64) -> Result<(), Error> {
-        let (Write { map, value, unreadable, .. }, maps) =
+        let (Write { map, value, unreadable, deleted, .. }, maps) =
             (event.read().unwrap_or_default(), self.maps);
         let is_own = map.strip_prefix(maps.0).is_some_and(|rest| rest.starts_with(':'));
         if !is_own || [maps.tables(), maps.values(), maps.source()].contains(&map) {
+            return Ok(());
+        }
+        // The source has freed the key of a row that is gone.
+        if deleted && map != maps.gaps() {
             return Ok(());
         }
         if unreadable {

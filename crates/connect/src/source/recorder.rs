@@ -2,6 +2,7 @@
 
 mod copying;
 mod succession;
+mod sweep;
 mod tables;
 
 use std::collections::{BTreeMap, HashMap};

@@ -16,14 +16,14 @@ use tokio::time::{Instant, sleep, timeout};
 use self::copy::Copies;
 use super::charset::Charset;
 use super::database::Database;
-use super::hashes::Hashes;
+use super::hashes::{self, Hashes};
 use super::ledger::{Ledger, Put};
 use super::pgoutput::{self, Message};
 use super::publication::{self, Alteration};
 use super::record::{ABOUT_KEY, About, MESSAGE_PREFIX, Maps, Reason, Table, VERSION, quoted};
 use super::recorder::Recorder;
 use super::replication::{Reader, Replication, Writer, parse_lsn, unexpected};
-use super::{Job, State, group, names, setup};
+use super::{Job, State, group, guard, names, setup};
 use crate::error::{Error, Result, SinkError, lasting, passing, within};
 use crate::postgres::session::SERVER;
 
@@ -73,12 +73,17 @@ pub async fn run(job: &Job<'_>, state: &State) -> Result<()> {
     // It comes before any change, because it fails behind a pooler.
     let mut replication = Replication::open(&database, charset).await?;
     setup::alter(job, &database, &statements).await?;
-    state.is_prepared.set(true);
-
+    if !state.is_prepared.get() {
+        guard::install(job, &database).await?;
+    }
     let mut hashes = None;
     if about.hashes {
         hashes = Some(Hashes::open(&database, &job.name, &job.group).await?);
+        if !state.is_prepared.get() {
+            hashes::keep_dumps_working(job, &database).await?;
+        }
     }
+    state.is_prepared.set(true);
 
     let history = history(&mut replication, &mut about, stored.as_ref());
     let history = within(SERVER, job.timeout, history).await??;
@@ -308,12 +313,12 @@ async fn confirm(ledger: &Ledger<'_>, writer: &mut Writer) -> Result<Infallible>
     }
 }
 
-async fn measure(job: &Job<'_>, database: &Database, slot: &str) -> Result<()> {
-    if let Some(slot) = setup::slot(database, slot).await? {
-        metrics::gauge!("quorate_source_retained_wal_bytes", &job.labels()).set(slot.retained);
-        metrics::gauge!("quorate_source_lag_bytes", &job.labels()).set(slot.behind);
-    }
-    Ok(())
+/// Updates the metrics of the slot, and returns the bytes of WAL that it retains.
+pub async fn measure(job: &Job<'_>, database: &Database, slot: &str) -> Result<f64> {
+    let Some(slot) = setup::slot(database, slot).await? else { return Ok(0.0) };
+    metrics::gauge!("quorate_source_retained_wal_bytes", &job.labels()).set(slot.retained);
+    metrics::gauge!("quorate_source_lag_bytes", &job.labels()).set(slot.behind);
+    Ok(slot.retained)
 }
 
 async fn watch(
@@ -377,6 +382,10 @@ impl Session<'_> {
             let is_asked = std::mem::take(&mut self.recorder.is_asked) || is_last;
             if is_asked || compared.elapsed() >= CATALOG_INTERVAL {
                 self.reconcile(false).await?;
+                if self.state.quota.is_sweep_due(self.job, &self.recorder).await? {
+                    self.settle().await?;
+                    self.state.quota.sweep(self.job, &mut self.recorder).await?;
+                }
                 compared = Instant::now();
             }
             if self.recorder.mark.lsn != written.1 {
@@ -437,7 +446,9 @@ impl Session<'_> {
             publication::alterations(self.job, self.database, &self.recorder.catalog, &takers)
                 .await?;
         let (mut has_altered, mut warnings) = (false, BTreeSet::new());
-        for alteration in alterations {
+        let copied = self.recorder.copied_with_full_identity();
+        let releases = publication::releases(self.job, self.database, &copied).await?;
+        for alteration in alterations.into_iter().chain(releases) {
             let warning = match alteration {
                 Alteration::Run(statements) => {
                     match setup::alter(self.job, self.database, &statements).await {

@@ -3,12 +3,12 @@
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
+use super::Job;
 use super::catalog::{Described, OWN_SCHEMA};
 use super::database::{Database, sort};
 use super::publication::{self, Alteration};
 use super::record::{Table, quoted};
 use super::replication::parse_lsn;
-use super::{Job, guard};
 use crate::error::{Result, SinkError, lasting, passing};
 
 /// The oldest `server_version_num` whose `pgoutput` sends logical messages.
@@ -161,15 +161,15 @@ pub async fn plan(job: &Job<'_>, database: &Database, recorded: &[Table]) -> Res
     if database.one(any_standby, &[]).await?.get(0) {
         job.note("warning: with `*` in synchronous_standby_names, commits can wait for the source; name the standbys");
     }
-    if name == job.default_slot() {
-        ours.extend(guard::creation(job, database, recorded.is_empty()).await?);
-    }
     Ok(ours)
 }
 
 /// Runs statements in one transaction. The application's statements queue behind one that waits for a lock, so it
 /// gives up after a moment.
 pub async fn alter(job: &Job<'_>, database: &Database, statements: &[String]) -> Result<()> {
+    if statements.is_empty() {
+        return Ok(());
+    }
     match database
         .attempt(&format!("set local lock_timeout = '200ms'; {}", statements.join(" ")))
         .await?

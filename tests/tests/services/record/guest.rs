@@ -13,6 +13,9 @@ const OWNER: &str = "create role app login replication; alter database postgres 
 const ALTERED: &str = "select relname from pg_class where relreplident = 'f' \
     union all select 'trigger' from pg_event_trigger union all select 'schema' from pg_namespace where nspname ~ 'quorate' \
     union all select 'publication' from pg_publication union all select 'slot' from pg_replication_slots";
+const IDENTITY: &str = "select relreplident from pg_class where relname = 'notes'";
+const DROP_KEY: &str = "alter table notes drop constraint notes_pkey";
+const ADD_KEY: &str = "alter table notes add primary key (id)";
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
@@ -44,7 +47,7 @@ async fn a_dry_run_prints_the_statements_and_a_removal_undoes_them_on_a_read_onl
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
-async fn a_table_that_loses_its_key_gets_an_identity() {
+async fn a_table_that_loses_its_key_has_the_full_identity_until_it_gets_a_key_again() {
     let mut record = Record::start(Release::Debian, NOTES).await;
     record.server.execute(OWNER);
     record.url = record.url.replace("postgres@", "app@");
@@ -54,6 +57,73 @@ async fn a_table_that_loses_its_key_gets_an_identity() {
     record.report("--strict", 0);
     record.server.execute("update notes set id = 2");
     record.report("--strict", 0);
+    record.server.execute(ADD_KEY);
+    becomes("d", async || record.server.ask(IDENTITY)).await;
+    record.server.execute("delete from notes");
+    record.report("--strict", 0);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_new_key_ends_the_full_identity_of_the_source_but_not_that_of_the_application() {
+    let record = Record::start(Release::Newest, NOTES).await;
+    record.server.execute("create table other ()");
+    record.once("--table notes");
+    let change = format!("{DROP_KEY}; update notes set id = id + 1; {ADD_KEY}");
+    for migration in [
+        format!("set local session_replication_role = replica; {change}"),
+        format!("{change}; alter table other replica identity full"),
+    ] {
+        record.server.execute(&migration);
+        assert_eq!(record.server.ask(IDENTITY), "d", "{migration}");
+    }
+    record
+        .server
+        .execute(&format!("{DROP_KEY}; alter table notes replica identity full; {ADD_KEY}"));
+    record.once("");
+    assert_eq!(record.server.ask(IDENTITY), "f");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_start_replaces_the_trigger_of_another_release_unless_it_is_disabled() {
+    let record = Record::start(Release::Debian, NOTES).await;
+    record.once("--table notes");
+    let name = record.server.ask("select evtname from pg_event_trigger");
+    let trigger = "select evtenabled, length(prosrc) > 9 from pg_event_trigger join pg_proc f on f.oid = evtfoid";
+    for (switch, expected) in [("enable", "A|t"), ("enable always", "A|t"), ("disable", "D|f")] {
+        record.server.execute(&format!(
+            "create or replace function {name}.guard() returns event_trigger language plpgsql as 'begin end'; \
+             alter event trigger {name} {switch}"
+        ));
+        record.once("");
+        assert_eq!(record.server.ask(trigger), expected, "{switch}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn the_owner_can_dump_a_database_with_salts_and_no_other_role_gains_a_right() {
+    let record = Record::start(Release::Debian, NOTES).await;
+    record.server.execute(&format!(
+        "{OWNER}; create role backup login; grant select on notes to backup; create role stranger login"
+    ));
+    let dump = |role: &str| {
+        record.server.client("pg_dump").args(["-U", role, "postgres"]).output().expect("it starts")
+    };
+    let said = record.once("--table notes --hashes").errors();
+    assert!(dump("app").succeeded().printed().contains("COPY quorate.salts"));
+    assert!(!dump("backup").status.success() && !said.contains("stranger"), "{said}");
+    let advice = said.lines().find_map(|line| line.split_once("an administrator runs: "));
+    record.server.execute(advice.expect("statements").1);
+    dump("backup").succeeded();
+
+    // Earlier releases have granted nothing.
+    record
+        .server
+        .execute("revoke all on quorate.salts from app; revoke all on schema quorate from app");
+    assert!(!record.once("--hashes").errors().contains("pg_dump"));
+    dump("app").succeeded();
 }
 
 #[tokio::test]

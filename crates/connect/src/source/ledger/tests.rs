@@ -162,7 +162,7 @@ async fn send(node: Node, (lines, bytes): (u64, usize)) -> Result<(u64, Node)> {
     };
     let ledger = Ledger::new(&job, Terms::default());
     for lsn in 1..=lines {
-        let put = Put { map: "m".into(), key: lsn.to_string(), value: "v".repeat(bytes) };
+        let put = Put { map: "m".into(), key: lsn.to_string(), value: Some("v".repeat(bytes)) };
         let (before, after) = (Some((lsn - 1).to_string()), lsn.to_string());
         ledger.push(Line { puts: vec![put], before, after, lsn, ts_ms: 0 }).await;
     }

@@ -72,6 +72,18 @@ impl Recorder<'_> {
         !self.cursors.is_empty()
     }
 
+    /// The OIDs of the tables with `REPLICA IDENTITY FULL` that have a whole snapshot under their present key.
+    pub fn copied_with_full_identity(&self) -> Vec<u32> {
+        let recorded = self.tables.values().filter(|it| it.state == TableState::Recorded);
+        let copied = recorded.filter(|table| {
+            self.catalog
+                .tables
+                .get(&table.oid)
+                .is_some_and(|it| it.is_full && it.key == table.key && !it.key.is_empty())
+        });
+        copied.map(|table| table.oid).collect()
+    }
+
     /// Whether the snapshot may go on here: when the stream is idle, or has had as much time as the last pages took.
     pub fn is_turn_of_copy(&self, is_idle: bool) -> bool {
         self.is_copying() && self.is_between() && (is_idle || Instant::now() >= self.turn)
