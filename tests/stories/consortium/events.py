@@ -13,6 +13,7 @@ from harness.lab import Machine
 from quorate import Signer
 
 from ..broken import Broken
+from .detached import Detached
 from .links import Links
 from .losses import Losses
 from .machines import GROUP, Machines, soon
@@ -34,7 +35,7 @@ class Act(NamedTuple):
     """A firm that becomes an owner, and has to accept that."""
 
 
-class Events(Losses, Links):
+class Events(Detached, Losses, Links):
     def __init__(self, machines: Machines, setting: Setting, program: str) -> None:
         """Founds the consortium. The founder keeps a backup from before the first partner's join."""
         super().__init__(machines, setting)
@@ -113,6 +114,20 @@ class Events(Losses, Links):
             self.promises.check(self.random)
             self.come_back()
 
+    def remove_and_export(self) -> None:
+        """The owners put a firm out, which then needs its files in court."""
+        self.come_back()
+        self.attach()
+        self.files.settle()
+        members = self.model.members
+        self._decide(self._removal)
+        for firm in (it for it in members if not it.role):
+            soon("a node learns of its removal", lambda: need(self.machines.findings(firm.node, "retired"), firm.name))
+            if self.random.random() < 0.5:
+                self.machines.stop(firm.node)
+                self.machines.start(firm.node)
+            self.files.check_evidence(firm)
+
     def role(self) -> None:
         self.come_back()
         self._decide(self._role)
@@ -155,20 +170,6 @@ class Events(Losses, Links):
             self.files.attach(self.random, firm)
             self.machines.wipe(firm.node)
             self._replace(firm, self.random.choice(others), others)
-
-    def attach(self) -> None:
-        for _ in range(self.random.randint(1, 4)):
-            self.files.attach(self.random, self.random.choice(self.model.writers))
-
-    def erase(self) -> None:
-        """A firm may have backed the value up just before."""
-        if self.files.kept:
-            if self.random.random() < 0.5:
-                self.back_up()
-            self.files.erase(self.random.choice(self.files.kept).key, self.random.choice(self.model.writers))
-
-    def damage(self) -> None:
-        self.files.damage(self.random)
 
     def stay_away(self) -> None:
         """A firm stops its node. If the group needs that node, the others' status says so, and it comes back."""

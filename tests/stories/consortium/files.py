@@ -3,12 +3,14 @@
 import json
 import os
 import shlex
+import shutil
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random
+from typing import Literal, NamedTuple
 from urllib.parse import urlencode
 
 from harness.api import Refused, need
@@ -21,6 +23,8 @@ from .owners import Owners
 SIZES = [0, 20, 20, 100, 5_000, 61_440, 61_441, 2**20, 2**21 + 1]
 LARGE = 60 * 1024
 """A larger value has a file beside its slot."""
+MARK = 148
+"""The bytes of the mark by which a store records that a write has named a value."""
 
 
 @dataclass
@@ -45,11 +49,27 @@ def contents(folder: Path) -> Iterator[tuple[Path, bytes]]:
                 yield Path(place, name), Path(place, name).read_bytes()
 
 
-def stored(firm: Firm) -> Iterator[tuple[Path, int, int]]:
-    """File, start and length of each used slot, and of each large value."""
+class Stored(NamedTuple):
+    """A part of a value on a disk."""
+
+    kind: Literal["slot", "mark", "file"]
+    path: Path
+    start: int
+    size: int
+
+
+def stored(firm: Firm) -> Iterator[Stored]:
+    """Each used slot and mark, and the file of each large value."""
     for path, data in contents(firm.node.data / "detached"):
-        size = int(path.name.removeprefix("slots-")) if path.name.startswith("slots-") else max(len(data), 1)
-        yield from ((path, at, size) for at in range(0, len(data), size) if any(data[at : at + size]))
+        if not data:
+            continue
+        if not path.name.startswith("slots-"):
+            yield Stored("file", path, 0, len(data))
+            continue
+        has_marks = path.suffix == ".named"
+        size = MARK if has_marks else int(path.name.removeprefix("slots-"))
+        used = (start for start in range(0, len(data), size) if any(data[start : start + size]))
+        yield from (Stored("mark" if has_marks else "slot", path, start, size) for start in used)
 
 
 class Files:
@@ -61,6 +81,8 @@ class Files:
         """Those under which each node has been a member."""
         self.has_rule = False
         """Whether each member may erase all values."""
+        self.is_map_detached = False
+        """Whether the owners have set `detached = true` for the map."""
 
     def prepare(self) -> bool:
         """Whether the story can have detached values now."""
@@ -72,12 +94,17 @@ class Files:
     def attach(self, random: Random, firm: Firm) -> None:
         """Writes a value, of which another reader is there."""
         others = [other for other in self.model.present if other is not firm]
-        if not others or firm not in self.model.writers or not self.prepare():
+        if not others:
             return
         readers = {firm.name, random.choice(others).name} | {
             it.name for it in self.model.members if random.random() < 0.3
         }
-        names = sorted(readers) if random.random() < 0.8 else []
+        self.write(random, firm, sorted(readers) if random.random() < 0.8 else [])
+
+    def write(self, random: Random, firm: Firm, names: list[str]) -> None:
+        """Writes a value for the readers with these names, which include the writer's, or without names for all."""
+        if firm not in self.model.writers or not self.prepare():
+            return
         key, data = f"f{random.randrange(6)}", random.randbytes(random.choice(SIZES))
         request = f"file{len(self.machines.script)}"
         flags = shlex.join(word for name in names for word in ("--reader", name))
@@ -88,7 +115,7 @@ class Files:
         words = ["kv", "put", "files", key, made["reference"], "--idempotency-key", request]
         soon("the group goes on", lambda: self.machines.look(firm.node, *words))
         commitment, salt = json.loads(made["reference"])["quorate.detached"], bytes.fromhex(made["salt"])
-        self.kept.append(Version(key, data, firm.name, readers if names else None, commitment, salt))
+        self.kept.append(Version(key, data, firm.name, set(names) or None, commitment, salt))
 
     def erase(self, key: str, firm: Firm) -> None:
         words = ["kv", "erase", "files", key, "--idempotency-key", f"erase{len(self.machines.script)}"]
@@ -96,20 +123,49 @@ class Files:
         self.erased += [it for it in self.kept if it.key == key]
         self.kept = [it for it in self.kept if it.key != key]
 
+    def erase_version(self, version: Version, firm: Firm) -> None:
+        def find() -> str:
+            listed = self.machines.look(firm.node, "kv", "copies", "files", version.key)["versions"]
+            found = [str(it["version"]) for it in listed if it["commitment"] == version.commitment]
+            need(found, listed)
+            return found[0]
+
+        words = ["kv", "erase", "files", version.key, "--version", soon("`kv copies` lists each version", find)]
+        self.machines.insist("an erasure succeeds", [firm.node], *words)
+        self.kept.remove(version)
+        self.erased.append(version)
+
     def erase_unless_held(self, firms: list[Firm], copies: int) -> None:
         """Erases the values of which these firms have fewer copies."""
         for key in sorted({it.key for it in self.kept if sum(map(it.is_for, firms)) < copies}):
             self.erase(key, self.model.writers[0])
 
-    def damage(self, random: Random) -> None:
-        """A disk changes a byte under a running node."""
-        firm = random.choice(self.model.present)
-        if places := sorted(stored(firm)):
-            path, start, size = random.choice(places)
-            self.machines.script.append(f"# a byte of {firm.node.name}/detached/*/{path.name} changes")
-            with path.open("r+b") as file:
-                at = start + random.randrange(size)
-                os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, at)[0] ^ 1]), at)
+    def try_a_clear_value(self, firm: Firm) -> None:
+        """The firm's node must have the block that has made the map detached."""
+        if self.is_map_detached:
+            succeeded, said = self.machines.attempt(firm.node, "kv", "put", "files", "price", "1200.00")
+            if succeeded or "only detached values" not in str(said):
+                raise Broken("a node refuses a clear value for a detached map", said)
+
+    def check_evidence(self, firm: Firm) -> None:
+        """A firm reads its values, and exports them with the orders for an auditor."""
+        soon("a firm reads its values without the group", lambda: self._read(firm))
+        folder = self.machines.folder / f"export{len(self.machines.script)}"
+        self.machines.do(firm.node, "kv", "export", folder, "--anchor", self.model.anchor)
+        verify = ["verify", folder, "--anchor", self.model.anchor]
+        self.machines.do(firm.node, *verify)
+        found = sorted(data for _, data in contents(folder / "files"))
+        if found != sorted(it.data for it in self.kept if it.is_for(firm)):
+            raise Broken("an export has the files of its firm, and no others", (folder / "files.jsonl").read_text())
+        orders = folder / "values/orders.jsonl"
+        lines = orders.read_bytes().splitlines(keepends=True)
+        if {it["key"]: it["value"] for it in map(json.loads, lines)} != self.model.orders:
+            raise Broken("an export has all acknowledged writes", lines)
+        orders.write_bytes(b"".join(lines[1:]))
+        if self.machines.probe(firm.node, *verify)[0]:
+            raise Broken("an auditor notices an order that an export leaves out", lines[0])
+        # `_search` would find the values in it.
+        shutil.rmtree(folder)
 
     def check(self) -> None:
         # The next event may take a value's last copy, which no promise covers.
@@ -151,11 +207,11 @@ class Files:
         (names := self.names.setdefault(firm.node.data, set())).add(firm.name)
         own = [it for it in self.kept if it.is_for(firm)]
         had = [it for it in self.kept if it.readers is None or it.readers & names]
-        found = Counter(path.name.startswith("slots-") for path, _, _ in stored(firm))
-        has_slots = len(own) <= found[True] <= len(had)
+        found = Counter(it.kind for it in stored(firm))
+        has_slots = len(own) <= found["mark"] <= found["slot"] <= len(had)
         least, most = (sum(len(it.data) > LARGE for it in some) for some in (own, had))
-        shown = f"{firm.name} has {found[True]} slots and {found[False]} files, not {len(own)} and {least}"
-        need(has_slots and least <= found[False] <= most, shown)
+        shown = f"{firm.name} has {dict(found)}, not {len(own)} slots with their marks and {least} files"
+        need(has_slots and least <= found["file"] <= most, shown)
 
     def _search(self) -> None:
         """No file or log has a value or a salt in the clear. `_count` shows that the encrypted ones are gone."""

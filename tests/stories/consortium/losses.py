@@ -31,6 +31,21 @@ class Losses(Scene):
         else:
             self._return({firm: self._any_backup(firm)})
 
+    def restore_with_files(self) -> None:
+        """A firm loses its ledger, but not its detached values. The backup lacks some, and one has no other copy."""
+        self.come_back()
+        firm = self.random.choice(self.model.writers)
+        if not self._others(firm) or not self.files.prepare():
+            return
+        backup = self._any_backup(firm)
+        self.files.attach(self.random, firm)
+        self.files.write(self.random, firm, [firm.name])
+        self.machines.put_back_but_files(firm.node, backup)
+        firm.returns += 1
+        self.machines.start(firm.node, *(other.node for other in self._others(firm)))
+        self.promises.await_orders()
+        self.files.settle()
+
     def roll_back(self) -> None:
         """A firm returns to a recent or an older snapshot."""
         self.come_back()

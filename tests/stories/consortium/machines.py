@@ -141,6 +141,19 @@ class Machines:
         else:
             self.do(node, "restore", copy, "--data-dir", node.data)
 
+    def put_back_but_files(self, node: Machine, backup: Path) -> None:
+        """As `put_back`, but the node keeps its folder of detached values."""
+        self.stop(node)
+        files = node.data / "detached"
+        saved = node.data.with_name("saved")
+        self.script.append(f"mv {self._shell(files, saved)}")
+        files.rename(saved)
+        self.put_back(node, backup)
+        self.script.append(f"rm -rf {self._shell(files)}; mv {self._shell(saved, files)}")
+        if files.exists():
+            shutil.rmtree(files)
+        saved.rename(files)
+
     def attempt(self, node: Machine, *words: object) -> tuple[bool, Any]:
         """Runs a command of the story. Returns whether it has succeeded, and what it has printed."""
         variable = f"said{len(self.script)}"

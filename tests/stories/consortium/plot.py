@@ -9,6 +9,7 @@ WEIGHTS = {
     "bind_own_key": 3,
     "operator_leaves": 3,
     "remove": 6,
+    "remove_and_export": 4,
     "role": 5,
     "threshold": 6,
     "rivals": 6,
@@ -17,6 +18,7 @@ WEIGHTS = {
     "lose_disk": 5,
     "back_up": 5,
     "restore": 9,
+    "restore_with_files": 4,
     "snapshot": 6,
     "roll_back": 6,
     "roll_back_in_turn": 6,
@@ -37,7 +39,10 @@ WEIGHTS = {
     "offer_old_past": 3,
     "attach": 12,
     "erase": 9,
+    "erase_version": 7,
+    "make_map_detached": 5,
     "damage": 5,
+    "lose_file": 5,
 }
 """How often each method of `Events` is drawn."""
 STEPS = 12

@@ -52,6 +52,7 @@ class Promises:
         soon("the auditor's anchor works", lambda: self.audit(self.model.anchor))
         soon("the application works", self.use_application)
         self.files.check()
+        self.files.try_a_clear_value(self.model.writers[-1])
         self.try_the_rule()
         self.act_alone()
 
