@@ -419,6 +419,9 @@ sim-long: program ## Ten thousand seeds of the simulator for each protocol, and 
 	$(PROGRAM) sim --protocol bft --losses --nodes 7 --seeds 200
 	$(PROGRAM) sim --protocol poa --losses --seeds 250
 	$(PROGRAM) sim --protocol poa --losses --nodes 7 --seeds 50
+	$(PROGRAM) sim --protocol bft --detached --seeds 1000
+	$(PROGRAM) sim --protocol bft --detached --nodes 2 --seeds 300
+	$(PROGRAM) sim --protocol poa --detached --seeds 200
 	$(PROGRAM) sim --protocol bft --rules --seeds 500
 	$(PROGRAM) sim --protocol bft --rules --consortium --faulty 0 --nodes 3 --late --seeds 300
 	$(PROGRAM) sim --protocol poa --rules --seeds 200
