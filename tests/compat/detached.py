@@ -1,6 +1,10 @@
-"""The detached values of `firms.py`: present, overwritten, erased, and in a backup (since 95326ed1)."""
+"""The detached values of `firms.py`: present, overwritten, erased, and in a backup (since 95326ed1).
+
+`exchange` serves `mixed.py`.
+"""
 
 import os
+import shutil
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
@@ -125,3 +129,27 @@ def check_returned(carol: Node, ids: Ids, name: str) -> str | None:
         for size in (100_000, 150_000)
     ]
     return found or difference([200, 403], room, "the quota of detached values")
+
+
+def exchange(writer: Node, reader: Node, group: str) -> None:
+    """The reader takes each size with the upload, fetches it again after losing its files, and erases it."""
+
+    def check(want: int | str) -> None:
+        for key in SIZES:
+            for node in (reader, writer):
+                settled(node, group, "files", key)
+                assert (found := read(node, group, "files", key)) == want, f"{node.binary}: {key}: {found}"
+
+    for key in SIZES:
+        put(writer, group, "files", key)
+    check("right")
+    reader.kill()
+    shutil.rmtree(Path(reader.data, "detached", group))
+    reader.start().ready()
+    check("right")
+    for key in SIZES:
+        writer.call("DELETE", path(group, "files", key))
+        until(lambda: read(reader, group, "files", key) == 410)
+    check(410)
+    for node in (writer, reader):
+        assert not any(any(file.read_bytes()) for file in Path(node.data, "detached", group).iterdir())

@@ -5,7 +5,7 @@
 Each release in turn founds these groups, with revision 1, and the other joins:
 
 1. A group with the default format. Both post and produce, and a consensus change keeps the format.
-2. A consortium. The partners approve a rule, which binds both.
+2. A consortium. The partners approve a rule, which binds both, and exchange small and large detached values.
 3. A `cft` group, with forwarded writes, a counter, a rule and shared entries.
 4. A long group, which the other joins with a state.
 5. A group of format 4, which only `quorate group upgrade` raises to format 5.
@@ -19,6 +19,7 @@ import sys
 import tempfile
 
 import changes
+import detached
 from common import Node, quorate, until
 
 OLD_REVISION = 1
@@ -162,7 +163,8 @@ def consortium(founder, other):
     founder.run("kv", "put", "orders", "1", "paid", "--group", group)
     assert until(lambda: other.get(f"/api/v1/group/{group}/app/kv/orders/1", raw=True)) == b"paid"
     verify_everywhere(nodes, "value", anchor, "kv", "get", "orders", "1", "--group", group, *anchor, "--prove")
-    print(f"  a consortium with a rule has {same_blocks(nodes, group)} equal blocks", flush=True)
+    detached.exchange(founder, other, group)
+    print(f"  a consortium with a rule and detached values has {same_blocks(nodes, group)} equal blocks", flush=True)
 
 
 def service(leader, follower):
