@@ -37,6 +37,7 @@ mod bulk;
 mod call;
 pub mod detached;
 mod error;
+pub mod export;
 pub mod guest;
 pub mod idempotency;
 pub mod past;

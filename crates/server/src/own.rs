@@ -3,6 +3,7 @@
 pub mod backup;
 pub mod checkpoint;
 pub mod committee;
+pub mod export;
 pub mod govern;
 pub mod health;
 pub mod incident;

@@ -37,6 +37,7 @@ pub fn endpoints(kind: NodeKind) -> Vec<Endpoint> {
             (Tag::Posts, pubqueue::endpoints()),
             (Tag::Ledger, of_ledgers()),
             (Tag::Ledger, own::proofs::endpoints()),
+            (Tag::Ledger, own::export::endpoints()),
             (Tag::Ledger, witnesses::endpoints()),
             (Tag::Ledger, tlog::endpoints()),
             (Tag::Consensus, of_announcements()),

@@ -1,6 +1,8 @@
 //! Detached values: the commands, and what they promise through losses and against other partners.
 
 mod erasing;
+mod exporting;
+mod forged_exports;
 mod keeping;
 mod others;
 mod owning;

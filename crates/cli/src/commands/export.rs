@@ -93,7 +93,7 @@ pub async fn run(api: &Api, args: KvExportArgs) -> Result<Report> {
     let report = Report::of(&exported, lines.join("\n  ")).with(&summary);
     if summary.has_gaps() && !allow_gaps {
         return Err(gaps(&report, &summary).hint(
-            "the folder has everything else, and verifies with --allow-gaps. Another reader's node or a backup may have the rest",
+            "the folder has everything else, and verifies with --allow-gaps. A member's node fetches files from the other readers, so a later export may have them",
         ));
     }
     Ok(report)

@@ -1,0 +1,39 @@
+//! Writes the bytes of blobs into an export. A blob that the store cannot read fails alone.
+
+use std::io::{self, Write};
+
+use quorate_client::export::{Outcome, Record};
+use quorate_crypto::hash::Digest;
+use quorate_ledger::governance::detached::BlobId;
+use quorate_replica::detached::Holding;
+use quorate_storage::blobs::BlobStore;
+
+/// Writes the pieces of a blob, and the record that ends them.
+pub fn write(blobs: &BlobStore, id: &BlobId, out: &mut dyn Write) -> io::Result<()> {
+    let outcome = match write_pieces(blobs, id, out)? {
+        Some(salt) => Outcome::Saved { salt },
+        None if Holding::of(blobs, id) == Holding::Missing => Outcome::Missing,
+        None => Outcome::Damaged,
+    };
+    Record::File(outcome).write(out)
+}
+
+/// As [`write()`], for a blob that no entry describes.
+pub fn write_unproved(blobs: &BlobStore, id: &BlobId, out: &mut dyn Write) -> io::Result<()> {
+    let place = hex::encode(id.series.place);
+    let writer = hex::encode(id.series.writer);
+    Record::Unproved { place, writer, size: id.size }.write(out)?;
+    write(blobs, id, out)
+}
+
+/// Returns the blob's salt if the store has given all pieces.
+fn write_pieces(blobs: &BlobStore, id: &BlobId, out: &mut dyn Write) -> io::Result<Option<Digest>> {
+    let Ok(pieces) = blobs.pieces(id) else { return Ok(None) };
+    let manifest = &pieces.blob().manifest;
+    for number in 0..manifest.pieces() {
+        let Ok(Some(bytes)) = pieces.read(number) else { return Ok(None) };
+        Record::Piece(bytes.len()).write(out)?;
+        out.write_all(&bytes)?;
+    }
+    Ok(Some(Digest(*manifest.salt())))
+}

@@ -1,0 +1,108 @@
+//! Cuts one state into the pages of an export.
+
+use std::collections::BTreeSet;
+use std::io::{self, Write};
+
+use quorate_client::export::{EntryFacts, HolderFacts, Record, Recording, Start};
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::encoding::ids::Address;
+use quorate_ledger::governance::detached::{BlobId, ENTRIES, Entry};
+use quorate_ledger::proofs::{Encoded, ProofFile};
+use quorate_ledger::state::SYSTEM;
+use quorate_ledger::state::entry::MAPS;
+use quorate_ledger::state::part::StatePart;
+use quorate_replica::blocks::query::prover::Present;
+use quorate_storage::blobs::BlobStore;
+
+use super::files;
+use crate::limits::{MAX_EXPORTED_BYTES, MAX_EXPORTED_ROWS};
+
+/// A block with the state after it, and what the operator wants of that state.
+pub struct Proved {
+    pub block: ProofFile,
+    pub present: Present,
+    pub holder: MemberPublicKey,
+    /// Empty for all maps.
+    pub maps: BTreeSet<String>,
+}
+
+fn has_room(page: &Recording<'_>) -> bool {
+    page.rows() < MAX_EXPORTED_ROWS && page.bytes() < MAX_EXPORTED_BYTES
+}
+
+impl Proved {
+    /// Writes all records but the last one.
+    pub fn write(&self, blobs: Option<&BlobStore>, out: &mut dyn Write) -> io::Result<()> {
+        let state = self.present.state();
+        let page = Recording::new(state);
+        let account = HolderFacts::read(&page, &self.holder).account;
+        let start = Start {
+            block: self.block.clone(),
+            holder: self.holder,
+            rows: self.show(page),
+            all_maps: self.maps.is_empty(),
+            restored: blobs.is_some_and(BlobStore::is_restored),
+        };
+        Record::Start(Box::new(start)).write(out)?;
+        // The counts also name the maps whose keys are all deleted.
+        for (name, _) in state.iter(MAPS) {
+            let map = String::from_utf8_lossy(&name);
+            if self.wants(&map) && !map.starts_with(SYSTEM) {
+                self.write_map(&map, out)?;
+            }
+        }
+        blobs.map_or(Ok(()), |blobs| self.write_files(blobs, &account, out))
+    }
+
+    fn wants(&self, map: &str) -> bool {
+        self.maps.is_empty() || self.maps.contains(map)
+    }
+
+    fn show(&self, page: Recording<'_>) -> Encoded<StatePart> {
+        let keys = page.into_keys();
+        Encoded::new(
+            &self.present.part(keys.iter().map(|(map, key)| (map.as_str(), key.as_slice()))),
+        )
+    }
+
+    fn write_map(&self, map: &str, out: &mut dyn Write) -> io::Result<()> {
+        let state = self.present.state();
+        let count = Encoded::new(&self.present.part([(MAPS, map.as_bytes())]));
+        Record::Map { name: map.to_owned(), count }.write(out)?;
+        let mut rows = state.iter(map).peekable();
+        while rows.peek().is_some() {
+            let page = Recording::new(state);
+            while let Some((key, value)) = rows.next_if(|_| has_room(&page)) {
+                page.note(map, &key, &value);
+            }
+            Record::Values(self.show(page)).write(out)?;
+        }
+        Ok(())
+    }
+
+    fn write_files(
+        &self,
+        blobs: &BlobStore,
+        account: &Address,
+        out: &mut dyn Write,
+    ) -> io::Result<()> {
+        let state = self.present.state();
+        let entries = state.iter(ENTRIES).filter_map(|(key, row)| Entry::decode(&key, &row));
+        // An entry has the name of its key, which an export of other maps must not disclose.
+        let mut entries = entries.filter(|entry| self.wants(&entry.map)).peekable();
+        while entries.peek().is_some() {
+            let page = Recording::new(state);
+            let mut readable = Vec::new();
+            while let Some(entry) = entries.next_if(|_| has_room(&page)) {
+                let (key, row) = entry.encode();
+                page.note(ENTRIES, &key, &row);
+                if !EntryFacts::read(&page, &entry).is_erased && entry.is_for(account) {
+                    readable.push(BlobId::of(&entry));
+                }
+            }
+            Record::Entries(self.show(page)).write(out)?;
+            readable.iter().try_for_each(|id| files::write(blobs, id, out))?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,115 @@
+//! The endpoint of `quorate kv export`.
+
+use std::collections::BTreeSet;
+use std::io::{self, BufWriter, Write};
+
+use axum::Extension;
+use axum::extract::{Path, RawQuery, State};
+use axum::response::Response;
+use quorate_node::groups::{AskError, Hosted};
+use quorate_node::kv::export::{Export, NoExport};
+use quorate_node::kv::prover::{ProveError, Unproved};
+use quorate_replica::api::QueryError;
+use quorate_replica::blocks::api::CommandError;
+
+use super::backup::{BodyWriter, download};
+use crate::http::access::Authorization;
+use crate::http::input::{Params, anchor_of};
+use crate::http::refusal::Refusal;
+use crate::http::route::{Endpoint, endpoint, may};
+use crate::http::terms::pairs;
+use crate::{ApiError, Context};
+
+/// The paths of this module.
+pub fn endpoints() -> Vec<Endpoint> {
+    vec![endpoint!(GET "/api/v1/group/{gid}/export", Chain, take,
+        "The values of all or some maps after the last block, and this member's detached values, with proofs",
+        [may("map", Texts), may("anchor", Text), may("unproved", Boolean)];
+        strict().act("export data").gives(Bytes).refusals(&[409])
+        .note("the records that `quorate kv export` saves; unproved: only the detached values that the node's ledger lacks"))]
+}
+
+const NO_LEDGER: &str = "let the node catch up, or restore a backup that was made with `--ledgers all`; \
+     `quorate kv export DIR --unproved` saves the files that the node's ledger lacks";
+
+const fn lacks_ledger(error: &Unproved) -> bool {
+    matches!(
+        error,
+        Unproved::Ledger(ProveError::Query(QueryError::NotReady))
+            | Unproved::Group(
+                AskError::BeforeAnchor { .. }
+                    | AskError::Command(CommandError::NotReady | CommandError::Regaining(_))
+            )
+    )
+}
+
+impl From<NoExport> for ApiError {
+    fn from(error: NoExport) -> Self {
+        let message = error.to_string();
+        match error {
+            NoExport::Unproved(error) if lacks_ledger(&error) => Self::from(error).hint(NO_LEDGER),
+            NoExport::Unproved(error) => error.into(),
+            NoExport::Detached(error) => Refusal::from(error).into_api(),
+            NoExport::NoMap(_) => Self::missing(message).hint("`quorate kv maps` lists the maps"),
+            NoExport::Busy => {
+                Self::unavailable("overloaded", message).hint("try again when one has ended")
+            }
+        }
+    }
+}
+
+/// The body of an answer that ends when its caller's token expires or is revoked.
+struct Guarded {
+    body: BodyWriter,
+    ctx: Context,
+    caller: Authorization,
+}
+
+impl Write for Guarded {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if !self.caller.still_holds(&self.ctx) {
+            return Err(io::ErrorKind::PermissionDenied.into());
+        }
+        self.body.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.body.flush()
+    }
+}
+
+/// `GET /api/v1/group/:gid/export`
+async fn take(
+    State(ctx): State<Context>,
+    Extension(caller): Extension<Authorization>,
+    Path(gid): Path<String>,
+    RawQuery(query): RawQuery,
+    params: Params,
+) -> Result<Response, ApiError> {
+    let Hosted::Group(group) = ctx.hosted(&gid)? else {
+        return Err(ApiError::invalid(
+            "a cft group has no export, because nothing proves its maps complete",
+        )
+        .hint(
+            "`quorate kv list MAP` gives its values, and `quorate verify DIR` checks its ledger",
+        ));
+    };
+    // An empty variable in a script must not disclose all maps.
+    if pairs(query.as_deref().unwrap_or_default()).any(|pair| pair == ("map", "")) {
+        return Err(ApiError::invalid("map is empty"));
+    }
+    let maps = BTreeSet::from_iter(params.all("map"));
+    let anchor = params.get("anchor").map(anchor_of).transpose()?;
+    let export = match params.flag("unproved", false)? {
+        false => Export::begin(group, maps, anchor).await?,
+        true if maps.is_empty() && anchor.is_none() => Export::unproved(group).await?,
+        true => return Err(ApiError::invalid("unproved takes neither map nor anchor")),
+    };
+    Ok(download(move |sender| {
+        let body = Guarded { body: BodyWriter(sender.clone()), ctx, caller };
+        if let Err(error) = export.write(&mut BufWriter::with_capacity(1 << 16, body)) {
+            tracing::warn!(%error, "an export was not finished");
+            let _ = sender.blocking_send(Err(error));
+        }
+    }))
+}

@@ -1,0 +1,194 @@
+//! An exporter changes its folder, or the records from which the folder follows.
+
+use std::fs;
+use std::io::{BufRead as _, Read as _};
+
+use quorate_client::export::{self, ExportError, Outcome, Record, Summary};
+use quorate_ledger::governance::detached::{ENTRIES, ERASURES};
+use quorate_ledger::governance::maps::MEMBERS;
+use quorate_ledger::proofs::{Encoded, Trust};
+use quorate_ledger::state::Leaf;
+use quorate_ledger::state::entry::ShownEntry;
+use quorate_ledger::state::part::StatePart;
+use quorate_tests::prelude::*;
+
+use super::super::firms::Consortium;
+use super::files_in;
+
+/// A node's answer: each record, with the bytes that follow it.
+#[derive(Clone)]
+struct Answer(Vec<(Record, Vec<u8>)>);
+
+/// Replaces the rows of a map in a part.
+fn replace(part: &mut StatePart, map: &str, with: fn(ShownEntry) -> StatePart) {
+    match part {
+        StatePart::Halves(halves) => halves.iter_mut().for_each(|half| replace(half, map, with)),
+        StatePart::Shown(row) if row.map == map => *part = with(ShownEntry::clone(row)),
+        _ => {}
+    }
+}
+
+fn hidden(row: ShownEntry) -> StatePart {
+    StatePart::Leaf(Box::new(Leaf { key: row.key_hash(), value: row.entry.hash() }))
+}
+
+fn closed(row: ShownEntry) -> StatePart {
+    StatePart::Shown(Box::new(ShownEntry { disclosed: Vec::new(), ..row }))
+}
+
+impl Answer {
+    async fn of(firms: &Consortium, maps: &[String]) -> Self {
+        let mut body = firms.net.api("p1").export(&firms.id, maps, None).await.expect("it begins");
+        let read = move || {
+            let mut records = Vec::new();
+            let mut line = String::new();
+            while body.read_line(&mut line).expect("a line") > 0 {
+                let record: Record = serde_json::from_str(&line).expect("a record");
+                let mut bytes =
+                    vec![0; if let Record::Piece(length) = record { length } else { 0 }];
+                body.read_exact(&mut bytes).expect("a piece");
+                records.push((record, bytes));
+                line.clear();
+            }
+            Self(records)
+        };
+        tokio::task::spawn_blocking(read).await.expect("no panic")
+    }
+
+    fn with_rows(&self, map: &str, with: fn(ShownEntry) -> StatePart) -> Self {
+        let mut forged = self.clone();
+        for (record, _) in &mut forged.0 {
+            if let Record::Values(encoded) | Record::Entries(encoded) = record {
+                let mut part = encoded.decode("part").expect("a part");
+                replace(&mut part, map, with);
+                *encoded = Encoded::new(&part);
+            }
+        }
+        forged
+    }
+
+    fn without_files(&self) -> Self {
+        let mut forged = self.with_rows(ENTRIES, hidden);
+        forged.0.retain(|(record, _)| !matches!(record, Record::Piece(_) | Record::File(_)));
+        forged
+    }
+
+    /// The position of the last page of values, which is that of the map `orders`.
+    fn orders(&self) -> usize {
+        self.0.iter().rposition(|(record, _)| matches!(record, Record::Values(_))).expect("values")
+    }
+
+    fn save(&self, dir: &Path) -> Result<Summary, ExportError> {
+        let mut stream = Vec::new();
+        for (record, bytes) in &self.0 {
+            record.write(&mut stream).expect("memory");
+            stream.extend(bytes);
+        }
+        export::save(stream.as_slice(), dir, &Trust::NOTHING).map(|checked| checked.summary)
+    }
+
+    fn check(&self) -> Result<Summary, ExportError> {
+        self.save(tempfile::tempdir().expect("a directory").path())
+    }
+
+    #[track_caller]
+    fn fails_with(&self, text: &str) {
+        let error = self.check().expect_err("it is forged").to_string();
+        assert!(error.contains(text), "{error}");
+    }
+}
+
+async fn firm() -> Consortium {
+    let firms = Consortium::found(1, 1).await;
+    firms.at("p1", "kv put orders 1 open");
+    firms.at("p1", "kv put orders 2 paid");
+    for (key, bytes) in [("a", b"100"), ("a", b"900"), ("erased", b"500")] {
+        firms.attach("p1", key, bytes, "--reader 'Alice GmbH'");
+    }
+    firms.at("p1", "kv erase files erased");
+    firms
+}
+
+#[tokio::test]
+async fn no_change_of_a_folder_verifies() {
+    let firms = firm().await;
+    firms.at("p1", "kv export out");
+    let dir = firms.net.dir().join("out");
+    let verify = || export::verify(&dir, &Trust::NOTHING);
+    let files = files_in(&dir);
+    assert_eq!(files.len(), 6, "{:?}", files.keys());
+    for (path, bytes) in &files {
+        let mut flipped = bytes.clone();
+        flipped[2] ^= 1;
+        let mut forgeries = vec![flipped, bytes.repeat(2), bytes[..bytes.len() - 1].to_vec()];
+        let lines = Vec::from_iter(bytes.split_inclusive(|byte| *byte == b'\n'));
+        for at in 0..lines.len() {
+            forgeries.push(lines[..at].concat());
+            forgeries.push([lines[..at].concat(), lines[at + 1..].concat()].concat());
+        }
+        forgeries.extend(files.values().filter(|other| *other != bytes).cloned());
+        for (number, forged) in forgeries.iter().enumerate() {
+            fs::write(path, forged).expect("written");
+            assert!(verify().is_err(), "{path:?}, forgery {number}");
+        }
+        fs::remove_file(path).expect("removed");
+        assert!(verify().is_err(), "{path:?}");
+        fs::write(path, bytes).expect("written");
+
+        let added = path.with_file_name("added");
+        fs::write(&added, bytes).expect("written");
+        assert!(matches!(verify(), Err(ExportError::Added(name)) if name.ends_with("added")));
+        fs::remove_file(&added).expect("removed");
+        std::os::unix::fs::symlink(path, &added).expect("a link");
+        assert!(matches!(verify(), Err(ExportError::Added(_))));
+        fs::remove_file(&added).expect("removed");
+    }
+    let mut anchor = verify().expect("the folder is as before").claim.anchor.expect("an anchor");
+    anchor.head_hash.0[0] ^= 1;
+    assert!(matches!(export::verify(&dir, &Trust::anchor(anchor)), Err(ExportError::Proof(_))));
+}
+
+#[tokio::test]
+async fn an_exporter_cannot_leave_out_a_value_or_a_file_unnoticed() {
+    let firms = firm().await;
+    let earlier = Answer::of(&firms, &[]).await;
+    firms.at("p1", "kv put orders 1 cancelled");
+    let honest = Answer::of(&firms, &[]).await;
+    let summary = honest.check().expect("it holds");
+    assert!(summary.lists_all_files && !summary.has_gaps());
+    let orders = honest.orders();
+
+    let mut mixed = honest.clone();
+    mixed.0[orders] = earlier.0[orders].clone();
+    mixed.fails_with("has something else");
+
+    let mut half = honest.with_rows("orders", |row| {
+        if row.key == b"1" { hidden(row) } else { StatePart::Shown(Box::new(row)) }
+    });
+    half.fails_with("1 of the 2 keys");
+    half.0.insert(orders, half.0[orders].clone());
+    half.fails_with("a key twice");
+    assert!(honest.with_rows("orders", closed).check().expect("it holds").has_gaps());
+
+    honest.without_files().fails_with("0 of the 3 keys");
+    honest.with_rows(MEMBERS, hidden).fails_with("shows neither");
+    assert!(honest.with_rows(ERASURES, hidden).check().is_err());
+    let some = Answer::of(&firms, &["files".to_owned()]).await;
+    let summary = some.without_files().check().expect("it holds");
+    assert!(summary.has_gaps() && !summary.lists_all_files);
+
+    let piece = honest.0.iter().position(|(_, bytes)| bytes == b"900").expect("the later version");
+    let mut swapped = honest.clone();
+    swapped.0[piece..piece + 4].rotate_left(2);
+    swapped.fails_with("other bytes");
+
+    let mut withheld = honest.clone();
+    withheld.0[piece + 1].0 = Record::File(Outcome::Missing);
+    withheld.save(&firms.net.dir().join("withheld")).expect("the rest holds");
+    assert!(firms.refused("p1", "verify withheld").contains("gaps"));
+
+    some.save(&firms.net.dir().join("some")).expect("it holds");
+    assert!(firms.refused("p1", "verify some --map orders").contains("lacks the map"));
+    let other = Answer::of(&firms, &["orders".to_owned()]).await;
+    assert!(!other.0.iter().any(|(record, _)| matches!(record, Record::Entries(_))));
+}
