@@ -306,6 +306,7 @@ impl Present {
     ) -> RuleCheck {
         let (map, prefix) = (&coverage.map[..], coverage.prefix.as_bytes());
         let (case, mut page, mut spent) = (self.case(state), RuleCheck::default(), 0);
+        let is_detached = RuleParts::of(coverage, rule.source()).is_detached;
         let keys = self.state.iter_from(map, from.max(prefix)).map(|(key, _)| key);
         for key in keys.take_while(|key| key.starts_with(prefix)) {
             if page.checked == PAGE || spent > MAX_BLOCK_UNITS {
@@ -321,6 +322,10 @@ impl Present {
             spent += MAX_TRX_UNITS - budget.left() + rule.source().len() as u64 / 8;
             let message = obstacle.map(|obstacle| {
                 let (what, error) = match obstacle {
+                    _ if is_detached && new.is_some_and(privacy::is_clear) => {
+                        return "the value is not detached, and stays readable in its block"
+                            .to_owned();
+                    }
                     Obstacle::Value(error) => ("make this value", error),
                     Obstacle::Frozen(error) => ("change this entry", error),
                 };

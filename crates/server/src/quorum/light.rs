@@ -43,8 +43,8 @@ pub async fn forward(
 ) -> Result<Json<AcceptedTrx>, ApiError> {
     seeds::check_sender(pass, group, &trx, has_posted(ctx, group, &trx.sender_pubkey)).await?;
     prepare_signed(group, &trx).await.map_err(|error| match error {
-        // A client expects the refusal by a rule to name a write of each item that it fails.
-        kv::Error::Rule(refused) if !trx.is_envelope() => {
+        // A rule's refusal must name a write of its caller, and a batch can have several callers.
+        kv::Error::Rule(refused) if trx.items().count() == 1 => {
             ApiError::refused_by_rule(refused.message.clone(), refused.names())
         }
         error => Refusal::from(error).into_api(),
