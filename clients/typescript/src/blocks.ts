@@ -35,6 +35,7 @@ import {
 } from "./ledger.js";
 import { LegacyReads } from "./legacy/reads.js";
 import { Members, systemValue } from "./members.js";
+import { DetachedMaps } from "./privacy.js";
 import { asOpen, isOpen } from "./open-keys.js";
 import { placed, positionAt, type Position } from "./position.js";
 import { Prover, type Proved } from "./prover.js";
@@ -102,6 +103,7 @@ export class BlockLedger extends Ledger {
   readonly keepsKeysMs = Infinity;
   readonly prover: Prover;
   readonly keys: GroupKeys;
+  readonly detachedMaps: DetachedMaps;
   readonly members: Members;
   readonly kept = new KeptBlocks(this.path);
   readonly nodeMember = new NodeMember(this.path);
@@ -111,6 +113,7 @@ export class BlockLedger extends Ledger {
     super(http, given, options);
     const pins = [...this.anchors.map(positionAt), this.seen].filter(({ block }) => block > 0);
     const read: SystemReader = async (...place) => (await systemValue(this.prover, ...place)).value;
+    this.detachedMaps = new DetachedMaps(read);
     this.keys = new GroupKeys(new Keyring(this.seed?.cipher, true), this.id, read, options.signer);
     this.prover = new Prover(this.path, { ...this.trust, keys: this.keys.ring }, pins, options.maxAge, this.keys);
     this.prover.wantsParties = options.parties ?? false;

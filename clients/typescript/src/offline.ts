@@ -22,7 +22,7 @@ import { placed, textOf } from "./position.js";
 import { changeIn, keyValueOf } from "./records.js";
 import { versionOf } from "./service.js";
 import { CHECK_PROOF } from "./signatures.js";
-import type { CheckOptions, FileOptions, Proved, ProvedHistory, Source } from "./types.js";
+import type { CheckOptions, FileOptions, Proved, ProvedHistory, Source, Reference } from "./types.js";
 
 type Json = Record<string, unknown>;
 
@@ -115,18 +115,21 @@ export function checkProof(
   };
 }
 
-/** As `checkProof`, for the proof of a detached value. `source` must have the bytes of that value. */
+/**
+ * As `checkProof`, for the proof of a detached value. `source` must have the bytes of that value. The `writer` of the
+ * result's `reference` has written them.
+ */
 export async function checkDetached(
   file: object | string,
   seedOrAnchor: string,
   source: Source,
   options: FileOptions = {},
-): Promise<Proved> {
+): Promise<Proved & { reference: Reference }> {
   const proved = checkProof(file, seedOrAnchor, options);
   const [only, other] = proved.values;
   const [reference, salt] = [referenceIn(only?.value), saltOf(only?.proof?.["salt"])];
   ensure(!!reference && !other, "the proof is not that of one detached value");
   ensure(!!salt, "the proof has no salt, which only a reader can give");
   ensure((await hashesOf(sourceOf(source))).areOf(reference, salt), "the bytes are not those of the proved value");
-  return proved;
+  return { ...proved, reference };
 }

@@ -30,8 +30,6 @@ export const APPEND_ONLY: string = known.APPEND_ONLY;
 /** As `APPEND_ONLY`, but a writer may send the same value again. */
 export const WRITE_ONCE: string = known.WRITE_ONCE;
 
-const RULES = "quorate.rules";
-
 /** The number of the act that sets or removes a rule. */
 const RULE_ACT = 9;
 
@@ -63,10 +61,10 @@ export class Rules {
     if (ledger instanceof BlockLedger) await ledger.learnFormat(call);
     if (!(ledger instanceof BlockLedger && ledger.hasHistory)) return this.#claimed(call);
     for (let left = LISTINGS; left > 0; left -= 1) {
-      const { count, block } = await countOf(ledger.prover, call, RULES);
+      const { count, block } = await countOf(ledger.prover, call, known.RULES);
       const [rules, found] = [await this.#claimed(call), new Set<string>()];
       for (const rule of rules) {
-        const { value, written } = await systemValue(ledger.prover, call, RULES, rowOf(rule));
+        const { value, written } = await systemValue(ledger.prover, call, known.RULES, rowOf(rule));
         // A row that no later block has written was there when the count was.
         if (written > block || !equal(value, storedOf(rule.expression))) break;
         found.add(toHex(rowOf(rule)));

@@ -36,6 +36,8 @@ const MAX_LINE = 32 * 1024;
 interface Waiting {
   line: Line;
   call: Call;
+  /** The writes of the line. A post has none. */
+  asked?: AskedWrite[];
 }
 
 /** A node refuses a signed batch as a whole if one of its writes is malformed. */
@@ -70,7 +72,8 @@ export class Together {
     if (!asked.every(isWellFormed)) return alone(givenKey);
     const payload = (): Promise<Uint8Array> =>
       payloadOf(asked, { cipher: ledger.cipher, nodesSeal: true, readers: undefined });
-    return this.#run(this.#writes, { line: { text: bodyOf(asked), payload }, call }, givenKey, async (share) => {
+    const waiting = { line: { text: bodyOf(asked), payload }, call, asked };
+    return this.#run(this.#writes, waiting, givenKey, async (share) => {
       if (!share) return alone(givenKey);
       const receipt = await naming(share.identity, async () => {
         const { final, said } = await taken(share);
@@ -116,6 +119,8 @@ export class Together {
     try {
       await prepare(ledger, call);
       if (!this.#collects) return [];
+      const signed = ledger.options.signer ? calls.flatMap(({ asked }) => asked ?? []) : [];
+      if (await ledger.detachedMaps.refusal(call, signed)) return [];
       const { outcomes, finals } = await request.send(ledger, call);
       return outcomes.map((outcome, line) =>
         "error" in outcome && outcome.isRefused ? undefined : shareOf(ledger, request, line, outcome, finals),

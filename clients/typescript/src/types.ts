@@ -316,7 +316,10 @@ export interface KeyValue {
   unreadable: boolean;
   /** An opaque text for `expectedVersion`; `null` without a value. Absent if the group has no versions. */
   version?: string | null;
-  /** Who has written or deleted it, if the proof has `basis.parties`. */
+  /**
+   * Who has written or deleted it, if the proof has `basis.parties`. Any writer can repeat a reference, so the member that
+   * has written detached bytes is `referenceIn(value).writer`.
+   */
   writer?: WrittenBy;
   verified: boolean;
 }

@@ -280,6 +280,9 @@ export async function write(
       return outcomeOf({ receipt: shown, left }, asked, requestKey.toRepeat(receipt.trxId), results);
     };
     if (signer && ownId && ledger instanceof BlockLedger) {
+      const refusal = ledger.hasHistory && !isPrivate && (await ledger.detachedMaps.refusal(call, asked));
+      // A repetition still learns its first outcome.
+      if (refusal && (givenKey === undefined || !(await isFinal(ledger, call, ownId)))) throw refusal;
       const readers = closed.length > 0 ? await readersOf(call, ledger.id) : undefined;
       const payload = await payloadOf(asked, { cipher: ledger.cipher, nodesSeal: ledger.hasHistory, readers });
       const meanwhile = await sendSigned(ledger, call, (sealing) =>

@@ -24,8 +24,9 @@ export function referenceIn(value: Uint8Array | null | undefined): Reference | u
     const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(value ?? new Uint8Array());
     if (!/^\{"quorate\.detached":"[0-9a-f]{64}","size":\d+,/.test(text)) return undefined;
     const read = JSON.parse(text) as Record<string, unknown>;
-    const { "quorate.detached": commitment, size, writer, readers } = read;
-    const isOnly = JSON.stringify(read) === text;
+    const { "quorate.detached": commitment, size, writer, readers, after, until } = read;
+    const fields = { "quorate.detached": commitment, size, writer, readers, after, until };
+    const isOnly = JSON.stringify(fields) === text && [after, until].every(Number.isInteger);
     if (!isOnly || !isText(commitment) || typeof size !== "number" || size > LARGEST || !isText(writer))
       return undefined;
     if (readers === "all") return { commitment, size, writer, readers: null };

@@ -6,6 +6,8 @@ export const APPEND_ONLY = "old == null && new != null";
 /** As `APPEND_ONLY`, but a writer may send the same value again. */
 export const WRITE_ONCE = "new != null && (old == null || new == old)";
 
+/** The system map that has the rules. */
+export const RULES = "quorate.rules";
 /** The map's name in the rule for all maps. */
 export const ALL_MAPS = "*";
 export const CAUSES = ["false", "error", "budget"] as const;
@@ -14,6 +16,26 @@ export const CAUSES = ["false", "error", "budget"] as const;
 export interface Coverage {
   map: string;
   prefix: string;
+}
+
+/** The first line of a detached map's rule (docs/spec/detached.md). */
+const GUARD = "new != null && !detached(new) && !erased(new) ? false : // detached = true\n";
+/** What follows the guard if the map has no further rule. */
+const NO_FURTHER_RULE = "true";
+
+/** Only one whole map of the group itself can be detached. */
+export const canBeDetached = ({ map, prefix }: Coverage): boolean =>
+  prefix === "" && map !== ALL_MAPS && !map.includes("/") && !map.startsWith("erase:");
+
+/** The rule of a detached map whose writes must also satisfy `further`, unless that is empty. */
+export const guarded = (further: string): string => GUARD + (further || NO_FURTHER_RULE);
+
+/** Whether a rule makes its map detached, and what else it demands. */
+export function partsOf(rule: Coverage & { expression: string }): { isDetached: boolean; further: string } {
+  if (!canBeDetached(rule) || !rule.expression.startsWith(GUARD))
+    return { isDetached: false, further: rule.expression };
+  const further = rule.expression.slice(GUARD.length);
+  return { isDetached: true, further: further === NO_FURTHER_RULE ? "" : further };
 }
 
 /** Which rule has refused which write of a trx, as a block records it. */

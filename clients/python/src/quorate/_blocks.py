@@ -16,6 +16,7 @@ from ._ledger import E, Frame, Ledger, Meanwhile, Step
 from ._members import Members
 from ._open_keys import is_open
 from ._position import Position
+from ._privacy import DetachedMaps
 from ._proved import post_of, receipt_of, values_of
 from ._prover import UPGRADE, Prover
 from ._sent import added_to, check_writes, read_sum
@@ -63,6 +64,7 @@ class BlockLedger(Ledger):
         self.signer = signer
         self.keys = GroupKeys(http, trust.group, self.trust.keys, lambda *row: self.system_value(*row)[0], signer)
         self.members = Members(self.system_value)
+        self.detached_maps = DetachedMaps(self.system_value, http.waits)
         self._prover: Prover | None = None
         self._member: bytes | None = None
         """The key of the node's member, once the client has asked for it. Empty if the node does not tell."""

@@ -38,6 +38,14 @@ def claimed_refusal(error: NodeError, writes: Sequence[MapWrite]) -> RefusedByRu
     return _by_rule(f"{error.message}; this is only the node's word, without a receipt", refusal, None)
 
 
+def refusal_by_detached_map(write: MapWrite) -> RefusedByRule:
+    """The client's own refusal of a clear value or condition."""
+    refusal = Refusal.by(Coverage(write.map), write, "false")
+    error = _by_rule(f"{refusal} because the map takes only detached values; nothing was sent", refusal, None)
+    error.hint = "write with put_detached or Write(detached=...), and use expected_version as the condition"
+    return error
+
+
 def require_effect(receipt: Receipt, objection: str = "") -> None:
     """Raises Rejected if the block has refused the transaction. `objection` is the node's sentence about a rule."""
     if receipt.status != "refused":

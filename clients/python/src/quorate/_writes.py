@@ -9,8 +9,8 @@ from ._blocks import BlockLedger
 from ._collector import Collector
 from ._http import Query
 from ._own_batch import Line, refusal_of_line
-from ._refusals import claimed_refusal, require_effect
-from ._request import Request, readers_of, submit_signed, until_committed
+from ._refusals import claimed_refusal, refusal_by_detached_map, require_effect
+from ._request import ITEM_KEY, Request, readers_of, submit_signed, until_committed
 from ._sent import added_to, check_writes, payload_of, read_sum
 from ._service import ServiceLedger
 from .errors import (
@@ -79,7 +79,7 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
         if error.cause == "refused_by_rule":
             # A node refuses early what no state lets pass. If a block has refused the write, the receipt decides.
             if not isinstance(ledger, BlockLedger) or not ledger.is_final(request.trx_id):
-                raise claimed_refusal(error, writes) from None
+                raise
             request.objection = error.message
             return None
         if error.status != 412 and error.code != "NotANumber":
@@ -144,6 +144,19 @@ def _ask_for_objection(request: Request, receipt: Receipt) -> None:
         request.objection = member(status, "message", str)
 
 
+def _require_privacy(request: Request, writes: list[MapWrite]) -> None:
+    """Refuses a signer's clear value or condition for a detached map. A repetition still learns its first outcome."""
+    ledger = request.ledger
+    if not isinstance(ledger, BlockLedger) or not ledger.signer or ledger.is_private or not ledger.prover():
+        return
+    # A call gets the key of an item only after this check.
+    if ITEM_KEY.fullmatch(request.key):
+        return
+    refused = ledger.detached_maps.first_disclosing(writes)
+    if refused and not (request.is_key_given and ledger.is_final(ledger.id_of(request.key))):
+        raise refusal_by_detached_map(refused)
+
+
 def write(request: Request, writes: list[MapWrite], names_versions: bool, collector: Collector | None) -> Receipt:
     ledger, adds = request.ledger, any(write.amount is not None for write in writes)
     if adds or names_versions:
@@ -169,12 +182,18 @@ def write(request: Request, writes: list[MapWrite], names_versions: bool, collec
                 "a value that begins like an encrypted one needs the group's keys", "use a member's token"
             )
     ledger.before_write()
+    _require_privacy(request, writes)
     # The client takes the outcome of a condition from the receipt if it can, and not from the node's answer.
     by_receipt = not hides and (adds or any(one.is_conditional for one in writes)) and ledger.proves_conditions()
-    if collector:
-        receipt, answer = _done(request, writes, by_receipt, collector), None
-    else:
-        receipt, answer = _done_alone(request, writes, by_receipt)
+    try:
+        if collector:
+            receipt, answer = _done(request, writes, by_receipt, collector), None
+        else:
+            receipt, answer = _done_alone(request, writes, by_receipt)
+    except NodeError as error:
+        if error.cause == "refused_by_rule":
+            raise claimed_refusal(error, writes) from None
+        raise
     receipt = request.tied(receipt)
     verified = receipt.verified and not (hides and isinstance(ledger, ServiceLedger))
     if receipt.status == "condition_failed":

@@ -118,7 +118,7 @@ class RefusedByRule(Rejected):
     """A rule for values does not accept the write to `key` of `map`.
 
     Unless `verified`, that is only the node's word: it has refused the write before a block had it, or the group is a
-    `cft` group.
+    `cft` group. A client with a signer also refuses a clear value for a detached map itself, and sends nothing.
     """
 
     hint = "group.rules.list() shows the rules, and group.rules.test(...) tries a write"

@@ -18,6 +18,7 @@ from ._source import Source
 from .errors import NotJson
 from .verify.basis import Basis
 from .verify.block import Breach, Status
+from .verify.detached import Reference
 from .verify.members import NamedKey as NamedKey
 from .verify.members import Role, StoredStatus, WrittenBy
 from .verify.query import ProvedQuery as ProvedQuery
@@ -119,7 +120,12 @@ class Value:
     version: str | None = field(default=None, compare=False)
     """An opaque text for `expected_version`. None without a value, and in block formats 1 to 4."""
     writer: WrittenBy | None = field(default=None, compare=False)
-    """Who has written or deleted it, if the proof has `basis.parties`."""
+    """Who has written or deleted it, if the proof has `basis.parties`. For detached bytes see `reference`."""
+
+    @property
+    def reference(self) -> Reference | None:
+        """The reference of a detached value. Its `writer` has written the bytes, whoever has repeated it since."""
+        return Reference.of(self.value)
 
     def json(self) -> Any:
         """Parses `value`; None without one. A number with a fraction or an exponent is a Decimal. Raises NotJson."""

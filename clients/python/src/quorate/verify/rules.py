@@ -12,6 +12,8 @@ RULES = "quorate.rules"
 _RULE_ACT = b"\x09"
 _NO_FLAGS = b"\0"
 _KEY = 33
+_GUARD = "new != null && !detached(new) && !erased(new) ? false : // detached = true\n"
+"""The first line of a detached map's rule."""
 
 
 class Coverage(NamedTuple):
@@ -27,6 +29,12 @@ class Coverage(NamedTuple):
 
 
 ALL_MAPS = Coverage("*")
+
+
+def makes_detached(map: str, expression: str) -> bool:
+    """Whether this rule for a whole map lets it take only detached values."""
+    is_own_map = map != ALL_MAPS.map and "/" not in map and not map.startswith("erase:")
+    return is_own_map and expression.startswith(_GUARD)
 
 
 class Refusal(NamedTuple):
