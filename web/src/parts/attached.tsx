@@ -32,7 +32,12 @@ export function AttachedFile({ reference, salt }: Attached): JSX.Element {
     if (file && salt) void verdictOn(file, reference, salt).then((found) => isCurrent && setVerdict(found));
     return () => void (isCurrent = false);
   }, [file, reference, salt]);
-  const about = `The proof names a detached value of ${reference.size.toLocaleString("en")} bytes.`;
+  const about = (
+    <>
+      The proof names a detached value of {reference.size.toLocaleString("en")} bytes from{" "}
+      <Foreign>{reference.writer}</Foreign>.
+    </>
+  );
   if (!salt) return <p>{about} To check a file against it, ask a reader for a proof that has the salt.</p>;
   const [look, words] = SAID[verdict];
   return (

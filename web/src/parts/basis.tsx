@@ -29,7 +29,7 @@ export function Basis({
       rows={[
         only?.writer !== undefined && [
           only.value === null ? "Deleted by" : "Written by",
-          <Writer writer={only.writer} />,
+          <Writer writer={only.writer} value={only.value} />,
         ],
         parties?.sender ? ["Sent by", <Named party={parties.sender} />] : false,
         at ? [`Time of block ${at.block}`, <When at={at.time} />] : ["Time of the block", <When at={time} />],

@@ -3,6 +3,8 @@ import { createContext, type JSX } from "preact";
 import { useContext } from "preact/hooks";
 
 import { plural } from "../format";
+import type { Value } from "../verify/content";
+import { referenceIn } from "../verify/detached";
 import type { Parties, Party, WrittenBy } from "../verify/parties";
 import { Foreign, Short } from "./basics";
 
@@ -33,10 +35,20 @@ export function AllNamed({ parties }: { parties: readonly Party[] }): JSX.Elemen
   );
 }
 
-export function Writer({ writer }: { writer: WrittenBy | undefined }): JSX.Element {
+const actsFor = ({ name }: Party, member: string): boolean =>
+  name !== null && (name === member || name.startsWith(`${member}/`));
+
+/** Any writer of a key can repeat its reference, so the reference says who has written detached bytes. */
+export function Writer({ writer, value }: { writer: WrittenBy | undefined; value: Value }): JSX.Element {
   if (!writer) return <>not shown</>;
+  const reference = value === "unreadable" ? undefined : referenceIn(value);
   return (
     <>
+      {reference && !actsFor(writer, reference.writer) && (
+        <>
+          <Foreign>{reference.writer}</Foreign>, as the reference says. The key was then written by{" "}
+        </>
+      )}
       {!writer.signed && "the account of "}
       <Named party={writer} />
     </>

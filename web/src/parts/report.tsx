@@ -80,7 +80,7 @@ function Values({ values }: { values: readonly KeyFact[] }): JSX.Element {
             <MapName name={map} />,
             <KeyName name={key} />,
             <WholeValue value={value} raw />,
-            <Writer writer={writer} />,
+            <Writer writer={writer} value={value} />,
           ],
         }))}
       />
@@ -113,7 +113,7 @@ function Changes({
             <When at={time} />,
             trxId && <Short value={trxId} />,
             <WholeValue value={value} raw />,
-            <Writer writer={writer} />,
+            <Writer writer={writer} value={value} />,
           ],
         }))}
       />

@@ -2,7 +2,7 @@
 import type { JSX } from "preact";
 
 import { utf8ToBytes } from "../verify/bytes";
-import { ALL_MAPS, APPEND_ONLY, WRITE_ONCE, type Coverage } from "../verify/rules";
+import { ALL_MAPS, APPEND_ONLY, partsOf, WRITE_ONCE, type Coverage } from "../verify/rules";
 import { Foreign, State } from "./basics";
 import { KeyName, MapName } from "./value";
 
@@ -42,18 +42,25 @@ export function Expression({
   rule: Coverage & { expression: string };
   children?: JSX.Element | false;
 }): JSX.Element {
-  const [preset] = PRESETS.get(rule.expression) ?? [];
+  const { isDetached, further } = partsOf(rule);
+  const [preset] = PRESETS.get(further) ?? [];
   return (
     <>
       <div class="heading">
         <span class="strong">
-          <Scope rule={rule} /> {preset && <State mood="plain">{preset.toLowerCase()}</State>}
+          <Scope rule={rule} /> {preset && <State mood="plain">{preset.toLowerCase()}</State>}{" "}
+          {isDetached && <State mood="plain">detached</State>}
         </span>
         {children}
       </div>
-      <pre class="expression">
-        <Foreign>{rule.expression}</Foreign>
-      </pre>
+      {isDetached && (
+        <p class="small">The map takes only attachments. Nodes send no clear value to the ledger.</p>
+      )}
+      {further !== "" && (
+        <pre class="expression">
+          <Foreign>{further}</Foreign>
+        </pre>
+      )}
     </>
   );
 }

@@ -162,7 +162,7 @@ test("a stranger checks a file against the proof of a detached value, in a page 
 
   const auditor = await look(browser, pathToFileURL(PAGE).href);
   expect(await checkFile(auditor, bare, anchor)).toContain("ask a reader for a proof that has the salt");
-  expect(await checkFile(auditor, proof, anchor)).toContain("a detached value of 23 bytes");
+  expect(await checkFile(auditor, proof, anchor)).toContain("a detached value of 23 bytes from Alice GmbH");
   for (const [bytes, says] of [
     [text.replace("2", "3"), "is not the proved value"],
     [text, "has exactly the bytes of the proved value"],

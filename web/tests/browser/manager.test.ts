@@ -278,6 +278,10 @@ async function installedPage(): Promise<string> {
 test("the installed file checks proofs and their attachments, and cannot call a node", async () => {
   const { anchor } = await atAlice<{ anchor: string }>("anchor");
   await alice.run("kv", "put", "invoices", "1001", INVOICE, "--detached", "--group", group);
+  const read = ["kv", "get", "invoices", "1001", "--reference", "--consistency", "linearizable"];
+  const reference = await quorate(...read, "--group", group, "--api", bob.api);
+  await bob.run("kv", "cas", "invoices", "1001", reference, "--expected", reference, "--group", group);
+  await alice.run(...read, "--group", group);
   const prove = async (map: string, of = group): Promise<string> => {
     const to = join(folder, `${map}.json`);
     await quorate("kv", "get", map, "1001", "--group", of, "--prove", to, "--api", alice.api);
@@ -293,7 +297,7 @@ test("the installed file checks proofs and their attachments, and cannot call a 
   const { page } = auditor;
   await page.context().setOffline(true);
   expect(await checkFile(auditor, order, anchor)).toMatch(/down to the anchor.*paid.*Bob Ltd/s);
-  await checkFile(auditor, invoice, anchor);
+  expect(await checkFile(auditor, invoice, anchor)).toMatch(/Written by\s+Alice GmbH, as the ref.*Bob Ltd/s);
   await page.getByLabel(/^Choose the file to check/).setInputFiles(pdf);
   await text("1001.pdf has exactly the bytes", auditor);
   expect(await checkFile(auditor, file("all.zip", "PK"), anchor)).toContain("unpack the archive");

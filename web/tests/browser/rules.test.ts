@@ -162,3 +162,25 @@ test("the past of a cft group is marked as the node's word", async () => {
   await text("This is the node's word");
   await checkPage(view);
 });
+
+test("an owner makes a map detached, and the page warns before that ends", async () => {
+  const { group } = await create(owner, "--consortium", "--as", "Alice GmbH");
+  const { page } = view;
+  await view.open(`group/${group}/rules`);
+  await page.getByLabel("Map", { exact: true }).fill(MAP);
+  await page.getByLabel("Detached").check();
+  await button("Set the rule").click();
+  await text("The map takes only attachments");
+  await expect(
+    quorate("kv", "put", MAP, "bolts", "5", "--group", group, "--api", owner.api),
+  ).rejects.toThrow();
+
+  await button("Edit").click();
+  await page.getByLabel("Detached").uncheck();
+  await text("no longer detached");
+  await checkSizes(view);
+  await button("Remove").click();
+  await button("Remove the rule").click();
+  await text("No rules.");
+  await write(group, { op: "put", value: "5" });
+});

@@ -13,14 +13,23 @@ import { PRESETS } from "../../parts/rule";
 import { Writing } from "../../parts/write";
 import { aroundMistake, type Rule, type RuleCheck } from "../../rules";
 import { useApi } from "../../use";
-import { ALL_MAPS } from "../../verify/rules";
+import { ALL_MAPS, canBeDetached, guarded, partsOf, type Coverage } from "../../verify/rules";
 
 /** Pages of a thousand entries that a trial reads. `quorate kv rules check` reads all. */
 const TRIED_PAGES = 10;
 
-async function propose(group: string, change: object): Promise<string> {
-  const to = path`api/v1/group/${group}/rules`;
-  return (await write<{ proposal_id: string }>(to, JSON.stringify(change))).proposal_id;
+const ENDS_PRIVACY = "The map is then no longer detached: every member can read a clear value for ever.";
+
+/** Sets a rule, or with `null` removes it. The node's path for one rule refuses to end the privacy of a map. */
+async function propose(
+  group: string,
+  change: Coverage & { expression: string | null },
+  endsPrivacy: boolean,
+): Promise<string> {
+  const to = path`api/v1/group/${group}/rules` + (endsPrivacy ? "/changes" : "");
+  const action = change.expression === null ? "remove" : "set";
+  const body = endsPrivacy ? { rules: [change] } : { action, ...change };
+  return (await write<{ proposal_id: string }>(to, JSON.stringify(body))).proposal_id;
 }
 
 const useNeedsOthers = (): boolean => (useContext(GroupOwners)?.threshold ?? 1) > 1;
@@ -55,15 +64,16 @@ export function Proposed({ group, id, done }: { group: string; id: string; done:
 
 export function RemoveRule({
   group,
-  rule: { map, prefix },
+  rule,
   close,
 }: {
   group: string;
   rule: Rule;
   close: (proposal?: string) => void;
 }): JSX.Element {
+  const { isDetached } = partsOf(rule);
   const send = async (): Promise<undefined> => {
-    close(await propose(group, { action: "remove", map, prefix }));
+    close(await propose(group, { ...rule, expression: null }, isDetached));
   };
   return (
     <Writing
@@ -73,6 +83,7 @@ export function RemoveRule({
       cancel={() => close()}
     >
       <p>Later writes need not satisfy it. The ledger keeps that act.</p>
+      {isDetached && <p class="banner warn">{ENDS_PRIVACY}</p>}
     </Writing>
   );
 }
@@ -128,18 +139,33 @@ function marked(expression: string, error: unknown): JSX.Element {
   );
 }
 
-/** `from` fills the form whenever it is another object. */
-export function RuleForm({ group, from }: { group: string; from: Rule | undefined }): JSX.Element {
+interface FormProps {
+  group: string;
+  /** Fills the form whenever it is another object. */
+  from: Rule | undefined;
+  /** Whether the group has detached values. */
+  hasDetached: boolean;
+}
+
+export function RuleForm({ group, from, hasDetached }: FormProps): JSX.Element {
   const [typed, setTyped] = useState<Rule>({ map: "", prefix: "", expression: "" });
   const [preset, setPreset] = useState("");
+  const [wantsDetached, setWantsDetached] = useState(false);
   const first = useRef<HTMLInputElement>(null);
   useEffect(() => {
     if (!from) return;
-    setTyped(from);
-    setPreset(PRESETS.has(from.expression) ? from.expression : "");
+    const { isDetached, further } = partsOf(from);
+    setTyped({ ...from, expression: further });
+    setPreset(PRESETS.has(further) ? further : "");
+    setWantsDetached(isDetached);
     first.current?.focus();
   }, [from]);
-  const draft = { ...typed, expression: preset || typed.expression };
+  const offersDetached = hasDetached && canBeDetached(typed);
+  const isDetached = offersDetached && wantsDetached;
+  const wasDetached = offersDetached && from?.map === typed.map && partsOf(from).isDetached;
+  const endsPrivacy = wasDetached && !isDetached;
+  const further = preset || typed.expression;
+  const draft = { ...typed, expression: isDetached ? guarded(further) : further };
   const field = (name: keyof Rule) => ({
     value: typed[name],
     spellcheck: false,
@@ -149,7 +175,7 @@ export function RuleForm({ group, from }: { group: string; from: Rule | undefine
   const marking = (job: () => Promise<JSX.Element>) => () =>
     job().catch((error: unknown) => marked(draft.expression, error));
   const send = marking(async () => {
-    const id = await propose(group, { action: "set", ...draft });
+    const id = await propose(group, draft, endsPrivacy);
     return <Proposed key={id} group={group} id={id} done="The rule is in force." />;
   });
   const trial = { button: "Try it on the stored values", send: marking(() => tryOnEntries(group, draft)) };
@@ -171,6 +197,19 @@ export function RuleForm({ group, from }: { group: string; from: Rule | undefine
         Only keys that begin with
         <input {...field("prefix")} />
       </label>
+      {offersDetached && (
+        <label class="check">
+          <input
+            type="checkbox"
+            checked={wantsDetached}
+            onChange={(event) => setWantsDetached(event.currentTarget.checked)}
+          />
+          <span>
+            Detached <span class="small">(only attachments, whose bytes stay out of the ledger)</span>
+          </span>
+        </label>
+      )}
+      {endsPrivacy && <p class="banner warn">{ENDS_PRIVACY}</p>}
       <fieldset>
         <legend>Rule</legend>
         {[...PRESETS, ["", ["Expression"]] as const].map(([expression, [name, meaning]]) => (
@@ -192,7 +231,7 @@ export function RuleForm({ group, from }: { group: string; from: Rule | undefine
           <label>
             Each write must satisfy
             <textarea
-              required
+              required={!isDetached}
               class="code"
               rows={4}
               placeholder="type(new) == int && new >= 0"

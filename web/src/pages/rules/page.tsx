@@ -10,6 +10,7 @@ import { usePage } from "../../parts/payload";
 import { Expression } from "../../parts/rule";
 import { canHaveRules, covers, useRules, type Rule } from "../../rules";
 import { useLacks } from "../../session";
+import { hasDetached } from "../../shape";
 import type { GroupProps } from "../group";
 import { Proposed, RemoveRule, RuleForm } from "./edit";
 
@@ -70,7 +71,7 @@ export function RulesPage({ group, status }: GroupProps): JSX.Element {
       </Part>
       <Part title="Set a rule">
         {isOwner ? (
-          <RuleForm group={id} from={edited} />
+          <RuleForm group={id} from={edited} hasDetached={hasDetached(group, status)} />
         ) : (
           <p class="note">Only an owner sets and removes rules, and this node's member is none.</p>
         )}
