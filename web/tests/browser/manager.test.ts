@@ -279,8 +279,8 @@ test("the installed file checks proofs and their attachments, and cannot call a 
   const { anchor } = await atAlice<{ anchor: string }>("anchor");
   await alice.run("kv", "put", "invoices", "1001", INVOICE, "--detached", "--group", group);
   const read = ["kv", "get", "invoices", "1001", "--reference", "--consistency", "linearizable"];
-  const reference = await quorate(...read, "--group", group, "--api", bob.api);
-  await bob.run("kv", "cas", "invoices", "1001", reference, "--expected", reference, "--group", group);
+  const reference = await atBob(...read, "--group", group);
+  await atBob("kv", "cas", "invoices", "1001", reference, "--expected", reference, "--group", group);
   await alice.run(...read, "--group", group);
   const prove = async (map: string, of = group): Promise<string> => {
     const to = join(folder, `${map}.json`);
