@@ -9,13 +9,14 @@
 use tokio_postgres::types::Type;
 
 use super::database::Database;
+use super::names::TAKER;
 use super::publication::IDENTITY;
 use super::{Job, setup};
 use crate::error::{Result, SinkError};
 
-/// The commands that can create a partition, or change a key. A `DROP … CASCADE` can take a key's column with it.
+/// The commands that can create or rename a table, or change a key. A `DROP … CASCADE` can take a key's column with it.
 const COMMANDS: &str = "'CREATE TABLE', 'CREATE SCHEMA', 'ALTER TABLE', 'DROP INDEX', 'DROP TYPE', 'DROP DOMAIN', \
-    'DROP COLLATION', 'DROP EXTENSION', 'DROP SCHEMA', 'DROP OWNED'";
+    'DROP COLLATION', 'DROP EXTENSION', 'DROP SCHEMA', 'DROP OWNED', 'CREATE TABLE AS', 'SELECT INTO'";
 
 /// What the operator of a source without the trigger should know.
 const ADVICE: &str = "a migration that drops a table's key can make its updates fail for some seconds. To prevent that, \
@@ -28,6 +29,7 @@ fn body(name: &str) -> String {
     };
     one_line(include_str!("guard.sql"))
         .replace("{identity}", &one_line(IDENTITY))
+        .replace("{taker}", &one_line(TAKER))
         .replace("{name}", name)
 }
 

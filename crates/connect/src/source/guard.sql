@@ -1,4 +1,4 @@
--- The body of the event trigger's function. guard.rs fills in the source's name and identity.sql.
+-- The body of the event trigger's function. guard.rs fills in the source's name, identity.sql and taker.sql.
 declare
     published oid[] := array(select prrelid from pg_publication_rel r
         join pg_publication p on p.oid = prpubid where pubname = '{name}');
@@ -9,7 +9,8 @@ declare
 begin
     -- The statements below fire the trigger again.
     get diagnostics callers = pg_context;
-    if published || noted = '{}' or callers like '%{name}.guard()%{name}.guard()%' then
+    if not exists (select from pg_publication where pubname = '{name}')
+        or callers like '%{name}.guard()%{name}.guard()%' then
         return;
     end if;
     -- An identity that the application sets itself is not the source's to take back.
@@ -28,7 +29,7 @@ begin
             where prpubid = notes and prrelid = c.oid and age(r.xmin) <= 0) as is_just_noted
         from pg_class c, lateral (select array(select relid::oid from pg_partition_ancestors(c.oid)
             where relid <> c.oid)) as a (above)
-        where relkind = 'r' and relpersistence = 'p' and ((above || c.oid) && published or above && noted)
+        where relkind = 'r' and relpersistence = 'p' and ((above || c.oid) && published or above && noted or ({taker}))
         and c.oid = any(array(select relation from pg_locks where pid = pg_backend_pid()
             and mode in ('AccessExclusiveLock', 'ShareUpdateExclusiveLock')))
     loop
