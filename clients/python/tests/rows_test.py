@@ -47,6 +47,22 @@ class Rows(Case):
         with self.assertRaisesRegex(quorate.InvalidInput, "inside a block"):
             next(group.rows(after=gap.write.position))
 
+    def test_a_deleted_row_is_read_after_the_source_has_freed_its_keys(self):
+        group, long = self.client().create_consortium("trade", "Alice"), "x" * 160_000
+        group.governance.set_quota(200_000)
+        db = self.enterContext(psycopg.connect(DATABASE, autocommit=True))
+        db.execute("DROP TABLE IF EXISTS notes; CREATE TABLE notes (id int PRIMARY KEY, note text)")
+        db.execute("INSERT INTO notes VALUES (1, %s)", [long])
+        source = "source", "postgres", group.id, DATABASE, "--table", "notes", "--once"
+        command(*source)
+        db.execute("DELETE FROM notes")
+        command(*source)
+        command("source", "remove", group.id, DATABASE)
+
+        self.assertEqual([*group.entries("pg:public.notes"), *group.entries("pg:values")], [])
+        read, deleted, _ = group.rows(live=False)
+        self.assertEqual((read.after["note"], deleted.op), (long, "d"))
+
     def test_other_writes_to_the_maps_of_a_source_end_the_stream(self):
         def event(seq, after):
             source = {"schema": "public", "table": "t", "txId": 1, "lsn": 1, "seq": seq}

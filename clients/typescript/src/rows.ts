@@ -6,6 +6,7 @@ import { Call } from "./call.js";
 import { InvalidInput, VerificationFailed } from "./errors.js";
 import { requireWrites, steps } from "./follow.js";
 import type { Ledger } from "./ledger.js";
+import { atBlock, valueAt } from "./past.js";
 import { parsePosition, placed } from "./position.js";
 import type { Change, Row, RowChange, RowGap, RowsOptions } from "./types.js";
 
@@ -17,6 +18,10 @@ type Stored = Omit<RowChange, "position" | "write"> | Omit<RowGap, "position" | 
 
 const malformed = ({ sender, map, block }: Change, what: string): VerificationFailed =>
   new VerificationFailed(`${sender} has written ${what} to ${JSON.stringify(map)} in block ${block}`, HINT);
+
+/** Whether a write deletes the key of a row, as a source does near its quota. That is no event. */
+const freesKey = ({ map, value, unreadable }: Change, name: string): boolean =>
+  value === null && !unreadable && map !== `${name}:gaps`;
 
 function parsed(write: Change, isGap: boolean): { seq: number; write: Change; stored: Stored } {
   try {
@@ -45,7 +50,9 @@ async function whole(ledger: Ledger, call: Call, name: string, write: Change, ro
     while (pieces.length < count) {
       call.renew();
       const key = utf8ToBytes(`${digest}/${String(pieces.length).padStart(5, "0")}`);
-      const { value } = await ledger.value(call, `${name}:values`, key);
+      let { value } = await ledger.value(call, `${name}:values`, key);
+      // Near its quota the source deletes the pieces that no present row has.
+      value ??= (await valueAt(ledger, call, `${name}:values`, key, atBlock(write.block))).value;
       if (!value) break;
       pieces.push(value);
     }
@@ -71,7 +78,9 @@ export async function* recorded(ledger: Ledger, options: RowsOptions): AsyncGene
     const events = step.events
       .filter((event) => event.kind === "change")
       .filter(({ map }) => map.startsWith(`${name}:`) && !others.includes(map))
-      .map((write) => parsed(ledger.admitted(write), write.map === `${name}:gaps`))
+      .map((write) => ledger.admitted(write))
+      .filter((write) => !freesKey(write, name))
+      .map((write) => parsed(write, write.map === `${name}:gaps`))
       .sort((one, other) => one.seq - other.seq);
     for (const { seq, write, stored } of events) {
       if (isFirst && last !== undefined && seq <= last) continue;

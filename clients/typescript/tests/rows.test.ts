@@ -41,6 +41,26 @@ for (const blockFormat of [4, 5]) {
   });
 }
 
+test("a deleted row is read after the source has freed its keys", async () => {
+  const group = await node.createConsortium("trade", "Alice");
+  await group.governance.setQuota(200_000);
+  const long = "x".repeat(160_000);
+  await db.query("DROP TABLE IF EXISTS notes; CREATE TABLE notes (id int PRIMARY KEY, note text)");
+  await db.query("INSERT INTO notes VALUES (1, $1)", [long]);
+  const source = ["source", "postgres", group.id, DATABASE, "--table", "notes", "--once"];
+  command(...source);
+  await db.query("DELETE FROM notes");
+  command(...source);
+  command("source", "remove", group.id, DATABASE);
+
+  for (const map of ["pg:public.notes", "pg:values"]) deepEqual(await all(group.entries(map)), []);
+  const events = await all(group.rows(ONCE));
+  deepEqual(
+    events.map((one) => (one.kind === "gap" ? one.reason : (one.after?.["note"] ?? one.op))),
+    [long, "d", "removed"],
+  );
+});
+
 test("other writes to the maps of a source end the stream", async () => {
   const source = { schema: "public", table: "t", txId: 1, lsn: 1 };
   const event = (seq: number, after: object) =>

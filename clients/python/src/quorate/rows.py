@@ -9,6 +9,7 @@ from typing import Any, Literal
 
 from ._follow import steps
 from ._ledger import Ledger
+from ._past import Moment, value_at
 from ._position import Position
 from .errors import InvalidInput, VerificationFailed
 from .results import Change
@@ -68,6 +69,11 @@ def _malformed(write: Change, why: str) -> VerificationFailed:
     return VerificationFailed(f"{write.sender} has written {why} to {write.map!r} in block {write.block}", _HINT)
 
 
+def _frees_key(write: Change, name: str) -> bool:
+    """Whether a write deletes the key of a row, as a source does near its quota. That is no event."""
+    return write.value is None and not write.unreadable and write.map != f"{name}:gaps"
+
+
 def _parsed(write: Change, is_gap: bool) -> tuple[int, Change, dict[str, Any]]:
     try:
         data = json.loads(write.value or b"")
@@ -85,8 +91,12 @@ def _whole(ledger: Ledger, name: str, write: Change, row: Row | None) -> Row | N
     def text(reference: dict[str, Any]) -> str:
         digest, pieces = reference["sha256"], []
         for index in range(reference["pieces"]):
+            key = f"{digest}/{index:05}".encode()
             with ledger.http.call():
-                piece = ledger.value(f"{name}:values", f"{digest}/{index:05}".encode()).value
+                piece = ledger.value(f"{name}:values", key).value
+                if piece is None:
+                    # Near its quota the source deletes the pieces that no present row has.
+                    piece = value_at(ledger, f"{name}:values", key, Moment.given(write.block)).value
             if piece is None:
                 break
             pieces.append(piece)
@@ -125,7 +135,8 @@ def recorded(
     with closing(steps(ledger, start, live)) as all_steps:
         for step in all_steps:
             writes = (one for one in step.changes(True) if one.map.startswith(prefix) and one.map not in others)
-            events = [_parsed(allowed(write), write.map == f"{name}:gaps") for write in writes]
+            writes = (one for one in map(allowed, writes) if not _frees_key(one, name))
+            events = [_parsed(write, write.map == f"{name}:gaps") for write in writes]
             for seq, write, data in sorted(events, key=lambda event: event[0]):
                 if is_first and last is not None and seq <= last:
                     continue
