@@ -33,6 +33,7 @@ class Play:
         self.changes: dict[int, tuple[int, Step]] = {}
         """The number of events for each transaction."""
         self.anchor = ""
+        self.is_quota_full = False
         is_own = self.setting.publication == "own"
         role = "postgres" if self.setting.superuser else "keeper" if is_own else "ledger"
         self.where = ["shop", server.url(role, "shop")]
@@ -74,15 +75,13 @@ class Play:
             self.sql("postgres", "grant select on all tables in schema public to ledger")
         if self.setting.hashes:
             self.sql("postgres", "grant create on database shop to ledger")
-        self.quorate("group", "create", "--name", "shop", "--consensus", "bft", "--block-format", "5")
+        kind = "--consortium --as Alice" if self.setting.consortium else "--consensus bft --block-format 5"
+        self.quorate("group", "create", "--name", "shop", *kind.split())
         self.anchor = until("an anchor", lambda: self.node.client.text("group", "anchor", "shop")).strip()
         self.catch_up()
         self.guard()
         if self.setting.hashes:
-            self.sql(
-                "postgres",
-                "grant usage on schema quorate to auditor, app; grant select on quorate.salts to auditor, app",
-            )
+            self.sql("postgres", "grant usage on schema quorate to auditor; grant select on quorate.salts to auditor")
         self.start()
 
     def guard(self) -> None:
@@ -115,7 +114,33 @@ class Play:
         url, active = self.server.url("postgres", "postgres"), "select count(*) from pg_replication_slots where active"
         until("the free slot", lambda: need(self.server.ask(url, active) == "0", "it is active"))
 
+    def dump(self) -> None:
+        ours, twins = (self.server.url("app", database) for database in ("shop", "twin"))
+        self.script.append(f"pg_dump {ours}")
+        if (error := self.server.dump(ours)) and not self.server.dump(twins):
+            raise Broken("the owner's dump fails because of the source", error)
+
+    def set_quota(self, share: float) -> None:
+        """Sets the quota to a multiple of what the source uses."""
+        status = json.loads(self.quorate("group", "status", "shop", "--output", "json"))
+        self.quorate("group", "quota", "shop", str(int(status["membership"]["usage"] * share)), "--wait")
+
+    def fill_quota(self) -> None:
+        """Makes the source free the keys of deleted rows, and then leaves it no room until a step needs the source."""
+        self.catch_up()
+        self.set_quota(1.3)
+        self.catch_up()
+        self.set_quota(1)
+        self.is_quota_full = True
+        self.start()
+
+    def raise_quota(self) -> None:
+        if self.is_quota_full:
+            self.quorate("group", "quota", "shop", "256MB", "--wait")
+            self.is_quota_full = False
+
     def catch_up(self) -> None:
+        self.raise_quota()
         self.stop()
         self.quorate("source", "postgres", *self.where, *self.flags, "--once", "--timeout", "60")
         self.stop()
@@ -159,6 +184,10 @@ class Play:
             }
         elif step.kind == "secret":
             self.secretly(step)
+        elif step.kind == "dump":
+            self.dump()
+        elif step.kind == "quota":
+            self.fill_quota()
         elif step.kind == "crash":
             self.script.append("pg_ctl restart --mode immediate")
             self.server.crash()
@@ -166,8 +195,8 @@ class Play:
         elif step.kind == "update":
             self.stop()
             self.program = self.node.client
-            # The earlier release has not recorded which partitions belong to which table.
-            if "partition by" in self.story.schema:
+            # The earlier release has not recorded which partitions belong to which table, nor let the owner read salts.
+            if "partition by" in self.story.schema or self.setting.hashes:
                 self.catch_up()
             self.guard()
             self.start()
@@ -175,6 +204,7 @@ class Play:
             {"stop": self.stop, "start": self.start, "catch_up": self.catch_up, "check": self.check}[step.kind]()
 
     def check(self) -> None:
+        self.raise_quota()
         self.start()
         # Behind the pooler the audit shares the application's connections.
         url = self.server.url("app" if self.setting.pooler else "auditor", "shop", self.setting.pooler)

@@ -24,6 +24,8 @@ class Setting:
     guarded: bool
     """Whether a superuser has run the source with --table, at least once."""
     pooler: bool
+    consortium: bool
+    """Whether the group is a consortium, in which the source has a quota."""
     begins_old: bool
     """Whether an earlier release begins the record."""
 
@@ -31,7 +33,7 @@ class Setting:
 @dataclass(frozen=True)
 class Step:
     kind: str
-    """`change`, `migrate`, `secret`, `stop`, `start`, `catch_up`, `crash`, `update` or `check`."""
+    """`change`, `migrate`, `secret`, `stop`, `start`, `catch_up`, `crash`, `update`, `dump`, `quota` or `check`."""
     sql: str = ""
     events: int = 1
     """The events for each row that a change returns."""
@@ -96,6 +98,7 @@ class Author:
             superuser=self.chance(0.4),
             guarded=self.chance(0.5),
             pooler=self.chance(0.4),
+            consortium=seed % 2 == 0,
             # Release 0.4.0 makes updates fail on PostgreSQL 18.
             begins_old=self.chance(0.3) and has_old and release < 18,
         )
@@ -311,6 +314,7 @@ def story(seed: int, length: int, has_old: bool) -> Story:
     while len(steps) < length:
         table = author.random.choice(author.tables)
         weights = {"change": 45, "migration": 30, "secret": 0 if is_honest else 5, "stop": 6, "start": 4, "crash": 1}
+        weights |= {"dump": 3, "quota": 5 if author.setting.consortium else 0}
         (kind,) = author.random.choices([*weights, "check"], [*weights.values(), 8])
         if kind == "change":
             steps.append(author.change(table))

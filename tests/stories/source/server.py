@@ -75,6 +75,12 @@ class Server:
     def url(self, role: str, database: str, pooled: bool = False) -> str:
         return f"postgres://{role}@127.0.0.1:{self.pooled if pooled else self.port}/{database}"
 
+    def dump(self, url: str) -> str:
+        """The error of `pg_dump`; empty if it succeeds."""
+        command = [str(self.programs / "pg_dump"), url]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE)
+        return done.stderr if done.returncode else ""
+
     def ask(self, url: str, sql: str) -> str:
         """What the statements print in one transaction, or the code of their error."""
         command = [str(self.programs / "psql"), "-XAtq", "-v", "VERBOSITY=sqlstate", "-c", sql, url]
