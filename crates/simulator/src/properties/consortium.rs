@@ -16,6 +16,7 @@ use quorate_ledger::chain::block::Block;
 use quorate_ledger::chain::certificate::Certificate;
 use quorate_ledger::chain::generation::Generations as _;
 use quorate_ledger::chain::keyring::KeyRing;
+use quorate_ledger::chain::map_write::marker;
 use quorate_ledger::chain::result::{Reason, TrxResult};
 use quorate_ledger::chain::view::View;
 use quorate_ledger::encoding::codec::Canonical as _;
@@ -367,7 +368,7 @@ impl ConsortiumModel {
             trx.sender_pubkey.parse().expect("simulated senders are keys");
         let kind = trx.trx_type().expect("the ledger's checker has checked it");
         self.check_not_replaced(&sender, "trx")?;
-        self.may_send(&sender, kind)?;
+        self.may_send(&sender, kind, payload)?;
         match kind {
             TrxType::Govern => {
                 let message = Message::from_bytes(payload).map_err(|e| undecided(e.to_string()))?;
@@ -398,11 +399,16 @@ impl ConsortiumModel {
         Ok(())
     }
 
-    fn may_send(&self, sender: &MemberPublicKey, kind: TrxType) -> Result<(), Violation> {
+    fn may_send(
+        &self,
+        sender: &MemberPublicKey,
+        kind: TrxType,
+        payload: &[u8],
+    ) -> Result<(), Violation> {
         let present = |address: &Address| self.seats.get(address).filter(|it| it.removed.is_none());
         let account = present(&sender.address())
             .and_then(|own| own.sponsor.map_or(Some(own), |it| present(&self.present_address(it))));
-        let is_content = matches!(kind, TrxType::Post | TrxType::MapWrite);
+        let is_content = matches!(kind, TrxType::Post | TrxType::MapWrite) && payload != marker();
         match account {
             _ if self.seats.is_empty() => Ok(()),
             Some(seat) if seat.role != Role::Reader || !is_content => Ok(()),

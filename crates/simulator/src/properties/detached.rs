@@ -142,7 +142,7 @@ impl BlobChecker {
         self.promised(node, id);
         if let Some(found) = survey.whole(&id) {
             self.holders[node].copies.insert(id, found);
-        } else if !self.is_damaged(node) && self.end_of(id, info, state).is_none() {
+        } else if !self.is_damaged(node) && self.end_of(node, id, info, state).is_none() {
             let text = format!("n{node} says that it holds {}, which a crash would lose", id.name);
             return Err(Violation::new("value_outlasts_a_disk", text));
         }
@@ -170,12 +170,20 @@ impl BlobChecker {
     }
 
     /// Why a node may destroy a copy, as the name of an event; `None` if it must keep the copy.
-    fn end_of(&self, id: BlobId, copy: BlobInfo, state: &State) -> Option<&'static str> {
+    fn end_of(
+        &self,
+        node: usize,
+        id: BlobId,
+        copy: BlobInfo,
+        state: &State,
+    ) -> Option<&'static str> {
         let writes = || self.values.naming(id);
         if writes().any(|it| it.erased_in.is_some()) || copy.after < id.series.erased_in(state).0 {
             return Some("copy_erased");
         }
-        let is_written = writes().any(|it| copy.is_named || it.time <= copy.until);
+        // A dishonest writer can send its upload to a member that is no reader.
+        let mut own = writes().filter(|it| it.entry.is_for(&self.holders[node].account));
+        let is_written = own.any(|it| copy.is_named || it.time <= copy.until);
         (!is_written && self.values.time > copy.until).then_some("upload_expired")
     }
 
@@ -188,7 +196,7 @@ impl BlobChecker {
     ) -> Result<Vec<&'static str>, Violation> {
         let gone = self.holders[node].copies.iter().filter(|(id, _)| survey.whole(id).is_none());
         let reasons = gone.map(|(id, copy)| {
-            self.end_of(*id, *copy, state).ok_or_else(|| {
+            self.end_of(node, *id, *copy, state).ok_or_else(|| {
                 let text = format!("n{node} has destroyed {}: {copy:?}", id.name);
                 Violation::new("written_value_stays", text)
             })

@@ -178,7 +178,12 @@ impl<C: ObservedCore> PoaWorld<C> {
         let Detached { checker, accounts, dishonest, .. } = self.detached();
         let state = self.last_state();
         let sources = self.present(|source| Some(source) != *dishonest);
-        let is_available = |id: &BlobId| sources.iter().any(|source| checker.has_copy(*source, id));
+        let is_available = |id: &BlobId| {
+            let reads = |source: usize| {
+                checker.values.naming(*id).any(|it| it.entry.is_for(&accounts[source]))
+            };
+            sources.iter().any(|source| reads(*source) && checker.has_copy(*source, id))
+        };
         if let Some(id) = self.lacking(node).find(is_available) {
             return Some(format!("lacks {}: {:?}", id.name, driver.store().info(&id)));
         }
