@@ -178,12 +178,22 @@ export class NotDetached extends QuorateError {
   }
 }
 
-/** A proof shows that the key's detached values were erased. */
+/** A proof shows that the key has the mark of an erasure, and the node says that no earlier value remains. */
 export class Erased extends NotDetached {
   constructor() {
     super(
       "the key's detached values were erased",
       "history() shows who has erased them, and copies() who has confirmed it",
+    );
+  }
+}
+
+/** An erasure has left detached values of other members. This is the node's word. */
+export class VersionsRemain extends QuorateError {
+  constructor(message: string) {
+    super(
+      message,
+      "copies() lists them. A writer erases its own; the owners can let others do that with a rule for erase:MAP",
     );
   }
 }

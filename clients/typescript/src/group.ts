@@ -7,6 +7,7 @@ import { BlockLedger } from "./blocks.js";
 import { Call, waiting } from "./call.js";
 import { checkArguments, checkCalls, jsonOf } from "./checked.js";
 import { copiesOf, Detached, upload } from "./detached.js";
+import { erase, isMark, requireErased } from "./erasing.js";
 import { InvalidInput, MissingHistory, StaleAnswer } from "./errors.js";
 import { requireWrites, steps } from "./follow.js";
 import { Governance } from "./governance.js";
@@ -29,6 +30,7 @@ import type {
   Copies,
   DetachedWrite,
   EntriesOptions,
+  EraseOptions,
   FollowOptions,
   HistoryOptions,
   Json,
@@ -268,14 +270,22 @@ export class Group {
     return this.write([{ map, key, detached: source, ...terms }], { idempotencyKey });
   }
 
-  /** Reads a key's reference as `get` does. The result reads the bytes. Throws `NotDetached` or `Erased`. */
+  /**
+   * Reads a key's reference as `get` does. The result reads the bytes. Throws `NotDetached` or `Erased`, or
+   * `VersionsRemain` if an erasure has left values of other members.
+   */
   async getDetached(map: string, key: Bytes, options: PastOption = {}): Promise<Detached> {
-    return new Detached(this.#ledger, await this.get(map, key, options));
+    const found = await this.get(map, key, options);
+    if (isMark(found.value)) await requireErased(this.#ledger, found, found.block);
+    return new Detached(this.#ledger, found);
   }
 
-  /** Erases the detached values of a key that this member has written, and those that a rule lets it erase. */
-  async erase(map: string, key: Bytes, options: Pick<WriteOptions, "idempotencyKey"> = {}): Promise<Receipt> {
-    return this.put(map, key, ERASED, options);
+  /**
+   * Erases the detached values of a key that this member has written, and those that a rule lets it erase. Throws
+   * `VersionsRemain` afterwards if values of other members remain.
+   */
+  async erase(map: string, key: Bytes, options: EraseOptions = {}): Promise<Receipt> {
+    return erase(this.#ledger, { map, key: bytesOf(key) }, options, () => this.put(map, key, ERASED, options));
   }
 
   /** Who holds the detached values of a key, and who has confirmed their erasure. This is the node's word. */

@@ -120,7 +120,7 @@ export const GROUP: Signatures<Group> = {
   upload: { ...place, source: definite, options: optionsOf<types.UploadOptions>(uploading) },
   putDetached: { ...place, source: definite, options: optionsOf({ ...uploading, expectedVersion: definite }) },
   getDetached: { ...place, options: optionsOf<types.PastOption>({ at: optional }) },
-  erase: { ...place, options: optionsOf({ idempotencyKey: optional }) },
+  erase: { ...place, options: optionsOf<types.EraseOptions>({ version: definite, idempotencyKey: optional }) },
   copies: place,
   follow: { options: optionsOf<EventOptions>(events) },
   posts: { options: optionsOf<EventOptions>(events) },

@@ -597,11 +597,18 @@ export interface VersionCopies {
   holders: Holder[];
 }
 
+export interface EraseOptions extends Pick<WriteOptions, "idempotencyKey"> {
+  /** Erases only this version, and leaves the key's value alone. */
+  version?: string;
+}
+
 /** The detached values that a key has had. The numbers also count those that `versions` lacks. */
 export interface Copies {
   /** The last 100, the latest first. */
   versions: VersionCopies[];
   kept: number;
+  /** How many of the kept values an erasure of the whole key has left. Nodes of release 0.5.0 do not tell. */
+  left?: number;
   erased: number;
   /** How many copies of present members are neither held nor confirmed as erased. */
   pending: number;

@@ -28,6 +28,7 @@ from .errors import (
     Unreachable,
     Unverifiable,
     VerificationFailed,
+    VersionsRemain,
 )
 from .governance import Governance
 from .group import Group
@@ -134,6 +135,7 @@ __all__ = [
     "Value",
     "VerificationFailed",
     "VersionCopies",
+    "VersionsRemain",
     "Vote",
     "Write",
     "WriterRule",

@@ -150,9 +150,15 @@ class NotDetached(QuorateError):
 
 
 class Erased(NotDetached):
-    """A proof shows that the key's detached values were erased."""
+    """A proof shows that the key has the mark of an erasure, and the node says that no earlier value remains."""
 
     hint = "history() shows who has erased them, and copies() who has confirmed it"
+
+
+class VersionsRemain(QuorateError):
+    """An erasure has left detached values of other members. This is the node's word."""
+
+    hint = "copies() lists them. A writer erases its own; the owners can let others do that with a rule for erase:MAP"
 
 
 class NotAdmitted(QuorateError):

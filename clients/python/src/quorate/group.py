@@ -9,7 +9,7 @@ from datetime import datetime
 from secrets import token_hex
 from typing import Any, Literal, overload
 
-from . import _posts, _writes, detached
+from . import _erasing, _posts, _writes, detached
 from ._arguments import given_bytes, given_map, given_value, given_write
 from ._blocks import BlockLedger
 from ._checked import checked_calls
@@ -337,12 +337,27 @@ class Group:
         return self.write([write], idempotency_key=idempotency_key)
 
     def get_detached(self, map: str, key: str | bytes, *, at: int | datetime | None = None) -> Detached:
-        """Reads a key's reference as `get` does. The result reads the bytes. Raises NotDetached or Erased."""
-        return Detached(self._ledger, self.get(map, key, at=at), self.export_proof)
+        """Reads a key's reference as `get` does. The result reads the bytes.
 
-    def erase(self, map: str, key: str | bytes, *, idempotency_key: str | None = None) -> Receipt:
-        """Erases the detached values of a key that this member has written, and those that a rule lets it erase."""
-        return self.put(map, key, ERASED, idempotency_key=idempotency_key)
+        Raises NotDetached or Erased, or VersionsRemain if an erasure has left values of other members.
+        """
+        value = self.get(map, key, at=at)
+        if value.value == ERASED:
+            _erasing.require_erased(self._ledger, value.map, value.key, value.block)
+        return Detached(self._ledger, value, self.export_proof)
+
+    def erase(
+        self, map: str, key: str | bytes, *, version: str | None = None, idempotency_key: str | None = None
+    ) -> Receipt:
+        """Erases the detached values of a key that this member has written, and those that a rule lets it erase.
+
+        Raises VersionsRemain afterwards if values of other members remain. With `version` it erases only that one.
+        """
+
+        def put_mark() -> Receipt:
+            return self.put(map, key, ERASED, idempotency_key=idempotency_key)
+
+        return _erasing.erase(self._ledger, given_map(map), given_bytes(key), version, idempotency_key, put_mark)
 
     def copies(self, map: str, key: str | bytes) -> Copies:
         """Who holds the detached values of a key, and who has confirmed their erasure. This is the node's word."""

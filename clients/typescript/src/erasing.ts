@@ -1,0 +1,127 @@
+/** Erases detached values, and asks the node what remains. */
+import { concatBytes, utf8ToBytes } from "#verify/bytes";
+import { string, VERSION } from "#verify/codec";
+import { MAP_WRITE, writesIn } from "#verify/content";
+import { ERASED } from "#verify/detached";
+import { FORMAT } from "#verify/formats";
+import type { Item } from "#verify/item";
+import { refusalOf } from "#verify/rules";
+import { GOVERN } from "#verify/trx";
+import { versionBytes } from "#verify/version";
+
+import { ensure, equal } from "./answer.js";
+import { BlockLedger } from "./blocks.js";
+import { Call, mayPass } from "./call.js";
+import { copiesOf } from "./detached.js";
+import { InvalidInput, NodeError, RefusedByRule, VersionsRemain } from "./errors.js";
+import type { Query } from "./http.js";
+import type { Ledger } from "./ledger.js";
+import { RequestKey } from "./request-key.js";
+import type { EraseOptions, Receipt } from "./types.js";
+import { accepted, answeredId, keyed, keyOf, naming, nodeWait, requireEffect } from "./writes.js";
+
+/** The kind of GOVERN payload that erases. */
+const ERASE = 8;
+
+interface Place {
+  map: string;
+  key: Uint8Array;
+}
+
+export const isMark = (value: Uint8Array | null): boolean => equal(value, utf8ToBytes(ERASED));
+
+/** Whether the node lacks `/app/erasures`, as those of release 0.5.0 do. */
+const lacksPath = (error: unknown): boolean => error instanceof NodeError && error.status === 404;
+
+/** Throws the node's objection. False if the node has no such check. */
+async function check(ledger: Ledger, query: Query): Promise<boolean> {
+  try {
+    await new Call(ledger.http).get(`${ledger.path}/app/erasures`, query);
+    return true;
+  } catch (error) {
+    if (lacksPath(error)) return false;
+    throw error instanceof NodeError && error.code === "VersionsRemain" ? new VersionsRemain(error.bare) : error;
+  }
+}
+
+/** Throws `VersionsRemain` if the key has detached values from this block or before that are not erased. */
+export async function requireErased(ledger: Ledger, { map, key }: Place, block?: number): Promise<void> {
+  if (await check(ledger, { map, key, ...(block !== undefined && { until: String(block) }) })) return;
+  const { kept } = await copiesOf(ledger, map, key);
+  if (kept > 0) throw new VersionsRemain(`the key still has detached values, ${kept} in all`);
+}
+
+/** For a whole key the node may write the mark in place of a request, under a condition of its own. */
+function carriesOut({ trx, plaintext }: Item, { map, key }: Place, version: Uint8Array | undefined): boolean {
+  if (!plaintext) return false;
+  if (trx.type === GOVERN) {
+    const named = concatBytes(Uint8Array.of(VERSION.history, ERASE), string(utf8ToBytes(map)), string(key));
+    return equal(plaintext, concatBytes(named, version ? Uint8Array.of(1, ...version) : Uint8Array.of(0)));
+  }
+  if (version || trx.type !== MAP_WRITE) return false;
+  const [write, ...others] = writesIn(trx.type, plaintext, FORMAT.withHistory);
+  return others.length === 0 && write?.map === map && equal(write.key, key) && isMark(write.value);
+}
+
+/** The receipt of the transaction that the node has chosen; undefined if this node takes only the mark. */
+async function byNode(
+  ledger: BlockLedger,
+  place: Place,
+  { version, idempotencyKey }: EraseOptions,
+): Promise<Receipt | undefined> {
+  const call = new Call(ledger.http);
+  const chosen = await keyOf(idempotencyKey);
+  await ledger.requireKeys(call, "writes");
+  const requestKey = new RequestKey(ledger, chosen, idempotencyKey);
+  const identity = { trxId: ledger.idOf(requestKey.sent), idempotencyKey: requestKey.sent };
+  const query = { ...place, ...(version !== undefined && { version }) };
+  return naming(identity, async () => {
+    await ledger.beforeWrite(call);
+    let objection = "";
+    try {
+      const answer = await call.repeat(
+        () => call.post(`${ledger.path}/app/erasures`, "", { ...query, ...nodeWait(call) }, requestKey.headers),
+        mayPass,
+      );
+      const trxId = answeredId(ledger, answer, "transaction_id");
+      ensure(requestKey.mayHave(trxId), "the transaction has another idempotency key");
+      Object.assign(identity, { trxId, idempotencyKey: requestKey.toRepeat(trxId) });
+    } catch (error) {
+      if (lacksPath(error) && version === undefined) return undefined;
+      // If a block has refused the erasure, its receipt decides.
+      if (error instanceof RefusedByRule && error.isOrdered) objection = error.bare;
+      else if (!(error instanceof NodeError && error.status === 412)) throw error;
+    }
+    const { receipt, item } = await accepted(identity.trxId, ledger.final(call, identity.trxId));
+    ensure(
+      carriesOut(item, place, version === undefined ? undefined : versionBytes(version)),
+      "the transaction is not the erasure that the client has asked for",
+    );
+    const shown = requestKey.isOnlyClaimed(receipt.trxId) ? { ...receipt, verified: false, basis: null } : receipt;
+    const refusal = item.result?.status === "refused_by_rule" && refusalOf(item.result, place);
+    requireEffect(refusal ? { ...shown, refusal } : shown, objection);
+    return keyed(shown, identity.idempotencyKey);
+  });
+}
+
+/** `putMark` writes the mark, which is all that a signer or an earlier node can do. */
+export async function erase(
+  ledger: Ledger,
+  place: Place,
+  options: EraseOptions,
+  putMark: () => Promise<Receipt>,
+): Promise<Receipt> {
+  const { version } = options;
+  const { signer } = ledger.options;
+  if (version !== undefined && !(typeof version === "string" && versionBytes(version)))
+    throw new InvalidInput("this is no version", "pass a `version` that copies() lists");
+  if (!(ledger instanceof BlockLedger))
+    throw new InvalidInput("a cft group has no detached values", "delete() removes an ordinary value");
+  if (signer && version !== undefined)
+    throw new InvalidInput("only a member's node erases one version", "open the group without a signer");
+  if (signer) await check(ledger, { ...place, signer: signer.key });
+  const receipt = (signer ? undefined : await byNode(ledger, place, options)) ?? (await putMark());
+  const { trxId, idempotencyKey, block } = receipt;
+  if (version === undefined) await naming({ trxId, idempotencyKey }, () => requireErased(ledger, place, block));
+  return receipt;
+}
