@@ -131,12 +131,7 @@ export async function get<T>(path: string, signal?: AbortSignal): Promise<T> {
 }
 
 /** Writes. Callers on the node's own machine need no token, but this page is not to write without one. */
-export async function write<T>(
-  path: string,
-  body: string,
-  headers: Record<string, string> = {},
-  method = "POST",
-): Promise<T> {
+export async function write<T>(path: string, body: string, headers: Record<string, string> = {}): Promise<T> {
   // The node's policy forbids frames, but a proxy may have dropped that header.
   if (window.top !== window.self)
     throw new Problem(
@@ -146,7 +141,7 @@ export async function write<T>(
       "Open it in a tab of its own.",
     );
   const response = await call(path, {
-    method,
+    method: "POST",
     body,
     redirect: "manual",
     headers: { ...headers, forwarded: FORWARDED },

@@ -27,11 +27,15 @@ export interface Copies {
   /** The latest first. The numbers also count those that it lacks. */
   versions: VersionCopies[];
   kept: number;
+  /** Those of the kept ones that an erasure of the whole key has left. */
+  left: number;
   erased: number;
 }
 
-export const detachedPath = ({ group, map, key }: Place, what: "detached" | "copies" = "detached"): string =>
-  path`api/v1/group/${group}/app/${what}?map=${map}&key=${key}`;
+export const detachedPath = (
+  { group, map, key }: Place,
+  what: "detached" | "copies" | "erasures" = "detached",
+): string => path`api/v1/group/${group}/app/${what}?map=${map}&key=${key}`;
 
 const withManifest = (
   place: Place,

@@ -275,7 +275,7 @@ export function Payload({ trx, group, content }: { trx: Trx; group: Group; conte
   if (type === GOVERN) {
     return (
       <p>
-        A proposal, a vote, a join or a change of an application.{" "}
+        A proposal, a vote, a join, a change of an application, or an erasure of attachments.{" "}
         <a href={proposalLink(group.group_id)}>Proposals</a> and{" "}
         <a href={`#/group/${group.group_id}/members`}>Members</a> show what has come of it.
       </p>

@@ -2,6 +2,7 @@
 import type { ComponentChildren, JSX } from "preact";
 import { useContext, useMemo, useState } from "preact/hooks";
 
+import { get } from "../api";
 import { detachedPath, readDetached } from "../detached";
 import { saveValue } from "../files";
 import { useJob } from "../job";
@@ -129,6 +130,17 @@ export function Detached({ place, shape: { reference, words }, brief }: Detached
   );
 }
 
+/** The mark of an erasure. It reads "erased" only when the node says that no earlier attachment remains. */
+export function Mark({ place, brief }: Omit<DetachedProps, "shape">): JSX.Element {
+  const { copies } = useContext(Reading);
+  const from = detachedPath(place, "erasures") + (place.at === undefined ? "" : `&until=${place.at}`);
+  const { data, problem } = useLive(from, copies?.erased ?? 0, (signal) => get<object>(from, signal));
+  if (problem?.code === "VersionsRemain")
+    return brief ? <em>partly erased</em> : <Foreign>{`Partly erased: ${problem.message}.`}</Foreign>;
+  if (!data) return <em>the mark of an erasure</em>;
+  return brief ? <em>erased</em> : <>This value was erased.</>;
+}
+
 export function Stored({ place, value }: { place: Place; value: Value }): JSX.Element {
   const { detaches } = useContext(Reading);
   const shape = useMemo(() => shapeOf(value, detaches), [value, detaches]);
@@ -136,7 +148,9 @@ export function Stored({ place, value }: { place: Place; value: Value }): JSX.El
   if (shape.kind === "erased")
     return (
       <div class="file">
-        <p>This value was erased.</p>
+        <p>
+          <Mark place={place} />
+        </p>
       </div>
     );
   if (shape.kind !== "file" || !(value instanceof Uint8Array))

@@ -313,6 +313,25 @@ test("only readers see a small value, and only its writer erases it, after a que
   await row("contact erased");
 });
 
+test("an erasure can take one version, and says what other members keep", async () => {
+  await attach(alice, "shared", "of Alice", BOB);
+  for (const words of ["draft", "final"]) await attach(bob, "shared", words, ALICE);
+  await visit(bob, "post");
+  await open("invoices/key/shared");
+  await button("Erase…").click();
+  await view.page.getByLabel("Attachments to erase").selectOption({ index: 2 });
+  await button("Erase for good").click();
+  await text("2 attachments kept, 1 erased");
+  await value().getByText("final").waitFor();
+  await button("Erase…").click();
+  await button("Erase for good").click();
+  await value().getByText(`still has detached values of ${ALICE}`).waitFor();
+  await text("An erasure has left 1 attachment");
+  await checkSizes(view);
+  await open("invoices");
+  await row("shared partly erased");
+});
+
 test("a check names the firms and the origin of its anchor, which all tabs share", async () => {
   await visit(bob, "vote");
   await open("terms/key/days");

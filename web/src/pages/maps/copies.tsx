@@ -85,11 +85,13 @@ interface Props {
 function Erase({ place, copies, erased }: Props): JSX.Element {
   const { member } = useContext(Reading);
   const [asks, setAsks] = useState(false);
-  const [sent, setSent] = useState<TxStatus>();
+  const [sent, setSent] = useState<TxStatus & { left?: number }>();
+  const [version, setVersion] = useState("");
+  const kept = copies.versions.filter((one) => !one.erased);
   const send = async (): Promise<undefined> => {
-    setSent(
-      await write<TxStatus>(`${detachedPath(place)}&wait=committed&timeout_ms=${WAIT_MS}`, "", {}, "DELETE"),
-    );
+    const to = detachedPath(place, "erasures") + (version && `&version=${version}`);
+    setSent(await write<TxStatus>(`${to}&wait=committed&timeout_ms=${WAIT_MS}`, ""));
+    setVersion("");
     setAsks(false);
     erased();
   };
@@ -106,11 +108,27 @@ function Erase({ place, copies, erased }: Props): JSX.Element {
             <p class="strong">
               Erase <KeyName name={place.key} />? Nobody can undo this.
             </p>
+            <label>
+              Attachments to erase{" "}
+              <select value={version} onChange={(event) => setVersion(event.currentTarget.value)}>
+                <option value="">all</option>
+                {kept.map((one) => (
+                  <option key={one.version} value={one.version}>
+                    only version {one.version}, {bytes(one.size)}
+                  </option>
+                ))}
+              </select>
+            </label>
             <p>
-              The readers' nodes destroy all attachments that <Foreign>{member ?? "this member"}</Foreign> has
-              ever written to this key, and those of others if a rule allows it. The key then reads "erased",
-              whatever it has now. Its name stays on the ledger, and downloads and earlier backups are out of
-              reach.
+              {version ? (
+                "The readers' nodes destroy this attachment, and keep the others."
+              ) : (
+                <>
+                  The readers' nodes destroy all attachments that <Foreign>{member ?? "this member"}</Foreign>{" "}
+                  has ever written to this key, and those of others if a rule allows it.
+                </>
+              )}{" "}
+              The key's name stays on the ledger, and downloads and earlier backups are out of reach.
             </p>
           </Writing>
         </div>
@@ -122,20 +140,32 @@ function Erase({ place, copies, erased }: Props): JSX.Element {
         )
       )}
       <div role="status" class="outcome">
-        {sent && !asks && <Outcome key={sent.transaction_id} group={place.group} sent={sent} verb="Erased" />}
+        {sent && !asks && (
+          <Outcome
+            key={sent.transaction_id}
+            group={place.group}
+            sent={sent}
+            verb={sent.left ? "Partly erased" : "Erased"}
+          />
+        )}
       </div>
     </>
   );
 }
 
 export function KeyCopies(props: Props): JSX.Element {
-  const { versions, kept, erased } = props.copies;
+  const { versions, kept, left, erased } = props.copies;
   const mayErase = !useLacks("write") && props.place.at === undefined;
   return (
     <Part
       title="Readers and copies"
       note={`${plural(kept, "attachment")} kept, ${number(erased)} erased. Each reader's node speaks for its own copy.`}
     >
+      {left > 0 && (
+        <p class="banner warn">
+          An erasure has left {plural(left, "attachment")} of other members. Each writer can erase its own.
+        </p>
+      )}
       <Versions versions={versions.slice(0, 1)} />
       {versions.length > 1 && (
         <Folded title={plural(versions.length - 1, "earlier attachment")}>

@@ -25,7 +25,14 @@ type Send = (place: Place, value: Uint8Array | null, expected?: Uint8Array | nul
 function useSend(): Send {
   // A write whose answer is lost may have taken effect. Its repetition has the same idempotency key.
   const unanswered = useRef<{ body: string; id: string } | null>(null);
+  const { detaches } = useContext(Reading);
   return async ({ group, map, key }, value, expected) => {
+    if (shapeOf(value, detaches).kind === "erased")
+      throw new Problem(
+        400,
+        "InvalidInput",
+        'This text would erase the key\'s attachments. "Erase…" does that.',
+      );
     const op =
       expected !== undefined
         ? { op: "cas", expected: expected && toBase64(expected), value: value && toBase64(value) }

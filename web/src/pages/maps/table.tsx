@@ -12,7 +12,7 @@ import { isSystem, readRows, type Listed, type Selection } from "../../maps";
 import { Asking, Part, State, Trouble } from "../../parts/basics";
 import { Pager, usePages } from "../../parts/pager";
 import { Reading, Summary, Text } from "../../parts/record";
-import { Detached } from "../../parts/stored";
+import { Detached, Mark } from "../../parts/stored";
 import { MapName } from "../../parts/value";
 import { columnsOf, isNumber, plain } from "../../record";
 import { useLacks } from "../../session";
@@ -75,6 +75,8 @@ function Rows({
                   <td class="undivided" colSpan={Math.max(1, names.length)}>
                     {shape.kind === "detached" ? (
                       <Detached brief place={{ group, map, key }} shape={shape} />
+                    ) : shape.kind === "erased" ? (
+                      <Mark brief place={{ group, map, key, at }} />
                     ) : (
                       <Summary shape={shape} />
                     )}
