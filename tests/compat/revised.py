@@ -118,6 +118,19 @@ def a_detached_value_is_written_and_erased(story: Story) -> None:
     assert [value.split('"')[1] for value in story.files] == ["quorate.erased", "quorate.detached"]
 
 
+def erasures_leave_the_key_alone(story: Story) -> None:
+    """Blocks get the GOVERN payload of an erasure: refused by a rule, for one version, and for a whole key."""
+    node, group = story.partners[0], ("--group", story.group)
+    story.agree("kv", "rules", "set", "drafts", "!erased(new) || !detached(old)", *group)
+    versions = [node.run("kv", "put", "drafts", "1", text, "--detached", *group)["version"] for text in "12"]
+    node.run("kv", "erase", "drafts", "1", "--version", versions[0], *group, codes=(4,))
+    node.run("kv", "put", "drafts", "1", "3", *group)
+    node.run("kv", "erase", "drafts", "1", "--version", versions[0], *group)
+    assert node.run("kv", "copies", "drafts", "1", *group)["kept"] == 1
+    node.run("kv", "erase", "drafts", "1", *group)
+    assert node.run("kv", "get", "drafts", "1", *group)["value"] == "3"
+
+
 STEPS: list[Callable[[Story], None]] = [
     a_partner_joins_and_is_elected,
     the_partners_set_a_rule,
@@ -128,6 +141,7 @@ STEPS: list[Callable[[Story], None]] = [
     the_map_gets_an_index,
     a_rule_refuses_a_respelled_number,
     a_detached_value_is_written_and_erased,
+    erasures_leave_the_key_alone,
 ]
 SPARE_NODES = 3
 """As many as the steps take from `Story.spare`."""
