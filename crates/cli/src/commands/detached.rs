@@ -244,13 +244,18 @@ fn state_of(Holder { former, state, .. }: &Holder) -> String {
     format!("{state}{}", if *former { " (a removed or replaced key)" } else { "" })
 }
 
-/// The members whose values of a key an erasure has left.
-pub fn left_by_erasure(copies: &Copies) -> Option<String> {
+/// [`kept_values`], if an erasure of the whole key has left some of them.
+fn left_by_erasure(copies: &Copies) -> Option<String> {
+    kept_values(copies).filter(|_| copies.left != Some(0))
+}
+
+/// Says which members have values of a key that are not erased.
+pub fn kept_values(copies: &Copies) -> Option<String> {
     let kept = copies.versions.iter().filter(|version| version.erased.is_none());
     let writers =
         std::collections::BTreeSet::from_iter(kept.map(|version| inline(&version.writer)));
     let writers = Vec::from_iter(writers).join(", ");
-    (copies.left.unwrap_or(copies.kept) > 0)
+    (copies.kept > 0)
         .then(|| format!("the key still has {} of {writers}", count(copies.kept, "detached value")))
 }
 

@@ -344,7 +344,7 @@ async fn erase(
     let mut report = report(written, None, &once, flags)?;
     if !flags.early
         && version.is_none()
-        && let Some(left) = detached::left_by_erasure(&*kv.copies(map, key.as_bytes()).await?)
+        && let Some(left) = detached::kept_values(&*kv.copies(map, key.as_bytes()).await?)
     {
         return Err(CliError::failed(format!("what this member may erase is erased, but {left}"))
             .hint(detached::WHO_ERASES)
