@@ -240,7 +240,6 @@ pub const MAX_EXAMINED_BYTES: usize = 4 << 20;
 /// Most states that a group keeps for the further pages of lists. They share all rows that no block has replaced.
 pub const MAX_PINNED_STATES: usize = 16;
 
-
 /// Exports that a node makes at once. Each takes a thread, and keeps the rows that later blocks replace.
 pub const MAX_EXPORTS: usize = 2;
 
@@ -249,13 +248,6 @@ pub const MAX_EXPORTED_ROWS: usize = 4096;
 
 /// Bytes of keys and values after which a page of an export ends, so that large rows take no more memory than small ones.
 pub const MAX_EXPORTED_BYTES: usize = 1024 * 1024;
-
-/// Most bytes of a detached value that lies in a slot with its description. A larger one has a file.
-pub const MAX_SLOT_VALUE: u64 = 60 * 1024;
-
-/// Most bytes that a node holds for one writer in one group while no write names them: four of the largest values. A
-/// value counts as at least [`MAX_SLOT_VALUE`].
-pub const MAX_UNNAMED_BYTES: u64 = 4 << 30;
 
 /// Detached values leave so many bytes of the disk free, so that the ledgers can go on.
 pub const MIN_FREE_FOR_LEDGERS: u64 = 256 << 20;
