@@ -135,6 +135,10 @@ pub(super) async fn make_room(job: &Job<'_>, state: &State) -> Result<()> {
     let is_futile =
         |it: &Attempt| it.seq == seq || recorder.uncopied().any(|table| table.since > it.seq);
     let futile = state.quota.attempt.get().filter(is_futile);
+    let refused = match recorder.uncopied().next() {
+        Some(table) => format!("the snapshot of {}", table.present_name()),
+        None => "the next changes".to_owned(),
+    };
     let began = Instant::now();
     let mut reminder = began;
     while let Some(room) = Room::of(job).await? {
@@ -147,7 +151,7 @@ pub(super) async fn make_room(job: &Job<'_>, state: &State) -> Result<()> {
         let retained = session::measure(job, &database, &slot).await?;
         let Room { usage, quota } = room;
         let message = format!(
-            "the quota has no room for the next rows: the node's member uses {usage} of {quota} bytes, and the slot \
+            "the quota has no room for {refused}: the node's member uses {usage} of {quota} bytes, and the slot \
              {slot} retains {retained} bytes of WAL"
         );
         let hint = format!(

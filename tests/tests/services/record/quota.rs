@@ -92,3 +92,16 @@ async fn a_record_with_room_has_no_deleted_key_at_which_an_earlier_reader_would_
     record.set_quota("200KB");
     assert!(record.once("").errors().contains("freed 500 keys"));
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_rule_against_deletions_does_not_end_the_source() {
+    let record = Record::in_consortium().await;
+    record.set_quota("2MB");
+    record.once("--table jobs");
+    record.server.execute("insert into jobs select generate_series(1, 500); delete from jobs");
+    record.once("");
+    record.net.run(&["kv", "rules", "set", "pg:public.jobs", "new != null", "--group", "record"]);
+    record.set_quota("200KB");
+    assert!(record.once("").errors().contains("lets the source delete its keys"));
+}
