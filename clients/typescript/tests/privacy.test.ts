@@ -23,7 +23,8 @@ test("a signer sends no clear value or condition for a detached map", async () =
   const shop = new Client(url).group(alice.seen, { signer });
   const reference = await shop.upload("prices", "1", "1300");
   const refusal = { name: "RefusedByRule", map: "prices", verified: false, message: /only detached values/ };
-  // The last two clients may leave the refusal to the node. Concurrent calls would share a batch.
+  await rejects(earlier.put("prices", "1", "1200"), refusal);
+  // Concurrent calls share a batch. `earlier` may not know the setting yet, and the node then refuses its whole batch.
   for (const group of [shop, earlier, alice]) {
     const calls = [
       group.put("prices", "1", "1200"),
@@ -31,7 +32,7 @@ test("a signer sends no clear value or condition for a detached map", async () =
       group.put("prices", "1", reference.replace(/}$/, ',"note":1200}')),
       group.write([{ map: "prices", key: "1", value: reference, expected: "1200" }]),
     ];
-    await Promise.all(calls.map((call) => rejects(call, refusal)));
+    await Promise.all(calls.map((call) => rejects(call, group === earlier ? refusal.message : refusal)));
   }
   equal(asked.filter((path) => path.endsWith("/trx")).length, 0);
 
