@@ -123,6 +123,8 @@ struct Replay<'a> {
 #[derive(Clone, Default)]
 struct Recorded {
     count: u64,
+    /// Without a key: the inserts that may only have repeated a row of a replaced table. The next snapshot tells.
+    repeated: u64,
     last: Option<Version>,
     /// The layout of `last`.
     layout: usize,
@@ -150,8 +152,6 @@ struct State {
     before_snapshot: Option<(Recorded, (u64, Stamp))>,
     /// Between a replacement and its snapshot: the rows of the replaced table that no insert has repeated yet.
     inherited: u64,
-    /// The rows that inserts have repeated. Without a key, only the snapshot tells whether these were further rows.
-    repeated: u64,
     /// Whether the ledger has ever had a row under this key.
     has_existed: bool,
     /// Whether the key's first event is an update that is later than the snapshot.
@@ -260,8 +260,13 @@ impl Replay<'_> {
         self.is.has_existed |= count > 0;
         // If equal rows remain, their version is still the last one.
         let kept = recorded.last.filter(|_| after.is_none() && count > 0);
-        self.is.recorded =
-            Recorded { count, last: kept.or(Some(Version { stamp, row: after })), layout, beside };
+        self.is.recorded = Recorded {
+            count,
+            repeated: recorded.repeated + u64::from(is_repeated && !has_key),
+            last: kept.or(Some(Version { stamp, row: after })),
+            layout,
+            beside,
+        };
     }
 
     /// Whether the present event fills a new table with a row of the table that it has replaced. `previous` is the `seq`
@@ -275,10 +280,7 @@ impl Replay<'_> {
             _ => self.is.inherited = 0,
         }
         let is_repeated = op == Op::Create && self.is.inherited > 0;
-        if is_repeated && !self.subject.has_key {
-            self.is.inherited -= 1;
-            self.is.repeated += 1;
-        }
+        self.is.inherited -= u64::from(is_repeated);
         is_repeated
     }
 
@@ -296,8 +298,6 @@ impl Replay<'_> {
             let recorded = std::mem::take(&mut self.is.recorded);
             if let Reset::Snapshot(stamp) = reset {
                 self.is.before_snapshot = Some((recorded, (since, stamp)));
-            } else {
-                self.is.repeated = 0;
             }
         }
     }
@@ -305,7 +305,7 @@ impl Replay<'_> {
     fn end_snapshot(&mut self) {
         let Some((mut before, place)) = self.is.before_snapshot.take() else { return };
         let lacking = before.count.saturating_sub(self.is.recorded.count);
-        before.count -= lacking.min(std::mem::take(&mut self.is.repeated));
+        before.count -= lacking.min(before.repeated);
         // The first snapshot also has the rows that have had no event.
         let lacks_events = if self.subject.has_key {
             before.last.is_none()
@@ -313,7 +313,7 @@ impl Replay<'_> {
             self.is.recorded.count > before.count
         };
         if place.0 > self.subject.span.whole_from || !lacks_events {
-            let Recorded { count, last, layout, beside } = self.is.recorded.clone();
+            let Recorded { count, last, layout, beside, .. } = self.is.recorded.clone();
             self.compare(
                 &before,
                 Found {

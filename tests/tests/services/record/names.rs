@@ -150,3 +150,16 @@ async fn a_name_that_a_member_writes_to_the_ledger_publishes_no_table() {
     assert!(record.once("--table t").errors().contains("public.salaries has the name"));
     assert_eq!(record.outline(), "r1 r2 r3");
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_table_without_a_key_is_compared_when_inserts_fill_its_successor() {
+    let (record, _source) = Record::of_two_tables("").await;
+    record.server.execute(
+        "drop table log; create table log (line text); alter table log replica identity full; \
+         alter publication p add table log; insert into log values ('a'), ('b')",
+    );
+    let report = record.report("--strict", 1);
+    assert_eq!(report["differences"], 1);
+    assert_eq!(report["rows"][0]["recorded"]["row"], json!({ "line": "a" }));
+}
