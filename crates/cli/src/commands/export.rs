@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use quorate_client::Api;
 use quorate_client::at::format_time;
 use quorate_client::export::{self, Checked, ExportError, Summary};
+use quorate_client::{Api, ApiError};
 use quorate_ledger::chain::anchor::Anchor;
 use quorate_ledger::encoding::ids::{BlockId, GroupId};
 use serde::Serialize;
@@ -61,7 +61,7 @@ pub async fn run(api: &Api, args: KvExportArgs) -> Result<Report> {
         return without_proofs(api, &group, &dir, allow_gaps).await;
     }
     let name = inline(&dir.display().to_string());
-    let answer = api.export(&group, &map, anchor).await?;
+    let answer = api.export(&group, &map, anchor).await.map_err(refused)?;
     let Checked { claim, summary } =
         saving(move || export::save(answer, &dir, &verified::trust(anchor))).await?;
     let block = &claim.block;
@@ -100,7 +100,7 @@ pub async fn run(api: &Api, args: KvExportArgs) -> Result<Report> {
 }
 
 async fn without_proofs(api: &Api, group: &str, dir: &Path, allow_gaps: bool) -> Result<Report> {
-    let answer = api.export_unproved(group).await?;
+    let answer = api.export_unproved(group).await.map_err(refused)?;
     let folder = dir.to_owned();
     let counts = saving(move || export::save_unproved(answer, &folder)).await?;
     let text = format!(
@@ -115,6 +115,14 @@ async fn without_proofs(api: &Api, group: &str, dir: &Path, allow_gaps: bool) ->
         return Err(gaps(&report, &counts).hint("the folder has all other files"));
     }
     Ok(report)
+}
+
+fn refused(error: ApiError) -> CliError {
+    if error.status() == Some(404) {
+        return CliError::from(error)
+            .hint("only a full node of release 0.6.0 or later makes exports: update the node");
+    }
+    error.into()
 }
 
 async fn saving<T: Send + 'static>(

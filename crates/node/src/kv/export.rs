@@ -18,7 +18,6 @@ use quorate_ledger::governance::detached;
 use quorate_ledger::proofs::ProofFile;
 use quorate_ledger::state::entry::MAPS;
 use quorate_ledger::state::{SYSTEM, State};
-use quorate_replica::detached::Inventory;
 use quorate_storage::blobs::BlobStore;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
@@ -94,7 +93,7 @@ impl Export {
         Ok(Self { group, proved, blobs, _permit: permit })
     }
 
-    /// Begins an export of the named blobs that the node's state lacks. The node needs no state for that.
+    /// Begins an export of the written blobs that the node's state lacks. The node needs no state for that.
     pub async fn unproved(group: Arc<Group>) -> Result<Self, NoExport> {
         let permit = UNDER_WAY.try_acquire().map_err(|_| NoExport::Busy)?;
         let blobs = Some(blobs_of(&group).await?);
@@ -109,7 +108,7 @@ impl Export {
         let mut unproved = 0;
         if let Some(blobs) = &self.blobs {
             let state = self.latest_state();
-            for id in Inventory::unlisted(&state, blobs) {
+            for id in files::unproved(&state, blobs) {
                 unproved += 1;
                 if self.proved.is_none() {
                     files::write_unproved(blobs, &id, out)?;

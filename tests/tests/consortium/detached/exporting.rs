@@ -54,6 +54,8 @@ async fn only_the_operator_opens_the_backup_of_a_group_that_has_ended() {
     firms.at("p1", "kv erase files erased");
     firms.settled("p1", "erased").await;
     firms.at("p1", "backup full.backup --detached --ledgers all");
+    let upload = b"upload".to_vec();
+    firms.fed("p1", "kv upload files later -", &upload).succeeded();
     firms.at("p1", "backup files.backup --detached --ledgers none");
     firms.net.kill("p2");
 
@@ -78,7 +80,7 @@ async fn only_the_operator_opens_the_backup_of_a_group_that_has_ended() {
     firms.restore("p1", "files.backup").await;
     assert!(firms.read("p1", "kv export none").contains("--unproved"));
     firms.at("p1", "kv export bare --unproved");
-    assert!(contents(&firms, "bare/unproved") == both);
+    assert!(contents(&firms, "bare/unproved") == [&[upload][..], &both[..]].concat());
     assert!(firms.refused("p1", "verify bare").contains("without proofs"));
 }
 

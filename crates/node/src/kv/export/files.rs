@@ -4,9 +4,23 @@ use std::io::{self, Write};
 
 use quorate_client::export::{Outcome, Record};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::governance::detached::BlobId;
-use quorate_replica::detached::Holding;
+use quorate_ledger::governance::detached::{BlobId, BlobIndex as _};
+use quorate_ledger::state::State;
+use quorate_replica::detached::{Holding, Inventory};
 use quorate_storage::blobs::BlobStore;
+
+/// The blobs that a write has named, or may have named, and that the state lacks.
+///
+/// A restored node cannot tell an upload from a written value: the write may have followed the backup, and a backup of
+/// release 0.5.0 does not say which blobs are named.
+pub fn unproved(state: &State, blobs: &BlobStore) -> impl Iterator<Item = BlobId> {
+    let first = blobs.next(None).filter(|_| blobs.is_restored());
+    let doubtful = std::iter::successors(first, move |(id, _)| blobs.next(Some(*id)))
+        .filter(|(_, info)| !info.is_named)
+        .map(|(id, _)| id)
+        .filter(move |id| id.series.entries(state).all(|entry| BlobId::of(&entry) != *id));
+    Inventory::unlisted(state, blobs).chain(doubtful)
+}
 
 /// Writes the pieces of a blob, and the record that ends them.
 pub fn write(blobs: &BlobStore, id: &BlobId, out: &mut dyn Write) -> io::Result<()> {
