@@ -13,7 +13,7 @@ use quorate_storage::blobs::BlobStore;
 ///
 /// A restored node cannot tell an upload from a written value: the write may have followed the backup, and a backup of
 /// release 0.5.0 does not say which blobs are named.
-pub fn unproved(state: &State, blobs: &BlobStore) -> impl Iterator<Item = BlobId> {
+pub fn unproved<'a>(state: &'a State, blobs: &'a BlobStore) -> impl Iterator<Item = BlobId> {
     let first = blobs.next(None).filter(|_| blobs.is_restored());
     let doubtful = std::iter::successors(first, move |(id, _)| blobs.next(Some(*id)))
         .filter(|(_, info)| !info.is_named)
