@@ -71,7 +71,7 @@ function Entry({
           {trx && <a href={trxLink(id, trx)}>transaction{service && ` ${trx}`}</a>}
         </span>
       </p>
-      <WholeChange place={place} before={before} after={after} />
+      <WholeChange place={{ ...place, at: block }} before={before} after={after} />
     </li>
   );
 }
