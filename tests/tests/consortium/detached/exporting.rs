@@ -65,9 +65,11 @@ async fn only_the_operator_opens_the_backup_of_a_group_that_has_ended() {
     assert!(contents(&firms, "out/files") == both);
     firms.refused("p1", "kv get files small");
     let token = firms.at("p1", "token create --name app --role post --for-group trade");
-    let api = Api::new(&firms.net.url("p1"), Some(field(&token, "token").to_owned()));
-    let refusal = api.export(&firms.id, &[], None).await.err().and_then(|error| error.status());
-    assert!(matches!(refusal, Some(401 | 403)), "{refusal:?}");
+    let url = format!("{}/api/v1/group/{}/export", firms.net.url("p1"), firms.id);
+    // A caller on the node's machine is the operator, whatever its token.
+    let remote = reqwest::Client::new().get(url).header("forwarded", "for=test");
+    let (status, _) = answer_to(remote.bearer_auth(field(&token, "token"))).await;
+    assert!(status == 401 || status == 403, "{status}");
 
     let stored = files_in(&firms.blob_dir("p1"));
     let (path, _) = stored.iter().find(|(_, bytes)| bytes.len() > MIB).expect("the large value");
