@@ -40,9 +40,10 @@ def _check(ledger: Ledger, query: Query) -> bool:
     return True
 
 
-def require_erased(ledger: Ledger, map: str, key: bytes, block: int) -> None:
+def require_erased(ledger: Ledger, map: str, key: bytes, block: int | None) -> None:
     """Raises VersionsRemain if the key has detached values from this block or before that are not erased."""
-    if not _check(ledger, {"map": map, "key": key, "until": block}) and (kept := copies(ledger, map, key).kept):
+    until: Query = {} if block is None else {"until": block}
+    if not _check(ledger, {"map": map, "key": key, **until}) and (kept := copies(ledger, map, key).kept):
         raise VersionsRemain(f"the key still has detached values, {kept} in all")
 
 
