@@ -38,7 +38,7 @@ export function AllNamed({ parties }: { parties: readonly Party[] }): JSX.Elemen
 const actsFor = ({ name }: Party, member: string): boolean =>
   name !== null && (name === member || name.startsWith(`${member}/`));
 
-/** Any writer of a key can repeat its reference, so the reference says who has written detached bytes. */
+/** Any writer of a key can repeat its reference, which says who has written detached bytes. */
 export function Writer({ writer, value }: { writer: WrittenBy | undefined; value: Value }): JSX.Element {
   if (!writer) return <>not shown</>;
   const reference = value === "unreadable" ? undefined : referenceIn(value);
@@ -46,7 +46,7 @@ export function Writer({ writer, value }: { writer: WrittenBy | undefined; value
     <>
       {reference && !actsFor(writer, reference.writer) && (
         <>
-          <Foreign>{reference.writer}</Foreign>, as the reference says. The key was then written by{" "}
+          <Foreign>{reference.writer}</Foreign>, as its reference says. The key was then written by{" "}
         </>
       )}
       {!writer.signed && "the account of "}

@@ -297,7 +297,7 @@ test("the installed file checks proofs and their attachments, and cannot call a 
   const { page } = auditor;
   await page.context().setOffline(true);
   expect(await checkFile(auditor, order, anchor)).toMatch(/down to the anchor.*paid.*Bob Ltd/s);
-  expect(await checkFile(auditor, invoice, anchor)).toMatch(/Written by\s+Alice GmbH, as the ref.*Bob Ltd/s);
+  expect(await checkFile(auditor, invoice, anchor)).toMatch(/Written by\s+Alice GmbH, as its ref.*Bob Ltd/s);
   await page.getByLabel(/^Choose the file to check/).setInputFiles(pdf);
   await text("1001.pdf has exactly the bytes", auditor);
   expect(await checkFile(auditor, file("all.zip", "PK"), anchor)).toContain("unpack the archive");

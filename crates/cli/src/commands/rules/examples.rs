@@ -148,7 +148,7 @@ impl<'a> Bench<'a> {
         Ok(failures)
     }
 
-    /// The reference that an upload of this sender would get.
+    /// A reference such as an upload of this sender would get.
     fn reference(&self, sender: &str, value: &DetachedValue) -> Result<Reference, String> {
         let member = |name: &str| {
             let member = self.party(name).map(|party| party.member().to_owned());

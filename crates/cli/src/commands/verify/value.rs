@@ -287,7 +287,7 @@ fn with_writer(fact: &KeyFact, says: Verb, separator: &str) -> String {
     let reference = fact.content.plain().and_then(Reference::decode);
     let by = fact.writer.as_ref().map(|writer| match &reference {
         Some(reference) if !writer.party.acts_for(&reference.writer) => format!(
-            "{separator}the reference says that the bytes were written by {}; the key's last write is from {writer}",
+            "{separator}its reference says that the bytes were written by {}; the key's last write is from {writer}",
             inline(&reference.writer)
         ),
         _ => format!("{separator}{verb} by {writer}"),
