@@ -99,7 +99,8 @@ class InConsortium(Guest):
         self.alice.governance.register(signer, "shop")
         shop = self.client().group(self.alice.seen, signer=signer)
         reference = shop.upload("files", "1", b"invoice")
-        self.assertRaisesRegex(quorate.NodeError, "upload", shop.put, "files", "2", reference)
+        for kind in (quorate.NodeError, quorate.Rejected):
+            self.assertRaisesRegex(kind, "upload", shop.put, "files", "2", reference)
         self.assertEqual(shop.put("files", "1", reference).status, "done")
 
 

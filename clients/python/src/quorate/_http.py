@@ -23,6 +23,7 @@ from .errors import (
     InvalidInput,
     MissingHistory,
     NodeError,
+    NoUpload,
     QuorateError,
     QuotaExceeded,
     Unreachable,
@@ -108,7 +109,8 @@ def _refusal(response: httpx.Response, body: bytes) -> QuorateError:
         error = parse(body)
         error = error.get("error", error)
         hint = _TOKEN_HINT if status == 401 else str(error["hint"])
-        refusal = NodeError(str(error["message"]), hint, status, str(error["code"]), str(error.get("cause", "")))
+        kind = NoUpload if error["code"] == "NoUpload" else NodeError
+        refusal = kind(str(error["message"]), hint, status, str(error["code"]), str(error.get("cause", "")))
         refusal.details = error.get("details")
     except (VerificationFailed, AttributeError, KeyError, TypeError):
         refusal = NodeError(

@@ -143,6 +143,10 @@ class QuotaExceeded(Rejected):
     hint = "delete values, or ask the owners for a larger quota"
 
 
+class NoUpload(NodeError, Rejected):
+    """The node has refused a reference whose upload it lacks, or whose upload has expired. Nothing was written."""
+
+
 class NotDetached(QuorateError):
     """A proof shows that the key has an ordinary value, or none."""
 
