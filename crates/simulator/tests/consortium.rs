@@ -156,7 +156,10 @@ fn operators_who_follow_the_status_bring_four_partners_back_from_each_loss() {
 #[test]
 #[ignore = "slow"]
 fn the_owners_end_a_view_that_two_undetected_snapshots_have_stopped() {
-    holds(&Options { first: 109, ..losses(Protocol::Poa, 4, 1) }, &["takeover"]);
+    let result = quorate_simulator::run_seed(&losses(Protocol::Poa, 4, 1), 109);
+    assert_eq!(result.violation, None);
+    let longest_roll_call = Some(quorate_replica::limits::BARREN_QUORUM_MS);
+    assert!(result.recovery_ms > longest_roll_call, "the view of this seed no longer stops");
 }
 
 #[test]
