@@ -102,7 +102,10 @@ struct Shared {
     /// Whether the directory and that file are durable.
     is_prepared: Mutex<bool>,
     is_restored: AtomicBool,
+    damage_listener: Mutex<Option<DamageListener>>,
 }
+
+type DamageListener = Box<dyn Fn(BlobId) + Send>;
 
 /// What a call needs to change blobs.
 struct Change<'a> {
@@ -115,6 +118,12 @@ impl BlobStore {
     /// Waits for the calls in progress, and refuses all later calls that use the disk.
     pub fn close(&self) {
         self.0.locks.close();
+    }
+
+    /// Calls `listener` with each blob that a later read finds newly damaged, whoever reads. The reader holds the blob's
+    /// lock during that call, so the listener must not use the store.
+    pub fn on_damage(&self, listener: impl Fn(BlobId) + Send + 'static) {
+        *self.0.damage_listener.lock() = Some(Box::new(listener));
     }
 
     /// How much the store holds.
@@ -345,7 +354,7 @@ impl BlobStore {
     /// Reads a record while nothing changes its blob, and notes the result.
     fn check_header(&self, id: &BlobId) -> Result<Record> {
         let _locked = self.0.locks.lock(&[*id])?;
-        let place = self.look(id, |held| held.place)?;
+        let (place, was_damaged) = self.look(id, |held| (held.place, held.is_header_damaged))?;
         let record = self.0.slots.read(&*self.0.disk.share(), place, id);
         self.update(id, |held| {
             held.is_header_damaged = record.is_none();
@@ -355,7 +364,16 @@ impl BlobStore {
                 held.request = record.request;
             }
         });
+        if record.is_none() && !was_damaged {
+            self.report_damage(*id);
+        }
         record.ok_or(BlobStoreError::Damaged)
+    }
+
+    fn report_damage(&self, id: BlobId) {
+        if let Some(listener) = &*self.0.damage_listener.lock() {
+            listener(id);
+        }
     }
 }
 

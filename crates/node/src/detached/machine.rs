@@ -6,9 +6,7 @@ use std::time::Duration;
 use quorate_ledger::encoding::ids::Address;
 use quorate_ledger::governance::detached::{Blob, BlobId};
 use quorate_ledger::state::State;
-use quorate_replica::detached::{
-    Agenda, CopyStep, Copying, Env, Holding, Keeper, Lease, Ledger, Origin,
-};
+use quorate_replica::detached::{Agenda, CopyStep, Copying, Env, Keeper, Lease, Ledger, Origin};
 use quorate_storage::blobs::{BlobStore, BlobStoreError};
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::time::Instant;
@@ -120,33 +118,6 @@ impl Machine {
     ) -> Result<T> {
         let store = Arc::clone(&self.store);
         blocking(move || Ok(work(&store)?)).await
-    }
-
-    /// Reads of a blob, and tells the keeper if the store has found it damaged meanwhile. Blocks.
-    pub fn read_blocking<T>(
-        &self,
-        id: BlobId,
-        read: impl FnOnce(&BlobStore) -> std::result::Result<T, BlobStoreError>,
-    ) -> Result<T> {
-        let is_damaged = || Holding::of(&*self.store, &id) == Holding::Damaged;
-        let was_damaged = is_damaged();
-        let result = read(&self.store);
-        if !was_damaged && is_damaged() {
-            tracing::warn!(size = id.size, "a detached value is damaged");
-            metrics::counter!("quorate_detached_damaged_total").increment(1);
-            self.call_blocking(|keeper, env| keeper.damaged(env, id));
-        }
-        Ok(result?)
-    }
-
-    /// [`Self::read_blocking`] for a task.
-    pub async fn read<T: Send + 'static>(
-        self: &Arc<Self>,
-        id: BlobId,
-        read: impl FnOnce(&BlobStore) -> std::result::Result<T, BlobStoreError> + Send + 'static,
-    ) -> Result<T> {
-        let machine = Arc::clone(self);
-        blocking(move || machine.read_blocking(id, read)).await
     }
 
     /// Lets `put` store the blobs of an upload, if the keeper admits them. One thread does both, so a caller that goes

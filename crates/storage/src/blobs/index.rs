@@ -126,6 +126,16 @@ impl Large {
         self.unreadable.union(&self.unwritten).copied().collect()
     }
 
+    /// Notes that a read of a piece has failed. Returns whether the file was whole until now.
+    pub fn note_unreadable(&mut self, piece: u32) -> bool {
+        self.unreadable.insert(piece);
+        let was_whole = self.condition == Condition::Whole;
+        if was_whole {
+            self.condition = Condition::DamagedPieces;
+        }
+        was_whole
+    }
+
     /// Notes that there is no file, and ends the reservation for it.
     pub fn forget_pieces(&mut self, id: &BlobId) {
         self.condition = Condition::Incomplete;

@@ -103,16 +103,11 @@ impl Pieces {
         }
         let _locked = store.0.locks.lock(&[*id])?;
         let bytes = (1..MAX_BLOB_READS).find_map(|_| read());
-        self.with_large(|large| {
-            if bytes.is_some() {
-                large.unreadable.remove(&piece);
-            } else {
-                large.unreadable.insert(piece);
-                if large.condition == Condition::Whole {
-                    large.condition = Condition::DamagedPieces;
-                }
-            }
-        })?;
+        if bytes.is_some() {
+            self.with_large(|large| large.unreadable.remove(&piece))?;
+        } else if self.with_large(|large| large.note_unreadable(piece))? {
+            store.report_damage(*id);
+        }
         Ok(bytes)
     }
 

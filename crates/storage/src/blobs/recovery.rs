@@ -183,6 +183,7 @@ impl BlobStore {
             ),
             is_prepared: Mutex::new(false),
             is_restored: AtomicBool::new(paths.iter().any(|path| path == RESTORED)),
+            damage_listener: Mutex::default(),
         }));
         if !paths.is_empty() {
             let wrongly_marked = store.scan(&paths)?;

@@ -46,6 +46,33 @@ async fn backup_and_doctor_report_a_damaged_value_and_save_the_others() {
 }
 
 #[tokio::test]
+async fn the_node_repairs_the_damage_that_a_backup_or_an_export_finds() {
+    let mut firms = Consortium::found(1, 2).await;
+    firms.admit("p2", "writer").await;
+    let large = random(MIB);
+    firms.attach("p1", "small", b"1200", "");
+    firms.attach("p1", "large", &large, "");
+    for (line, refusal) in [("backup monday --detached", "damaged"), ("kv export out", "gaps")] {
+        firms.metric_reaches("p1", "values", 2).await;
+        // Damages the first piece of the large value, and both slots that the small one can have.
+        for (path, bytes) in files_in(&firms.blob_dir("p1")) {
+            if bytes.len() > MIB || path.ends_with("slots-512") {
+                let file = std::fs::OpenOptions::new().write(true).open(path).expect("it opens");
+                for offset in [100, 1_124].into_iter().filter(|at| *at < bytes.len()) {
+                    file.write_all_at(b"rust", offset as u64).expect("damaged");
+                }
+            }
+        }
+        assert!(firms.refused("p1", line).contains(refusal), "{line}");
+        for (key, bytes) in [("small", &b"1200"[..]), ("large", &large[..])] {
+            firms.settled("p1", key).await;
+            firms.gives("p1", key, bytes);
+        }
+    }
+    firms.net.stop().await;
+}
+
+#[tokio::test]
 async fn clearing_a_group_warns_of_the_only_copy_and_can_keep_it() {
     let mut firms = Consortium::found(1, 2).await;
     firms.admit("p2", "writer").await;

@@ -67,7 +67,7 @@ impl Wanted {
         let has_peers = Context::of(&self.group)
             .is_ok_and(|context| context.others().keys().any(|account| self.entry.is_for(account)));
         if !has_peers || Holding::of(&*self.machine.store, &id) == Holding::Damaged {
-            drop(self.machine.read(id, move |store| store.check(&id)).await);
+            drop(self.machine.on_disk(move |store| store.check(&id)).await);
         }
         // The keeper may not have seen the entry yet.
         self.group.detached.refresh().await;

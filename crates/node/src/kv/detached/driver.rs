@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::governance::detached::BlobId;
 use quorate_replica::detached::{Agenda, Changes, Failure as TaskFailure, Ledger, Task};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::task::JoinSet;
@@ -26,12 +27,32 @@ const REST: u32 = 20;
 
 /// Runs as long as the group is open.
 pub async fn drive(group: Arc<Group>) {
-    let (sender, agendas) = mpsc::unbounded_channel();
+    let (agenda_sender, agendas) = mpsc::unbounded_channel();
+    let (damage_sender, damage) = mpsc::unbounded_channel();
+    let outlets = Outlets { agendas: agenda_sender, damage: damage_sender };
     let run = async {
         let machine = group.detached.running.wait().await;
-        tokio::join!(run_tasks(&group, machine, agendas), report(&group, machine));
+        tokio::join!(
+            run_tasks(&group, machine, agendas),
+            pass_damage_on(machine, damage),
+            report(&group, machine)
+        );
     };
-    tokio::join!(follow_ledger(&group, sender), run);
+    tokio::join!(follow_ledger(&group, outlets), run);
+}
+
+/// The channels on which the keeper and the store reach the driver.
+#[derive(Clone)]
+struct Outlets {
+    agendas: UnboundedSender<Agenda>,
+    damage: UnboundedSender<BlobId>,
+}
+
+/// Tells the keeper of the damage that any read has found, including those of backups and exports.
+async fn pass_damage_on(machine: &Arc<Machine>, mut damage: UnboundedReceiver<BlobId>) {
+    while let Some(id) = damage.recv().await {
+        drop(machine.call(move |keeper, env| keeper.damaged(env, id)).await);
+    }
 }
 
 fn note_failure(group: &Group, error: &DetachedError) {
@@ -43,12 +64,12 @@ fn note_failure(group: &Group, error: &DetachedError) {
     }
 }
 
-async fn follow_ledger(group: &Group, agendas: UnboundedSender<Agenda>) {
+async fn follow_ledger(group: &Group, outlets: Outlets) {
     let mut refreshes = group.detached.refreshes.subscribe();
     loop {
         let refresh = *refreshes.borrow_and_update();
         let head = group.live().status.head;
-        let followed = follow(group, &agendas).await.inspect_err(|it| note_failure(group, it));
+        let followed = follow(group, &outlets).await.inspect_err(|it| note_failure(group, it));
         group.detached.refreshed(refresh);
         let next = async {
             sleep(if followed.is_ok() { PAUSE } else { LONG_PAUSE }).await;
@@ -64,10 +85,10 @@ async fn follow_ledger(group: &Group, agendas: UnboundedSender<Agenda>) {
 }
 
 /// Gives the node's latest state to the keeper, or starts the keeper with it.
-async fn follow(group: &Group, agendas: &UnboundedSender<Agenda>) -> Result<()> {
+async fn follow(group: &Group, outlets: &Outlets) -> Result<()> {
     let ledger = Context::of_holder(group)?.ledger();
     let Some(machine) = group.detached.running.get() else {
-        return start(group, ledger, agendas.clone()).await;
+        return start(group, ledger, outlets.clone()).await;
     };
     let mut changes = Changes::default();
     let blocks = machine.ask(|keeper, _| keeper.blocks_to_read(&ledger)).await;
@@ -79,8 +100,15 @@ async fn follow(group: &Group, agendas: &UnboundedSender<Agenda>) -> Result<()> 
     machine.call(move |keeper, env| keeper.follow(env, ledger, &changes)).await
 }
 
-async fn start(group: &Group, ledger: Ledger, agendas: UnboundedSender<Agenda>) -> Result<()> {
+async fn start(group: &Group, ledger: Ledger, outlets: Outlets) -> Result<()> {
+    let Outlets { agendas, damage } = outlets;
     let store = group.detached.open().await?;
+    // The new keeper finds all earlier damage in the store's index.
+    store.on_damage(move |id| {
+        tracing::warn!(size = id.size, "a detached value is damaged");
+        metrics::counter!("quorate_detached_damaged_total").increment(1);
+        let _ = damage.send(id);
+    });
     let key = group.keys().member.public().address();
     let machine = blocking(move || Ok(Machine::start(store, key, ledger, agendas))).await?;
     drop(group.detached.running.set(Arc::new(machine)));

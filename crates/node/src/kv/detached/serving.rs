@@ -176,7 +176,7 @@ impl Asked {
         for id in rows.iter().filter_map(|row| access::permitted(context.state(), &self.key, *row))
         {
             // A blob that this node cannot read must not cost the peer the others.
-            let Ok(blob) = self.machine.read_blocking(id, |store| store.read(&id)) else {
+            let Ok(blob) = self.machine.store.read(&id) else {
                 continue;
             };
             length += blob.length();

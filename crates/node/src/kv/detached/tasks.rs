@@ -59,13 +59,12 @@ async fn follow_head(group: &Group, machine: &Machine) -> Result<(), DetachedErr
     if has_followed { Ok(()) } else { Err(DetachedError::NotReady) }
 }
 
-async fn check(machine: &Arc<Machine>, id: BlobId) -> Result<(), DetachedError> {
+async fn check(machine: &Machine, id: BlobId) -> Result<(), DetachedError> {
     let mut unfinished = Some(machine.store.checker(id));
     while let Some(mut checker) = unfinished {
         let began = Instant::now();
-        let machine = Arc::clone(machine);
         let step = move || {
-            let condition = machine.read_blocking(id, |_| checker.step())?;
+            let condition = checker.step()?;
             Ok(condition.is_none().then_some(checker))
         };
         let stepped = if is_large(id.size) { aside(step).await } else { blocking(step).await };

@@ -37,15 +37,13 @@ pub fn put_from_peer(store: &BlobStore, blobs: Vec<Blob>) -> Result<(), BlobStor
 /// A blob that is open for reading.
 #[derive(Clone)]
 pub struct Source {
-    machine: Arc<Machine>,
-    id: BlobId,
     pieces: Pieces,
 }
 
 impl Source {
     pub async fn open(machine: &Arc<Machine>, id: BlobId) -> Result<Self, DetachedError> {
-        let pieces = machine.read(id, move |store| store.pieces(&id)).await?;
-        Ok(Self { machine: Arc::clone(machine), id, pieces })
+        let pieces = machine.on_disk(move |store| store.pieces(&id)).await?;
+        Ok(Self { pieces })
     }
 
     pub fn blob(&self) -> &Blob {
@@ -54,8 +52,8 @@ impl Source {
 
     /// Begins to read a piece. The result is `None` if the piece has not arrived or is damaged, or the blob is gone.
     pub fn read(&self, piece: u32) -> BoxFuture<'static, Result<Option<Vec<u8>>, DetachedError>> {
-        let Self { machine, id, pieces } = self.clone();
-        aside(move || match machine.read_blocking(id, |_| pieces.read(piece)) {
+        let pieces = self.pieces.clone();
+        aside(move || match pieces.read(piece).map_err(DetachedError::from) {
             Err(DetachedError::Missing) => Ok(None),
             read => read,
         })
@@ -95,7 +93,7 @@ impl Sink {
     pub async fn open(machine: &Arc<Machine>, id: BlobId) -> Result<Self, DetachedError> {
         let machine = Arc::clone(machine);
         aside(move || {
-            let incoming = machine.read_blocking(id, |store| store.receive(&id))?;
+            let incoming = machine.store.receive(&id)?;
             Ok(Self { lacking: incoming.lacking(), incoming, machine })
         })
         .await

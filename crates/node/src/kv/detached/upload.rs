@@ -178,7 +178,7 @@ impl Uploader {
     /// The earlier upload that this one repeats. Its write must get the same reference, and so the same salt.
     async fn earlier(&self, blob: &Blob, request: Request) -> Option<Blob> {
         for id in request.earlier(&self.machine.store, blob.series) {
-            if let Ok(earlier) = self.machine.read(id, move |store| store.read(&id)).await
+            if let Ok(earlier) = self.machine.on_disk(move |store| store.read(&id)).await
                 && earlier.readers == blob.readers
                 && earlier.manifest.has_bytes_of(&blob.manifest)
                 && !is_outdated(self.context.state(), &id, earlier.after)
