@@ -43,6 +43,7 @@ impl Data {
 pub async fn run(api: &Api, group: &str, data: Data, yes: bool) -> Result<Report> {
     let clear = data != Data::Stay;
     let status = api.status(group).await.ok().map(|status| status.answer);
+    let is_retired = status.as_ref().is_some_and(is_let_go);
     // A removed member's ledger may end before its removal.
     let status = status.filter(|status| status.cft().is_some() || !is_let_go(status));
     let mut warnings = Vec::new();
@@ -55,6 +56,9 @@ pub async fn run(api: &Api, group: &str, data: Data, yes: bool) -> Result<Report
         // A node of release 0.5.0 fails here, before it has left.
         Data::DetachedStay => api.inventory(group).await.map(drop)?,
         Data::Go => warnings.extend(destroyed_values(api, group).await),
+    }
+    if is_retired && data != Data::Go {
+        warnings.extend(locked_values(api, group).await);
     }
     if !warnings.is_empty() {
         warnings.iter().for_each(|warning| print_note(warning));
@@ -70,15 +74,38 @@ pub async fn run(api: &Api, group: &str, data: Data, yes: bool) -> Result<Report
                 )));
         }
     }
-    let answer = api.leave_group(group).await?;
-    let rest = match data {
+    let (answer, rest) = match api.leave_group(group).await {
+        Ok(answer) => (answer, dispose(api, group, data).await?),
+        // The node may have left earlier. It clears no group that it is still in.
+        Err(error @ ApiError::Refused { .. }) if clear => {
+            let rest = dispose(api, group, data).await.map_err(|_| error)?;
+            (LeftGroup { group_id: group.to_owned(), ownership: None, holdings: Vec::new() }, rest)
+        }
+        Err(error) => return Err(error.into()),
+    };
+    Ok(Report::of(&Left { answer, cleared: clear }, format!("left group {group}; {rest}")))
+}
+
+/// Removes what `data` names of a group that the node has left, and returns the end of the command's report.
+async fn dispose(api: &Api, group: &str, data: Data) -> Result<&'static str> {
+    Ok(match data {
         Data::Stay => "its data stays",
         Data::DetachedStay => {
             api.clear_ledger(group).await.map(|_| "and removed its data, but no detached value")?
         }
         Data::Go => api.clear_group(group).await.map(|_| "and removed its data")?,
-    };
-    Ok(Report::of(&Left { answer, cleared: clear }, format!("left group {group}; {rest}")))
+    })
+}
+
+/// The warning for a removed member whose detached values stay on the disk, where no command then reads them.
+async fn locked_values(api: &Api, group: &str) -> Option<String> {
+    let held = api.inventory(group).await.ok()?.held;
+    (held > 0).then(|| {
+        format!(
+            "warning: this node holds {}, and gives out none once it has left\n  save them first with `quorate kv export DIR`",
+            count(held, "detached value")
+        )
+    })
 }
 
 /// The warning for `--clear` on a node that has detached values. A removed member gets it, too, because no peer would
@@ -101,7 +128,7 @@ async fn destroyed_values(api: &Api, group: &str) -> Option<String> {
         Err(_) => return None,
     };
     Some(format!(
-        "warning: --clear destroys {what}\n  add --keep-detached to keep them, or save them first with `quorate kv export DIR`"
+        "warning: --clear destroys {what}\n  save them first with `quorate kv export DIR`, or add --keep-detached if this member will join again"
     ))
 }
 

@@ -322,6 +322,12 @@ impl Node {
         }
         self.inner.groups.not_reserved(id)?;
         if self.inner.files.read_or_put_aside(id)?.is_none() {
+            // An earlier call may have removed all but the detached values.
+            let has_values =
+                crate::data_dir::detached_dir(&self.inner.config.data_dir, id).is_dir();
+            if has_values && clearing == Clearing::Everything {
+                return Ok(self.inner.files.remove_detached(id)?);
+            }
             return Err(NodeError::NotFound(id));
         }
         // A member that has lost its log must not return with its old identity.

@@ -94,3 +94,22 @@ async fn clearing_a_group_warns_of_the_only_copy_and_can_keep_it() {
     assert!(files_in(&firms.blob_dir("p2")).is_empty());
     firms.net.stop().await;
 }
+
+#[tokio::test]
+async fn a_removed_firm_is_told_to_export_and_can_clear_the_group_after_it_has_left() {
+    let mut firms = Consortium::found(1, 2).await;
+    firms.admit("p2", "writer").await;
+    firms.attach("p1", "invoice", b"1200", FOR_BOB);
+    firms.at("p1", &format!("group remove trade 'Bob Ltd' --wait {PATIENT}"));
+    firms.finds("p2", "retired").await;
+    let leave = format!("group leave {}", firms.id);
+    let said = firms.read("p2", &leave);
+    assert!(said.contains("holds 1 detached value") && said.contains("kv export"), "{said}");
+
+    firms.at("p2", &format!("{leave} --clear --keep-detached"));
+    assert!(!firms.holds_nothing("p2"));
+    firms.at("p2", &format!("{leave} --clear"));
+    assert!(files_in(&firms.blob_dir("p2")).is_empty());
+    assert!(firms.refused("p2", &format!("{leave} --clear")).contains("not exist"));
+    firms.net.stop().await;
+}
