@@ -52,21 +52,21 @@ async fn the_node_repairs_the_damage_that_a_backup_or_an_export_finds() {
     let large = random(MIB);
     firms.attach("p1", "small", b"1200", "");
     firms.attach("p1", "large", &large, "");
-    for (line, refusal) in [("backup monday --detached", "damaged"), ("kv export out", "gaps")] {
-        firms.metric_reaches("p1", "values", 2).await;
-        // Damages the first piece of the large value, and both slots that the small one can have.
-        for (path, bytes) in files_in(&firms.blob_dir("p1")) {
+    let finders = [("p1", "backup monday --detached", "damaged"), ("p2", "kv export out", "gaps")];
+    for (node, line, refusal) in finders {
+        firms.metric_reaches(node, "values", 2).await;
+        // The small value has the first slot.
+        for (path, bytes) in files_in(&firms.blob_dir(node)) {
             if bytes.len() > MIB || path.ends_with("slots-512") {
                 let file = std::fs::OpenOptions::new().write(true).open(path).expect("it opens");
-                for offset in [100, 1_124].into_iter().filter(|at| *at < bytes.len()) {
-                    file.write_all_at(b"rust", offset as u64).expect("damaged");
-                }
+                file.write_all_at(b"rust", 100).expect("damaged");
             }
         }
-        assert!(firms.refused("p1", line).contains(refusal), "{line}");
+        assert!(firms.refused(node, line).contains(refusal), "{line}");
+        assert_eq!(firms.metric(node, "damaged_total").await, 2);
         for (key, bytes) in [("small", &b"1200"[..]), ("large", &large[..])] {
-            firms.settled("p1", key).await;
-            firms.gives("p1", key, bytes);
+            firms.settled(node, key).await;
+            firms.gives(node, key, bytes);
         }
     }
     firms.net.stop().await;
