@@ -33,6 +33,13 @@ fn body(name: &str) -> String {
         .replace("{name}", name)
 }
 
+/// Whether the database has the trigger, of any release.
+pub async fn exists(job: &Job<'_>, database: &Database) -> Result<bool> {
+    let name = job.default_slot();
+    let sql = "select exists (select from pg_event_trigger where evtname = $1)";
+    Ok(database.one(sql, &[(&name, Type::TEXT)]).await?.get(0))
+}
+
 /// The statements that drop the trigger; none if its schema does not exist.
 async fn removal(name: &str, database: &Database) -> Result<Vec<String>> {
     let sql = "select from pg_namespace where nspname = $1";

@@ -14,10 +14,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tokio_postgres::types::Type;
 
-use super::Job;
 use super::catalog::{Catalog, Described, OWN_SCHEMA};
 use super::database::Database;
 use super::record::quoted;
+use super::{Job, guard};
 use crate::error::Result;
 
 /// The first `server_version_num` that checks the generated columns of a replica identity.
@@ -217,6 +217,7 @@ pub async fn alterations(
     let oids =
         Vec::from_iter(catalog.published.keys().copied().chain(joining.iter().map(|it| it.oid)));
     let needs = needs(database, &memory, &oids).await?;
+    let is_guarded = !joining.is_empty() && guard::exists(job, database).await?;
     for (table, joins) in published.map(|it| (it, false)).chain(joining.iter().map(|it| (it, true)))
     {
         let (name, mut statements) = (&table.name, Vec::new());
@@ -256,7 +257,9 @@ pub async fn alterations(
             }
         }
         if joins && !below_roots.contains(&table.oid) {
-            statements.extend(own.add(table, generated));
+            // At ALTER TABLE the trigger may publish the table, and PostgreSQL refuses to add it a second time.
+            let place = if is_guarded { 0 } else { statements.len() };
+            statements.splice(place..place, own.add(table, generated));
         }
         all.extend((!statements.is_empty()).then_some(Alteration::Run(statements)));
     }

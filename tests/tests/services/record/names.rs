@@ -163,3 +163,19 @@ async fn a_table_without_a_key_is_compared_when_inserts_fill_its_successor() {
     assert_eq!(report["differences"], 1);
     assert_eq!(report["rows"][0]["recorded"]["row"], json!({ "line": "a" }));
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn the_source_publishes_a_successor_without_a_key_that_the_trigger_has_not_seen() {
+    for sql in [
+        "create schema next; create table next.t as table t; \
+         alter schema public rename to last; alter schema next rename to public",
+        "drop table t; create table t (id int) partition by range (id); create table part partition of t default",
+    ] {
+        let (record, _source) = recording("create table t as select 1 as id", "--table t").await;
+        record.server.execute(sql);
+        let accept = accepting(&record.report("", 0));
+        record.server.execute("insert into t values (2); update t set id = id + 1");
+        record.report(&accept, 0);
+    }
+}
