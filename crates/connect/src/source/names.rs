@@ -8,18 +8,40 @@ use tokio_postgres::types::Type;
 use super::Job;
 use super::catalog::Described;
 use super::database::Database;
+use super::record::Table;
 use crate::error::Result;
 
 /// A condition on the table `c`, with the publication in place of `{name}`.
 pub const TAKER: &str = include_str!("taker.sql");
 
 /// Stores the present names of the published tables, and returns the other tables that have a stored name.
-pub async fn watch(job: &Job<'_>, database: &Database) -> Result<Vec<Described>> {
+///
+/// It leaves out the names of `transient` tables. A later migration may put an unrecorded table aside under the same
+/// name, whose rows must not reach the ledger.
+pub async fn watch(
+    job: &Job<'_>,
+    database: &Database,
+    transient: &[&Table],
+) -> Result<Vec<Described>> {
     let name = job.default_slot();
     if job.publication() != name {
         return Ok(Vec::new());
     }
-    for row in database.query(include_str!("names.sql"), &[(&name, Type::TEXT)]).await? {
+    let aside = Vec::from_iter(transient.iter().map(|it| it.oid));
+    let schemas = Vec::from_iter(transient.iter().map(|it| it.present_name().schema.as_str()));
+    let tables = Vec::from_iter(transient.iter().map(|it| it.present_name().table.as_str()));
+    let updates = database
+        .query(
+            include_str!("names.sql"),
+            &[
+                (&name, Type::TEXT),
+                (&aside, Type::OID_ARRAY),
+                (&schemas, Type::TEXT_ARRAY),
+                (&tables, Type::TEXT_ARRAY),
+            ],
+        )
+        .await?;
+    for row in updates {
         let sql = format!("set local lock_timeout = '200ms'; {}", row.get::<_, &str>(0));
         if let Err(error) = database.attempt(&sql).await? {
             let why = error.as_db_error().map_or_else(|| error.to_string(), ToString::to_string);

@@ -14,6 +14,7 @@ use futures::FutureExt as _;
 use tokio::time::{Instant, sleep, timeout};
 
 use self::copy::Copies;
+use super::catalog::Described;
 use super::charset::Charset;
 use super::database::Database;
 use super::hashes::{self, Hashes};
@@ -423,6 +424,8 @@ impl Session<'_> {
             // Otherwise the stream has shown a later migration, and the catalog has been read again.
             if self.recorder.observations == observations {
                 self.recorder.reconcile(again);
+                // Only now does the record tell which tables were put aside.
+                self.watch_names().await?;
                 break;
             }
         }
@@ -438,10 +441,17 @@ impl Session<'_> {
         self.follow(place, |_| false).await
     }
 
+    /// Runs [`names::watch`] with the present record.
+    async fn watch_names(&self) -> Result<Vec<Described>> {
+        let tables = self.recorder.tables.values().map(|it| &**it);
+        let transient = Vec::from_iter(tables.filter(|it| it.transient));
+        names::watch(self.job, self.database, &transient).await
+    }
+
     /// After a migration, keeps the application's statements working and its names published.
     /// Returns whether it has altered anything.
     async fn tend(&mut self) -> Result<bool> {
-        let takers = names::watch(self.job, self.database).await?;
+        let takers = self.watch_names().await?;
         let (alterations, _) =
             publication::alterations(self.job, self.database, &self.recorder.catalog, &takers)
                 .await?;

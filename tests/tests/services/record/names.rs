@@ -179,3 +179,17 @@ async fn the_source_publishes_a_successor_without_a_key_that_the_trigger_has_not
         record.report(&accept, 0);
     }
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn the_name_of_a_table_that_was_put_aside_publishes_no_other_table() {
+    let sql = format!("{TABLE}; create table salaries as select 7 as id");
+    let record = Record::start(Release::Debian, &sql).await;
+    record.once("--table t");
+    record.server.execute(&format!("{COPY}; {SWAP}"));
+    record.once("");
+    record.server.execute("drop table old; alter table salaries rename to old");
+    let _source = record.keep_recording("");
+    let report = record.report("--strict", 0);
+    assert_eq!(report["tables"], json!([{ "table": "public.t", "rows": 3, "erased": 0 }]));
+}
