@@ -19,6 +19,7 @@ pub mod records;
 mod scan;
 mod snapshot;
 mod sorter;
+mod stand_ins;
 
 use std::path::PathBuf;
 use std::time::Duration;

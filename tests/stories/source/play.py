@@ -220,9 +220,12 @@ class Play:
         # PostgreSQL 14 can send the changes of a detached partition, and a crash can take back the advance of a slot.
         victims = [victim for transaction, victim in self.victims.items() if not recorded[transaction]]
         rows, findings = [json.dumps(row) for row in report["rows"]], report["problems"] + report["unchecked"]
+        # Without the trigger, the source cannot tell a new partition's first rows from those of an edited copy.
+        publishes_late = self.setting.publication == "own" and (self.setting.begins_old or not self.setting.guarded)
+        findings = [it for it in findings if not (publishes_late and "may be an edited copy" in it["text"])]
         if (
             not victims
-            and not report["ok"]
+            and (rows or findings)
             and (rows or any(it.get("kind") != "gap" for it in findings) or not self.has_tried)
         ):
             raise Broken("the strict audit accuses honest data", f"{rows[:3]} {findings}")

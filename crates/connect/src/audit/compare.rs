@@ -14,6 +14,7 @@ use super::records::{Record, Tag};
 use super::scan::{Scanned, Subject};
 use super::snapshot::Snapshot;
 use super::sorter::Sorter;
+use super::stand_ins::StandIns;
 use super::{Difference, Kind, Outcome, Stamp, Summary, Version};
 use crate::source::event::{Beside, Event, Op, Row, is_same, is_unavailable};
 use crate::source::hashes::Salt;
@@ -23,10 +24,11 @@ use crate::source::spelling::spellings;
 /// Adds all differences and the tables' summaries to `outcome`.
 pub fn all(scanned: Scanned, snapshot: &Snapshot, outcome: &mut Outcome) -> io::Result<()> {
     let Scanned { mut subjects, keyed, mut keyless } = scanned;
-    replay(keyed, Some(&mut keyless), &mut subjects, snapshot, outcome)?;
-    replay(keyless, None, &mut subjects, snapshot, outcome)?;
+    let mut stand_ins = StandIns::new(&subjects);
+    replay(keyed, Some(&mut keyless), &mut subjects, &mut stand_ins, snapshot, outcome)?;
+    replay(keyless, None, &mut subjects, &mut stand_ins, snapshot, outcome)?;
     subjects.values().try_for_each(|it| it.long_values.check())?;
-    report_stand_ins(&subjects, outcome);
+    stand_ins.report(&subjects, outcome)?;
     for Subject { name, rows, erased, erasures, unchecked, .. } in
         subjects.into_values().filter(|it| it.is_present)
     {
@@ -43,24 +45,12 @@ pub fn all(scanned: Scanned, snapshot: &Snapshot, outcome: &mut Outcome) -> io::
     Ok(())
 }
 
-/// Names the partitions that may be edited copies of earlier ones under other names.
-fn report_stand_ins(subjects: &BTreeMap<u32, Subject>, outcome: &mut Outcome) {
-    for Subject { name, history, came_with_rows, .. } in subjects.values() {
-        if let Some(stamp) = *came_with_rows
-            && !history.has_joined_late
-            && subjects.values().any(|other| history.may_stand_in_for(&other.history))
-        {
-            let text = "the partition has come with rows after another one had left, and may be an edited copy of that";
-            outcome.skip_since(stamp, name, text.to_owned());
-        }
-    }
-}
-
 /// Replays each key of a sorter. It passes the events of tables without keys on to `keyless`, if that is given.
 fn replay(
     sorter: Sorter,
     mut keyless: Option<&mut Sorter>,
     subjects: &mut BTreeMap<u32, Subject>,
+    stand_ins: &mut StandIns,
     snapshot: &Snapshot,
     outcome: &mut Outcome,
 ) -> io::Result<()> {
@@ -87,6 +77,9 @@ fn replay(
                 break;
             }
             row.take(&record)?;
+        }
+        if row.has_last_row() {
+            stand_ins.add(row.subject, start.key)?;
         }
         row.finish();
     }
@@ -356,6 +349,17 @@ impl Replay<'_> {
             let rows = if op == Op::Delete { deleted } else { found };
             rows.add(added, self.outcome);
         }
+    }
+
+    /// Whether the table has a row under this key now, or had one when it retired. All records must have been taken.
+    fn has_last_row(&self) -> bool {
+        let entry = &self.subject.history.entry;
+        if !entry.retired {
+            return self.is.found.0 > 0;
+        }
+        let mut resets =
+            self.subject.span.resets.range((Excluded(self.is.seq), Included(u64::MAX)));
+        self.is.recorded.count > 0 && resets.next().is_some_and(|it| *it.0 == entry.since)
     }
 
     fn finish(mut self) {

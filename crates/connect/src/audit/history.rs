@@ -49,8 +49,10 @@ pub struct History {
     pub entry: Table,
     /// The block in which it got its state.
     pub stamp: Stamp,
-    /// Whether it is a partition that was written before the source could publish it.
-    pub has_joined_late: bool,
+    /// The block in which it became a partition of its present root.
+    pub attached: Stamp,
+    /// The `seq` and the block at which it has left each of its earlier roots, by their OIDs.
+    pub departures: BTreeMap<u32, (u64, Stamp)>,
     pub layouts: Layouts,
     pub eras: Vec<Era>,
     /// The `seq` of each truncation.
@@ -109,6 +111,12 @@ impl History {
         next: &mut u32,
     ) {
         let last = std::mem::replace(&mut self.entry, entry.clone());
+        if last.present_root() != entry.present_root() {
+            let seq = if entry.retired { entry.since } else { from };
+            self.departures.extend(last.present_root().map(|root| (root, (seq, stamp))));
+            self.departures.retain(|root, _| Some(*root) != entry.present_root());
+            self.attached = stamp;
+        }
         let from = if entry.columns_since > 0 { entry.columns_since } else { from };
         self.layouts.push(from, stamp, &entry);
         if self.eras.last().is_none_or(|era| era.key != entry.key_ids()) {
@@ -223,11 +231,9 @@ impl History {
 
     /// Whether this is a partition that may stand in for `other`: an older one, which had left before its first snapshot.
     pub fn may_stand_in_for(&self, other: &Self) -> bool {
-        let roots = self.entry.root.as_ref().zip(other.entry.root.as_ref());
-        other.entry.retired
-            && roots.is_some_and(|(one, other)| one.oid == other.oid)
+        let departure = self.entry.root.as_ref().and_then(|root| other.departures.get(&root.oid));
+        departure.zip(self.first_snapshot(0)).is_some_and(|((left, _), since)| *left <= since)
             && other.eras[0].stamp.block < self.eras[0].stamp.block
-            && self.first_snapshot(0).is_some_and(|since| other.entry.since < since)
     }
 
     /// Whether the audit compares an event of an era.

@@ -126,6 +126,7 @@ pub fn migrations(old: &Table, new: &Table) -> Vec<String> {
     let has_retired = new.retired && !old.retired;
     for (has_happened, text) in [
         (old.key_ids() != new.key_ids(), "the table has got another key"),
+        (new.detached && !old.detached, "the partition was detached, and stays recorded"),
         (has_retired && new.oid != 0, "the table was dropped or detached, with its rows"),
         (has_retired && new.oid == 0, "the table has taken the name of another recorded table"),
         (

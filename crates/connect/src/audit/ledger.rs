@@ -244,7 +244,6 @@ impl<'a> Ledger<'a> {
             {
                 let text = "the partition may have had changes before its record began";
                 outcome.migrate(name.unwrap_or_default(), stamp, text.to_owned());
-                history.iter_mut().for_each(|it| it.has_joined_late = true);
                 continue;
             }
             outcome.object(

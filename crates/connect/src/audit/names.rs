@@ -29,6 +29,8 @@ pub struct Names {
     /// The names that the audit watches after their tables have gone. That of a mere partition is not among them,
     /// because a detached partition often stays as an archive.
     lasting: BTreeSet<TableName>,
+    /// The name of the last root of each partition.
+    roots: BTreeMap<TableName, TableName>,
     /// Each name that has passed to another owner, with the block that shows it.
     passed: Vec<(TableName, Stamp)>,
 }
@@ -49,6 +51,7 @@ impl Names {
         // Only an entry that the source has made from the catalog tells that a table is no partition.
         let is_described = entry.oid != 0 && !entry.membership.is_empty();
         if let Some(root) = &entry.root {
+            self.roots.insert(name.clone(), root.name.clone());
             if last.root != entry.root {
                 self.assign(&root.name, Owner::Root(root.oid), stamp);
                 self.lasting.insert(root.name.clone());
@@ -90,6 +93,12 @@ impl Names {
         }
         let mut oids = Vec::new();
         let mut watched = BTreeSet::from_iter(self.owners.keys().filter(|it| !audit.excepts(it)));
+        // The exception of a root covers its partitions, but no table that was recorded by itself before.
+        for (partition, root) in &self.roots {
+            if audit.excepts(root) && !self.lasting.contains(partition) {
+                watched.remove(partition);
+            }
+        }
         for entry in tables.iter().map(|it| &it.entry) {
             let name = entry.present_name();
             // The audit finds a table of release 0.4.0, whose entry has no OID, by its name.
@@ -104,12 +113,11 @@ impl Names {
         }
         let (schemas, names): (Vec<&str>, Vec<&str>) =
             watched.iter().map(|name| (name.schema.as_str(), name.table.as_str())).unzip();
-        // A partitioned table without partitions has neither rows nor records.
-        let sql = "select nspname::text, relname::text, relkind in ('r', 'p') and relpersistence = 'p' \
+        let sql = "select nspname::text, relname::text, relkind in ('r', 'p') and relpersistence = 'p', \
+            c.oid, c.oid not in (select inhparent from pg_inherits) \
             from pg_class c join pg_namespace n on n.oid = relnamespace \
             where (nspname::text, relname::text) in (select * from unnest($1, $2)) and c.oid <> all($3) \
-            and (relkind in ('r', 'v', 'm', 'f') or relkind = 'p' and c.oid in (select inhparent from pg_inherits)) \
-            order by 1, 2";
+            and relkind in ('r', 'p', 'v', 'm', 'f') order by 1, 2";
         let found = reader
             .query(
                 sql,
@@ -122,8 +130,13 @@ impl Names {
             .await?;
         for row in found {
             let name = TableName { schema: row.get(0), table: row.get(1) };
+            // A root that has lost all its partitions has neither rows nor records.
+            let is_childless: bool = row.get(4);
+            if is_childless && self.owners.get(&name) == Some(&Owner::Root(row.get(3))) {
+                continue;
+            }
             let remedy = if row.get(2) {
-                "Add it to the publication"
+                "Add it or its partitions to the publication"
             } else {
                 "Replace it by a logged table"
             };

@@ -77,6 +77,7 @@ impl Table {
         let mut next = self.migrated(&found.name, found.columns.clone(), Some(found), seq);
         (next.oid, next.file, next.attributes) = (found.oid, found.file, found.attributes);
         (next.key, next.generated) = (found.key.clone(), found.generated.clone());
+        next.detached = next.root.is_some() && found.root.is_none();
         if self.attributes > 0 {
             let is_kept = |oid, file| found.parts.iter().any(|it| (it.oid, it.file) == (oid, file));
             let is_new = |oid| self.parts.iter().all(|it| it.oid != oid);

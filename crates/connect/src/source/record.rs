@@ -235,6 +235,7 @@ pub struct Replacement {
 
 /// The state of a table's record. Entries of release 0.4.0 end with `membership`.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent fields of the format")]
 pub struct Table {
     /// The name of the record, which its map and its salts have: that of the table when the record began.
     #[serde(flatten)]
@@ -258,6 +259,9 @@ pub struct Table {
     /// The table of which it is or was a partition.
     #[serde(default, skip_serializing_if = "is_default")]
     pub root: Option<Root>,
+    /// Whether it has left its root, and has stayed in the publication as a table of its own.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub detached: bool,
     /// The earlier names of the table and of its root.
     #[serde(default, skip_serializing_if = "is_default")]
     pub former_names: Vec<TableName>,
@@ -310,6 +314,12 @@ impl Table {
     /// The present names of the table and of its root.
     pub fn present_names(&self) -> impl Iterator<Item = &TableName> {
         std::iter::once(self.present_name()).chain(self.root.as_ref().map(|root| &root.name))
+    }
+
+    /// The OID of the table of which it is a partition now.
+    #[must_use]
+    pub fn present_root(&self) -> Option<u32> {
+        self.root.as_ref().filter(|_| !self.retired && !self.detached).map(|root| root.oid)
     }
 
     /// All names by which a user may know the table.

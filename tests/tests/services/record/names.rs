@@ -193,3 +193,34 @@ async fn the_name_of_a_table_that_was_put_aside_publishes_no_other_table() {
     let report = record.report("--strict", 0);
     assert_eq!(report["tables"], json!([{ "table": "public.t", "rows": 3, "erased": 0 }]));
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_copy_of_a_partition_is_named_also_without_a_key_or_if_all_tables_are_published() {
+    let root = "create table whole (like t including all) partition by range (id); \
+        alter table whole attach partition t default";
+    let keyless = "alter table t drop constraint t_pkey";
+    let everything = "create publication p for all tables";
+    for (setup, flags) in [(keyless, "--table whole --hashes"), (everything, "--publication p")] {
+        for removal in ["drop table t", "alter table whole detach partition t"] {
+            let (record, _source) = recording(&format!("{TABLE}; {setup}; {root}"), flags).await;
+            record.server.execute(&format!(
+                "{COPY}; {EDIT}; {removal}; alter table whole attach partition copy default"
+            ));
+            let report = record.report("--strict", 1);
+            assert_eq!(report["unchecked"][0]["table"], "public.copy", "{flags}: {removal}");
+            record.report(&accepting(&report), 0);
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn an_empty_root_cannot_take_a_name_and_the_exception_of_a_root_covers_its_partitions() {
+    let root = "create table whole (like t including all) partition by range (id)";
+    let sql = format!("{TABLE}; {COPY}; {root}; alter table whole attach partition t default");
+    let (record, _source) = recording(&sql, "--table whole --table copy").await;
+    record.report("--strict --except whole", 0);
+    record.server.execute(&format!("alter table whole rename to old; {root}"));
+    assert_eq!(record.report("--strict", 1)["unchecked"][0]["table"], "public.whole");
+}
