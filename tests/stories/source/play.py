@@ -120,17 +120,11 @@ class Play:
         if (error := self.server.dump(ours)) and not self.server.dump(twins):
             raise Broken("the owner's dump fails because of the source", error)
 
-    def set_quota(self, share: float) -> None:
-        """Sets the quota to a multiple of what the source uses."""
-        status = json.loads(self.quorate("group", "status", "shop", "--output", "json"))
-        self.quorate("group", "quota", "shop", str(int(status["membership"]["usage"] * share)), "--wait")
-
     def fill_quota(self) -> None:
-        """Makes the source free the keys of deleted rows, and then leaves it no room until a step needs the source."""
+        """Leaves the source only the room of deleted rows, until a step needs the source."""
         self.catch_up()
-        self.set_quota(1.3)
-        self.catch_up()
-        self.set_quota(1)
+        status = json.loads(self.quorate("group", "status", "shop", "--output", "json"))
+        self.quorate("group", "quota", "shop", str(status["membership"]["usage"]), "--wait")
         self.is_quota_full = True
         self.start()
 

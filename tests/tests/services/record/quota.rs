@@ -87,9 +87,9 @@ async fn a_record_with_room_has_no_deleted_key_at_which_an_earlier_reader_would_
     let record = Record::in_consortium().await;
     record.once("--table jobs");
     record.server.execute("insert into jobs select generate_series(1, 500); delete from jobs");
-    record.set_quota("2MB");
+    // These events take over 75 % of the quota.
     assert!(!record.once("").errors().contains("freed"));
-    record.set_quota("200KB");
+    record.server.execute("insert into jobs select generate_series(501, 800)");
     assert!(record.once("").errors().contains("freed 500 keys"));
 }
 
@@ -103,5 +103,9 @@ async fn a_rule_against_deletions_does_not_end_the_source() {
     record.once("");
     record.net.run(&["kv", "rules", "set", "pg:public.jobs", "new != null", "--group", "record"]);
     record.set_quota("200KB");
-    assert!(record.once("").errors().contains("lets the source delete its keys"));
+    record.server.execute("insert into jobs select generate_series(501, 800)");
+    let source = record.keep_recording("");
+    source.notes("lets the source delete its keys").await;
+    record.set_quota("2MB");
+    record.report("--strict --timeout 60", 0);
 }
