@@ -284,7 +284,11 @@ export class Group {
    * Erases the detached values of a key that this member has written, and those that a rule lets it erase. Throws
    * `VersionsRemain` afterwards if values of other members remain.
    */
-  async erase(map: string, key: Bytes, options: EraseOptions = {}): Promise<Receipt> {
+  async erase(
+    map: string,
+    key: Bytes,
+    options: EraseOptions | Pick<WriteOptions, "idempotencyKey"> = {},
+  ): Promise<Receipt> {
     return erase(this.#ledger, { map, key: bytesOf(key) }, options, () => this.put(map, key, ERASED, options));
   }
 

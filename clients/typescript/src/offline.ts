@@ -22,7 +22,7 @@ import { placed, textOf } from "./position.js";
 import { changeIn, keyValueOf } from "./records.js";
 import { versionOf } from "./service.js";
 import { CHECK_PROOF } from "./signatures.js";
-import type { CheckOptions, FileOptions, Proved, ProvedHistory, Source, Reference } from "./types.js";
+import type { CheckOptions, FileOptions, Proved, ProvedHistory, Source } from "./types.js";
 
 type Json = Record<string, unknown>;
 
@@ -124,7 +124,7 @@ export async function checkDetached(
   seedOrAnchor: string,
   source: Source,
   options: FileOptions = {},
-): Promise<Proved & { reference: Reference }> {
+): Promise<Proved> {
   const proved = checkProof(file, seedOrAnchor, options);
   const [only, other] = proved.values;
   const [reference, salt] = [referenceIn(only?.value), saltOf(only?.proof?.["salt"])];

@@ -184,6 +184,8 @@ export interface Proved {
   /** A later anchor that passes through the given one. */
   anchor: string | null;
   values: Value[];
+  /** From `checkDetached`: the reference, which names the member that has written the bytes. */
+  reference?: Reference;
   /** The map of which `values` has all keys. */
   wholeMap: string | null;
   /** The condition that `values` meet, and no other entry of the map. */

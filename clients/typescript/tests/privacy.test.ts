@@ -50,7 +50,7 @@ test("a proof names the writer of the bytes, and fixes their size", async () => 
   const found = await alice.getDetached("files", "invoice");
   const proof = await found.exportProof({ anchor: alice.seen });
   const { reference, values } = await checkDetached(proof, alice.seen, "pay 1000");
-  deepEqual([reference.writer, values[0]?.writer?.name], [ALICE, BOB]);
+  deepEqual([reference?.writer, values[0]?.writer?.name], [ALICE, BOB]);
 
   found.reference.size = 7;
   await rejects(found.read(), /not those of the reference/);
