@@ -182,10 +182,11 @@ fn every_command_that_reads_one_ledger_has_a_vector() {
     let line = VerifyCommand::parser();
     let names = line.get_subcommands().map(clap::Command::get_name);
     // The file of `row` bundles proofs of format 5, whose forgeries are in `vectors/proofs-5.json`.
-    // `tests/tests/services/record/hashes.rs` forges the bundle.
+    // `tests/tests/services/record/hashes.rs` forges the bundle. An export is a folder of such proofs, which
+    // `tests/tests/consortium/detached/forged_exports.rs` forges.
     assert_eq!(
         Vec::from_iter(names.filter(|name| !checks.contains(&json!(name)))),
-        ["row", "history", "anchors"]
+        ["row", "export", "history", "anchors"]
     );
 }
 
