@@ -8,6 +8,7 @@
 
 mod compare;
 mod erasures;
+mod handovers;
 mod history;
 mod layouts;
 mod ledger;
@@ -19,7 +20,7 @@ pub mod records;
 mod scan;
 mod snapshot;
 mod sorter;
-mod stand_ins;
+mod stays;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -120,15 +121,16 @@ impl Audit<'_> {
         require_recorded(&database, &about).await?;
         let reader = database.another().await?;
         let snapshot = self.snapshot(&database, &reader, &mut ledger).await?;
-        let (mut outcome, contents) = ledger.finish();
-        contents.names.check(self, &reader, &contents.tables, &mut outcome).await?;
+        let (mut outcome, mut contents) = ledger.finish();
+        let names = std::mem::take(&mut contents.names);
+        names.check(self, &reader, &contents.tables, &mut outcome).await?;
         let salts = about.hashes.then_some(&database);
         let scanned = scan::all(self, (&reader, salts), &snapshot, contents, &mut outcome).await?;
         // Ends the snapshot and its locks.
         drop((reader, database));
         tokio::task::yield_now().await;
         (self.progress)("comparing".to_owned());
-        compare::all(scanned, &snapshot, &mut outcome)?;
+        compare::all(scanned, &names.passings(self), &snapshot, &mut outcome)?;
         if outcome.tables.is_empty() {
             let text = "the audit has compared no table, because none is recorded now";
             outcome.object(ProblemKind::NothingCompared, None, None, text);

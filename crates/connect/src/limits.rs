@@ -57,3 +57,6 @@ pub const MAX_AUDIT_SNAPSHOTS: usize = 5;
 pub const MAX_SHOWN_TEXT: usize = 1024;
 /// Bytes of the proofs in the file of a row's history. `quorate verify` reads files of up to 256 MiB.
 pub const MAX_ROW_PROOF: usize = 240 * 1024 * 1024;
+/// The versions of one row that an audit keeps in memory until it has the row of the database. A handover needs one or
+/// two, and only a key that is inserted again and again has more.
+pub const MAX_WAITING_VERSIONS: usize = 64;

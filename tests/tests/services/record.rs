@@ -4,6 +4,7 @@ mod audit;
 mod crashes;
 mod groups;
 mod guest;
+mod handovers;
 mod hashes;
 mod migrations;
 mod names;

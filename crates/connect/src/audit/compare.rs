@@ -8,13 +8,14 @@ use std::ops::Bound::{Excluded, Included};
 use serde_json::Value;
 
 use super::erasures::Erasures;
+use super::handovers::{self, Collector, Handovers};
 use super::history::Reset;
 use super::layouts::Origin;
+use super::names::Passing;
 use super::records::{Record, Tag};
 use super::scan::{Scanned, Subject};
 use super::snapshot::Snapshot;
 use super::sorter::Sorter;
-use super::stand_ins::StandIns;
 use super::{Difference, Kind, Outcome, Stamp, Summary, Version};
 use crate::source::event::{Beside, Event, Op, Row, is_same, is_unavailable};
 use crate::source::hashes::Salt;
@@ -22,13 +23,21 @@ use crate::source::record::Column;
 use crate::source::spelling::spellings;
 
 /// Adds all differences and the tables' summaries to `outcome`.
-pub fn all(scanned: Scanned, snapshot: &Snapshot, outcome: &mut Outcome) -> io::Result<()> {
+pub fn all(
+    scanned: Scanned,
+    passings: &[&Passing],
+    snapshot: &Snapshot,
+    outcome: &mut Outcome,
+) -> io::Result<()> {
     let Scanned { mut subjects, keyed, mut keyless } = scanned;
-    let mut stand_ins = StandIns::new(&subjects);
-    replay(keyed, Some(&mut keyless), &mut subjects, &mut stand_ins, snapshot, outcome)?;
-    replay(keyless, None, &mut subjects, &mut stand_ins, snapshot, outcome)?;
-    subjects.values().try_for_each(|it| it.long_values.check())?;
-    stand_ins.report(&subjects, outcome)?;
+    let handovers = Handovers::new(&subjects, passings, outcome);
+    let mut passages = Sorter::default();
+    replay(keyed, Some(&mut keyless), &mut subjects, &handovers, &mut passages, snapshot, outcome)?;
+    replay(keyless, None, &mut subjects, &handovers, &mut passages, snapshot, outcome)?;
+    if let Some(Subject { long_values, .. }) = subjects.values().next() {
+        handovers::compare(&handovers, passages, long_values, outcome)?;
+        long_values.check()?;
+    }
     for Subject { name, rows, erased, erasures, unchecked, .. } in
         subjects.into_values().filter(|it| it.is_present)
     {
@@ -50,7 +59,8 @@ fn replay(
     sorter: Sorter,
     mut keyless: Option<&mut Sorter>,
     subjects: &mut BTreeMap<u32, Subject>,
-    stand_ins: &mut StandIns,
+    handovers: &Handovers,
+    passages: &mut Sorter,
     snapshot: &Snapshot,
     outcome: &mut Outcome,
 ) -> io::Result<()> {
@@ -67,7 +77,9 @@ fn replay(
             next = records.next().transpose()?;
             continue;
         }
-        let mut row = Replay { subject, snapshot, outcome, key: start.key, is: State::default() };
+        let collector = Collector::new(handovers, passages, subject, &start)?;
+        let mut row =
+            Replay { subject, collector, snapshot, outcome, key: start.key, is: State::default() };
         row.take(&start)?;
         for bytes in records.by_ref() {
             let bytes = bytes?;
@@ -78,9 +90,7 @@ fn replay(
             }
             row.take(&record)?;
         }
-        if row.has_last_row() {
-            stand_ins.add(row.subject, start.key)?;
-        }
+        row.collector.finish(row.subject, &row.is.recorded, row.is.found.1.as_ref())?;
         row.finish();
     }
     Ok(())
@@ -106,6 +116,7 @@ fn by_content(record: &Record<'_>, subject: &Subject, keyless: &mut Sorter) -> i
 /// The records of one key.
 struct Replay<'a> {
     subject: &'a mut Subject,
+    collector: Collector<'a>,
     snapshot: &'a Snapshot,
     outcome: &'a mut Outcome,
     key: &'a str,
@@ -114,13 +125,13 @@ struct Replay<'a> {
 
 /// Equal rows. A table with a key has at most one.
 #[derive(Clone, Default)]
-struct Recorded {
-    count: u64,
+pub struct Recorded {
+    pub count: u64,
     /// Without a key: the inserts that may only have repeated a row of a replaced table. The next snapshot tells.
     repeated: u64,
-    last: Option<Version>,
+    pub last: Option<Version>,
     /// The layout of `last`.
-    layout: usize,
+    pub layout: usize,
     beside: Beside,
 }
 
@@ -167,6 +178,7 @@ impl Replay<'_> {
                     let has_spellings = self.subject.is_salted
                         && self.columns(layout).iter().any(|it| it.since > 0);
                     let beside = if has_spellings { record.beside()? } else { Beside::default() };
+                    self.collector.event(self.subject, &self.is.recorded, &event, record.stamp)?;
                     self.apply(event, record.stamp, layout, beside);
                 } else if self.is.seq == 0 && event.op == Op::Update {
                     self.is.begins_later = true;
@@ -317,10 +329,6 @@ impl Replay<'_> {
                     place: Some(place),
                 },
             );
-        } else if self.is.recorded.count > 0
-            && self.subject.history.first_snapshot(0) == Some(place.0)
-        {
-            self.subject.came_with_rows = Some(place.1);
         }
     }
 
@@ -349,17 +357,6 @@ impl Replay<'_> {
             let rows = if op == Op::Delete { deleted } else { found };
             rows.add(added, self.outcome);
         }
-    }
-
-    /// Whether the table has a row under this key now, or had one when it retired. All records must have been taken.
-    fn has_last_row(&self) -> bool {
-        let entry = &self.subject.history.entry;
-        if !entry.retired {
-            return self.is.found.0 > 0;
-        }
-        let mut resets =
-            self.subject.span.resets.range((Excluded(self.is.seq), Included(u64::MAX)));
-        self.is.recorded.count > 0 && resets.next().is_some_and(|it| *it.0 == entry.since)
     }
 
     fn finish(mut self) {

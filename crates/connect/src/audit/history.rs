@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::layouts::Layouts;
+use super::stays::Stays;
 use super::{Kind, Stamp};
 use crate::source::event::Op;
 use crate::source::record::{Reshaped, Table, TableState};
@@ -49,14 +50,11 @@ pub struct History {
     pub entry: Table,
     /// The block in which it got its state.
     pub stamp: Stamp,
-    /// The block in which it became a partition of its present root.
-    pub attached: Stamp,
-    /// The `seq` and the block at which it has left each of its earlier roots, by their OIDs.
-    pub departures: BTreeMap<u32, (u64, Stamp)>,
+    pub stays: Stays,
     pub layouts: Layouts,
     pub eras: Vec<Era>,
-    /// The `seq` of each truncation.
-    pub truncations: BTreeSet<u64>,
+    /// The place in the WAL of each truncation, by its `seq`.
+    pub truncations: BTreeMap<u64, u64>,
     /// The `seq` of each gap.
     pub gaps: BTreeSet<u64>,
     /// The `seq` of each gap at which another table has taken its name.
@@ -75,7 +73,7 @@ pub struct Span {
     /// By the first `seq` after them.
     pub resets: BTreeMap<u64, Reset>,
     /// The events of the era, without those of snapshots that were not finished.
-    seqs: Range<u64>,
+    pub seqs: Range<u64>,
     /// Where its first snapshot begins. Before that the ledger has only the rows that have events.
     pub whole_from: u64,
     /// Where the first snapshot of the next era begins, if that can be compared with this one.
@@ -111,12 +109,6 @@ impl History {
         next: &mut u32,
     ) {
         let last = std::mem::replace(&mut self.entry, entry.clone());
-        if last.present_root() != entry.present_root() {
-            let seq = if entry.retired { entry.since } else { from };
-            self.departures.extend(last.present_root().map(|root| (root, (seq, stamp))));
-            self.departures.retain(|root, _| Some(*root) != entry.present_root());
-            self.attached = stamp;
-        }
         let from = if entry.columns_since > 0 { entry.columns_since } else { from };
         self.layouts.push(from, stamp, &entry);
         if self.eras.last().is_none_or(|era| era.key != entry.key_ids()) {
@@ -208,7 +200,7 @@ impl History {
         (&self.eras[era], before.map(|before| &self.eras[before]))
     }
 
-    fn era_at(&self, seq: u64) -> usize {
+    pub fn era_at(&self, seq: u64) -> usize {
         self.eras.partition_point(|it| it.start <= seq).saturating_sub(1)
     }
 
@@ -229,11 +221,9 @@ impl History {
         span.resets.range(last..=seq).next().is_none().then_some(last)
     }
 
-    /// Whether this is a partition that may stand in for `other`: an older one, which had left before its first snapshot.
-    pub fn may_stand_in_for(&self, other: &Self) -> bool {
-        let departure = self.entry.root.as_ref().and_then(|root| other.departures.get(&root.oid));
-        departure.zip(self.first_snapshot(0)).is_some_and(|((left, _), since)| *left <= since)
-            && other.eras[0].stamp.block < self.eras[0].stamp.block
+    /// The `seq` and the block of the first whole snapshot that begins at this `seq` or later.
+    pub fn snapshot_from(&self, seq: u64) -> Option<(u64, Stamp)> {
+        self.snapshots.range(seq..).find_map(|(since, whole)| Some((*since, whole.as_ref()?.stamp)))
     }
 
     /// Whether the audit compares an event of an era.
@@ -274,8 +264,10 @@ impl History {
             }
             before = since;
         }
-        let truncations =
-            self.truncations.difference(&self.revoked).filter(|seq| seqs.contains(seq));
+        let truncations = self
+            .truncations
+            .keys()
+            .filter(|seq| seqs.contains(seq) && !self.revoked.contains(*seq));
         resets.extend(truncations.map(|seq| (*seq, Reset::Truncate)));
         let layout = match next {
             None => self.layouts.0.len() - 1,

@@ -74,6 +74,7 @@ struct Block {
 /// An event in a map.
 struct Written {
     seq: u64,
+    lsn: u64,
     op: Op,
     map: String,
     key: String,
@@ -374,6 +375,7 @@ impl<'a> Ledger<'a> {
         self.copies += u64::from(op == Op::Read);
         self.block.events.push(Written {
             seq: source.seq,
+            lsn: source.lsn,
             op,
             map: map.into(),
             key: key.into(),
@@ -393,10 +395,12 @@ impl<'a> Ledger<'a> {
             self.outcome.migrate(entry.present_name().to_string(), stamp, text);
         }
         self.names.note(&history.entry, &entry, stamp);
+        let next = self.position.as_ref().map_or(0, |it| it.seq).saturating_add(1);
+        history.stays.note(&history.entry, &entry, self.block.after + 1..next, stamp);
         history.note(entry, (self.block.after + 1, stamp), hashes, &mut self.eras);
     }
 
-    fn sort(&mut self, Written { seq, op, map, key, value }: &Written) -> Result<()> {
+    fn sort(&mut self, Written { seq, lsn, op, map, key, value }: &Written) -> Result<()> {
         let (hashes, stamp) = (self.hashes(), self.block.stamp);
         let Some(history) = self.tables.get_mut(map) else {
             self.foreign(format!("the map {map:?} has an event, but no table has this map"));
@@ -405,7 +409,7 @@ impl<'a> Ledger<'a> {
         let (era, before) = history.route((*seq, stamp), *op, hashes, &mut self.eras);
         let (era, before) = (era.clone(), before.cloned());
         if *op == Op::Truncate {
-            history.truncations.insert(*seq);
+            history.truncations.insert(*seq, *lsn);
             return Ok(());
         }
         let layout = history.layouts.at(*seq);

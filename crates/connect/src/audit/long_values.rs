@@ -7,6 +7,7 @@ use std::fs::File;
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::sync::OnceLock;
 
+use quorate_crypto::hash::sha256;
 use serde_json::Value;
 
 use crate::limits::MAX_REPLICATION_MESSAGE;
@@ -73,9 +74,17 @@ impl LongValues {
     }
 }
 
+/// A text that identifies a value, also if the event has only the hash of a long one.
+pub fn fingerprint(value: &Value) -> String {
+    match (value, value.get("sha256").and_then(Value::as_str)) {
+        (Value::String(text), _) => sha256(text.as_bytes()).to_string(),
+        (_, Some(hash)) => hash.to_owned(),
+        _ => value.to_string(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use quorate_crypto::hash::sha256;
     use serde_json::json;
 
     use super::*;

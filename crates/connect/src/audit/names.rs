@@ -1,7 +1,8 @@
 //! Watches every name that a recorded table has had, because applications know tables only by their names.
 //!
 //! The source continues a record with the table that takes its name, and the audit then compares the two tables row by
-//! row. This module reports all other ways in which a name can come to show other rows.
+//! row. This module finds the names that pass to other records, whose rows [`super::handovers`] compares, and reports
+//! those that show unrecorded rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,12 +14,21 @@ use crate::source::database::Database;
 use crate::source::record::{Table, TableName};
 
 /// What has a name.
-#[derive(PartialEq, Eq)]
-enum Owner {
+#[derive(Clone, PartialEq, Eq)]
+pub enum Owner {
     /// The table of the record with this name.
     Record(TableName),
     /// The partitioned table with this OID, whose partitions have the records.
     Root(u32),
+}
+
+/// A name has got another owner.
+pub struct Passing {
+    pub name: TableName,
+    pub from: Owner,
+    pub to: Owner,
+    /// The block that shows it.
+    pub stamp: Stamp,
 }
 
 /// The names that the ledger has shown so far.
@@ -31,8 +41,7 @@ pub struct Names {
     lasting: BTreeSet<TableName>,
     /// The name of the last root of each partition.
     roots: BTreeMap<TableName, TableName>,
-    /// Each name that has passed to another owner, with the block that shows it.
-    passed: Vec<(TableName, Stamp)>,
+    passed: Vec<Passing>,
 }
 
 impl Names {
@@ -62,14 +71,20 @@ impl Names {
     }
 
     fn assign(&mut self, name: &TableName, owner: Owner, stamp: Stamp) {
-        if self.owners.get(name).is_some_and(|last| *last != owner) {
-            self.passed.push((name.clone(), stamp));
+        if let Some(from) = self.owners.insert(name.clone(), owner.clone())
+            && from != owner
+        {
+            self.passed.push(Passing { name: name.clone(), from, to: owner, stamp });
         }
-        self.owners.insert(name.clone(), owner);
     }
 
-    /// Reports the names that have passed from one record to another, and those under which the snapshot of `reader`
-    /// has something else than one of `tables`. The auditor cannot accept the latter, because its rows keep changing.
+    /// The passings of the names that the auditor has not excepted.
+    pub fn passings(&self, audit: &Audit<'_>) -> Vec<&Passing> {
+        self.passed.iter().filter(|it| !audit.excepts(&it.name)).collect()
+    }
+
+    /// Reports the names under which the snapshot of `reader` has something else than one of `tables`. The auditor
+    /// cannot accept that, because those rows keep changing.
     pub async fn check(
         &self,
         audit: &Audit<'_>,
@@ -85,11 +100,6 @@ impl Names {
                     "--except {name} has no effect, because no recorded table has had that name"
                 )
             });
-        }
-        for (name, stamp) in self.passed.iter().filter(|it| !audit.excepts(&it.0)) {
-            let text = "the name has passed to a table with a record of its own, so its rows before and after that \
-                are not compared";
-            outcome.skip_since(*stamp, &name.to_string(), text.to_owned());
         }
         let mut oids = Vec::new();
         let mut watched = BTreeSet::from_iter(self.owners.keys().filter(|it| !audit.excepts(it)));

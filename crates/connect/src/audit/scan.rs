@@ -6,18 +6,18 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures::{Stream, TryStreamExt as _};
-use quorate_crypto::hash::{Hasher, sha256};
+use quorate_crypto::hash::Hasher;
 use serde_json::Value;
 use tokio_postgres::types::Type;
 
 use super::erasures::Erasures;
 use super::history::{History, Span};
 use super::ledger::Contents;
-use super::long_values::LongValues;
+use super::long_values::{LongValues, fingerprint};
 use super::records::{Record, Tag};
 use super::snapshot::Snapshot;
 use super::sorter::Sorter;
-use super::{Audit, Difference, Kind, Outcome, ProblemKind, Result, Stamp};
+use super::{Audit, Difference, Kind, Outcome, ProblemKind, Result};
 use crate::SinkError;
 use crate::error::within;
 use crate::postgres::session::SERVER;
@@ -37,14 +37,14 @@ pub struct Subject {
     pub has_key: bool,
     /// Without a key, the columns that identify a row, and whether each has changed its type.
     common: Vec<(Column, bool)>,
+    /// Whether its events have hashes in place of values.
+    pub has_hashes: bool,
     /// Whether its rows are compared by their salted hashes.
     pub is_salted: bool,
     /// Whether its last rows are compared with the database.
     pub is_present: bool,
     pub rows: u64,
     pub erased: u64,
-    /// The block of the table's first snapshot, if that has rows which no event has inserted.
-    pub came_with_rows: Option<Stamp>,
     pub erasures: Erasures,
     /// For each column, the rows of which the ledger lacks its value.
     pub unchecked: BTreeMap<String, u64>,
@@ -107,7 +107,7 @@ impl Subject {
             name,
             history,
             long_values: Arc::clone(long_values),
-            came_with_rows: None,
+            has_hashes: hashes,
             span,
             has_key,
             common,
@@ -134,13 +134,7 @@ impl Subject {
                 .unwrap_or(&Value::Null);
             let respelled = is_retyped.then(|| self.long_values.plain(value));
             let value = respelled.as_ref().unwrap_or(value);
-            // An event may have only the hash of a long text.
-            let text = match (value, value.get("sha256").and_then(Value::as_str)) {
-                (Value::String(text), _) => sha256(text.as_bytes()).to_string(),
-                (_, Some(hash)) => hash.to_owned(),
-                _ => value.to_string(),
-            };
-            hasher.field(text.as_bytes())
+            hasher.field(fingerprint(value).as_bytes())
         };
         self.common.iter().fold(Hasher::new("quorate.audit.row"), add).finish().to_string()
     }

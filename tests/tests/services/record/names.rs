@@ -15,14 +15,14 @@ const SWAP: &str = "alter table t rename to old; alter table copy rename to t";
 /// What an audit names after [`EDIT`].
 const EDITED: &str = "changed t 2, deleted t 3";
 
-async fn recording(sql: &str, flags: &str) -> (Record, Copying) {
+pub(super) async fn recording(sql: &str, flags: &str) -> (Record, Copying) {
     let record = Record::start(Release::Debian, sql).await;
     record.once(flags);
     let source = record.keep_recording(flags);
     (record, source)
 }
 
-fn accepting(report: &Value) -> String {
+pub(super) fn accepting(report: &Value) -> String {
     format!("--strict --accept {}", report["block"])
 }
 
@@ -108,15 +108,17 @@ async fn no_partition_carries_an_edited_copy_past_a_strict_audit() {
     let root = "create table whole (like t including all) partition by range (id)";
     let attach = |name: &str| format!("alter table whole attach partition {name} default");
     let schema = format!("{TABLE}; {COPY}; {EDIT}; {root}; {}", attach("t"));
+    let edited = "changed whole 2, deleted whole 3";
     for (sql, rows, unchecked) in [
         (format!("drop table t; alter table copy rename to t; {}", attach("t")), EDITED, None),
-        (format!("drop table t; {}", attach("copy")), "", Some("public.copy")),
-        ("drop table whole; alter table copy rename to whole".to_owned(), "", Some("public.whole")),
+        (format!("drop table t; {}", attach("copy")), edited, None),
         (
-            format!("alter table whole rename to old; {root}; {}", attach("copy")),
+            format!("drop table t; update copy set id = -id; {}", attach("copy")),
             "",
-            Some("public.whole"),
+            Some("public.copy"),
         ),
+        ("drop table whole; alter table copy rename to whole".to_owned(), edited, None),
+        (format!("alter table whole rename to old; {root}; {}", attach("copy")), edited, None),
     ] {
         let (record, _source) = recording(&schema, "--table whole").await;
         record.server.execute(&sql);
@@ -170,7 +172,8 @@ async fn the_source_publishes_a_successor_without_a_key_that_the_trigger_has_not
     for sql in [
         "create schema next; create table next.t as table t; \
          alter schema public rename to last; alter schema next rename to public",
-        "drop table t; create table t (id int) partition by range (id); create table part partition of t default",
+        "drop table t; create table t (id int) partition by range (id); create table part partition of t default; \
+         insert into t values (1)",
     ] {
         let (record, _source) = recording("create table t as select 1 as id", "--table t").await;
         record.server.execute(sql);
@@ -192,26 +195,6 @@ async fn the_name_of_a_table_that_was_put_aside_publishes_no_other_table() {
     let _source = record.keep_recording("");
     let report = record.report("--strict", 0);
     assert_eq!(report["tables"], json!([{ "table": "public.t", "rows": 3, "erased": 0 }]));
-}
-
-#[tokio::test]
-#[ignore = "needs PostgreSQL: make test-services"]
-async fn a_copy_of_a_partition_is_named_also_without_a_key_or_if_all_tables_are_published() {
-    let root = "create table whole (like t including all) partition by range (id); \
-        alter table whole attach partition t default";
-    let keyless = "alter table t drop constraint t_pkey";
-    let everything = "create publication p for all tables";
-    for (setup, flags) in [(keyless, "--table whole --hashes"), (everything, "--publication p")] {
-        for removal in ["drop table t", "alter table whole detach partition t"] {
-            let (record, _source) = recording(&format!("{TABLE}; {setup}; {root}"), flags).await;
-            record.server.execute(&format!(
-                "{COPY}; {EDIT}; {removal}; alter table whole attach partition copy default"
-            ));
-            let report = record.report("--strict", 1);
-            assert_eq!(report["unchecked"][0]["table"], "public.copy", "{flags}: {removal}");
-            record.report(&accepting(&report), 0);
-        }
-    }
 }
 
 #[tokio::test]
