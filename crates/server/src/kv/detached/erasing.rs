@@ -35,8 +35,8 @@ pub fn endpoints() -> Vec<Endpoint> {
             json::<TransactionStatus>().statuses(&[200, 202]).refusals(&[409, 412])
             .handler_obeys(&[Session, Consistency, Idempotency, Wait])),
         endpoint!(POST "/app/erasures", Post, erase,
-            "Erases one `version` of a key's detached values, or without it all that this member may erase", ERASE;
-            json::<TransactionStatus>().statuses(&[200, 202]).refusals(&[409, 412])
+            "Erases one `version` of a key's detached values, or without it all that this member may erase";
+            json::<TransactionStatus>().query(ERASE).statuses(&[200, 202]).refusals(&[409, 412])
             .handler_obeys(&[Session, Consistency, Idempotency, Wait])),
         endpoint!(GET "/app/erasures", KvRead, check,
             "Checks that a key's detached values are erased: all, or those up to the block `until`. With the public key of \
