@@ -150,7 +150,8 @@ fn who_comes_back_catches_up_when_its_links_are_there() {
     let mut late = soon.clone();
     late.costs.link_wait += 400_000_000;
     let mut far = soon.clone();
-    far.conditions.rtt_ms = vec![vec![1.0, 400.0], vec![400.0, 1.0]];
+    // One near peer would be enough to catch up.
+    far.conditions.rtt_ms = vec![vec![100.0; 2]; 2];
     let [soon, late, far] =
         [soon, late, far].map(|it| of(&it).recovery.expect("a crash was asked for"));
     assert!(late.catch_up_ms > soon.catch_up_ms + 300.0, "{late:?} {soon:?}");
