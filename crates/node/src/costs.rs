@@ -291,8 +291,8 @@ fn costs(protocol: Protocol) -> Costs {
 #[ignore = "slow"]
 fn a_post_in_a_batch_costs_a_bft_producer_few_hashes_allocations_and_bytes() {
     let costs = costs(Protocol::Bft);
-    // The tree of a batch takes 7 blocks for each item, and the hash of the proposal 4.8.
-    assert!(costs.hashed_blocks <= 12.9 && costs.allocations <= 2.0, "{costs:?}");
+    // The hash of the proposal adds 4.8 blocks for each item to those of `poa`, of which the tree of a batch takes 7.
+    assert!(costs.hashed_blocks <= 8.5 + 4.8 && costs.allocations <= 2.0, "{costs:?}");
     // A sealed item has 1.2 times its payload. Journal and ledger each have it once.
     assert!(costs.written.iter().sum::<f64>() <= 2.75, "{costs:?}");
 }
