@@ -23,11 +23,11 @@ from .errors import (
     InvalidInput,
     MissingHistory,
     NodeError,
-    NoUpload,
     QuorateError,
     QuotaExceeded,
     Unreachable,
     VerificationFailed,
+    node_error,
 )
 from .verify.codec import require
 
@@ -109,8 +109,7 @@ def _refusal(response: httpx.Response, body: bytes) -> QuorateError:
         error = parse(body)
         error = error.get("error", error)
         hint = _TOKEN_HINT if status == 401 else str(error["hint"])
-        kind = NoUpload if error["code"] == "NoUpload" else NodeError
-        refusal = kind(str(error["message"]), hint, status, str(error["code"]), str(error.get("cause", "")))
+        refusal = node_error(str(error["message"]), hint, status, str(error["code"]), str(error.get("cause", "")))
         refusal.details = error.get("details")
     except (VerificationFailed, AttributeError, KeyError, TypeError):
         refusal = NodeError(

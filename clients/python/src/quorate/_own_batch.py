@@ -7,7 +7,7 @@ from typing import NamedTuple
 from ._blocks import BlockLedger
 from ._request import Request, Signed, until_committed
 from ._sent import signed_batch
-from .errors import NodeError
+from .errors import NodeError, node_error
 from .verify.batch import batch_id, item_id, tag_of
 from .verify.codec import member, require, to_base64url
 from .verify.trx import POST
@@ -27,7 +27,7 @@ class Line(NamedTuple):
 def refusal_of_line(error: object) -> NodeError:
     message, hint, code = (member(error, name, str) for name in ("message", "hint", "code"))
     assert isinstance(error, dict)
-    refusal = NodeError(message, hint, member(error, "status", int), code, str(error.get("cause", "")))
+    refusal = node_error(message, hint, member(error, "status", int), code, str(error.get("cause", "")))
     refusal.details = error.get("details")
     return refusal
 

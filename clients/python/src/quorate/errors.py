@@ -147,6 +147,11 @@ class NoUpload(NodeError, Rejected):
     """The node has refused a reference whose upload it lacks, or whose upload has expired. Nothing was written."""
 
 
+def node_error(message: str, hint: str, status: int, code: str, cause: str) -> NodeError:
+    """The error for a node's refusal with this code."""
+    return (NoUpload if code == "NoUpload" else NodeError)(message, hint, status, code, cause)
+
+
 class NotDetached(QuorateError):
     """A proof shows that the key has an ordinary value, or none."""
 
