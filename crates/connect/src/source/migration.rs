@@ -156,6 +156,17 @@ impl Table {
                 return columns;
             }
         }
+        // The catalog says nothing about a dropped table, so a new name in the place of an old one counts as a renaming.
+        let is_same = |(next, last): (&Column, &Column)| {
+            next.name == last.name || (self.column(&next.name).is_none() && last.has_type_of(next))
+        };
+        if found.is_none()
+            && streamed.len() == self.columns.len()
+            && streamed.iter().zip(&self.columns).all(is_same)
+        {
+            let pairs = streamed.into_iter().zip(&self.columns);
+            return pairs.map(|(next, last)| Column { number: last.number, ..next }).collect();
+        }
         // Each number with the column that the entry has for it.
         let known = self.known(found);
         let mut candidates = Vec::from_iter(known.iter().map(|it| (it.number, Some(it))));

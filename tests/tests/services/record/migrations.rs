@@ -203,3 +203,19 @@ async fn a_large_document_is_compared_by_its_contents_when_text_becomes_jsonb() 
     );
     assert_eq!(named(&record.report("--strict", 1)), "changed t 2");
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_renamed_key_is_no_gap_in_a_partition_that_is_gone_when_the_source_reads_it() {
+    let tables = "create table t (id int primary key, v int) partition by range (id); \
+        create table t_1 partition of t for values from (0) to (10); \
+        create table t_2 partition of t for values from (10) to (20); \
+        insert into t values (1, 1), (11, 1)";
+    let record = Record::start(Release::Newest, tables).await;
+    record.once("--table t");
+    for sql in ["alter table t rename id to number", "update t set v = 2", "drop table t_1"] {
+        record.server.execute(sql);
+    }
+    let _source = record.keep_recording("--table t");
+    record.report("--strict", 0);
+}
