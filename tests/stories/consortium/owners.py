@@ -58,9 +58,10 @@ class Owners:
             raise Broken("a proposal that is shown as open can succeed", ended)
         return read
 
-    def follow(self, command: list[str]) -> None:
+    def follow(self, command: list[str], proposer: Firm | None = None) -> None:
         """Runs a command that a status advises to an owner. It may wait for the approvals, so these come meanwhile."""
-        by, *others = self.model.voters
+        by = proposer or self.model.voters[0]
+        others = [firm for firm in self.model.voters if firm is not by]
         with ThreadPoolExecutor(1) as thread:
             running = thread.submit(self.machines.do, by.node, *command)
 
@@ -73,6 +74,13 @@ class Owners:
             for proposal in soon("an advised command ends or proposes", proposed):
                 self.carry(by, proposal, others)
             running.result()
+
+    def shrink_and_regrow(self, command: list[str]) -> None:
+        """Follows the advice to end a dead view with the producers that a command names, and gives the seats back."""
+        keepers = [firm for firm in self.model.voters if firm.name in command]
+        self.follow(command, keepers[0])
+        added = [word for firm in self.model.voters if firm not in keepers for word in ("--add", firm.name)]
+        self.follow(["consensus", "change", GROUP, *added], keepers[0])
 
     def _sign_takeover(self) -> None:
         """Each owner runs the command by which its status asks it to accept that writes may be lost."""

@@ -1,5 +1,8 @@
 """The promises that hold after each step."""
 
+import re
+import shlex
+import time
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -14,6 +17,11 @@ from .firewalls import Firewalls
 from .machines import GROUP, Machines, soon
 from .model import Firm, Model
 from .owners import Owners
+
+SMALLER_COMMITTEE = re.compile(r"If this finding stays, .*? proposes a smaller committee: `quorate ([^`]*)`")
+"""Advice that the status leaves to a person, and so gives only as text."""
+STAYS = 30
+"""For how many seconds that person watches the finding first."""
 
 
 class Promises:
@@ -123,6 +131,7 @@ class Promises:
         self.firewalls.keep_two_open()
         model, followed = self.model, set[tuple[Machine | None, str]]()
         is_well = model.present == model.members
+        first_seen: dict[str, float] = {}
 
         def follow(node: Machine, firm: Firm | None) -> tuple[bool, Any]:
             passes, status = self.machines.status(node)
@@ -136,6 +145,11 @@ class Promises:
                     continue
                 if finding["code"] == "backup_outdated" and firm:
                     self.back_up(firm)
+                elif is_well and (advised := SMALLER_COMMITTEE.search(finding.get("remedy") or "")):
+                    if time.monotonic() > first_seen.setdefault(advised[1], time.monotonic()) + STAYS:
+                        first_seen.clear()
+                        self.owners.shrink_and_regrow(shlex.split(advised[1]))
+                    break
                 elif not finding.get("command"):
                     continue
                 elif is_own:
