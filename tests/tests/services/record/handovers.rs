@@ -45,7 +45,7 @@ async fn hand_over(flags: &str, has_key: bool) {
     let mut migrations = [Vec::new(), Vec::new()];
     let mut expected = Vec::new();
     for (kind, old, new, swap) in kinds {
-        for (round, edit) in ["select 1", EDIT].into_iter().enumerate() {
+        for (round, edit) in ["", EDIT].into_iter().enumerate() {
             let name = format!("{kind}{round}");
             schema.push(
                 format!("{old}; {ROWS}; insert into @ values (5, 2, 50)").replace('@', &name),
@@ -141,5 +141,18 @@ async fn neither_a_renamed_column_nor_deleted_salts_carry_an_edit_past_a_strict_
         let report = record.report("--strict", 1);
         assert_eq!(report["unchecked"][0]["table"], "public.t", "{trick}");
         record.report(&accepting(&report), 0);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_table_that_becomes_plain_again_is_compared_with_its_partitions_only() {
+    let key = ", primary key (id, month)";
+    let schema = format!("{}; {ROWS}", plain("@", key)).replace('@', "t");
+    let (record, _source) = recording(&schema, "--table t").await;
+    for new in [partitioned("t_new", key), plain("t_new", key), plain("t_new", key)] {
+        let sql = format!("update t set v = v + 1; {new}; insert into t_new table t; {REPLACE}");
+        record.server.execute(&sql.replace('@', "t"));
+        record.report("--strict", 0);
     }
 }

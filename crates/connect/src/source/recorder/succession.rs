@@ -41,7 +41,19 @@ impl Recorder<'_> {
         self.claimants()
             .filter(|it| it.present_name() == name || had_name(it))
             .max_by_key(|it| (it.present_name() == name, it.since))
-            .filter(|it| it.oid != oid)
+            .filter(|it| it.oid != oid && !self.has_lost_to_root(it, name))
+    }
+
+    /// Whether a partitioned table has had a name after this record. The record's rows are then out of date, and an
+    /// audit compares the name's next table with the partitions.
+    fn has_lost_to_root(&self, record: &Table, name: &TableName) -> bool {
+        let is_later_partition = |it: &Arc<Table>| {
+            let Some(root) = &it.root else { return false };
+            it.since > record.since && (root.name == *name || it.former_names.contains(name))
+        };
+        record.root.is_none()
+            && (record.retired || record.present_name() != name)
+            && self.tables.values().any(is_later_partition)
     }
 
     /// The entry that a table continues, or an empty one under a name that no record has.
