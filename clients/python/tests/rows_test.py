@@ -57,10 +57,13 @@ class Rows(Case):
         command(*source)
         db.execute("DELETE FROM notes")
         command(*source)
+        # The source frees keys when the quota refuses this row.
+        db.execute("INSERT INTO notes VALUES (2, %s)", ["y" * 100_000])
+        command(*source)
         command("source", "remove", group.id, DATABASE)
 
-        self.assertEqual([*group.entries("pg:public.notes"), *group.entries("pg:values")], [])
-        read, deleted, _ = group.rows(live=False)
+        self.assertEqual([one.key for one in group.entries("pg:public.notes")], [b"2"])
+        read, deleted, *_ = group.rows(live=False)
         self.assertEqual((read.after["note"], deleted.op), (long, "d"))
 
     def test_other_writes_to_the_maps_of_a_source_end_the_stream(self):

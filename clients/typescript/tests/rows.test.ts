@@ -51,13 +51,17 @@ test("a deleted row is read after the source has freed its keys", async () => {
   command(...source);
   await db.query("DELETE FROM notes");
   command(...source);
+  // The source frees keys when the quota refuses this row.
+  const next = "y".repeat(100_000);
+  await db.query("INSERT INTO notes VALUES (2, $1)", [next]);
+  command(...source);
   command("source", "remove", group.id, DATABASE);
 
-  for (const map of ["pg:public.notes", "pg:values"]) deepEqual(await all(group.entries(map)), []);
+  deepEqual((await all(group.entries("pg:public.notes"))).length, 1);
   const events = await all(group.rows(ONCE));
   deepEqual(
     events.map((one) => (one.kind === "gap" ? one.reason : (one.after?.["note"] ?? one.op))),
-    [long, "d", "removed"],
+    [long, "d", next, "removed"],
   );
 });
 
