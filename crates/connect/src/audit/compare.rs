@@ -32,8 +32,15 @@ pub fn all(
     let Scanned { mut subjects, keyed, mut keyless } = scanned;
     let handovers = Handovers::new(&subjects, passings, outcome);
     let mut passages = Sorter::default();
-    replay(keyed, Some(&mut keyless), &mut subjects, &handovers, &mut passages, snapshot, outcome)?;
-    replay(keyless, None, &mut subjects, &handovers, &mut passages, snapshot, outcome)?;
+    let mut comparison = Comparison {
+        subjects: &mut subjects,
+        handovers: &handovers,
+        passages: &mut passages,
+        snapshot,
+        outcome,
+    };
+    replay(keyed, Some(&mut keyless), &mut comparison)?;
+    replay(keyless, None, &mut comparison)?;
     if let Some(Subject { long_values, .. }) = subjects.values().next() {
         handovers::compare(&handovers, passages, long_values, outcome)?;
         long_values.check()?;
@@ -54,16 +61,22 @@ pub fn all(
     Ok(())
 }
 
+/// What the replays of all keys read and fill.
+struct Comparison<'a> {
+    subjects: &'a mut BTreeMap<u32, Subject>,
+    handovers: &'a Handovers,
+    passages: &'a mut Sorter,
+    snapshot: &'a Snapshot,
+    outcome: &'a mut Outcome,
+}
+
 /// Replays each key of a sorter. It passes the events of tables without keys on to `keyless`, if that is given.
 fn replay(
     sorter: Sorter,
     mut keyless: Option<&mut Sorter>,
-    subjects: &mut BTreeMap<u32, Subject>,
-    handovers: &Handovers,
-    passages: &mut Sorter,
-    snapshot: &Snapshot,
-    outcome: &mut Outcome,
+    comparison: &mut Comparison<'_>,
 ) -> io::Result<()> {
+    let Comparison { subjects, handovers, passages, snapshot, outcome } = comparison;
     let mut records = sorter.finish()?;
     let mut next = records.next().transpose()?;
     while let Some(first) = next.take() {
