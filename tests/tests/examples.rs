@@ -17,12 +17,13 @@ async fn a_client_writes_a_value_whose_proof_holds_without_the_node() {
     let other = Group::create_in(Some(5), "bft", node, "other").await.expect("a group");
     let file = file.to_str().expect("a path in UTF-8");
     let said = example("verifying_client", &[node.api().url(), &group.seed, file]);
-    assert_eq!(said.as_deref(), Some("final in block 2\norder 1001 is shipped\n"));
+    // Block 1 gives the new group a state root, by which the signer proves that the map is not detached.
+    assert_eq!(said.as_deref(), Some("final in block 3\norder 1001 is shipped\n"));
     let anchor = async |group: &Group| {
         node.api().anchor(&group.id).await.expect("an anchor").anchor.to_string()
     };
     let said = example("check_proof", &[&anchor(&group).await, file]).expect("the proof holds");
-    assert_eq!(said, "after block 2, \"1001\" of \"public:orders\" has Some(\"shipped\")\n");
+    assert_eq!(said, "after block 3, \"1001\" of \"public:orders\" has Some(\"shipped\")\n");
     assert_eq!(example("check_proof", &[&anchor(&other).await, file]), None);
     cluster.stop().await;
 }
