@@ -113,6 +113,10 @@ impl Refusal {
     pub fn into_api(self) -> ApiError {
         let error = match self.status {
             StatusCode::FORBIDDEN => ApiError::forbidden(self.message),
+            // A client tells by this code that a reference was refused, whether the node or a signer has signed it.
+            _ if self.code == "NoUpload" => {
+                ApiError::new(StatusCode::BAD_REQUEST, self.code, self.message)
+            }
             status if status.is_client_error() => ApiError::invalid(self.message),
             _ => ApiError::unavailable(self.code, self.message),
         };
