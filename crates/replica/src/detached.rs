@@ -9,7 +9,7 @@
 //! | KEEP-2 | A blob that an entry names is marked as *named* on the disk. Only an erasure destroys a named blob. |
 //! | KEEP-3 | An acknowledged upload expires only when the node's state has a block that is later than the reference permits. That state has every write that can name the upload. |
 //! | KEEP-4 | A node confirms erasures only when it has destroyed their blobs durably, including those that it was still storing. |
-//! | KEEP-5 | A restored node serves nobody until it has caught up with the group and carried out all erasures. |
+//! | KEEP-5 | A restored node serves neither peers nor ordinary reads until it has caught up with the group and carried out all erasures. |
 //! | KEEP-6 | A node asks the other readers for each blob that it lacks or cannot read. Each blob backs off alone, and each peer has its own queues. |
 //! | KEEP-7 | A node takes an upload only from its writer, and gives a blob only to a present reader while no erasure has ended it. |
 //!

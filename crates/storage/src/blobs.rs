@@ -120,7 +120,7 @@ impl BlobStore {
         self.0.locks.close();
     }
 
-    /// Calls `listener` with each blob that a later read finds newly damaged, whoever reads. The reader holds the blob's
+    /// Calls `listener` with each blob that a later read by any thread finds newly damaged. The reader holds the blob's
     /// lock during that call, so the listener must not use the store.
     pub fn on_damage(&self, listener: impl Fn(BlobId) + Send + 'static) {
         *self.0.damage_listener.lock() = Some(Box::new(listener));

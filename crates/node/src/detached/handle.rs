@@ -71,7 +71,7 @@ pub struct Handle {
     pub traffic: Traffic,
     /// The task that runs the driver.
     pub driver: OnceLock<AbortHandle>,
-    /// Set also on a restored node. Whoever gives bytes out takes [`Self::machine`].
+    /// Set also on a restored node. A task that gives bytes out takes [`Self::machine`].
     pub running: SetOnce<Arc<Machine>>,
     /// Counts the calls of [`Self::refresh`].
     pub refreshes: watch::Sender<u64>,

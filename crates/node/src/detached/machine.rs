@@ -20,7 +20,7 @@ pub fn clock() -> i64 {
 }
 
 /// A running keeper. Calls that can read much of the state run on blocking threads. The lock is asynchronous, so a
-/// task that waits for such a call does not stop its runtime thread. Nobody holds the lock while using the disk.
+/// task that waits for such a call does not stop its runtime thread. No task holds the lock while using the disk.
 pub struct Machine {
     pub store: Arc<BlobStore>,
     keeper: Mutex<Keeper>,

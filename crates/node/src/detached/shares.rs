@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-/// A semaphore for each key. It exists only while somebody holds or awaits one of its permits.
+/// A semaphore for each key. It exists only while a task holds or awaits one of its permits.
 pub struct Shares<K> {
     permits: usize,
     in_use: Mutex<BTreeMap<K, Arc<Semaphore>>>,

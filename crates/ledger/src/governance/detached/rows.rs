@@ -202,7 +202,7 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// The entry that the write with this version has made for a key, whoever its writer is.
+    /// The entry that the write with this version has made for a key, in the series of any member.
     #[must_use]
     pub fn find(state: &dyn Maps, map: &str, key: &[u8], version: Version) -> Option<Self> {
         Series::all(state, map, key).find_map(|series| series.entry(state, version))

@@ -50,7 +50,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         done: impl Fn(&Self) -> bool,
     ) -> Option<()> {
         let began = self.now;
-        // Snapshots that nobody detects contradict their earlier messages, and more than `f` of them can stop an epoch for
+        // Producers on undetected snapshots contradict their earlier messages, and more than `f` of them can stop an epoch for
         // ever. They say that they can vote, so the roll call takes its longest time.
         let loss = self.consortium().loss.as_ref();
         let may_be_stuck = loss.is_some_and(|it| {
