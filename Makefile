@@ -380,6 +380,7 @@ bench: program wheel npm-package $(OLD) $(WITHOUT_BATCHES) $(IN_MEMORY) ## Measu
 	    --client '$(PY_APP)/bin/python clients/python/tests/rate.py' --client 'node $(TS_APP)/tests/rate.js'
 	$(PROGRAM) bench indexes --write target/benchmarks.md
 	$(PROGRAM) bench detached --write target/benchmarks.md
+	$(PROGRAM) bench transfers --write target/benchmarks.md
 	$(PROGRAM) bench posts many single format4 --against $(WITHOUT_BATCHES) --write target/benchmarks.md
 	$(PROGRAM) bench posts many single --protocol poa --against $(WITHOUT_BATCHES) --write target/benchmarks.md
 	$(PROGRAM) bench posts light lone --against $(WITHOUT_BATCHES) --write target/benchmarks.md

@@ -63,6 +63,18 @@ fn detached_values_are_measured() {
 
 #[test]
 #[ignore = "slow"]
+fn transfers_are_measured_over_lines() {
+    let said = json_of(&quorate(&words("bench transfers --mib 2 --seconds 1 --output json")));
+    let rows = said["rows"].as_array().expect("the figures");
+    assert_eq!(rows.len(), 10, "{said}");
+    // On any machine, a write or a copy needs a round trip of the shortest line.
+    for side in ["ms", "against_ms"] {
+        assert!(rows.iter().all(|row| row[side].as_f64() >= Some(40.0)), "{said}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_consortium_is_measured_and_keeps_its_writes_when_its_partners_are_killed() {
     let line =
         "bench consortium --nodes 2 --keys 100 --readers 1 --rounds 1 --seconds 1 --output json";

@@ -9,7 +9,7 @@ use quorate_tests::prelude::*;
 fn assert_carried(lines: &Lines, needed: usize) {
     let carried = lines.take_carried() as usize;
     eprintln!("the lines have carried {carried} bytes for {needed}");
-    // Two nodes may have found each other without a line.
+    lines.check_no_bypass().expect("the nodes know only the lines");
     assert!((needed / 3..2 * needed).contains(&carried), "{carried} bytes for {needed}");
 }
 
@@ -18,7 +18,7 @@ fn a_burst_crosses_slow_lines_about_once() {
     const POST: usize = 50_000;
     const VALUE: usize = 100_000;
     run(async {
-        let (mut net, line) = (network(), Line { mbit: 2, trip_ms: 100 });
+        let (mut net, line) = (network(), Line::steady(2, 100));
         let lines = Lines::start_peers(&mut net, 4, line).await.expect("the nodes start");
         let nodes = net.nodes();
         let mut group = Group::create_of("bft", &nodes[0], "slow").await.expect("a group");

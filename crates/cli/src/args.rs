@@ -39,7 +39,7 @@ pub use self::backup::{BackupArgs, BackupLedgers, RestoreArgs};
 pub use self::bench::{
     BenchCommand, ConsortiumBenchArgs, DetachedBenchArgs, IndexesBenchArgs, KvArgs, KvSystem,
     KvWire, LedgerArgs, LoadArgs, MemoryArgs, MemoryPart, PostsArgs, PostsWay, RulesArgs,
-    RulesPart, SourceBenchArgs, StateArgs,
+    RulesPart, SourceBenchArgs, StateArgs, TransfersBenchArgs,
 };
 pub use self::cft::{ChangeFlags, MemberCommand, RecoverArgs};
 pub use self::committee::{AdmissionPolicy, CommitteeCommand, CommitteeSettings};

@@ -16,6 +16,8 @@ pub enum BenchCommand {
     Indexes(IndexesBenchArgs),
     /// Measure a large detached value on its way to its readers, and small ones in bulk.
     Detached(DetachedBenchArgs),
+    /// Measure files and small papers between distant partners, also while one partner is away.
+    Transfers(TransfersBenchArgs),
     /// Measure throughput and latency of signed posts, with all producers on this machine.
     Load(LoadArgs),
     /// Measure posts and writes against an earlier program, in large committees, over slow lines
@@ -102,6 +104,23 @@ pub struct DetachedBenchArgs {
     #[arg(long, default_value_t = 15, value_parser = time::seconds(1..=3600))]
     pub seconds: u64,
     /// Write the result into the section `detached` of this Markdown file.
+    #[arg(long, value_name = "FILE")]
+    pub write: Option<PathBuf>,
+}
+
+/// Flags of `bench transfers`.
+#[derive(Args, Clone, Debug)]
+pub struct TransfersBenchArgs {
+    /// Size of the file, in MiB.
+    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=1024))]
+    pub mib: u64,
+    /// The file crosses a line without a limit of speed, and one with so many Mbit/s.
+    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    pub mbit: u32,
+    /// Length of each turn of writes, in seconds.
+    #[arg(long, default_value_t = 6, value_parser = time::seconds(1..=600))]
+    pub seconds: u64,
+    /// Write the result into the section `transfers` of this Markdown file.
     #[arg(long, value_name = "FILE")]
     pub write: Option<PathBuf>,
 }

@@ -4,6 +4,7 @@
 //! | module | what it is |
 //! |---|---|
 //! | `subject` | the servers: a network of quorate nodes, of this or an earlier program, or etcd |
+//! | `lines` | the delays and speeds between the servers |
 //! | `workload` | the requests, and how their answers are judged |
 //! | `generator` | the clients, which send a workload at a pace for a window of time |
 //! | `measured` | the result of a load: rate, latencies, errors and processor time |
@@ -27,6 +28,7 @@ mod presets {
     pub mod rules;
     pub mod source;
     pub mod state;
+    pub mod transfers;
 }
 pub(crate) mod process_usage;
 mod report;
@@ -63,6 +65,7 @@ pub async fn run(command: BenchCommand) -> Result<Report> {
         BenchCommand::Consortium(args) => presets::consortium::run(&args).await,
         BenchCommand::Indexes(args) => presets::indexes::run(&args).await,
         BenchCommand::Detached(args) => presets::detached::run(&args).await,
+        BenchCommand::Transfers(args) => presets::transfers::run(&args).await,
         BenchCommand::Load(args) => presets::load::run(&args).await,
         BenchCommand::Posts(args) => presets::posts::run(&args).await,
         BenchCommand::Kv(args) => presets::kv::run(&args).await,

@@ -1,10 +1,7 @@
 //! `quorate bench detached`: a large value and many small ones, in consortia of four with default settings.
 
-mod copy;
-
 use std::cell::Cell;
 use std::fs::File;
-use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -16,14 +13,13 @@ use quorate_cli::output::{Report, spinner};
 use quorate_cli::programs::product;
 use quorate_client::KvApi;
 use quorate_client::calls::detached::Destination;
-use quorate_ledger::governance::detached::PIECE;
-use rand::Rng as _;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::consortium::COMMITTED;
 use crate::bench::failed;
 use crate::bench::lines::Line;
+use crate::bench::lines::copy::{self, random_file};
 use crate::bench::measured::{Latencies, turns};
 use crate::bench::process_usage::memory;
 use crate::bench::report::{Figures, command};
@@ -177,19 +173,9 @@ impl Bench {
     }
 }
 
-fn random_file(path: &Path, pieces: u64) -> std::io::Result<()> {
-    let (mut file, mut piece) = (File::create(path)?, vec![0; PIECE]);
-    for _ in 0..pieces {
-        rand::rng().fill_bytes(&mut piece);
-        file.write_all(&piece)?;
-    }
-    file.sync_all()
-}
-
 pub async fn run(args: &DetachedBenchArgs) -> Result<Report> {
     let (bar, length) = (spinner("copying the file"), Duration::from_secs(args.seconds));
-    let mut bench =
-        Bench::start(Links::Lines(Line { mbit: args.mbit, trip_ms: args.trip_ms })).await?;
+    let mut bench = Bench::start(Links::Lines(Line::steady(args.mbit, args.trip_ms))).await?;
     let [empty, file] = ["empty", "large"].map(|name| bench.network.cluster.dir().join(name));
     random_file(&empty, 0).and_then(|()| random_file(&file, args.mib)).map_err(failed)?;
     let lines = bench.network.lines.as_ref().expect("the site has lines");

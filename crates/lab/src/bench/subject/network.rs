@@ -177,6 +177,24 @@ impl Network {
         self.cft.as_ref().map_or_else(|| &self.group().id, |group| &group.id)
     }
 
+    /// Waits until all running members of the first `bft` group name the same leader, and returns its index.
+    pub async fn leader(&self) -> Result<usize> {
+        let members = &self.group().members;
+        poll(POLL, PATIENCE, "the members do not agree on a leader", async || {
+            let mut named = Vec::new();
+            for member in members {
+                if let Ok(status) = member.api.status(self.id()).await {
+                    named.push(
+                        members.iter().position(|it| status.leader.as_ref() == Some(&it.key)),
+                    );
+                }
+            }
+            named.dedup();
+            Ok(if named.len() == 1 { named[0] } else { None })
+        })
+        .await
+    }
+
     /// The directory in which a node has the files of the first group.
     pub fn dir(&self, node: &str) -> PathBuf {
         self.cluster.node(node).dir().join("groups").join(self.id())

@@ -10,9 +10,9 @@ use crate::bench::subject::network::{Links, Site};
 /// Number of writes in a request of the way `maps`.
 const WRITES: usize = 100;
 /// Lines between continents.
-const FAR: Line = Line { mbit: 100, trip_ms: 100 };
+const FAR: Line = Line::steady(100, 100);
 /// Lines that one core can fill. The second holds less than half of the smallest window of flow control.
-const SLOW: [Line; 2] = [Line { mbit: 4, trip_ms: 100 }, Line { mbit: 2, trip_ms: 100 }];
+const SLOW: [Line; 2] = [Line::steady(4, 100), Line::steady(2, 100)];
 
 /// How clients hand in their posts or writes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -89,7 +89,7 @@ pub fn setups<'a>(way: PostsWay, args: &'a PostsArgs) -> Vec<(String, Setup<'a>)
     let both = |ours| vec![earlier(ours), this(ours)];
     let behind = |line: Line, setup: Setup<'a>| {
         let site = Site { links: Links::Lines(line), ..site };
-        (format!("{} Mbit/s, {} ms", line.mbit, line.trip_ms), Setup { site, ..setup })
+        (line.to_string(), Setup { site, ..setup })
     };
     match way {
         PostsWay::Many => vec![earlier(single), this(many)],
@@ -125,7 +125,8 @@ pub fn setups<'a>(way: PostsWay, args: &'a PostsArgs) -> Vec<(String, Setup<'a>)
 
 /// The posts per second that such lines carry, if each has only the encrypted posts of its sender's clients.
 fn capacity(line: Line, args: &PostsArgs) -> usize {
-    usize::from(args.nodes) * line.rate() as usize / (args.size + COMMITTED_OVERHEAD)
+    let rate = line.rate().expect("the slow lines have a limit");
+    usize::from(args.nodes) * rate as usize / (args.size + COMMITTED_OVERHEAD)
 }
 
 /// The figure that the way is about. `first` is its first measurement, if this is a later one.

@@ -8,11 +8,23 @@ use std::time::Instant;
 
 use quorate_crypto::hash::sha256;
 use quorate_ledger::governance::detached::PIECE;
+use rand::Rng as _;
 
-use crate::bench::lines::Lines;
+use super::Lines;
 
-/// So many pieces are on their way, because the buffer of a line has no limit.
+/// So many pieces are on their way, because the buffer of a line has no limit. Linux gives a TCP
+/// connection at most 4 MiB by default, so a copy over a real line is no faster.
 const WINDOW: u64 = 16;
+
+/// Makes a file of so many pieces of 1 MiB.
+pub fn random_file(path: &Path, pieces: u64) -> io::Result<()> {
+    let (mut file, mut piece) = (File::create(path)?, vec![0; PIECE]);
+    for _ in 0..pieces {
+        rand::rng().fill_bytes(&mut piece);
+        file.write_all(&piece)?;
+    }
+    file.sync_all()
+}
 
 fn send(file: &Path, port: u16, pieces: u64) -> io::Result<()> {
     let (mut file, mut line) =
@@ -30,6 +42,7 @@ fn send(file: &Path, port: u16, pieces: u64) -> io::Result<()> {
 
 fn receive(listener: &TcpListener, dir: &Path, pieces: u64) -> io::Result<()> {
     let (mut line, mut file) = (listener.accept()?.0, tempfile::tempfile_in(dir)?);
+    line.set_nodelay(true)?;
     let mut piece = vec![0; PIECE];
     for left in (0..pieces).rev() {
         line.read_exact(&mut piece)?;
@@ -51,7 +64,9 @@ pub fn seconds(lines: &Lines, file: &Path, receivers: usize) -> io::Result<f64> 
         let mut senders = Vec::new();
         for _ in 0..receivers {
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-            let port = lines.before(listener.local_addr()?.port())?;
+            let entrance = lines.add_site()?;
+            let port = entrance.port;
+            lines.open(entrance, listener.local_addr()?.port())?;
             scope.spawn(move || receive(&listener, dir, pieces));
             senders.push(scope.spawn(move || send(file, port, pieces)));
         }
