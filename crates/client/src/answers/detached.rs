@@ -1,5 +1,8 @@
 //! Answers about detached values.
 
+use quorate_crypto::hash::{Digest, sha256};
+use quorate_ledger::encoding::codec::Writer;
+use quorate_ledger::governance::detached::Manifest;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -54,6 +57,69 @@ pub struct Upload {
 pub struct Uploads {
     /// In the order of the request.
     pub uploads: Vec<Upload>,
+}
+
+/// The names that version 1.0 of the tus protocol gives to the parts of a resumable upload.
+pub mod tus {
+    /// The header with the protocol's [`VERSION`].
+    pub const RESUMABLE: &str = "tus-resumable";
+    /// The only version that nodes speak.
+    pub const VERSION: &str = "1.0.0";
+    /// The header with the number of bytes that the node has.
+    pub const OFFSET: &str = "upload-offset";
+    /// The header with the size of the whole value.
+    pub const LENGTH: &str = "upload-length";
+    /// The header that has the value `1` while that size is unknown.
+    pub const DEFER_LENGTH: &str = "upload-defer-length";
+    /// The content type of a request that appends bytes.
+    pub const CONTENT_TYPE: &str = "application/offset+octet-stream";
+}
+
+/// How far a resumable upload has come.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct OpenUpload {
+    /// The last part of the upload's path.
+    pub id: String,
+    /// How many bytes the node has.
+    pub offset: u64,
+    /// The size of the whole value; null until the caller has stated it.
+    pub size: Option<u64>,
+}
+
+/// The request that ends a resumable upload. It says which bytes the caller has meant, by at least one digest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Completion {
+    /// The size of the value.
+    pub size: u64,
+    /// The SHA-256 of the value. The node reads the value again to check it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sha256: Option<Digest>,
+    /// The SHA-256 of the hashes of the value's pieces, which both sides compute anyway.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pieces_sha256: Option<Digest>,
+}
+
+impl Completion {
+    /// The request for the bytes of this manifest. It does not depend on the salt.
+    #[must_use]
+    pub fn of(manifest: &Manifest) -> Self {
+        let mut encoded = Writer::new();
+        manifest.write(&mut encoded);
+        let digest = sha256(&encoded.finish()[manifest.salt().len()..]);
+        Self { size: manifest.size(), sha256: None, pieces_sha256: Some(digest) }
+    }
+}
+
+/// The answer to the request that ends a resumable upload.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = UploadProgress)]
+pub struct Progress {
+    /// How many bytes the node has passed on to another reader.
+    pub copied: u64,
+    /// The result. While it is absent the status is 202, and the caller repeats its request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upload: Option<Upload>,
 }
 
 /// What is known of a value on one reader's node.
