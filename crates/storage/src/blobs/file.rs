@@ -104,7 +104,18 @@ impl PieceFile {
 
     /// A piece of this length; `None` if it is missing or damaged, or if the disk fails.
     pub fn read(&self, disk: &dyn SharedDisk, piece: u32, length: usize) -> Option<Vec<u8>> {
-        let sealed = disk.read(&self.locate(disk).ok()?, offset(piece), length + TAG).ok()?;
+        self.read_from(disk, &self.locate(disk).ok()?, piece, length)
+    }
+
+    /// As [`Self::read`], from the file at `path`.
+    pub fn read_from(
+        &self,
+        disk: &dyn SharedDisk,
+        path: &str,
+        piece: u32,
+        length: usize,
+    ) -> Option<Vec<u8>> {
+        let sealed = disk.read(path, offset(piece), length + TAG).ok()?;
         let (text, tag) = sealed.split_last_chunk()?;
         self.cipher.open(nonce(piece), &[], text, tag).ok()
     }

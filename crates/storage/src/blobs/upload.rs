@@ -1,8 +1,10 @@
 //! The file of a large upload, which the store takes before the blob has a manifest and an id.
 
 use std::collections::BTreeMap;
+use std::io::{self, BufReader, Cursor, Read};
 
 use quorate_crypto::cipher::SymmetricKey;
+use quorate_crypto::hash::{Digest, sha256_read};
 use quorate_ledger::governance::detached::{
     Blob, BlobIndex as _, MAX_DETACHED_VALUE, Manifest, PIECE, PieceHashes, Salt, is_large,
 };
@@ -75,6 +77,34 @@ impl NewFile {
     #[must_use]
     pub fn manifest(&self, salt: Salt) -> Manifest {
         self.hashes.clone().with_salt(salt)
+    }
+
+    /// Reads the pieces so far from the disk, and returns the SHA-256 of their bytes.
+    pub fn sha256(&self) -> io::Result<Digest> {
+        sha256_read(BufReader::new(Contents { new: self, next: 0, piece: Cursor::default() }))
+    }
+}
+
+/// Reads the bytes of a [`NewFile`], and holds one piece in memory.
+struct Contents<'a> {
+    new: &'a NewFile,
+    next: u32,
+    piece: Cursor<Vec<u8>>,
+}
+
+impl Read for Contents<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let left = self.new.size().saturating_sub(u64::from(self.next) * PIECE as u64);
+        if left > 0 && self.piece.position() == self.piece.get_ref().len() as u64 {
+            let NewFile { store, file, .. } = self.new;
+            let length = left.min(PIECE as u64) as usize;
+            let piece = file
+                .read_from(&*store.0.disk.share(), &file.with_ending(UPLOAD), self.next, length)
+                .ok_or_else(|| io::Error::other("a piece of the upload is unreadable"))?;
+            self.piece = Cursor::new(piece);
+            self.next += 1;
+        }
+        self.piece.read(buffer)
     }
 }
 
