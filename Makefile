@@ -68,7 +68,7 @@ TESTED := $(CURDIR)/target/debug/quorate
 # A link to the program of tests/tests, which so runs while another cargo command holds the build directory.
 SUITE := $(CURDIR)/target/debug/suite
 
-.PHONY: help demo demo-build example example-client test-example install deb lab wheel npm-package program test-build test test-units test-nodes test-seeds rustdoc test-rustdoc lint-programs check-long test-compat test-clients test-python test-typescript test-web test-network test-production test-conformance test-services test-django test-stories test-consortia stories test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
+.PHONY: help demo demo-build example example-client test-example install deb lab wheel npm-package program test-build test test-units test-nodes test-seeds rustdoc test-rustdoc lint-programs check-long test-compat test-clients test-python test-typescript test-web test-network test-production test-transfers test-conformance test-services test-django test-stories test-consortia stories test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
 
 help: ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -268,6 +268,11 @@ endif
 test-production: test-build $(HARNESS)/.installed ## docs/operate/production.md behind firewalls and a proxy. Needs root.
 	.ci/setup build network proxy deb:openssl
 	QUORATE_BIN=$(TESTED) $(HARNESS_PYTHON) -m network network.production_test
+
+test-transfers: test-build $(HARNESS)/.installed ## Large files through nginx and a relay, on connections that break. Needs root.
+	.ci/setup build network proxy deb:openssl deb:time
+	$(HARNESS)/bin/pip install --quiet --disable-pip-version-check --requirement tests/network/requirements.txt
+	QUORATE_BIN=$(TESTED) $(HARNESS_PYTHON) -m network network.transfers_test
 
 $(HARNESS)/.installed: clients/python/pyproject.toml clients/python/requirements-dev.txt
 	.ci/setup python

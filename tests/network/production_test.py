@@ -2,12 +2,8 @@
 
 import base64
 import os
-import re
-import shutil
 import ssl
-import subprocess
 import sys
-import tempfile
 import threading
 import tomllib
 import unittest
@@ -15,65 +11,16 @@ from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from pathlib import Path
 
 import quorate
-from harness import firewalls
 from harness.api import PATIENCE, Failure, need, wait_for
 from harness.firewalls import PROXY_PASSWORD, PROXY_URL, PROXY_USER
-from harness.lab import Lab
-from harness.node import Program
 
-from .firm import Firm, blocks
+from .firm import blocks
+from .production import NAMES, consortium
 
-NAMES = {"Alice": "Alice GmbH", "Bob": "Bob Ltd", "Carol": "Carol SA", "Dave": "Dave Inc"}
 STRICT = "quorate group status trade --strict"
 HEALTHY = "can vote now: 4 of 4"
-
-
-class Page:
-    """Carries out the code blocks of the page. A comment names the firms; without names all four act."""
-
-    def __init__(self, firms: dict[str, Firm]) -> None:
-        self._firms = firms
-        self._join: tuple[subprocess.Popen[bytes], Path] | None = None
-
-    def follow(self) -> None:
-        for language, text in blocks("production.md", "## 1. ", "## Change a node's address"):
-            for step in text.splitlines() if language == "sh" else [text]:
-                named = re.findall("|".join(NAMES), step.partition("#")[2].partition("\n")[0])
-                for name in named or NAMES:
-                    if language == "sh":
-                        self._run(self._firms[name], step)
-                    else:
-                        self._firms[name].replace_section(step)
-
-    def _run(self, firm: Firm, line: str) -> None:
-        if line.startswith("sudo apt install"):
-            firm.install()
-        elif line.startswith("sudo systemctl restart"):
-            firm.restart()
-        elif line.startswith("quorate group join"):
-            shutil.copy(self._firms["Alice"].root / line.split()[3], firm.root)
-            self._join = firm.begin(line, firm.root / "joined"), firm.root / "joined"
-            if "waits" not in line:
-                self._await_join()
-        elif line.startswith("quorate proposal approve"):
-            assert self._join
-            printed = self._join[1]
-            shown = wait_for("the newcomer's key", lambda: re.search(r"(\S+) --key (\S+)\n", printed.read_text()))
-            firm.repeat("quorate proposal list trade", shown[1][:8])
-            firm.run(line.replace("ID --key KEY", shown[0].strip()))
-            self._await_join()
-        elif repeated := re.search('repeat until it says "(.*)"', line):
-            firm.repeat(line, repeated[1])
-        else:
-            firm.run(line)
-
-    def _await_join(self) -> None:
-        assert self._join
-        process, printed = self._join
-        need(process.wait(PATIENCE) == 0, printed.read_text())
 
 
 def write(group: quorate.Group, firm: str, number: int) -> None:
@@ -95,14 +42,8 @@ def upload(group: quorate.Group, firm: str, number: int) -> None:
 
 class Production(unittest.TestCase):
     def test_four_firms_follow_the_page(self) -> None:
-        for variable in [name for name in os.environ if name.lower().endswith("_proxy")]:
-            del os.environ[variable]
-        folder = Path(tempfile.mkdtemp(prefix="quorate-production-"))
-        print(f"a failure leaves the logs and data in {folder}", file=sys.stderr)
-        with Lab(folder) as lab:
-            self.build(lab)
+        with consortium() as self.firms:
             for step in (
-                Page(self.firms).follow,
                 self.use_a_key_service,
                 self.restart_each_node_under_the_applications,
                 self.run_commands_through_the_proxy,
@@ -110,18 +51,6 @@ class Production(unittest.TestCase):
             ):
                 print(step.__name__, file=sys.stderr)
                 step()
-        shutil.rmtree(folder)
-
-    def build(self, lab: Lab) -> None:
-        """What the firms have before the first step: machines, firewalls, certificates, and nginx."""
-        self.firms = {name: Firm(lab, lab.add(name.lower(), Program())) for name in NAMES}
-        alice, bob, carol, dave = (firm.machine for firm in self.firms.values())
-        firewalls.build(lab, reachable=[alice, bob], closed=[carol], proxied=dave, ports=[443, 8002])
-        openssl = dict(blocks("access.md", "### An authority of your own"))["sh"]
-        for firm in self.firms.values():
-            firm.run(firm.own(f"cd /etc/quorate/tls; {openssl}"))
-        for name in ("Carol", "Dave"):
-            self.firms[name].start_nginx()
 
     def use_a_key_service(self) -> None:
         """From now on Bob's node gets its password through a pipe, and does not start without it."""
