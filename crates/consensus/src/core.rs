@@ -87,7 +87,8 @@ pub enum Target {
 /// The inputs of a core.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Event<M> {
-    /// The replica proposes a batch (opaque to the core) for the epoch in progress.
+    /// The replica proposes a batch (opaque to the core) for the epoch in progress, or after
+    /// [`ProposalDemand::Ahead`] for the next one.
     Propose(Vec<u8>),
     /// The same for a batch that all may read before it is ordered, in a `poa` view of block format 5. The decision has
     /// it with 32 further bytes, which no member knows before the decision is fixed.
@@ -109,6 +110,9 @@ pub enum Event<M> {
     /// The replica has learned from certified blocks, or from `f + 1` members, that all epochs
     /// before this one are over. Continue with this one.
     Advance(Epoch),
+    /// The ledger has the outcomes of all epochs before this one. From the first such event on, a protocol with a
+    /// leader helps to decide no later epoch.
+    Applied(Epoch),
 }
 
 /// Whether trxs wait at this member. A protocol with a leader needs it to notice a leader that
@@ -136,6 +140,8 @@ pub enum ProposalDemand {
     /// This member leads, and proposes as soon as any trx waits. No other member proposes in the
     /// epoch.
     Eager,
+    /// This member leads, and has done its part in the epoch in progress. It can propose for the next one.
+    Ahead,
 }
 
 /// Who leads a committee whose protocol has a leader.

@@ -88,6 +88,8 @@ mutants! {
         BftAwaitsRefused,
         /// Mod-SMaRt: the back-off of the timeout never ends.
         BftBackoffStays,
+        /// Mod-SMaRt: a member says ACCEPT before it has the certificate of the block before.
+        BftAcceptsBeforeCertificate,
     }
     /// Those of flow control.
     FLOW {

@@ -112,6 +112,17 @@ pub const GATHERED_ITEMS: std::ops::RangeInclusive<usize> = 16..=1024;
 /// Longest such wait, in milliseconds. It is a fifth of a leader's shortest timeout.
 pub const MAX_GATHERING_MS: u64 = 100;
 
+/// OVL-3: the time from a proposal to its WRITEs above which a leader waits for the network, in milliseconds. Within one
+/// room the two syncs and the checks of that round take about a third of it.
+pub const DISTANT_ROUND_MS: u64 = 25;
+
+/// OVL-3: so many rounds in a row must take that long. Distance slows every round, and load only some.
+pub const DISTANT_ROUNDS: u32 = 8;
+
+/// DFT-1: the smallest proposal that a producer executes before its decision, in bytes. A smaller one takes less time
+/// than the further turn.
+pub const DRAFTED_BYTES: usize = 2048;
+
 /// A leader is at fault when so many epochs in a row have made no block although trxs wait. A few
 /// such epochs prove nothing: a correct leader may propose a trx that the rules no longer allow.
 pub const BARREN_EPOCHS: u32 = 4;

@@ -451,7 +451,20 @@ impl Net {
 
     /// Lets the next event happen.
     fn step(&mut self) {
-        match self.network.advance(None).expect("a packet or a timer is pending") {
+        let next = self.network.advance(None).expect("a packet or a timer is pending");
+        self.happen(next);
+    }
+
+    /// Lets all events up to `end` happen, and no later one.
+    pub fn run_to(&mut self, end: Time) {
+        while let Some(next) = self.network.advance(Some(end)) {
+            self.happen(next);
+        }
+        self.now = end;
+    }
+
+    fn happen(&mut self, next: Next<usize, Arc<[u8]>>) {
+        match next {
             Next::Arrival(Flight { from, to, message: packet, .. }) => {
                 if let Some((_, kept)) = self.tap.as_mut().filter(|(of, _)| *of == to) {
                     kept.push((from, Arc::clone(&packet)));

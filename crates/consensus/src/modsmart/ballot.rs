@@ -203,7 +203,7 @@ mod tests {
         let value = |regency| Value::new(Regency(regency), [1].into());
         let write = |at| Note::Write(Regency(at), value(at).hash(), Some(value(at)));
         let mut journal = Vec::from_iter((0..next.0).map(write));
-        journal.push(Note::Accept(Regency(0), value(0).hash()));
+        journal.push(Note::Accept(Regency(0), value(0).hash(), None));
         let open = |journal: &[Note]| {
             let stored = journal.iter().map(|note| match note.record(view, epoch) {
                 Record::Note { key, bytes, .. } => (key, bytes),

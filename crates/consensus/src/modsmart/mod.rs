@@ -50,6 +50,13 @@
 //!   members that are behind. Votes of the next [`FUTURE_EPOCHS`] epochs are kept, one WRITE and
 //!   one ACCEPT for each member, and count when their epoch begins.
 //!
+//! Ahead of the ledger (`ahead.rs`):
+//! * **AHD-1** A member holds its ACCEPT back until the replica has applied all earlier epochs
+//!   ([`Event::Applied`]).
+//! * **AHD-2** A leader that has said ACCEPT may say PROPOSE for the next epoch, once. It first adds
+//!   the value to the note of that ACCEPT. All members, the leader too, write the value only when its
+//!   epoch has begun in the same regency. So the proposal is one that has overtaken other messages.
+//!
 //! Synchronization phase (`synchronization.rs`, `predicates.rs`):
 //! * **SYN-1** A member whose timer is due says STOP for the next regency, and repeats it. A STOP
 //!   stands until its regency is in force or the epoch in which it was said is over: then there was
@@ -164,6 +171,7 @@
 //!
 //! [`REPEAT_INTERVAL_MS`]: crate::limits::REPEAT_INTERVAL_MS
 
+mod ahead;
 mod ballot;
 mod codec;
 mod forwarding;
@@ -225,6 +233,8 @@ pub struct ModSmart<G: KeyGeneration> {
     place: ViewContext,
     /// The epoch in progress.
     epoch: Epoch,
+    /// AHD-1: the first epoch that the replica has not applied, if it tells.
+    applied: Option<Epoch>,
     /// The epoch in progress and up to [`FUTURE_EPOCHS`] after it.
     ballots: BTreeMap<Epoch, Ballot>,
     /// The decisions of up to [`PAST_EPOCHS`] epochs before it.
@@ -380,6 +390,7 @@ impl<G: KeyGeneration> Core for ModSmart<G> {
         let mut this = Self {
             place: ViewContext { view, committee, me, key },
             epoch,
+            applied: None,
             ballots: BTreeMap::new(),
             decided: BTreeMap::new(),
             noted: remembered.keys().copied().collect(),
@@ -394,8 +405,15 @@ impl<G: KeyGeneration> Core for ModSmart<G> {
         if regency == Regency(0) {
             this.reign.opening = Some(Opening { at: Epoch(0), choice: Choice::Free });
         }
+        let ahead =
+            remembered.iter_mut().rev().find_map(|(of, it)| Some((of.next(), it.ahead.take()?)));
         if let Some(current) = remembered.remove(&epoch) {
             this.ballots.insert(epoch, Ballot::recall(current, regency));
+        }
+        if let Some((of, value)) =
+            ahead.filter(|(of, value)| *of >= epoch && value.origin() == regency)
+        {
+            this.ballots.entry(of).or_default().proposals.insert(regency, value);
         }
         for (past, mut of) in remembered {
             let Some(over) = of.over else { continue };
@@ -445,13 +463,20 @@ impl<G: KeyGeneration> Core for ModSmart<G> {
                 }
             }
             Event::Advance(epoch) => self.advance(now, epoch, &mut step),
+            Event::Applied(epoch) => self.applied = Some(epoch),
         }
         self.go_on(now, &mut step);
         step
     }
 
     fn appetite(&self) -> ProposalDemand {
-        if self.may_propose() { ProposalDemand::Eager } else { ProposalDemand::Full }
+        if self.may_propose() {
+            ProposalDemand::Eager
+        } else if self.may_propose_ahead() {
+            ProposalDemand::Ahead
+        } else {
+            ProposalDemand::Full
+        }
     }
 
     fn epoch(&self) -> Epoch {

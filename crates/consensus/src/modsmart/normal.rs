@@ -38,12 +38,14 @@ impl<G: KeyGeneration> ModSmart<G> {
             "a batch of {} bytes does not fit a proposal",
             batch.len()
         );
-        if !self.may_propose() {
-            self.trace(step, "NRM-1", || "is not to propose now".to_owned());
-            return;
-        }
         let value = Value::new(self.reign.regency, batch.into());
-        self.say_proposal(value, step);
+        if self.may_propose() {
+            self.say_proposal(value, step);
+        } else if self.may_propose_ahead() {
+            self.propose_ahead(value, step);
+        } else {
+            self.trace(step, "NRM-1", || "is not to propose now".to_owned());
+        }
     }
 
     /// SYN-7: the leader of a new regency proposes the value that may have been decided.
@@ -144,6 +146,9 @@ impl<G: KeyGeneration> ModSmart<G> {
     /// NRM-4: `n - f` members have written the value.
     pub(super) fn accept(&mut self, step: &mut OwnStep) -> bool {
         let (regency, me, epoch) = (self.reign.regency, self.place.me, self.epoch);
+        if self.awaits_ledger() {
+            return false;
+        }
         let quorum = self.place.committee.correct();
         let Some(ballot) = self.ballots.get_mut(&epoch) else { return false };
         let Some(hash) = ballot.own.written.filter(|_| ballot.own.accepted.is_none()) else {
@@ -155,7 +160,7 @@ impl<G: KeyGeneration> ModSmart<G> {
         let signature = sign_accept(&self.place.key, &self.place.view, epoch, regency, hash);
         ballot.own.accepted = Some(hash);
         ballot.add_accept(me, regency, hash, signature);
-        self.note(epoch, &Note::Accept(regency, hash), step);
+        self.note(epoch, &Note::Accept(regency, hash, None), step);
         self.say(Target::All, Body::Accept { regency, hash, signature }, step);
         self.trace(step, "NRM-4", move || format!("ACCEPT in regency {regency}"));
         true

@@ -35,8 +35,8 @@ pub(super) enum Note {
     /// WRITE; with the value, unless the member has written it in an earlier regency of the epoch or has given it
     /// up (SYN-9).
     Write(Regency, Digest, Option<Value>),
-    /// ACCEPT.
-    Accept(Regency, Digest),
+    /// ACCEPT; with the value that the member has then proposed for the next epoch, if any (AHD-2).
+    Accept(Regency, Digest, Option<Value>),
     /// STOPDATA.
     Report(Regency),
     /// The end of the epoch.
@@ -60,6 +60,8 @@ pub(super) struct Remembered {
     pub writes: BTreeMap<Regency, Digest>,
     pub accepts: BTreeMap<Regency, Digest>,
     pub values: BTreeMap<Digest, Value>,
+    /// The last value that the member has proposed for the next epoch.
+    pub ahead: Option<Value>,
     /// The highest regency that the member knew of.
     pub regency: Regency,
     pub over: Option<EpochEnd>,
@@ -69,7 +71,7 @@ impl Note {
     fn key(&self, epoch: Epoch) -> Vec<u8> {
         let (kind, regency) = match self {
             Self::Write(regency, ..) => (NoteKind::Write, *regency),
-            Self::Accept(regency, _) => (NoteKind::Accept, *regency),
+            Self::Accept(regency, ..) => (NoteKind::Accept, *regency),
             Self::Report(regency) => (NoteKind::Report, *regency),
             Self::Over(_) => (NoteKind::Over, Regency(0)),
         };
@@ -89,7 +91,12 @@ impl Note {
                 hash.write(&mut writer);
                 writer.option(value.as_ref(), |writer, value| value.write(writer));
             }
-            Self::Accept(_, hash) => hash.write(&mut writer),
+            Self::Accept(_, hash, ahead) => {
+                hash.write(&mut writer);
+                if let Some(value) = ahead {
+                    value.write(&mut writer);
+                }
+            }
             Self::Report(_) => {}
             Self::Over(EpochEnd { regency, open, decision }) => {
                 regency.write(&mut writer);
@@ -114,7 +121,11 @@ impl Note {
         ViewNumber::read(&mut reader)?;
         let note = match kind {
             1 => Self::Write(regency, Digest::read(&mut reader)?, reader.option(Value::read)?),
-            2 => Self::Accept(regency, Digest::read(&mut reader)?),
+            2 => {
+                let hash = Digest::read(&mut reader)?;
+                let ahead = (reader.remaining() > 0).then(|| Value::read(&mut reader));
+                Self::Accept(regency, hash, ahead.transpose()?)
+            }
             3 => Self::Report(regency),
             4 => Self::Over(EpochEnd {
                 regency: Regency::read(&mut reader)?,
@@ -161,7 +172,8 @@ pub(super) fn recall(
                 of.values.extend(value.map(|value| (hash, value)));
                 regency
             }
-            Note::Accept(regency, hash) => {
+            Note::Accept(regency, hash, ahead) => {
+                of.ahead = ahead;
                 of.accepts.insert(regency, hash);
                 regency
             }

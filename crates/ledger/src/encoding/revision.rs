@@ -81,6 +81,9 @@ super::format::properties! {
 
         /// Whether the entries of detached values, which no member can delete, share the allowance of deleted keys.
         spares_detached_entries,
+
+        /// Whether a `bft` leader may propose before the last block is certified, which is unsafe beside release 0.5.0.
+        overlaps_epochs,
     }
 }
 

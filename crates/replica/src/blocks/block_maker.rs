@@ -6,7 +6,7 @@
 //! | BLK-2 | A producer votes once for each block id, in the view that made the block, and repeats its vote until the block is certified. |
 //! | BLK-3 | Only the first vote of each producer for a block id counts. Another vote for another hash is evidence of a fault. |
 //! | BLK-4 | `2f + 1` votes for the hash of the own block certify it, and from block format 5 on `n - f`. The producer records the certificate, then executes the block. |
-//! | BLK-5 | A producer handles the next decision, and proposes in the next epoch, only when the block before is certified. |
+//! | BLK-5 | A producer handles the next decision only when the block before is certified. Until then it proposes nothing, except as a leader under OVL-2. |
 //! | BLK-6 | From block format 5 on a certificate may need a producer that has left the block's epoch without its decision. The others send it the block. It votes if `f + 1` of them have voted, and the block follows its head by all rules. |
 
 use std::collections::BTreeMap;
@@ -115,6 +115,18 @@ impl Pending {
     pub fn bytes(&self) -> Arc<[u8]> {
         self.encoded.clone().unwrap_or_else(|| self.block.to_bytes().into())
     }
+}
+
+/// A block that a producer has built, and neither recorded nor voted for.
+#[derive(Image)]
+pub(crate) struct Built {
+    pub(crate) pending: Pending,
+    /// The record of what the block writes.
+    pub(crate) writes: Arc<[u8]>,
+    /// How many trxs each included proposal had.
+    pub(crate) included: BTreeMap<NodeIndex, usize>,
+    /// The leaf hashes of the trxs that the pool did not have.
+    pub(crate) foreign: Vec<Digest>,
 }
 
 /// What a header of format 5 says of the ledger before it, beside the [`Head`].

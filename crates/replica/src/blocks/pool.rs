@@ -579,28 +579,42 @@ impl Pool {
     /// Trxs that had expired at `time_ns`, the time of the last block, are left out: no later block takes them.
     #[must_use]
     pub fn window(&self, time_ns: i64, accounts: Option<Accounts<'_>>) -> Vec<&CheckedTrx> {
-        let Some(mut accounts) = accounts else { return fitting(self.unexpired(time_ns), length) };
+        self.window_of(self.unexpired(time_ns), accounts)
+    }
+
+    fn window_of<'a>(
+        &self,
+        waiting: impl Iterator<Item = &'a CheckedTrx>,
+        accounts: Option<Accounts<'_>>,
+    ) -> Vec<&'a CheckedTrx> {
+        let Some(mut accounts) = accounts else { return fitting(waiting, length) };
         if !self.fills_block() {
-            return self.unexpired(time_ns).collect();
+            return waiting.collect();
         }
         let weight = |trx: &CheckedTrx| {
             let items = trx.items * (WINDOW_BYTES / MAX_ITEMS);
             trx.content.max(items).max(WINDOW_BYTES / WINDOW_TRXS)
         };
-        let in_turns = shares::in_turns(self.unexpired(time_ns).collect(), &mut accounts, weight);
+        let in_turns = shares::in_turns(waiting.collect(), &mut accounts, weight);
         fitting(in_turns, |trx| trx.content)
     }
 
     /// Chooses the trxs that a leader proposes for the whole committee: all that wait, if they fit in a block. If
     /// not, the accounts take turns, or without `accounts` the senders, so that one that has sent many trxs does not
-    /// hold up the others; within a turn the first to come is first.
+    /// hold up the others; within a turn the first to come is first. It leaves out the trxs that are `under_way`.
     #[must_use]
-    pub fn select_in_turn(&self, time_ns: i64, accounts: Option<Accounts<'_>>) -> Vec<CheckedTrx> {
+    pub fn select_in_turn(
+        &self,
+        time_ns: i64,
+        accounts: Option<Accounts<'_>>,
+        under_way: &BTreeSet<TrxId>,
+    ) -> Vec<CheckedTrx> {
+        let waiting = || self.unexpired(time_ns).filter(|trx| !under_way.contains(&trx.id));
         if accounts.is_some() || !self.fills_block() {
-            return self.window(time_ns, accounts).into_iter().cloned().collect();
+            return self.window_of(waiting(), accounts).into_iter().cloned().collect();
         }
-        let turns = turns(self.unexpired(time_ns).map(|trx| (&trx.trx.sender_pubkey, 1)));
-        let mut waiting: Vec<_> = turns.into_iter().zip(self.unexpired(time_ns)).collect();
+        let turns = turns(waiting().map(|trx| (&trx.trx.sender_pubkey, 1)));
+        let mut waiting: Vec<_> = turns.into_iter().zip(waiting()).collect();
         waiting.sort_by_key(|(turn, _)| *turn);
         fitting(waiting.into_iter().map(|(_, trx)| trx), length).into_iter().cloned().collect()
     }

@@ -263,7 +263,7 @@ impl Chain {
     }
 
     /// The record of what the block after the head writes.
-    fn record_of(&self, pending: &mut Pending, log: WriteLog) -> Arc<[u8]> {
+    pub(crate) fn record_of(&self, pending: &mut Pending, log: WriteLog) -> Arc<[u8]> {
         let changes = self.changes(std::mem::take(&mut pending.writes), log);
         let record = changes.to_record(|| SentValues::of(&pending.block, &self.keys));
         pending.writes = changes.writes;
@@ -544,18 +544,27 @@ impl Ledger {
     }
 
     /// BLK-1, TKO-4: records the block after the head before this member votes for it.
-    pub(crate) fn record_for_vote(&mut self, pending: &mut Pending, log: WriteLog, out: &mut Out) {
+    pub(crate) fn record_for_vote(
+        &mut self,
+        pending: &mut Pending,
+        writes: Arc<[u8]>,
+        out: &mut Out,
+    ) {
         if self.chain().is_some_and(Chain::needs_all_producers) {
-            self.record_in_note(pending, log, out);
+            Self::put_in_note(pending, writes, out);
         } else {
-            self.record_block(pending, log, out);
+            self.file(pending, writes, out);
         }
     }
 
     /// TKO-4: records the block after the head in a note, because another one may well replace it.
     pub(crate) fn record_in_note(&self, pending: &mut Pending, log: WriteLog, out: &mut Out) {
-        let chain = self.chain.as_ref().expect("a block follows a chain");
-        pending.unfiled = Some(chain.record_of(pending, log));
+        let writes = self.chain.as_ref().expect("a block follows a chain").record_of(pending, log);
+        Self::put_in_note(pending, writes, out);
+    }
+
+    fn put_in_note(pending: &mut Pending, writes: Arc<[u8]>, out: &mut Out) {
+        pending.unfiled = Some(writes);
         out.record(pending_note(pending.bytes()));
     }
 

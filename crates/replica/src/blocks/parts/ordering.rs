@@ -1,15 +1,17 @@
 //! A member's part in ordering: the core, its decisions, and the votes for the next block.
 //!
 //! [`Ordering`] reads the head of the ledger and never changes it. It keeps these invariants:
-//! - At most one block waits for its certificate. Meanwhile no decision is handed out, and this
-//!   member proposes nothing (BLK-5).
+//! - At most one block waits for its certificate. Meanwhile no decision is handed out, and only a
+//!   leader may propose (BLK-5, [`overlap`]).
 //! - Decisions are handed out in the order of their epochs, and those of ended epochs are dropped.
 //! - Core, votes and decisions belong to the view in force, and end with it.
 //! - The core does not run while this member may have forgotten what it has sent ([`recall`]).
 
 mod begun;
+mod drafting;
 mod gathering;
 mod naming;
+mod overlap;
 mod producer;
 mod proposing;
 pub(crate) mod recall;
@@ -183,9 +185,12 @@ impl<C: Core> Ordering<C> {
         self.next_epoch.max(Epoch(core.0.saturating_sub(PAST_EPOCHS)))
     }
 
-    /// Builds the tree of the uncertified block, which an image leaves out.
+    /// Builds the trees of the uncertified block and of the draft, which an image leaves out.
     pub(crate) fn rebuild_tree(&mut self, chain: &Chain) {
-        if let Some(pending) = &mut self.pending {
+        let draft = self.producing.as_mut().and_then(|it| it.drafting.draft.as_mut());
+        let drafted = draft.map(|(_, built)| &mut built.pending);
+        let drafted = drafted.filter(|it| it.block.header.previous == chain.head.hash);
+        for pending in self.pending.iter_mut().chain(drafted) {
             pending.tree = chain.tree_after(&pending.writes);
         }
     }
@@ -245,7 +250,7 @@ impl<C: Core> Ordering<C> {
         self.producing.as_ref().map_or(0, |producing| producing.barren)
     }
 
-    /// BLK-5: whether this member may propose in the epoch in progress.
+    /// BLK-5: whether the core is in the epoch that follows the certified head.
     fn gate_open(&self) -> bool {
         self.pending.is_none()
             && self.queue.is_empty()

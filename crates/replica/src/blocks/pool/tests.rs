@@ -292,7 +292,7 @@ fn senders_take_turns_when_not_all_trxs_fit() {
         add(number, 1, 10_000);
     }
     let others: Vec<TrxId> = (2..6).map(|sender| add(1_000 + sender, sender, 10)).collect();
-    let proposed = pool.select_in_turn(0, None);
+    let proposed = pool.select_in_turn(0, None, &[].into());
     let trx = |id: &TrxId| pool.get(id).expect("waits").clone();
     assert!(proposed.len() < 100, "a block does not hold them all");
     assert_eq!(proposed[0], trx(&make(0, 1, 0).0), "the first to come is the first of its turn");
@@ -316,7 +316,7 @@ fn a_flood_of_large_trxs_leaves_half_of_each_proposal() {
     }
     let accounts = || Some(Accounts::new(&state));
     for proposed in [
-        pool.select_in_turn(0, accounts()),
+        pool.select_in_turn(0, accounts(), &[].into()),
         lot(0, 1).choose(&mut rng(), &pool.window(0, accounts())),
     ] {
         assert_eq!(proposed.iter().filter(|trx| trx.bytes.len() < 2_000).count(), 200);

@@ -1,6 +1,7 @@
 //! Makes blocks of decisions, certificates of votes, and state of certified blocks. A block may end
 //! the view.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 
@@ -11,12 +12,12 @@ use quorate_crypto::view::ViewKey;
 use quorate_ledger::chain::block::Block;
 use quorate_ledger::chain::certificate::Certificate;
 use quorate_ledger::chain::view::View;
-use quorate_ledger::encoding::ids::ViewNumber;
+use quorate_ledger::encoding::ids::{BlockId, Epoch, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::Replica;
 use crate::blocks::api::{Decided, Notice, Output};
-use crate::blocks::block_maker::{self, Pending};
+use crate::blocks::block_maker::{self, Built, Pending};
 use crate::blocks::parts::ordering::view_keys::{keep_keys, view_secret};
 use crate::blocks::parts::ordering::{JointKey, RecoveredProducer};
 use crate::blocks::parts::{Out, nanoseconds};
@@ -36,6 +37,7 @@ impl<C: Core> Replica<C> {
         while self.certify_pending(env, out)
             || self.ordering.end_forgotten_epochs(env.now, self.local.head_id(), out)
             || self.ordering.bring_core_forward(env, out)
+            || self.ordering.tell_applied(env, out)
             || self.plan_next_decision(env, journal, out)
             || self.release_proposal(env, out)
         {}
@@ -62,6 +64,11 @@ impl<C: Core> Replica<C> {
             return false;
         }
         let Some(decision) = self.ordering.take_decision() else { return false };
+        let head = self.local.chain().map(|chain| &chain.head);
+        if let Some(built) = head.and_then(|head| self.ordering.take_draft(head, &decision)) {
+            self.vote_for(built, out);
+            return true;
+        }
         let settled = self.local.view().and_then(|view| leap::settle(view, &decision));
         let (numbered, objectors) =
             settled.as_ref().map_or((&decision, &[][..]), |it| (&it.decision, &it.objectors));
@@ -112,36 +119,73 @@ impl<C: Core> Replica<C> {
         for evidence in planned.evidence.drain(..) {
             out.accuse(evidence);
         }
-        let barren = planned.trxs.is_empty();
-        if let Some(chain) = self.local.chain() {
-            let producers = &chain.view().producers;
-            let member =
-                |(index, trxs): (&NodeIndex, &usize)| (producers[index.get()].member, *trxs);
-            let included = planned.included.iter().map(member).collect();
-            let block = (!barren).then(|| chain.head.id.next());
-            let decided = Decided { epoch: decision.epoch, block, included };
-            out.output(Output::Notice(Notice::Decided(decided)));
-        }
-        if barren {
+        if planned.trxs.is_empty() {
+            self.tell_decided(decision.epoch, None, &planned.included, out);
             self.pool.sweep_after_epoch(&self.changing.judge(&self.local), planned.timestamp);
             self.ordering.made_no_block(env.now, self.local.head_id(), out);
-            return;
+        } else {
+            let built = self.build(env, decision.epoch, planned);
+            self.vote_for(built, out);
         }
+    }
+
+    /// DFT-1: builds the block of the value that this producer has accepted, if that is due. Whatever is unusual waits
+    /// for the decision.
+    pub(super) fn draft_block<J: Journal>(&mut self, env: &Env, journal: &J, out: &mut Out) {
+        if let Some(accepted) = self.ordering.due_draft(env.now)
+            && self.may_make_block()
+            && let Ok(planned) =
+                self.local.plan::<C::Generation, J>(journal, &self.pool, &accepted, &[])
+            && !planned.trxs.is_empty()
+            && planned.evidence.is_empty()
+        {
+            let epoch = accepted.epoch;
+            out.trace(Trace::new("DFT-1", move || format!("drafts the block of epoch {epoch}")));
+            let built = self.build(env, epoch, planned);
+            self.ordering.keep_draft(accepted, built);
+        }
+    }
+
+    fn build(&mut self, env: &Env, epoch: Epoch, mut planned: Planned) -> Built {
         let tree = self.local.ledger.tree_for_vote(&planned.writes);
         let chain = self.local.chain().expect("a producer has a chain");
         if mutated(Mutant::OwnTimestamp) {
             planned.timestamp = planned.timestamp.max(nanoseconds(env.now));
         }
         let foreign = planned.checked.iter().filter(|trx| self.pool.get(&trx.id).is_none());
-        out.output(Output::Notice(Notice::Checked(foreign.map(|trx| trx.leaf).collect())));
+        let foreign = foreign.map(|trx| trx.leaf).collect();
+        let included = std::mem::take(&mut planned.included);
         let log = std::mem::take(&mut planned.log);
         let lineage = chain.lineage(&self.local.config.descriptor);
         let head = (&chain.head, lineage.expect("HIS-5: a producer has the edge"));
-        let mut pending = block_maker::build(chain.view(), head, decision.epoch, planned, tree);
-        let text = format!("block {} of epoch {}", pending.id(), decision.epoch);
-        out.trace(Trace::said("BLK-1", text));
-        self.local.ledger.record_for_vote(&mut pending, log, out);
+        let mut pending = block_maker::build(chain.view(), head, epoch, planned, tree);
+        let writes = chain.record_of(&mut pending, log);
+        Built { pending, writes, included, foreign }
+    }
+
+    /// BLK-1, BLK-2: records the block of a decision, and votes for it.
+    fn vote_for(&mut self, built: Built, out: &mut Out) {
+        let Built { mut pending, writes, included, foreign } = built;
+        let epoch = pending.block.header.epoch;
+        self.tell_decided(epoch, Some(pending.id()), &included, out);
+        out.output(Output::Notice(Notice::Checked(foreign)));
+        out.trace(Trace::said("BLK-1", format!("block {} of epoch {epoch}", pending.id())));
+        self.local.ledger.record_for_vote(&mut pending, writes, out);
         self.ordering.made_block(self.local.head_id(), pending, out);
+    }
+
+    fn tell_decided(
+        &self,
+        epoch: Epoch,
+        block: Option<BlockId>,
+        included: &BTreeMap<NodeIndex, usize>,
+        out: &mut Out,
+    ) {
+        let Some(view) = self.local.view() else { return };
+        let member =
+            |(index, trxs): (&NodeIndex, &usize)| (view.producers[index.get()].member, *trxs);
+        let included = included.iter().map(member).collect();
+        out.output(Output::Notice(Notice::Decided(Decided { epoch, block, included })));
     }
 
     /// Applies a block that has its certificate and is therefore final.

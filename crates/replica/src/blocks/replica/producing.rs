@@ -136,7 +136,8 @@ impl<C: Core> Replica<C> {
                 "BLK-6",
                 format!("votes for block {} of the others", pending.id()),
             ));
-            self.local.ledger.record_for_vote(&mut pending, log, out);
+            let writes = chain.record_of(&mut pending, log);
+            self.local.ledger.record_for_vote(&mut pending, writes, out);
             self.ordering.made_block(self.local.head_id(), pending, out);
         }
     }

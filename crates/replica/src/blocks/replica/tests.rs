@@ -17,6 +17,7 @@ mod joining;
 mod late;
 mod leaps;
 mod names;
+mod overlap;
 mod overload;
 mod owners;
 mod private;
@@ -92,15 +93,19 @@ fn ordered(net: &mut Net, posts: &[TrxId]) {
 impl Net {
     /// A group that is founded in format 5, and whose committee is the first `n` of `size` nodes.
     fn with_history(protocol: Protocol, size: usize, n: usize, seed: u64) -> Self {
-        let mut net = Self::with_format(Format::WITH_HISTORY, size, seed);
-        net.await_view("genesis everywhere", |_| true);
+        Self::with_format(Format::WITH_HISTORY, size, seed).seating(protocol, n)
+    }
+
+    /// Makes the first `n` nodes of a new group its committee.
+    fn seating(mut self, protocol: Protocol, n: usize) -> Self {
+        self.await_view("genesis everywhere", |_| true);
         for index in 1..n {
-            net.announce(index, AnnounceType::AsProducer);
+            self.announce(index, AnnounceType::AsProducer);
         }
-        net.await_candidates(n);
-        net.change_to((0..n).collect(), 1, Some(protocol));
-        net.await_view("the committee is in force", |view| view.number == ViewNumber(1));
-        net
+        self.await_candidates(n);
+        self.change_to((0..n).collect(), 1, Some(protocol));
+        self.await_view("the committee is in force", |view| view.number == ViewNumber(1));
+        self
     }
 
     /// Lets all nodes store their state every so many blocks.

@@ -254,6 +254,8 @@ impl<C: Core> Replica<C> {
         // Backlog and proposal need the pool as it is after that head.
         self.update_pool(env, journal, out);
         self.order_pool(env, journal, out);
+        // The lines above have not decided the epoch, so this producer has time for its block.
+        self.draft_block(env, journal, out);
         // No further decision is planned in this turn, so what is still open has to be repeated or fetched.
         self.repeat_unanswered(env, out);
         self.fetch_missing(env, out);

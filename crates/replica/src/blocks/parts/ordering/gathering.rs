@@ -71,9 +71,13 @@ impl Gathering {
             self.end_window(now);
         }
         let longest = now.0.saturating_sub(proposed.0).min(MAX_GATHERING_MS);
-        let waits =
-            self.waits && [items, waiting + items].iter().all(|it| GATHERED_ITEMS.contains(it));
+        let waits = self.waits_after(items) && GATHERED_ITEMS.contains(&(waiting + items));
         self.awaited = waits.then(|| (waiting + items - items / 8, now.after(longest)));
+    }
+
+    /// Whether the leader will wait for the callers of a block with so many items.
+    pub(super) fn waits_after(&self, items: usize) -> bool {
+        self.waits && GATHERED_ITEMS.contains(&items)
     }
 
     /// When the next proposal is due, with so many items in the pool.

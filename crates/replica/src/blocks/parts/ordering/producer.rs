@@ -18,7 +18,9 @@ use quorate_ledger::chain::view::View;
 use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::state::checkpoint::Checkpoint;
 
+use super::drafting::Drafting;
 use super::gathering::Gathering;
+use super::overlap::Overlap;
 use super::recall::{Heard, Hold, Past};
 use super::timely::Arrival;
 use super::{JointKey, Ordering, RecoveredProducer};
@@ -68,6 +70,8 @@ pub(super) struct Producing<C: Core> {
     pub(super) has_made_block: bool,
     proposed_at: Option<Time>,
     pub(super) gathering: Gathering,
+    pub(super) overlap: Overlap,
+    pub(super) drafting: Drafting,
     progress_at: Time,
     pub(super) status_at: Time,
     pub(super) status_pause: u64,
@@ -161,7 +165,9 @@ impl<C: Core> Producing<C> {
     /// Since when this producer has waited for the others; `None` while it has yet to propose.
     /// Without a core it waits for their answers (REC-1).
     pub(super) fn awaits_others_since(&self) -> Option<Time> {
-        let waits = self.core.as_ref().is_none_or(|core| core.appetite() == ProposalDemand::Full);
+        let waits = self.core.as_ref().is_none_or(|core| {
+            matches!(core.appetite(), ProposalDemand::Full | ProposalDemand::Ahead)
+        });
         waits.then(|| self.last_busy())
     }
 
@@ -180,7 +186,7 @@ impl<C: Core> Producing<C> {
     /// RHY-1, RHY-3, RHY-4: when the next batch is due, if the core wants one.
     pub(super) fn proposal_due(&self, now: Time, pool: &Pool, backlog: Backlog) -> Option<Time> {
         match self.core.as_ref()?.appetite() {
-            ProposalDemand::Full => None,
+            ProposalDemand::Full | ProposalDemand::Ahead => None,
             ProposalDemand::Hungry => Some(now),
             ProposalDemand::Eager if backlog == Backlog::Empty => None,
             // One epoch without a block removes expired trxs. After two, the next may be in vain, too.
@@ -235,6 +241,8 @@ impl<C: Core> Ordering<C> {
             has_made_block: false,
             proposed_at: None,
             gathering: Gathering::default(),
+            overlap: Overlap::default(),
+            drafting: Drafting::default(),
             progress_at: env.now,
             status_at: env.now,
             status_pause: STATUS_MS,
@@ -272,7 +280,9 @@ impl<C: Core> Ordering<C> {
         let (core, step) = C::open(env, setup);
         producing.core = Some(core);
         producing.told = Backlog::Empty;
+        producing.overlap = Overlap::default();
         self.absorb(env.now, step, None, out);
+        self.tell_applied(env, out);
     }
 
     /// Takes over the messages and the wake-up of a core's step, and queues its decisions. `proposed` is
@@ -406,15 +416,14 @@ impl<C: Core> Ordering<C> {
         Some(Selection::Share(ProposerSlot { me: producing.me.0, n, epoch: self.next_epoch.0 }))
     }
 
-    /// Gives the core the batch that [`Self::wants_batch`] has asked for.
-    pub(crate) fn propose(
+    /// Gives the core the batch that [`Self::wants_batch`] or [`Self::overlapped`] allows.
+    pub(super) fn propose(
         &mut self,
         env: &mut Env,
         proposal: &Proposal<CheckedTrx>,
         names: &[Name],
         out: &mut Out,
     ) {
-        assert!(self.gate_open(), "BLK-5: a producer proposes on a certified head");
         let distance = self.proposed_leap(!proposal.trxs.is_empty() || !names.is_empty());
         let Some(Producing { core: Some(core), proposed_at, view, .. }) = &mut self.producing
         else {
@@ -504,6 +513,7 @@ impl<C: Core> Ordering<C> {
             self.reread_at,
             producing.core_due(&self.flow),
             producing.compact.wake(now),
+            producing.drafting.wake(),
             proposal,
             status,
             self.recall_wake(now),

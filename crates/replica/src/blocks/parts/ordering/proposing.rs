@@ -9,10 +9,14 @@
 //! | LED-1 | Where only a leader proposes, a member votes for no batch that does not decode, has no trxs, is longer than [`MAX_PROPOSAL`] before block format 5, or has a time more than [`MAX_AHEAD_MS`] ahead of the member's clock. The block would get that time, and trxs would expire by it. If the clocks of more than `f` members are slow, they replace the leader until one leads whose clock is slow enough. A consortium has [other bounds](crate::blocks::time) on the time. |
 //! | LED-2 | After two epochs in a row that made no block a leader waits an interval. A leader whose epochs make no blocks although trxs wait is replaced like one that leaves a trx out. |
 
+use std::collections::BTreeSet;
+
 use quorate_consensus::core::{Backlog, Core, Env, Message, Prospect, Time};
 use quorate_consensus::evidence::{Evidence, Fault};
 use quorate_consensus::limits::MAX_PROPOSAL;
+use quorate_consensus::trace::Trace;
 use quorate_ledger::encoding::format::Format;
+use quorate_ledger::encoding::ids::{Epoch, TrxId};
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::Ordering;
@@ -22,6 +26,7 @@ use crate::blocks::parts::ledger::Chain;
 use crate::blocks::parts::local::Local;
 use crate::blocks::parts::mempool::{Judge, Mempool};
 use crate::blocks::parts::{Out, nanoseconds};
+use crate::executor::CheckedTrx;
 use crate::executor::proposal::Proposal;
 use crate::limits::{BARREN_EPOCHS, JUDGED_TRXS, MAX_AHEAD_MS};
 
@@ -74,29 +79,50 @@ impl<C: Core> Ordering<C> {
         backlog: Backlog,
         out: &mut Out,
     ) -> bool {
+        self.measure_round(env.now);
+        // The pool compares expiry times with the last block's time and not with this machine's
+        // clock, which may be ahead of the time that the next block will get.
+        let block_ns = local.ledger.block_time();
+        let select = |under_way: &BTreeSet<TrxId>| {
+            pool.select_in_turn(block_ns, local.chain().and_then(Chain::accounts), under_way)
+        };
+        if let Some(trxs) = self.overlapped(local).map(select).filter(|trxs| !trxs.is_empty()) {
+            out.trace(Trace::new("OVL-2", || "proposes before the certificate".to_owned()));
+            self.propose_as_leader(local, env, self.epoch().next(), trxs, out);
+            return true;
+        }
         let hurries = self.hurries(local) && !pool.is_empty();
         let Some(selection) = self.wants_batch(env.now, pool, backlog, hurries) else {
             return false;
         };
         self.skip_alone(env, local.head_id(), out);
-        let is_bounded = local.bounds_time();
-        let time_ns = nanoseconds(local.block_clock());
-        // The pool compares expiry times with the last block's time and not with this machine's
-        // clock, which may be ahead of the time that the next block will get.
-        let (trxs, names) = match selection {
+        match selection {
             Selection::Leader => {
                 self.producing.iter_mut().for_each(|it| it.gathering.note_proposal(pool.items()));
-                let accounts = local.chain().and_then(Chain::accounts);
-                let mut trxs = pool.select_in_turn(local.ledger.block_time(), accounts);
-                if is_bounded {
-                    trxs.truncate(self.timely_trxs());
-                }
-                (trxs, Vec::new())
+                self.propose_as_leader(local, env, self.epoch(), select(&BTreeSet::new()), out);
             }
-            Selection::Share(lot) => self.choose_share(local, pool, env, lot, out),
-        };
-        self.propose(env, &Proposal { time_ns, trxs }, &names, out);
+            Selection::Share(lot) => {
+                let time_ns = nanoseconds(local.block_clock());
+                let (trxs, names) = self.choose_share(local, pool, env, lot, out);
+                self.propose(env, &Proposal { time_ns, trxs }, &names, out);
+            }
+        }
         true
+    }
+
+    fn propose_as_leader(
+        &mut self,
+        local: &Local,
+        env: &mut Env,
+        epoch: Epoch,
+        mut trxs: Vec<CheckedTrx>,
+        out: &mut Out,
+    ) {
+        if local.bounds_time() {
+            trxs.truncate(self.timely_trxs());
+        }
+        self.note_under_way(env.now, epoch, &trxs);
+        self.propose(env, &Proposal { time_ns: nanoseconds(local.block_clock()), trxs }, &[], out);
     }
 
     /// LED-1: gives the core a message, unless it has a batch for which this member does not vote.
@@ -143,7 +169,6 @@ fn unacceptable(now: Time, format: Format, message: &impl Message) -> Option<Str
 #[cfg(test)]
 mod tests {
     use quorate_consensus::modsmart::message::{Body, ModSmartMessage, Regency, Value};
-    use quorate_ledger::encoding::ids::Epoch;
 
     use super::*;
 

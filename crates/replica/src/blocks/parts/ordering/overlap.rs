@@ -1,0 +1,136 @@
+//! Lets a leader propose the next block while the votes for the last one travel.
+//!
+//! A leader that waits for each certificate makes one block in four message delays. It needs three if it proposes when
+//! it has voted for the block, and two if it proposes with its ACCEPT.
+//!
+//! | line | rule |
+//! |---|---|
+//! | OVL-1 | With `f > 0` and from block format 5 on, a producer says ACCEPT only when it has the certificates of all earlier epochs' blocks (AHD-1). |
+//! | OVL-2 | From revision 2 on, the leader of such a committee may propose for the epoch after that of its ledger, without the trxs that it has proposed in the ledger's epoch. It does so when it has voted for a block that has all these trxs and ends no view. If they are fewer than [`GATHERED_ITEMS`] items, it does so with its ACCEPT (AHD-2). |
+//! | OVL-3 | It waits for the certificate unless the last [`DISTANT_ROUNDS`] proposals each took [`DISTANT_ROUND_MS`] to get their WRITEs: more blocks only cost processor time where the network is fast. It also waits while it gathers callers (RHY-4), and after trxs that may change what the pool admits. |
+//!
+//! # Why the other rules still hold
+//! *Blocks and takeovers.* A producer still votes for one block at a time, on a certified parent (BLK-5). By OVL-1 no
+//! epoch is decided before its parent is certified, and none after the end of its view. So a takeover finds at most one
+//! voted block, and what it drops beyond that block is a proposal for which no client has an answer.
+//!
+//! *Returning producers* (AMN-2). A producer votes or reports in epoch e only after `n - f` ACCEPTs of e - 1. By OVL-1
+//! the ledgers of their senders have reached e - 1, and statuses name the ledger's epoch. That holds under any leader.
+//! Release 0.5.0 lacks OVL-1, and relies on a leader that waits. It cannot execute revision 2, hence that condition.
+//!
+//! *Old copies* (REC-2). Each vote still has a note of its own. An early PROPOSE is no vote, and shares the note of the
+//! ACCEPT. A leader that loses this note may propose a second value, but has written neither, and followers take the first.
+//!
+//! *Block times* (TIM-1, TIM-4). A follower judges a proposal when it would write it, against the last block for which it
+//! has voted. The leader does not judge its own. From its PROPOSE to its WRITE it has votes in the epoch before, so it
+//! signs no head with a promise in between.
+
+use std::collections::BTreeSet;
+
+use quorate_consensus::core::{Core, Env, Event, ProposalDemand, Time};
+use quorate_consensus::image::Image;
+use quorate_ledger::chain::trx::TrxType;
+use quorate_ledger::encoding::ids::{Epoch, TrxId};
+
+use super::Ordering;
+use super::producer::Producing;
+use crate::blocks::parts::Out;
+use crate::blocks::parts::local::Local;
+use crate::executor::CheckedTrx;
+use crate::limits::{DISTANT_ROUND_MS, DISTANT_ROUNDS, GATHERED_ITEMS};
+
+/// A leader's last proposal.
+#[derive(Image)]
+struct UnderWay {
+    epoch: Epoch,
+    regency: u64,
+    ids: BTreeSet<TrxId>,
+    items: usize,
+    /// Whether it has only posts and writes of applications.
+    is_plain: bool,
+    /// When the leader sent it; `None` once it has its WRITEs.
+    sent: Option<Time>,
+}
+
+/// What a producer keeps for these rules.
+#[derive(Default, Image)]
+pub(super) struct Overlap {
+    /// OVL-1: the ledger's epoch as the core knows it.
+    told: Option<Epoch>,
+    last: Option<UnderWay>,
+    /// OVL-3: how many proposals in a row have taken [`DISTANT_ROUND_MS`].
+    distant_rounds: u32,
+}
+
+impl<C: Core> Producing<C> {
+    /// Whether OVL-1 holds in this view.
+    pub(super) fn accepts_on_certificates(&self) -> bool {
+        self.has_leader() && self.committee.faulty() > 0 && self.view.format.has_full_quorum()
+    }
+}
+
+impl<C: Core> Ordering<C> {
+    /// OVL-1: tells the core the ledger's epoch, and returns whether that was news.
+    pub(crate) fn tell_applied(&mut self, env: &mut Env, out: &mut Out) -> bool {
+        let epoch = self.next_epoch;
+        let producing = self.producing.as_mut().filter(|it| it.accepts_on_certificates());
+        let is_news = producing.is_some_and(|it| it.overlap.told.replace(epoch) != Some(epoch));
+        if is_news {
+            self.step_core(env, Event::Applied(epoch), out);
+        }
+        is_news
+    }
+
+    /// Notes the trxs that this leader is about to propose.
+    pub(super) fn note_under_way(&mut self, now: Time, epoch: Epoch, trxs: &[CheckedTrx]) {
+        let Some(led) = self.core().and_then(C::leadership) else { return };
+        let Some(producing) = self.producing.as_mut().filter(|it| it.accepts_on_certificates())
+        else {
+            return;
+        };
+        let is_plain = |trx: &CheckedTrx| matches!(trx.kind, TrxType::Post | TrxType::MapWrite);
+        producing.overlap.last = Some(UnderWay {
+            epoch,
+            regency: led.regency,
+            ids: trxs.iter().map(|trx| trx.id).collect(),
+            items: trxs.iter().map(|trx| trx.items).sum(),
+            is_plain: trxs.iter().all(is_plain),
+            sent: Some(now),
+        });
+    }
+
+    /// OVL-3: measures the round of the last proposal, if that has just got its WRITEs.
+    pub(super) fn measure_round(&mut self, now: Time) {
+        let Some(Producing { core: Some(core), overlap, .. }) = &mut self.producing else { return };
+        let Some(last) = &mut overlap.last else { return };
+        let has_writes = core.epoch() > last.epoch || core.appetite() == ProposalDemand::Ahead;
+        if let Some(sent) = last.sent.take_if(|_| has_writes) {
+            let is_distant = now >= sent.after(DISTANT_ROUND_MS);
+            overlap.distant_rounds =
+                if is_distant { overlap.distant_rounds.saturating_add(1) } else { 0 };
+        }
+    }
+
+    /// OVL-2, OVL-3: the trxs that are under way, if this leader may propose the others now.
+    pub(super) fn overlapped(&self, local: &Local) -> Option<&BTreeSet<TrxId>> {
+        let (producing, core) = (self.producing.as_ref()?, self.core()?);
+        let regency = core.leadership()?.regency;
+        let last = producing.overlap.last.as_ref()?;
+        let is_allowed = local.chain()?.revision.overlaps_epochs()
+            && (last.epoch, last.regency) == (self.next_epoch, regency)
+            && last.is_plain;
+        let pays = producing.overlap.distant_rounds >= DISTANT_ROUNDS
+            && producing.barren == 0
+            && !producing.gathering.waits_after(last.items);
+        let is_time = match (core.appetite(), &self.pending) {
+            (ProposalDemand::Ahead, _) => last.items < *GATHERED_ITEMS.start(),
+            (ProposalDemand::Eager, Some(voted)) => {
+                core.epoch() == last.epoch.next()
+                    && voted.next_view.is_none()
+                    && voted.block.trxs.len() == last.ids.len()
+            }
+            _ => false,
+        };
+        (is_allowed && pays && is_time).then_some(&last.ids)
+    }
+}
