@@ -14,9 +14,11 @@ use super::publication::IDENTITY;
 use super::{Job, setup};
 use crate::error::{Result, SinkError};
 
-/// The commands that can create or rename a table, or change a key. A `DROP … CASCADE` can take a key's column with it.
+/// The commands that can create or rename a table, change a key, or publish a table. A `DROP … CASCADE` can take a
+/// key's column with it.
 const COMMANDS: &str = "'CREATE TABLE', 'CREATE SCHEMA', 'ALTER TABLE', 'DROP INDEX', 'DROP TYPE', 'DROP DOMAIN', \
-    'DROP COLLATION', 'DROP EXTENSION', 'DROP SCHEMA', 'DROP OWNED', 'CREATE TABLE AS', 'SELECT INTO'";
+    'DROP COLLATION', 'DROP EXTENSION', 'DROP SCHEMA', 'DROP OWNED', 'CREATE TABLE AS', 'SELECT INTO', \
+    'ALTER PUBLICATION'";
 
 /// What the operator of a source without the trigger should know.
 const ADVICE: &str = "a migration that drops a table's key can make its updates fail for some seconds. To prevent that, \
@@ -48,6 +50,7 @@ async fn removal(name: &str, database: &Database) -> Result<Vec<String>> {
     }
     Ok(vec![
         format!("drop event trigger if exists {name};"),
+        format!("drop event trigger if exists {name}_start;"),
         format!("drop function if exists {name}.guard();"),
         format!("drop schema {name};"),
     ])
@@ -75,8 +78,13 @@ pub async fn creation(job: &Job<'_>, database: &Database) -> Result<Vec<String>>
         format!(
             "create event trigger {name} on ddl_command_end when tag in ({COMMANDS}) execute function {name}.guard();"
         ),
+        format!(
+            "create event trigger {name}_start on ddl_command_start when tag in ('ALTER TABLE', 'ALTER PUBLICATION') \
+             execute function {name}.guard();"
+        ),
         // Migrations set `session_replication_role` to turn foreign keys off, which also stops an ordinary trigger.
         format!("alter event trigger {name} enable always;"),
+        format!("alter event trigger {name}_start enable always;"),
     ]);
     Ok(statements)
 }

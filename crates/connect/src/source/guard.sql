@@ -4,7 +4,9 @@ declare
         join pg_publication p on p.oid = prpubid where pubname = '{name}');
     notes oid := (select oid from pg_publication where pubname = '{name}_notes');
     noted oid[] := array(select prrelid from pg_publication_rel where prpubid = notes);
+    withdrawn oid[] := '{}';
     callers text;
+    commands text[];
     t record;
 begin
     -- The statements below fire the trigger again.
@@ -13,11 +15,40 @@ begin
         or callers like '%{name}.guard()%{name}.guard()%' then
         return;
     end if;
+    commands := string_to_array(lower(concat(current_query(), ';', callers)), ';');
+    -- A migration does not expect that its new table is published, and PostgreSQL would refuse to publish it again or to
+    -- make it unlogged. So the table leaves the publication for such a command, and returns at its end if it can.
+    -- Only the text tells what a command is about to do. A wrong guess loses nothing, because the command changes no row.
+    if tg_event = 'ddl_command_start' then
+        for t in select distinct c.oid, c.oid::regclass as name from pg_class c, unnest(commands) as command
+            where command ~ case tg_tag when 'ALTER TABLE' then 'set[[:space:]]+unlogged' else '{name}"?[[:space:]]+add' end
+            and strpos(command, lower(relname)) > 0 and relkind = 'r' and c.oid = any(published) and ({taker})
+            and pg_has_role(session_user, relowner, 'member')
+            and exists (select from pg_event_trigger where evtname = '{name}' and evtenabled = 'A')
+        loop
+            execute format('alter publication {name} drop table only %s', t.name);
+            if tg_tag = 'ALTER TABLE' and t.oid = any(noted) then
+                execute format('alter publication {name}_notes drop table only %s', t.name);
+                execute format('alter table %s replica identity default', t.name);
+            end if;
+            withdrawn := withdrawn || t.oid;
+        end loop;
+        if tg_tag = 'ALTER PUBLICATION' then
+            perform set_config('{name}.withdrawn', withdrawn::text, true);
+        end if;
+        return;
+    end if;
+    if tg_tag = 'ALTER PUBLICATION' then
+        withdrawn := nullif(current_setting('{name}.withdrawn', true), '');
+        if coalesce(cardinality(withdrawn), 0) = 0 then
+            return;
+        end if;
+    end if;
     -- An identity that the application sets itself is not the source's to take back.
     for t in select distinct c.oid, c.oid::regclass as name from pg_event_trigger_ddl_commands()
         join pg_class c on c.oid = objid where relkind = 'r' and c.oid = any(noted)
         and (relreplident <> 'f' or exists (
-            select from string_to_table(lower(concat(current_query(), ';', callers)), ';') as command
+            select from unnest(commands) as command
             where command ~ 'replica[[:space:]]+identity[[:space:]]+full' and strpos(command, lower(relname)) > 0))
     loop
         execute format('alter publication {name}_notes drop table only %s', t.name);
@@ -30,6 +61,7 @@ begin
         from pg_class c, lateral (select array(select relid::oid from pg_partition_ancestors(c.oid)
             where relid <> c.oid)) as a (above)
         where relkind = 'r' and relpersistence = 'p' and ((above || c.oid) && published or above && noted or ({taker}))
+        and (tg_tag <> 'ALTER PUBLICATION' or c.oid = any(withdrawn))
         and c.oid = any(array(select relation from pg_locks where pid = pg_backend_pid()
             and mode in ('AccessExclusiveLock', 'ShareUpdateExclusiveLock')))
     loop

@@ -2,42 +2,71 @@
 //!
 //! The source keeps the names in the publication's comment, where the event trigger reads them too. It does not take
 //! them from the ledger: other members may write there, and must not choose which tables the source publishes.
+//!
+//! All members read what the source publishes. So only a name of `--table` stays watched while no table has it: any
+//! other one may have served a single migration, and its next table may be unrelated. An audit watches all names.
+
+use std::collections::BTreeSet;
 
 use tokio_postgres::types::Type;
 
-use super::Job;
 use super::catalog::Described;
 use super::database::Database;
-use super::record::Table;
+use super::record::{Table, TableName};
+use super::{Job, setup};
 use crate::error::Result;
 
 /// A condition on the table `c`, with the publication in place of `{name}`.
 pub const TAKER: &str = include_str!("taker.sql");
 
-/// Stores the present names of the published tables, and returns the other tables that have a stored name.
-///
-/// It leaves out the names of `transient` tables. A later migration may put an unrecorded table aside under the same
-/// name, whose rows must not reach the ledger.
+/// The OID and the name by which applications reach a record's rows: those of its root, if it is a partition.
+fn whole(record: &Table) -> (u32, &TableName) {
+    match &record.root {
+        Some(root) if !record.detached => (root.oid, &root.name),
+        _ => (record.oid, record.present_name()),
+    }
+}
+
+/// The tables that have made way for a successor. A later migration may put an unrecorded table aside under the same name.
+fn put_aside<'a>(records: &[&'a Table]) -> BTreeSet<(u32, &'a TableName)> {
+    let present = records.iter().filter(|it| !it.retired && !it.transient);
+    let taken = BTreeSet::from_iter(present.map(|it| whole(it).1));
+    let mut aside = BTreeSet::new();
+    for &record in records {
+        if record.transient {
+            aside.insert((record.oid, record.present_name()));
+        } else if !record.retired && record.former_names.iter().any(|name| taken.contains(name)) {
+            aside.insert(whole(record));
+        }
+    }
+    aside
+}
+
+/// Stores the names that the source watches, and returns the other tables that have a stored name.
 pub async fn watch(
     job: &Job<'_>,
     database: &Database,
-    transient: &[&Table],
+    records: &[&Table],
 ) -> Result<Vec<Described>> {
     let name = job.default_slot();
     if job.publication() != name {
         return Ok(Vec::new());
     }
-    let aside = Vec::from_iter(transient.iter().map(|it| it.oid));
-    let schemas = Vec::from_iter(transient.iter().map(|it| it.present_name().schema.as_str()));
-    let tables = Vec::from_iter(transient.iter().map(|it| it.present_name().table.as_str()));
+    let aside = put_aside(records);
+    let aside_oids = Vec::from_iter(aside.iter().map(|it| it.0));
+    let schemas = Vec::from_iter(aside.iter().map(|it| it.1.schema.as_str()));
+    let tables = Vec::from_iter(aside.iter().map(|it| it.1.table.as_str()));
+    let chosen = setup::resolve(database, &job.tables).await?;
+    let chosen = Vec::from_iter(chosen.into_iter().flat_map(|(_, oids)| oids));
     let updates = database
         .query(
             include_str!("names.sql"),
             &[
                 (&name, Type::TEXT),
-                (&aside, Type::OID_ARRAY),
+                (&aside_oids, Type::OID_ARRAY),
                 (&schemas, Type::TEXT_ARRAY),
                 (&tables, Type::TEXT_ARRAY),
+                (&chosen, Type::OID_ARRAY),
             ],
         )
         .await?;

@@ -443,9 +443,8 @@ impl Session<'_> {
 
     /// Runs [`names::watch`] with the present record.
     async fn watch_names(&self) -> Result<Vec<Described>> {
-        let tables = self.recorder.tables.values().map(|it| &**it);
-        let transient = Vec::from_iter(tables.filter(|it| it.transient));
-        names::watch(self.job, self.database, &transient).await
+        let records = Vec::from_iter(self.recorder.tables.values().map(|it| &**it));
+        names::watch(self.job, self.database, &records).await
     }
 
     /// After a migration, keeps the application's statements working and its names published.

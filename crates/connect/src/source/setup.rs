@@ -25,21 +25,29 @@ pub struct Slot {
     pub behind: f64,
 }
 
-/// The tables of `--table`, found by the role's own search path, apart from recorded ones that have lost that name.
+/// The parts of each name in SQL, and the OIDs of what it means in the role's own search path.
+pub async fn resolve(
+    database: &Database,
+    names: &[String],
+) -> Result<Vec<(Vec<String>, Vec<u32>)>> {
+    // `to_regclass` would need the right to use the schema, which the role may still lack.
+    let sql = "select parts, array(select c.oid from pg_class c join pg_namespace n on n.oid = relnamespace \
+        where relpersistence = 'p' and relname = parts[cardinality(parts)]::name \
+        and (array[nspname, relname] = parts::name[] or cardinality(parts) = 1 and pg_table_is_visible(c.oid))) \
+        from unnest($1) as given, parse_ident(given) as parts";
+    let path = "set local search_path to default";
+    let rows = database.query_after(path, sql, &[(&names, Type::TEXT_ARRAY)]).await?;
+    Ok(rows.iter().map(|row| (row.get(0), row.get(1))).collect())
+}
+
+/// The tables of `--table`, apart from recorded ones that have lost that name.
 async fn chosen(job: &Job<'_>, database: &Database, recorded: &[Table]) -> Result<Vec<Described>> {
     let mut tables = Vec::new();
     for name in &job.tables {
-        // `to_regclass` would need the right to use the schema, which the role may still lack.
-        let sql = "select parts, array(select c.oid from pg_class c join pg_namespace n on n.oid = relnamespace \
-            where relpersistence = 'p' and (array[nspname, relname] = parts::name[] \
-            or array[relname] = parts::name[] and pg_table_is_visible(c.oid))) from parse_ident($1) as parts";
-        let (parts, oids): (Vec<String>, Vec<u32>) = match database
-            .query_after("set local search_path to default", sql, &[(name, Type::TEXT)])
-            .await
-        {
+        let (parts, oids) = match resolve(database, std::slice::from_ref(name)).await {
             // The text is no name.
-            Err(SinkError::Lasting(_)) => Default::default(),
-            found => found?.first().map(|row| (row.get(0), row.get(1))).unwrap_or_default(),
+            Err(SinkError::Lasting(_)) => (Vec::new(), Vec::new()),
+            found => found?.pop().unwrap_or_default(),
         };
         let found = database.describe(&oids).await?.pop().filter(|it| it.name.schema != OWN_SCHEMA);
         let mut names = recorded.iter().flat_map(Table::names);

@@ -89,8 +89,9 @@ async fn a_new_key_ends_the_full_identity_of_the_source_but_not_that_of_the_appl
 async fn a_start_replaces_the_trigger_of_another_release_unless_it_is_disabled() {
     let record = Record::start(Release::Debian, NOTES).await;
     record.once("--table notes");
-    let name = record.server.ask("select evtname from pg_event_trigger");
-    let trigger = "select evtenabled, length(prosrc) > 9 from pg_event_trigger join pg_proc f on f.oid = evtfoid";
+    let name = record.server.ask("select min(evtname::text) from pg_event_trigger");
+    let trigger = "select evtenabled, length(prosrc) > 9 from pg_event_trigger join pg_proc f on f.oid = evtfoid \
+        where evtevent = 'ddl_command_end'";
     for (switch, expected) in [("enable", "A|t"), ("enable always", "A|t"), ("disable", "D|f")] {
         record.server.execute(&format!(
             "create or replace function {name}.guard() returns event_trigger language plpgsql as 'begin end'; \
@@ -236,4 +237,58 @@ async fn a_service_that_routes_by_the_users_name_gets_it_on_every_connection() {
     });
     record.once("--table notes");
     assert_eq!(record.outline(), "r1");
+}
+
+/// Imitates a hosted server, which lends `app` a superuser's rights from the trigger's function until the commit.
+const HOSTED: &str = "create table loans (); \
+    create function lend() returns event_trigger language plpgsql security definer as \
+        'begin alter role app superuser; insert into public.loans default values; end'; \
+    create function reclaim() returns trigger language plpgsql security definer as \
+        'begin alter role app nosuperuser; return null; end'; \
+    create constraint trigger reclaim after insert on loans initially deferred for each row execute function reclaim(); \
+    create event trigger lend on ddl_command_end when tag in ('CREATE FUNCTION') execute function lend()";
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_role_that_is_no_superuser_installs_the_trigger_where_the_server_allows_it() {
+    let mut record = Record::start(Release::Debian, NOTES).await;
+    record.server.execute(OWNER);
+    record.url = record.url.replace("postgres@", "app@");
+    assert!(record.once("--table notes").errors().contains("cannot install"));
+    assert_eq!(record.server.ask(ALTERED), "publication slot");
+
+    record.server.execute(HOSTED);
+    assert!(!record.once("").errors().contains("cannot install"));
+    let owner = "select rolname, rolsuper from pg_proc join pg_roles r on r.oid = proowner where proname = 'guard'";
+    assert_eq!(record.server.ask(owner), "app|f");
+    record.server.execute(&format!("set role app; {DROP_KEY}; update notes set id = 2"));
+    let _source = record.keep_recording("");
+    record.report("--strict", 0);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_migration_can_publish_its_new_table_itself_or_load_it_unlogged() {
+    let record = Record::start(Release::Debian, NOTES).await;
+    record.server.execute("create table log as table notes; create publication other");
+    record.once("--table notes --table log");
+    let own = record.server.ask("select min(evtname::text) from pg_event_trigger");
+    let _source = record.keep_recording("");
+    let fill = "insert into @ table copy";
+    let change = "update @ set id = id + 1";
+    for steps in [
+        format!(
+            "alter publication other add table @; {fill}; {change}; alter publication {own} add table @"
+        ),
+        format!("alter table @ set unlogged; {fill}; alter table @ set logged"),
+    ] {
+        let sql = format!(
+            "create table copy (like @ including all); insert into copy table @; drop table @; \
+             create table @ (like copy including all); {steps}; {change}; drop table copy"
+        );
+        for table in ["notes", "log"] {
+            record.server.execute(&sql.replace('@', table));
+        }
+        record.report("--strict", 0);
+    }
 }

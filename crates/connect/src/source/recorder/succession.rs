@@ -74,7 +74,7 @@ impl Recorder<'_> {
             renamed: Some(name.clone()),
             oid,
             hashes: self.job.hashes,
-            transient: replacements.any(|it| it.oid == oid && it.name != *name),
+            transient: replacements.any(|it| it.oid == oid),
             ..Table::default()
         }
     }
