@@ -6,6 +6,7 @@
 //!    transaction that the snapshot can contain. The snapshot's transaction ids tell which events belong to it.
 //! 3. It sorts events and rows by key on disk, and compares each row's versions with each other and with the row.
 
+mod arrivals;
 mod compare;
 mod erasures;
 mod handovers;

@@ -7,8 +7,9 @@ use std::ops::Bound::{Excluded, Included};
 
 use serde_json::Value;
 
+use super::arrivals::Arrivals;
 use super::erasures::Erasures;
-use super::handovers::{self, Collector, Handovers};
+use super::handovers::{self, Collector, Handovers, Rotations};
 use super::history::Reset;
 use super::layouts::Origin;
 use super::names::Passing;
@@ -30,21 +31,26 @@ pub fn all(
     outcome: &mut Outcome,
 ) -> io::Result<()> {
     let Scanned { mut subjects, keyed, mut keyless } = scanned;
-    let handovers = Handovers::new(&subjects, passings, outcome);
+    let (handovers, mut rotations) = Handovers::new(&subjects, passings, outcome);
+    let mut arrivals = Arrivals::default();
     let mut passages = Sorter::default();
     let mut comparison = Comparison {
         subjects: &mut subjects,
         handovers: &handovers,
         passages: &mut passages,
+        rotations: &mut rotations,
+        arrivals: &mut arrivals,
         snapshot,
         outcome,
     };
     replay(keyed, Some(&mut keyless), &mut comparison)?;
     replay(keyless, None, &mut comparison)?;
+    let void = rotations.settle(outcome);
     if let Some(Subject { long_values, .. }) = subjects.values().next() {
-        handovers::compare(&handovers, passages, long_values, outcome)?;
+        handovers::compare(&handovers, &void, passages, long_values, &mut arrivals, outcome)?;
         long_values.check()?;
     }
+    arrivals.report(outcome);
     for Subject { name, rows, erased, erasures, unchecked, .. } in
         subjects.into_values().filter(|it| it.is_present)
     {
@@ -66,6 +72,8 @@ struct Comparison<'a> {
     subjects: &'a mut BTreeMap<u32, Subject>,
     handovers: &'a Handovers,
     passages: &'a mut Sorter,
+    rotations: &'a mut Rotations,
+    arrivals: &'a mut Arrivals,
     snapshot: &'a Snapshot,
     outcome: &'a mut Outcome,
 }
@@ -76,7 +84,8 @@ fn replay(
     mut keyless: Option<&mut Sorter>,
     comparison: &mut Comparison<'_>,
 ) -> io::Result<()> {
-    let Comparison { subjects, handovers, passages, snapshot, outcome } = comparison;
+    let Comparison { subjects, handovers, passages, rotations, arrivals, snapshot, outcome } =
+        comparison;
     let mut records = sorter.finish()?;
     let mut next = records.next().transpose()?;
     while let Some(first) = next.take() {
@@ -91,8 +100,16 @@ fn replay(
             continue;
         }
         let collector = Collector::new(handovers, passages, subject, &start)?;
-        let mut row =
-            Replay { subject, collector, snapshot, outcome, key: start.key, is: State::default() };
+        let mut row = Replay {
+            subject,
+            collector,
+            rotations,
+            arrivals,
+            snapshot,
+            outcome,
+            key: start.key,
+            is: State::default(),
+        };
         row.take(&start)?;
         for bytes in records.by_ref() {
             let bytes = bytes?;
@@ -130,6 +147,8 @@ fn by_content(record: &Record<'_>, subject: &Subject, keyless: &mut Sorter) -> i
 struct Replay<'a> {
     subject: &'a mut Subject,
     collector: Collector<'a>,
+    rotations: &'a mut Rotations,
+    arrivals: &'a mut Arrivals,
     snapshot: &'a Snapshot,
     outcome: &'a mut Outcome,
     key: &'a str,
@@ -167,6 +186,8 @@ struct State {
     recorded: Recorded,
     /// While the events of a further snapshot are read: the rows before it.
     before_snapshot: Option<(Recorded, (u64, Stamp))>,
+    /// The possible rotation that has taken those rows away, by its `seq`.
+    rotation: Option<u64>,
     /// Between a replacement and its snapshot: the rows of the replaced table that no insert has repeated yet.
     inherited: u64,
     /// Whether the ledger has ever had a row under this key.
@@ -292,7 +313,10 @@ impl Replay<'_> {
     fn repeats_inherited_row(&mut self, op: Op, previous: u64) -> bool {
         match self.subject.history.open_replacement(&self.subject.span, self.is.seq) {
             Some(replacement) if replacement > previous => {
-                self.is.inherited = self.is.recorded.count
+                self.is.inherited = self.is.recorded.count;
+                if let Some(candidate) = self.rotations.at(replacement) {
+                    candidate.is_copy |= self.is.inherited > 0;
+                }
             }
             Some(_) if !self.subject.has_key => {}
             _ => self.is.inherited = 0,
@@ -315,6 +339,8 @@ impl Replay<'_> {
             self.end_snapshot();
             let recorded = std::mem::take(&mut self.is.recorded);
             if let Reset::Snapshot(stamp) = reset {
+                let rotation = self.rotations.between(&self.subject.history, after, since);
+                self.is.rotation = rotation.filter(|_| recorded.count > 0);
                 self.is.before_snapshot = Some((recorded, (since, stamp)));
             }
         }
@@ -322,6 +348,20 @@ impl Replay<'_> {
 
     fn end_snapshot(&mut self) {
         let Some((mut before, place)) = self.is.before_snapshot.take() else { return };
+        if let Some(seq) = self.is.rotation.take() {
+            let deleted = Difference {
+                count: before.count,
+                noticed: Some(place.1),
+                ..self.difference(Kind::Deleted)
+            };
+            if let Some(candidate) = self.rotations.at(seq) {
+                if self.is.recorded.count == 0 {
+                    candidate.hold(Difference { recorded: before.last, ..deleted }, self.outcome);
+                    return;
+                }
+                candidate.is_copy = true;
+            }
+        }
         let lacking = before.count.saturating_sub(self.is.recorded.count);
         before.count -= lacking.min(before.repeated);
         // The first snapshot also has the rows that have had no event.
@@ -468,7 +508,11 @@ impl Replay<'_> {
             std::cmp::Ordering::Equal if changed.is_empty() => return,
             std::cmp::Ordering::Equal => Kind::Changed,
         };
-        if found.place.is_some_and(|(seq, _)| self.subject.span.excuses(kind, seq)) {
+        if let Some((_, stamp)) = found.place.filter(|it| self.subject.span.excuses(kind, it.0)) {
+            if kind == Kind::Added {
+                let rows = found.count - recorded.count;
+                self.arrivals.add(&self.subject.name, rows, stamp, self.outcome);
+            }
             return;
         }
         changed.sort();

@@ -7,12 +7,14 @@
 mod collector;
 mod pairing;
 mod passage;
+mod rotations;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use self::collector::Collector;
 pub use self::pairing::compare;
+pub use self::rotations::Rotations;
 use super::history::History;
 use super::names::{Owner, Passing};
 use super::scan::Subject;
@@ -27,6 +29,17 @@ pub struct Handovers {
     sides: Vec<Side>,
     /// The sides of each record, under the index of each of its eras.
     by_era: BTreeMap<u32, Vec<usize>>,
+    /// The partitions that have joined a recorded table with rows that no event has added.
+    filled: Vec<FilledPartition>,
+}
+
+/// A partition that had rows before its record began.
+struct FilledPartition {
+    history: Arc<History>,
+    /// The `seq` and the block of the side with which it has entered.
+    seq: u64,
+    stamp: Stamp,
+    rows: u64,
 }
 
 /// A swap, or all changes of the partitions of one root.
@@ -46,6 +59,8 @@ struct Swap {
     key: Vec<String>,
     /// The columns that both tables have, and whether the type of each differs.
     columns: BTreeMap<String, bool>,
+    /// Whether all records of the earlier table go on under another name.
+    is_put_aside: bool,
 }
 
 /// A record whose rows leave or enter in a handover.
@@ -94,6 +109,12 @@ impl Side {
         self.history.first_snapshot(era).is_some_and(|since| since <= self.seq)
     }
 
+    /// Whether the record goes on with the same table after the stay.
+    fn goes_on(&self) -> bool {
+        let is_replaced = self.history.replacements.contains_key(&self.seq);
+        !is_replaced && self.stay.end.is_some_and(|it| !it.is_retired)
+    }
+
     /// The place in the WAL at which the source has found the table dropped, if the stay has ended so.
     fn dropped_at(&self) -> Option<u64> {
         let end = self.stay.end.filter(|it| it.is_retired)?;
@@ -102,12 +123,12 @@ impl Side {
 }
 
 impl Handovers {
-    /// Finds the handovers, and lists the swaps whose rows the ledger lacks as unchecked.
+    /// Finds the handovers and the possible rotations, and lists the swaps whose rows the ledger lacks as unchecked.
     pub fn new(
         subjects: &BTreeMap<u32, Subject>,
         passings: &[&Passing],
         outcome: &mut Outcome,
-    ) -> Self {
+    ) -> (Self, Rotations) {
         let first_eras = subjects.iter().filter(|(era, it)| it.history.eras[0].index == **era);
         let histories = Vec::from_iter(first_eras.map(|(_, it)| &it.history));
         let mut handovers = Self::default();
@@ -124,12 +145,13 @@ impl Handovers {
         for (oid, name) in names {
             handovers.add_partitions(oid, name.to_string(), &histories);
         }
+        let rotations = Rotations::new(&histories, &mut handovers);
         for (index, side) in handovers.sides.iter().enumerate() {
             for era in &side.history.eras {
                 handovers.by_era.entry(era.index).or_default().push(index);
             }
         }
-        handovers
+        (handovers, rotations)
     }
 
     /// Adds the handover among the partitions of a root, if one of them has left it.
@@ -143,9 +165,37 @@ impl Handovers {
                 }
             }
         }
+        self.add_filled(&sides);
         if sides.iter().any(|it| it.is_leaving) {
             self.sides.extend(sides);
             self.all.push(Handover { name, swap: None });
+        }
+    }
+
+    /// Finds the filled partitions among the sides of one root. The records that have begun before the root's first copy
+    /// have its initial rows, and do not count.
+    fn add_filled(&mut self, sides: &[Side]) {
+        let mut entering =
+            Vec::from_iter(sides.iter().filter(|it| !it.is_leaving && it.is_whole()));
+        // The replay of a partition that has returned compares its rows.
+        entering.dedup_by(|next, last| next.has_record_of(last));
+        let Some(first) = entering.iter().min_by_key(|it| (it.seq, it.stamp.block)) else { return };
+        for side in &entering {
+            let history = &side.history;
+            // The copy of an empty partition takes no `seq`, so the blocks must tell as well.
+            let is_later = history.stays.first().is_some_and(|(_, stay)| {
+                stay.begin.earliest > first.seq || stay.begin.stamp.block > first.stamp.block
+            });
+            let rows = history.snapshot_from(0).map_or(0, |it| history.balance.surplus(it.0));
+            if is_later && rows > 0 {
+                let history = Arc::clone(history);
+                self.filled.push(FilledPartition {
+                    history,
+                    seq: side.seq,
+                    stamp: side.stamp,
+                    rows,
+                });
+            }
         }
     }
 
@@ -187,7 +237,7 @@ impl Handovers {
             return None;
         }
         let name = passing.name.to_string();
-        let swap = Swap::between(&both, seq)?;
+        let mut swap = Swap::between(&both, seq)?;
         outcome.migrate(
             name.clone(),
             passing.stamp,
@@ -197,6 +247,7 @@ impl Handovers {
         // The replay of a record that belongs to both tables compares its rows.
         let shared = old.iter().filter(|it| new.iter().any(|other| it.has_record_of(other)));
         let shared = BTreeSet::from_iter(shared.map(|it| it.history.entry.name.clone()));
+        swap.is_put_aside = shared.is_empty() && old.iter().all(Side::goes_on);
         let sides = old.into_iter().chain(new);
         self.sides.extend(sides.filter(|it| !shared.contains(&it.history.entry.name)));
         self.all.push(Handover { name, swap: Some(swap) });
@@ -220,7 +271,7 @@ impl Swap {
             && sides.iter().all(|it| !it.is_leaving || it.table().key == old.key);
         let key = if has_key { old.key.clone() } else { Vec::new() };
         let stamp = sides.iter().map(|it| it.stamp).reduce(later)?;
-        Some(Self { stamp, seq, key, columns })
+        Some(Self { stamp, seq, key, columns, is_put_aside: false })
     }
 
     /// Lists the columns that the new table lacks, because it may have their edited values under other names.

@@ -6,11 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use super::arrivals::Balance;
 use super::layouts::Layouts;
 use super::stays::Stays;
 use super::{Kind, Stamp};
 use crate::source::event::Op;
-use crate::source::record::{Reshaped, Table, TableState};
+use crate::source::record::{Replacement, Reshaped, Table, TableState};
 
 /// An event after which no earlier event describes a row.
 #[derive(Clone, Copy, Debug)]
@@ -50,6 +51,9 @@ pub struct History {
     pub entry: Table,
     /// The block in which it got its state.
     pub stamp: Stamp,
+    /// The OID of its first table.
+    pub first_oid: u32,
+    pub balance: Balance,
     pub stays: Stays,
     pub layouts: Layouts,
     pub eras: Vec<Era>,
@@ -57,8 +61,8 @@ pub struct History {
     pub truncations: BTreeMap<u64, u64>,
     /// The `seq` of each gap.
     pub gaps: BTreeSet<u64>,
-    /// The `seq` of each gap at which another table has taken its name.
-    pub replacements: BTreeSet<u64>,
+    /// Each time at which another table has taken its name, by the `seq` of the gap.
+    pub replacements: BTreeMap<u64, Replacement>,
     /// The truncations that stand for the end of a table which has returned or got a successor.
     revoked: BTreeSet<u64>,
     /// By their first `seq`.
@@ -110,6 +114,9 @@ impl History {
     ) {
         let last = std::mem::replace(&mut self.entry, entry.clone());
         let from = if entry.columns_since > 0 { entry.columns_since } else { from };
+        if self.eras.is_empty() {
+            self.first_oid = entry.oid;
+        }
         self.layouts.push(from, stamp, &entry);
         if self.eras.last().is_none_or(|era| era.key != entry.key_ids()) {
             self.begin_era(
@@ -131,7 +138,7 @@ impl History {
         if last.state != entry.state {
             self.stamp = stamp;
         }
-        self.replacements.extend(entry.replaced.last().map(|it| it.seq));
+        self.replacements.extend(entry.replaced.last().map(|it| (it.seq, it.clone())));
     }
 
     fn begin_era(&mut self, start: u64, layout: usize, stamp: Stamp, next: &mut u32) {
@@ -191,6 +198,7 @@ impl History {
         next: &mut u32,
     ) -> (&Era, Option<&Era>) {
         let since = self.snapshots.range(..=seq).next_back().map_or(0, |it| *it.0);
+        self.balance.note(op, since);
         if op == Op::Read && std::mem::replace(&mut self.decided, since) != since {
             self.split(since, stamp, hashes, next);
         }
@@ -217,7 +225,7 @@ impl History {
 
     /// The last replacement before this `seq`, unless a snapshot or a truncation has followed it by then.
     pub fn open_replacement(&self, span: &Span, seq: u64) -> Option<u64> {
-        let last = *self.replacements.range(..seq).next_back()?;
+        let last = *self.replacements.range(..seq).next_back()?.0;
         span.resets.range(last..=seq).next().is_none().then_some(last)
     }
 

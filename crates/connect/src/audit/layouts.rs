@@ -123,6 +123,12 @@ pub fn migrations(old: &Table, new: &Table) -> Vec<String> {
             (!was.has_type_of(column)).then(|| format!("the column {name:?} has got another type")),
         );
     }
+    // An entry of release 0.4.0 has neither an OID nor a root.
+    if let Some(root) = new.root.as_ref().filter(|_| old.oid != 0)
+        && new.present_root().is_some_and(|oid| old.present_root() != Some(oid))
+    {
+        texts.push(format!("the table has become a partition of {}, with its rows", root.name));
+    }
     let has_retired = new.retired && !old.retired;
     for (has_happened, text) in [
         (old.key_ids() != new.key_ids(), "the table has got another key"),

@@ -233,7 +233,7 @@ impl<'a> Ledger<'a> {
             }
             // The same holds for the snapshot of a table that has replaced another.
             let is_replacement = |it: &History| {
-                reason == Reason::PublicationChanged && it.replacements.contains(&seq)
+                reason == Reason::PublicationChanged && it.replacements.contains_key(&seq)
             };
             if history.as_deref().is_some_and(is_replacement) {
                 continue;

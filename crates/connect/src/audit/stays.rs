@@ -73,6 +73,12 @@ impl Stays {
         self.0.iter().filter_map(|(step, place)| Some((step.stamp, place.root.as_ref()?)))
     }
 
+    /// The record's first name, and its stay under that name.
+    pub fn first(&self) -> Option<(&TableName, Stay)> {
+        let name = self.0.first()?.1.name.as_ref()?;
+        Some((name, *self.under_name(name).first()?))
+    }
+
     pub fn in_root(&self, oid: u32) -> Vec<Stay> {
         self.at(|place| place.root.as_ref().is_some_and(|it| it.oid == oid))
     }

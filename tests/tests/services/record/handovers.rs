@@ -3,8 +3,9 @@
 use quorate_tests::prelude::*;
 
 use super::audit::named;
-use super::names::{accepting, recording};
+use super::names::{accepting, lists, recording};
 
+const KEY: &str = ", primary key (id, month)";
 const ROWS: &str = "insert into @ values (1, 1, 10), (2, 2, 20), (3, 2, 30)";
 const EDIT: &str = "update @_new set v = 1 where id = 2; delete from @_new where id = 3; \
     insert into @_new values (4, 2, 40)";
@@ -111,11 +112,10 @@ async fn a_copy_without_a_key_is_compared_by_its_contents() {
 #[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
 async fn partitions_come_and_go_quietly_until_an_insert_brings_an_edited_row_back() {
-    let key = ", primary key (id, month)";
-    let schema = format!("{}; {ROWS}", plain("@", key)).replace('@', "t");
+    let schema = format!("{}; {ROWS}", plain("@", KEY)).replace('@', "t");
     let (record, _source) = recording(&schema, "--table t").await;
     let root = format!(
-        "alter table t rename to early; create table t (id int, month int, v int {key}) partition by list (month); \
+        "alter table t rename to early; create table t (id int, month int, v int {KEY}) partition by list (month); \
          alter table t attach partition early for values in (1, 2)"
     );
     let rotation = "drop table early; create table late partition of t default; insert into t values (7, 3, 70)";
@@ -130,11 +130,10 @@ async fn partitions_come_and_go_quietly_until_an_insert_brings_an_edited_row_bac
 #[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
 async fn neither_a_renamed_column_nor_deleted_salts_carry_an_edit_past_a_strict_audit() {
-    let key = ", primary key (id, month)";
     for trick in ["alter table t_new rename v to w", "delete from quorate.salts"] {
-        let schema = format!("{}; {ROWS}", plain("@", key)).replace('@', "t");
+        let schema = format!("{}; {ROWS}", plain("@", KEY)).replace('@', "t");
         let (record, _source) = recording(&schema, "--table t --hashes").await;
-        let new = partitioned("t_new", key);
+        let new = partitioned("t_new", KEY);
         let sql =
             format!("{new}; insert into t_new select id, month, 0 from t; {trick}; {REPLACE}");
         record.server.execute(&sql.replace('@', "t"));
@@ -147,12 +146,92 @@ async fn neither_a_renamed_column_nor_deleted_salts_carry_an_edit_past_a_strict_
 #[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
 async fn a_table_that_becomes_plain_again_is_compared_with_its_partitions_only() {
-    let key = ", primary key (id, month)";
-    let schema = format!("{}; {ROWS}", plain("@", key)).replace('@', "t");
+    let schema = format!("{}; {ROWS}", plain("@", KEY)).replace('@', "t");
     let (record, _source) = recording(&schema, "--table t").await;
-    for new in [partitioned("t_new", key), plain("t_new", key), plain("t_new", key)] {
+    for new in [partitioned("t_new", KEY), plain("t_new", KEY), plain("t_new", KEY)] {
         let sql = format!("update t set v = v + 1; {new}; insert into t_new table t; {REPLACE}");
         record.server.execute(&sql.replace('@', "t"));
         record.report("--strict", 0);
     }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn new_keys_in_place_of_a_dropped_partition_are_a_listed_drop_and_recorded_inserts() {
+    let schema = format!("{}; {ROWS}", partitioned("@", KEY)).replace('@', "t");
+    let (record, _source) = recording(&schema, "--table t").await;
+    record.server.execute(
+        "create table copy as table t_2; drop table t_2; create table late partition of t default; \
+         insert into t select id + 5, month, 0 from copy",
+    );
+    let report = record.report("--strict", 0);
+    assert!(lists(&report, "public.t_2", "dropped or detached, with its rows"), "{report}");
+    assert_eq!(record.outline(), "r1 r2 r3 c7 c8 tnull r7 r8");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_partition_that_brings_rows_fails_a_strict_audit_and_an_empty_one_does_not() {
+    let through_root = "create publication p for table t with (publish_via_partition_root)";
+    for (key, setup, flags, table) in [
+        (KEY, ROWS, "--table t", "public.filled"),
+        (KEY, "", "--table t --hashes", "public.filled"),
+        ("", ROWS, "--table t", "public.filled"),
+        (KEY, through_root, "--publication p", "public.t"),
+    ] {
+        let schema = format!(
+            "{}; {setup}; {}; insert into filled values (7, 3, 70), (8, 3, 80)",
+            partitioned("t", key),
+            plain("filled", key)
+        );
+        let (record, _source) = recording(&schema.replace('@', "t"), flags).await;
+        record.server.execute(
+            "alter table t attach partition filled for values in (3); insert into t values (9, 3, 90); \
+             update t set v = 0 where id = 7",
+        );
+        let report = record.report("--strict", 1);
+        let unchecked = &report["unchecked"][0];
+        assert_eq!(unchecked["table"], table, "{report}");
+        assert!(unchecked["text"].to_string().contains("no recorded insert: 2 "), "{report}");
+
+        // pg_partman makes a partition in this way.
+        record.server.execute(
+            "create table next (like t including all); alter table t attach partition next default; \
+             insert into t values (10, 4, 0), (11, 4, 0); delete from t where id = 10; drop table t_1",
+        );
+        record.report(&accepting(&report), 0);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_table_that_is_published_first_brings_only_its_recorded_inserts_quietly() {
+    let schema = format!("{}; create publication p for table t", partitioned("t", KEY));
+    let (record, _source) = recording(&schema, "--publication p").await;
+    let publish = "alter publication p add table t_@";
+    let fill = "insert into t_@ values (7, @, 70)";
+    for (month, steps, code) in [("3", [publish, fill], 0), ("4", [fill, publish], 1)] {
+        let sql = format!("{}; {}", plain("t_@", KEY), steps.join("; "));
+        record.server.execute(&sql.replace('@', month));
+        let before = record.report("--strict", 0);
+        let attach = "alter table t attach partition t_@ for values in (@)";
+        record.server.execute(&attach.replace('@', month));
+        let report = record.report(&accepting(&before), code);
+        assert!(
+            lists(&report, &format!("public.t_{month}"), "a partition of public.t"),
+            "{report}"
+        );
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_partitioned_table_is_rotated_until_its_successor_gets_one_of_its_rows() {
+    let schema = format!("{}; {ROWS}", partitioned("@", KEY)).replace('@', "t");
+    let (record, _source) = recording(&schema, "--table t").await;
+    record.server.execute(&format!("{}; {SWAP}", partitioned("@_new", KEY)).replace('@', "t"));
+    let report = record.report("--strict", 0);
+    assert!(lists(&report, "public.t", "rotated"), "{report}");
+    record.server.execute("insert into t values (1, 1, 10), (2, 2, 1)");
+    assert_eq!(named(&record.report("", 1)), "changed t 2/2, deleted t 3/2");
 }

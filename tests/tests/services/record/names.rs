@@ -22,6 +22,12 @@ pub(super) async fn recording(sql: &str, flags: &str) -> (Record, Copying) {
     (record, source)
 }
 
+/// Whether a report lists a migration of this table with these words.
+pub(super) fn lists(report: &Value, table: &str, words: &str) -> bool {
+    let mut migrations = report["migrations"].as_array().expect("migrations").iter();
+    migrations.any(|it| it["table"] == table && it["text"].to_string().contains(words))
+}
+
 pub(super) fn accepting(report: &Value) -> String {
     format!("--strict --accept {}", report["block"])
 }
@@ -206,4 +212,88 @@ async fn an_empty_root_cannot_take_a_name_and_the_exception_of_a_root_covers_its
     record.report("--strict --except whole", 0);
     record.server.execute(&format!("alter table whole rename to old; {root}"));
     assert_eq!(record.report("--strict", 1)["unchecked"][0]["table"], "public.whole");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_name_between_two_renamings_publishes_no_other_table_and_the_audit_still_watches_it() {
+    let root = "create table t (like old including all) partition by range (id); \
+        alter table t attach partition copy default";
+    for second in [
+        "alter table copy rename to t",
+        "alter table old rename to t",
+        "alter table old rename to u",
+        root,
+    ] {
+        let sql = format!("{TABLE}; {COPY}; create table salaries as select 7 as id");
+        let record = Record::start(Release::Debian, &sql).await;
+        record.once("--table t");
+        for sql in ["alter table t rename to old", second] {
+            record.server.execute(sql);
+            record.once("");
+        }
+        record.server.execute("drop table if exists old; alter table salaries rename to old");
+        let _source = record.keep_recording("");
+        assert_eq!(record.report("--strict", 1)["unchecked"][0]["table"], "public.old", "{second}");
+        assert!(!record.outline().contains('7'), "{second}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn an_update_of_all_rows_after_a_swap_puts_each_edit_on_the_ledger() {
+    let full = "alter table t replica identity full";
+    let edit = format!("{EDIT}; insert into copy values (4, 40)");
+    for (identity, rows) in
+        [("", "added t 4, deleted t 3"), (full, "added t 4, changed t 2, deleted t 3")]
+    {
+        let (record, _source) = recording(&format!("{TABLE}; {full}"), "--table t").await;
+        record.server.execute(&format!("{COPY}; {edit}; {SWAP}; {identity}; update t set id = id"));
+        let report = record.report("--strict", 1);
+        assert_eq!(named(&report), rows);
+        assert!(lists(&report, "public.t", "another table has taken this name"), "{report}");
+        let (_, proved) = verify(&record, &prove(&record, "2", ""));
+        let events = proved["events"].as_array().expect("events").iter().map(|it| &it["event"]);
+        let versions = Vec::from_iter(events.map(|it| json!([it["op"], it["after"]["v"]])));
+        assert_eq!(json!(versions), json!([["r", 20], ["u", 1], ["r", 1]]));
+    }
+}
+
+fn rotation(archive: &str) -> String {
+    format!("alter table t rename to {archive}; create table t (like {archive} including all)")
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_rotation_is_a_migration_and_no_deletion() {
+    let keyless = TABLE.replace(" primary key", "");
+    for (table, flags) in
+        [(TABLE, "--table t"), (TABLE, "--table t --hashes"), (keyless.as_str(), "--table t")]
+    {
+        let (record, _source) = recording(table, flags).await;
+        record.server.execute(&format!("{}; insert into t values (4, 40)", rotation("first")));
+        let report = record.report("--strict", 0);
+        assert!(lists(&report, "public.t", "rotated"), "{report}");
+        for sql in rotation("second").split(';') {
+            record.server.execute(sql);
+            record.report("--strict", 0);
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_rotation_hides_neither_an_edited_archive_nor_an_edited_successor() {
+    let rewrite = "alter table old alter v type int using case id when 2 then 1 else v end";
+    for (trick, rows) in [
+        (rewrite, "changed old 2"),
+        ("insert into t values (1, 10), (2, 1)", EDITED),
+        ("drop table old", "deleted t 1, deleted t 2, deleted t 3"),
+    ] {
+        let (record, _source) = recording(TABLE, "--table t").await;
+        record.server.execute(&format!("{}; {trick}", rotation("old")));
+        let report = record.report("", 1);
+        assert_eq!(named(&report), rows);
+        record.report(&accepting(&report), 0);
+    }
 }

@@ -81,7 +81,7 @@ async fn a_gap_says_that_a_partition_without_a_key_was_written_before_it_was_pub
     let record = Record::start(Release::Debian, &tables).await;
     record.once("--table log");
     // The trigger would publish each partition at once.
-    let trigger = record.server.ask("select evtname from pg_event_trigger");
+    let trigger = record.server.ask("select min(evtname::text) from pg_event_trigger");
     record.server.execute(&format!("alter event trigger {trigger} disable"));
     record.server.execute(&month(2));
     record.once("--table log");
@@ -89,5 +89,8 @@ async fn a_gap_says_that_a_partition_without_a_key_was_written_before_it_was_pub
     record.once("--table log");
     assert_eq!(record.outline(), "c2 publication_changed r3");
     let _source = record.keep_recording("--table log");
-    assert_eq!(record.report("--strict", 0)["migrations"][0]["table"], "public.log_3");
+    let report = record.report("", 0);
+    assert_eq!(report["migrations"][0]["table"], "public.log_3");
+    // An administrator who disables the trigger could add forged rows in the same way.
+    assert_eq!(report["unchecked"][0]["table"], "public.log_3");
 }

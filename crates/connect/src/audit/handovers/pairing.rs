@@ -1,13 +1,16 @@
 //! Pairs the rows that enter in a handover with those that have left, and reports the differences.
 //!
-//! After a swap every row needs a partner. Partitions also come and go in the ordinary way, so there a row needs one
-//! only if another row of its partition has one, which shows that the partition was copied.
+//! After a swap every row needs a partner, unless the swap is a rotation. Partitions also come and go in the ordinary
+//! way, so there a row needs one only if another row of its partition has one, which shows that it was copied.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::Arc;
 
 use super::passage::{Passage, Way};
+use super::rotations::ROTATED;
 use super::{Handovers, Side, later};
+use crate::audit::arrivals::Arrivals;
 use crate::audit::long_values::LongValues;
 use crate::audit::records::{Record, Tag};
 use crate::audit::sorter::Sorter;
@@ -25,15 +28,19 @@ struct Pairing<'a> {
     unidentified: BTreeSet<usize>,
     /// The handovers with rows that the audit cannot compare, each with the last block that shows one.
     unchecked: BTreeMap<usize, Stamp>,
+    /// The swaps that are rotations.
+    rotated: BTreeSet<usize>,
     /// The rows without partners.
     singles: Sorter,
 }
 
-/// Compares the passages that the collectors have filed.
+/// Compares the passages that the collectors have filed, except those of the `void` handovers.
 pub fn compare(
     handovers: &Handovers,
+    void: &BTreeSet<usize>,
     passages: Sorter,
     long_values: &LongValues,
+    arrivals: &mut Arrivals,
     outcome: &mut Outcome,
 ) -> io::Result<()> {
     let mut pairing = Pairing {
@@ -44,6 +51,7 @@ pub fn compare(
         seen: BTreeSet::new(),
         unidentified: BTreeSet::new(),
         unchecked: BTreeMap::new(),
+        rotated: BTreeSet::new(),
         singles: Sorter::default(),
     };
     let mut identity = (0, String::new());
@@ -56,6 +64,9 @@ pub fn compare(
             identity = (record.table, record.key.to_owned());
         }
         let mut passage: Passage = serde_json::from_slice(record.body)?;
+        if void.contains(&pairing.side(&passage).handover) {
+            continue;
+        }
         pairing.seen.insert((passage.side, passage.way));
         match record.tag {
             Tag::Salt if passage.way == Way::Inserted => {}
@@ -71,7 +82,9 @@ pub fn compare(
         }
     }
     left.iter().try_for_each(|(old, stamp)| pairing.keep_single(old, *stamp))?;
+    pairing.report_rotations();
     pairing.report_singles()?;
+    pairing.count_arrivals(void, arrivals);
     pairing.report_unchecked();
     Ok(())
 }
@@ -158,9 +171,44 @@ impl<'a> Pairing<'a> {
     fn needs_partners(&self, index: usize, way: Way) -> Option<Stamp> {
         let side = &self.handovers.sides[index];
         let swap = self.handovers.all[side.handover].swap.as_ref().filter(|swap| {
-            way == Way::Left || (way == Way::Brought && side.stay.begin.earliest <= swap.seq)
+            (way == Way::Left && !self.rotated.contains(&side.handover))
+                || (way == Way::Brought && side.stay.begin.earliest <= swap.seq)
         });
         swap.map(|it| it.stamp).or_else(|| self.copied.get(&(index, way)).copied())
+    }
+
+    /// Lists the swaps in which the earlier table stays recorded, and the new one has none of its rows.
+    fn report_rotations(&mut self) {
+        let Handovers { all, sides, .. } = self.handovers;
+        let copies = self.copied.keys().map(|it| &it.0).chain(&self.unidentified);
+        let copies = BTreeSet::from_iter(copies.map(|side| sides[*side].handover));
+        for (side, _) in self.seen.iter().filter(|it| it.1 == Way::Left) {
+            let index = sides[*side].handover;
+            if let Some(swap) = all[index].swap.as_ref().filter(|it| it.is_put_aside)
+                && !copies.contains(&index)
+                && self.rotated.insert(index)
+            {
+                self.outcome.migrate(all[index].name.clone(), swap.stamp, ROTATED.to_owned());
+            }
+        }
+    }
+
+    /// Counts the rows of the filled partitions that no handover has compared as copies.
+    fn count_arrivals(&mut self, void: &BTreeSet<usize>, arrivals: &mut Arrivals) {
+        let Handovers { filled, sides, .. } = self.handovers;
+        for partition in filled {
+            let is_compared = sides.iter().enumerate().any(|(index, side)| {
+                Arc::ptr_eq(&side.history, &partition.history)
+                    && side.seq == partition.seq
+                    && !side.is_leaving
+                    && !void.contains(&side.handover)
+                    && self.needs_partners(index, Way::Brought).is_some()
+            });
+            if !is_compared {
+                let name = partition.history.entry.present_name().to_string();
+                arrivals.add(&name, partition.rows, partition.stamp, self.outcome);
+            }
+        }
     }
 
     fn report_singles(&mut self) -> io::Result<()> {
@@ -188,7 +236,7 @@ impl<'a> Pairing<'a> {
         Ok(())
     }
 
-    /// Whether a partition whose rows have no partners may still be a copy of one that had left its root.
+    /// Whether rows that the audit cannot identify may hide that a partition is a copy of one that had left its root.
     fn may_be_copy(&self, index: usize, way: Way) -> bool {
         let new = &self.handovers.sides[index];
         if self.handovers.all[new.handover].swap.is_some() {
@@ -205,14 +253,7 @@ impl<'a> Pairing<'a> {
         }
         let is_hidden = self.unidentified.contains(&index)
             || earlier.iter().any(|(old, _)| self.unidentified.contains(old));
-        // The replay of a later era does not see the inserts that have filled the partition.
-        let sees_inserts =
-            new.history.era_at(new.stay.begin.earliest) == new.history.era_at(new.seq);
-        match way {
-            Way::Brought => sees_inserts || is_hidden,
-            Way::Filled => is_hidden,
-            Way::Left | Way::Inserted => false,
-        }
+        is_hidden && matches!(way, Way::Brought | Way::Filled)
     }
 
     fn report_unchecked(mut self) {
