@@ -6,6 +6,7 @@ import subprocess
 from collections import Counter
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 from harness.api import Failure, need, until
 from harness.node import Node, Program
@@ -15,6 +16,7 @@ from .plot import Step, Story
 from .server import Server
 
 ALL = "publish = 'insert, update, delete, truncate'"
+BROUGHT = "rows that have come with a partition"
 SETTINGS = "select string_agg(name || setting, ' ' order by name) from pg_settings where source = 'session'"
 IDENTITIES = "select relname, relreplident from pg_class where relname ~ '^t\\d' and relkind in ('r', 'p') order by 1"
 
@@ -34,6 +36,7 @@ class Play:
         """The number of events for each transaction."""
         self.anchor = ""
         self.is_quota_full = False
+        self.filled_partitions = 0
         is_own = self.setting.publication == "own"
         role = "postgres" if self.setting.superuser else "keeper" if is_own else "ledger"
         self.where = ["shop", server.url(role, "shop")]
@@ -170,7 +173,9 @@ class Play:
             if "|" in said and not said.startswith("0|"):
                 rows, transaction = map(int, said.split("|"))
                 self.changes[transaction] = (rows * step.events, step)
-        elif step.kind == "migrate":
+        elif step.kind == "attach":
+            self.filled_partitions += not self.both(step.sql)
+        elif step.kind in ("migrate", "hand_over"):
             self.both(step.sql)
             # A partition that ends before the source has copied it leaves no trace.
             self.changes = {
@@ -197,6 +202,17 @@ class Play:
         else:
             {"stop": self.stop, "start": self.start, "catch_up": self.catch_up, "check": self.check}[step.kind]()
 
+    def unexpected(self, findings: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        """Leaves out what the manual says that an audit cannot compare."""
+        expected = []
+        # Without the trigger, the first rows of a new partition without a key have no events.
+        publishes_late = self.setting.publication == "own" and (self.setting.begins_old or not self.setting.guarded)
+        if publishes_late or sum(BROUGHT in it["text"] for it in findings) == self.filled_partitions:
+            expected.append(BROUGHT)
+        if self.setting.hashes and any(step.kind == "hand_over" for step in self.story.steps):
+            expected.append("lacks the values or salts")
+        return [it for it in findings if not any(words in it["text"] for words in expected)]
+
     def check(self) -> None:
         self.raise_quota()
         self.start()
@@ -214,9 +230,9 @@ class Play:
         # PostgreSQL 14 can send the changes of a detached partition, and a crash can take back the advance of a slot.
         victims = [victim for transaction, victim in self.victims.items() if not recorded[transaction]]
         rows, findings = [json.dumps(row) for row in report["rows"]], report["problems"] + report["unchecked"]
-        # Without the trigger, the source cannot tell a new partition's first rows from those of an edited copy.
-        publishes_late = self.setting.publication == "own" and (self.setting.begins_old or not self.setting.guarded)
-        findings = [it for it in findings if not (publishes_late and "may be an edited copy" in it["text"])]
+        if sum(BROUGHT in it["text"] for it in findings) < self.filled_partitions:
+            raise Broken("a partition has brought rows unnoticed", findings)
+        findings = self.unexpected(findings)
         if (
             not victims
             and (rows or findings)

@@ -33,7 +33,10 @@ class Setting:
 @dataclass(frozen=True)
 class Step:
     kind: str
-    """`change`, `migrate`, `secret`, `stop`, `start`, `catch_up`, `crash`, `update`, `dump`, `quota` or `check`."""
+    """`change`, `migrate`, `secret`, `stop`, `start`, `catch_up`, `crash`, `update`, `dump`, `quota` or `check`.
+
+    Two more are migrations: `hand_over` moves rows to another record, and `attach` adds a partition with rows.
+    """
     sql: str = ""
     events: int = 1
     """The events for each row that a change returns."""
@@ -80,6 +83,10 @@ class Story:
     steps: list[Step]
 
 
+def like(target: str, origin: str) -> str:
+    return f"create table {target} (like {origin} including all excluding indexes)"
+
+
 def fill(target: str, origin: str) -> str:
     """Copies all rows, whatever columns the migrations have left."""
     columns = f"information_schema.columns where table_name = '{origin}' and is_generated = 'NEVER'"
@@ -116,9 +123,9 @@ class Author:
         self.count += 1
         return self.count
 
-    def partition(self, table: Table, month: int) -> str:
+    def partition(self, table: Table, month: int, root: str = "") -> str:
         name = table.partition(month)
-        sql = f"create table {name} partition of {table.name} for values in ({month});"
+        sql = f"create table {name} partition of {root or table.name} for values in ({month});"
         return sql + self.identity(table, name)
 
     def identity(self, table: Table, name: str) -> str:
@@ -187,33 +194,62 @@ class Author:
         table.key, table.is_rekeyed = "id, month" if sql.endswith(add) else "", True
         return sql
 
+    def vacate(self, table: Table, keeps: bool) -> str:
+        """Frees the names of a table and of its key."""
+        aside = f"aside{self.number()}"
+        sql = f"alter table {table.name} rename to {aside};" if keeps else f"drop table {table.name};"
+        return sql + f"alter index if exists {table.first_name}_key rename to {aside}_key;"
+
+    def equip(self, table: Table) -> str:
+        """Gives the table that has taken a name its key, its rights and its place in the user's publication."""
+        name, month = table.name, ", month" if table.is_partitioned else ""
+        sql = f"alter table {name} add constraint {table.first_name}_key primary key (id{month});" if table.key else ""
+        sql += self.identity(table, name)
+        sql += f"alter table {name} owner to app; grant select on {name} to ledger, auditor;"
+        return sql + (f"alter publication given add table {name};" if self.setting.publication != "own" else "")
+
     def replacement(self, table: Table, edit: str = "") -> str:
         """Puts a copy in the place of a table. `edit` changes the table `copy` before that."""
-        name, aside = table.name, f"aside{self.number()}"
-        sql = f"create table copy (like {name} including all excluding indexes); {fill('copy', name)} {edit}"
-        sql += self.random.choice([f"drop table {name};", f"alter table {name} rename to {aside};"])
-        key = f"{table.first_name}_key"
-        sql += f"alter index if exists {key} rename to {aside}_key;"
-        is_refilled = not edit and self.chance(0.4)
-        sql += (
-            f"create table {name} (like copy including all);" if is_refilled else f"alter table copy rename to {name};"
-        )
-        if table.key:
-            sql += f"alter table {name} add constraint {key} primary key (id);"
-        sql += (
-            self.identity(table, name) + f"alter table {name} owner to app; grant select on {name} to ledger, auditor;"
-        )
-        if self.setting.publication != "own":
-            sql += f"alter publication given add table {name};"
-        return sql + (f"{fill(name, 'copy')} drop table copy;" if is_refilled else "")
+        name = table.name
+        sql = f"{like('copy', name)}; {fill('copy', name)} {edit} {self.vacate(table, self.chance(0.5))}"
+        if not edit and self.chance(0.4):
+            return f"{sql} {like(name, 'copy')}; {self.equip(table)} {fill(name, 'copy')} drop table copy;"
+        return f"{sql} alter table copy rename to {name}; {self.equip(table)}"
+
+    def conversion(self, table: Table, edit: str = "") -> str:
+        """As `replacement`, with a copy that has partitions."""
+        table.is_partitioned = True
+        sql = f"{like('copy', table.name)} partition by list (month);"
+        for month in table.months:
+            sql += self.partition(table, month, "copy") + f"alter table {table.partition(month)} owner to app;"
+        sql += f"{fill('copy', table.name)} {edit} {self.vacate(table, self.chance(0.5))}"
+        return f"{sql} alter table copy rename to {table.name}; {self.equip(table)}"
+
+    def rotation(self, table: Table) -> str:
+        table.victims.clear()
+        sql = f"{like('copy', table.name)}; {self.vacate(table, keeps=True)}"
+        return f"{sql} alter table copy rename to {table.name}; {self.equip(table)}"
 
     def swap(self, table: Table) -> list[Step]:
         # The source watches a name from the time at which it has seen it.
         steps = [Step("catch_up"), Step(self.random.choice(["start", "stop"]))]
-        steps.append(Step("migrate", self.replacement(table)))
+        if self.chance(0.3):
+            # The manual asks for a pause of the writes until the source has copied the partitions.
+            return [*steps, Step("hand_over", self.conversion(table)), Step("check")]
+        if not table.has_secret and self.chance(0.3):
+            steps.append(Step("hand_over", self.rotation(table)))
+        else:
+            steps.append(Step("migrate", self.replacement(table)))
         if self.setting.guarded or self.setting.publication != "own":
             steps += [self.change(table) for _ in range(self.random.randrange(3))]
         return [*steps, Step("check")]
+
+    def attachment(self, table: Table) -> list[Step]:
+        month = self.number() + 1
+        name = table.partition(month)
+        sql = f"{like(name, table.name)}; insert into {name} (id, month) values ({3 * VICTIMS}, {month});"
+        sql += self.identity(table, name) + f"alter table {table.name} attach partition {name} for values in ({month})"
+        return [Step("attach", sql), Step("check")]
 
     def migration(self, table: Table) -> list[Step]:
         alter, fresh = f"alter table {table.name}", f"c{self.number()}"
@@ -264,8 +300,10 @@ class Author:
             choices += [end_partition, end_partition, lambda: f"truncate {table.partition(table.months[1])}"]
         if not table.has_secret:
             choices.append(truncate)
-        if table.is_plain and self.chance(0.2):
+        if table.is_plain and self.chance(0.3):
             return self.swap(table)
+        if table.is_partitioned and self.setting.publication != "root" and self.chance(0.05):
+            return self.attachment(table)
         if table.is_plain and self.chance(0.2):
             return [Step("migrate", self.rekey(table))]
         sql = self.random.choice(choices)()
@@ -280,7 +318,7 @@ class Author:
         way = self.random.choice(["publication", "slot", "rewrite", "partition", "swap"])
         if way == "swap" and table.is_plain:
             edit = self.random.choice([f"update copy set {amount} = {eight}", "delete from copy"])
-            sql = self.replacement(table, f"{edit} where id = {victim};")
+            sql = self.random.choice([self.replacement, self.conversion])(table, f"{edit} where id = {victim};")
             return [Step("catch_up"), Step("secret", sql, victim=victim), Step("check")]
         if way == "rewrite":
             using = f"case id when {victim} then {eight} else {amount} end"
