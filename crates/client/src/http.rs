@@ -103,6 +103,14 @@ impl ApiError {
         }
     }
 
+    /// The code of a refusal. Those of a proxy have none.
+    pub(crate) fn code(&self) -> Option<&str> {
+        match self {
+            Self::Refused { code, .. } if !code.is_empty() => Some(code),
+            _ => None,
+        }
+    }
+
     /// The line of the request that the node has refused, counted from 1.
     #[must_use]
     pub fn line(&self) -> Option<u64> {
@@ -340,13 +348,37 @@ impl Api {
         path: &str,
         limit: Duration,
     ) -> Result<reqwest::Response, ApiError> {
-        let request = self.http.get(format!("{}{path}", self.base)).timeout(Duration::MAX);
+        self.download_from(path, None, limit).await
+    }
+
+    /// As [`Self::download`], and asks for the range from `offset` on, if there is one.
+    pub(crate) async fn download_from(
+        &self,
+        path: &str,
+        offset: Option<usize>,
+        limit: Duration,
+    ) -> Result<reqwest::Response, ApiError> {
+        let mut request = self.http.get(format!("{}{path}", self.base)).timeout(Duration::MAX);
+        if let Some(offset) = offset {
+            request = request.header(reqwest::header::RANGE, format!("bytes={offset}-"));
+        }
         let response = self.within(limit, self.open(request)).await??;
         let status = response.status();
         if status.is_success() {
             return Ok(response);
         }
         Err(refusal(path, status, &self.body(response).await?))
+    }
+
+    /// The next part of a body that must not end yet.
+    pub(crate) async fn expected_part(
+        &self,
+        response: &mut reqwest::Response,
+        limit: Duration,
+    ) -> Result<bytes::Bytes, ApiError> {
+        let part = self.within(limit, response.chunk()).await?;
+        let part = part.map_err(|error| self.unreachable(&error))?;
+        part.ok_or_else(|| ApiError::lost(&self.base, "the answer ends early"))
     }
 
     /// Sends a PUT request whose body streams, and returns the body of the answer. `limit` is for its headers.
@@ -426,7 +458,7 @@ impl Api {
     }
 }
 
-fn parse<T: DeserializeOwned>(path: &str, answer: &RawResponse) -> Result<T, ApiError> {
+pub(crate) fn parse<T: DeserializeOwned>(path: &str, answer: &RawResponse) -> Result<T, ApiError> {
     serde_json::from_slice(&answer.body)
         .map_err(|error| ApiError::Unexpected { path: path.to_owned(), reason: error.to_string() })
 }

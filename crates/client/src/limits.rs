@@ -50,8 +50,25 @@ pub const MAX_NAMELESS: usize = 4096;
 /// Entries that a client asks for in one page of a verified list. With small values that is a few megabytes.
 pub const MAX_LISTED_AT_ONCE: usize = 10_000;
 
-/// Bytes of a stream that an upload keeps in memory, so that it can send them again. Most documents are smaller.
+/// Bytes of a stream that an upload keeps in memory, so that it can begin again after a restart of the node.
+/// Most documents are smaller.
 pub const MAX_KEPT_UPLOAD: usize = 16 * 1024 * 1024;
+
+/// Most bytes in one request of a large upload. At 100 Mbit/s, a round trip of 100 ms between two such requests adds 15 %.
+pub const MAX_UPLOAD_PART: usize = 8 * 1024 * 1024;
+
+/// The bytes to which such requests shrink. They take 16 s at the slowest rate that a node accepts.
+pub const MIN_UPLOAD_PART: usize = 16 * 1024;
+
+/// How often an upload begins again after the node has forgotten it. Behind a balancer that alternates between nodes,
+/// no attempt would succeed.
+pub const MAX_UPLOAD_RESTARTS: usize = 3;
+
+/// Small detached values in one request: as many as a node takes.
+pub const MAX_SMALL_UPLOADS: usize = 1024;
+
+/// Bytes of their JSON objects. With commas and the enclosing object they fit into the 1 MiB that a node takes.
+pub const MAX_SMALL_UPLOAD_BYTES: usize = 1022 * 1024;
 
 /// Most maps of which a signing client remembers that they are not detached. One transaction can write so many.
 pub const MAX_CLEAR_MAPS: usize = 1024;

@@ -7,7 +7,7 @@ use quorate_ledger::governance::detached::ERASED;
 use super::{Committed, Error, Group, Proved};
 use crate::KvApi;
 use crate::answers::detached::Copies;
-use crate::calls::detached::{Destination, Download, Reference, TransferError};
+use crate::calls::detached::{Destination, Download, Reference, TransferError, Uploader};
 
 /// Why a call about a detached value has failed.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -42,15 +42,21 @@ impl Group {
         KvApi::new(self.api.clone(), Some(&self.id.to_string()))
     }
 
+    /// Prepares the uploads of a write that has several detached values or an idempotency key, or that shows progress.
+    #[must_use]
+    pub fn uploader(&self) -> Uploader {
+        self.kv().uploader()
+    }
+
     /// Uploads a value, and returns its reference. [`Write::put`](super::Write::put) of [`Reference::encode`] then
-    /// writes it, also with a condition or beside other writes. Give the size if you know it.
+    /// writes it, also with a condition or beside other writes. [`Uploader::upload`] explains `source` and `size`.
     pub async fn upload(
         &self,
         to: Destination<'_>,
         source: impl Read + Send + 'static,
         size: Option<u64>,
     ) -> Result<Reference, TransferError> {
-        self.kv().upload(to, (source, size), None).await
+        self.uploader().upload(to, source, size).await
     }
 
     /// [`Self::upload`], and a write of the reference.

@@ -24,6 +24,11 @@ impl Retry {
         Self { patience, first_failure: None, pause: FIRST_PAUSE }
     }
 
+    /// Restores the whole patience, because the transfer has made progress.
+    pub(crate) const fn renew(&mut self) {
+        *self = Self::new(self.patience);
+    }
+
     /// How much of the patience is left.
     pub(crate) fn left(&self) -> Duration {
         self.patience.saturating_sub(self.first_failure.map_or(Duration::ZERO, |at| at.elapsed()))
@@ -36,7 +41,12 @@ impl Retry {
 
     /// Waits until the next attempt is due, or gives the error back if none follows.
     pub(crate) async fn after(&mut self, error: ApiError) -> Result<(), ApiError> {
-        if !self.follows(&error) {
+        if error.may_pass() { self.pause(error).await } else { Err(error) }
+    }
+
+    /// As [`Self::after`], for any error that the caller knows how to overcome.
+    pub(crate) async fn pause(&mut self, error: ApiError) -> Result<(), ApiError> {
+        if self.left().is_zero() {
             return Err(error);
         }
         self.first_failure.get_or_insert_with(Instant::now);

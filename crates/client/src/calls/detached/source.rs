@@ -1,85 +1,230 @@
-//! The source of an upload, which a repeated upload must read from its beginning.
+//! Reads and hashes the bytes of an upload on another thread, and keeps those that the client may have to send again.
 
-use std::any::Any;
-use std::fs::File;
-use std::io::{self, Read, Seek as _, SeekFrom};
+use std::fmt::Display;
+use std::io::{self, Read};
+use std::time::Duration;
 
-/// A reader that can go back to where it began: in a file by seeking, and otherwise by keeping what it has read.
-pub(super) struct Source<R> {
+use quorate_ledger::encoding::limits::MAX_SMALL_BLOB;
+use quorate_ledger::governance::detached::{MAX_DETACHED_VALUE, PIECE, PieceHashes, is_large};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+use super::TransferError;
+use super::file::FileReader;
+use crate::limits::{MAX_KEPT_UPLOAD, MAX_UPLOAD_PART};
+
+/// How long a part waits for a slow source. A node of release 0.5.0 ends an upload after 25 s without a byte.
+const LINGER: Duration = Duration::from_secs(3);
+/// The most bytes of one read: the capacity of a pipe.
+const CHUNK: usize = 64 * 1024;
+
+fn unreadable(why: impl Display) -> TransferError {
+    TransferError::Source(why.to_string())
+}
+
+/// The hashes of a source's pieces. It gives each piece to `take`, and ends early if that returns `false`.
+pub fn hash_pieces(
+    mut source: impl Read,
+    mut take: impl FnMut(Vec<u8>) -> bool,
+) -> Result<PieceHashes, TransferError> {
+    let mut hashes = PieceHashes::default();
+    loop {
+        let mut piece = Vec::with_capacity(PIECE);
+        source.by_ref().take(PIECE as u64).read_to_end(&mut piece).map_err(unreadable)?;
+        if hashes.size() + piece.len() as u64 > MAX_DETACHED_VALUE {
+            return Err(TransferError::TooLarge);
+        }
+        hashes.add(&piece);
+        let is_last = piece.len() < PIECE;
+        if !take(piece) || is_last {
+            return Ok(hashes);
+        }
+    }
+}
+
+/// What the reading thread reports.
+enum Chunk {
+    Bytes(Vec<u8>),
+    End(Result<PieceHashes, TransferError>),
+}
+
+/// Passes on the bytes of each read at once, because a slow pipe can take minutes to fill a piece.
+struct Tee<R> {
     reader: R,
-    way_back: WayBack,
+    chunks: mpsc::Sender<Chunk>,
 }
 
-enum WayBack {
-    /// The position at which the file began.
-    Seek(u64),
-    /// All bytes that the reader has given, while they are not more than `most`.
-    Kept {
-        bytes: Vec<u8>,
-        position: usize,
-        most: usize,
-    },
-    Lost,
-}
-
-fn as_file(reader: &mut dyn Any) -> Option<&mut File> {
-    reader.downcast_mut()
-}
-
-impl<R: Read + 'static> Source<R> {
-    /// Keeps up to `most` bytes of a reader that cannot seek.
-    pub(super) fn new(mut reader: R, most: usize) -> Self {
-        let way_back = match as_file(&mut reader).map(File::stream_position) {
-            Some(Ok(start)) => WayBack::Seek(start),
-            _ => WayBack::Kept { bytes: Vec::new(), position: 0, most },
-        };
-        Self { reader, way_back }
-    }
-
-    /// The source at its beginning; `None` if its first bytes are gone.
-    pub(super) fn rewound(mut self) -> Option<Self> {
-        match &mut self.way_back {
-            WayBack::Seek(start) => {
-                as_file(&mut self.reader)?.seek(SeekFrom::Start(*start)).ok()?;
-            }
-            WayBack::Kept { position, .. } => *position = 0,
-            WayBack::Lost => return None,
-        }
-        Some(self)
-    }
-}
-
-impl<R: Read> Read for Source<R> {
+impl<R: Read> Read for Tee<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let WayBack::Kept { bytes, position, most } = &mut self.way_back else {
-            return self.reader.read(buffer);
-        };
-        if *position < bytes.len() {
-            let length = (&bytes[*position..]).read(buffer)?;
-            *position += length;
-            return Ok(length);
+        let most = buffer.len().min(CHUNK);
+        let length = self.reader.read(&mut buffer[..most])?;
+        let sent = self.chunks.blocking_send(Chunk::Bytes(buffer[..length].to_vec()));
+        sent.map(|()| length).map_err(|_| io::ErrorKind::BrokenPipe.into())
+    }
+}
+
+/// Starts a thread that reads the next part while the present part travels.
+fn read_ahead(reader: impl Read + Send + 'static) -> mpsc::Receiver<Chunk> {
+    let (chunks, received) = mpsc::channel(MAX_UPLOAD_PART / CHUNK);
+    tokio::task::spawn_blocking(move || {
+        let mut tee = Tee { reader, chunks };
+        let hashed = hash_pieces(&mut tee, |_| true);
+        drop(tee.chunks.blocking_send(Chunk::End(hashed)));
+    });
+    received
+}
+
+/// What a source has at an offset.
+pub(super) enum Part {
+    /// Empty while a slow source gives nothing.
+    Bytes(Vec<u8>),
+    /// The value ends here, and has these hashes.
+    End(PieceHashes),
+}
+
+/// The bytes of an upload. The caller asks for [parts](Self::part) at offsets that never fall, or [rewinds](Self::rewind).
+pub(super) struct Source {
+    chunks: mpsc::Receiver<Chunk>,
+    /// The source at its beginning, if it is a file.
+    file: Option<FileReader>,
+    size: Option<u64>,
+    /// The bytes from the offset `start` on that the thread has given.
+    window: Vec<u8>,
+    start: u64,
+    /// Present when the thread has reached the end.
+    hashes: Option<PieceHashes>,
+}
+
+impl Source {
+    /// Begins to read. The source fails unless it has exactly the `stated` size.
+    pub fn open(
+        mut reader: impl Read + Send + 'static,
+        stated: Option<u64>,
+    ) -> Result<Self, TransferError> {
+        let file = FileReader::of(&mut reader).map_err(unreadable)?;
+        if stated.is_none() && file.as_ref().is_some_and(FileReader::is_used_up) {
+            return Err(unreadable("the file is already at its end; rewind it, or open it again"));
         }
-        let length = self.reader.read(buffer)?;
-        if bytes.len() + length > *most {
-            self.way_back = WayBack::Lost;
-        } else {
-            bytes.extend_from_slice(&buffer[..length]);
-            *position += length;
+        // The small lengths of the files in /proc and /sys say nothing about their contents.
+        let size = stated.or(file.as_ref().map(FileReader::left).filter(|left| is_large(*left)));
+        if size.is_some_and(|size| size > MAX_DETACHED_VALUE) {
+            return Err(TransferError::TooLarge);
         }
-        Ok(length)
+        let chunks = file.clone().map_or_else(|| read_ahead(reader), read_ahead);
+        Ok(Self { chunks, file, size, window: Vec::new(), start: 0, hashes: None })
+    }
+
+    /// The value's size, if the client has known it from the beginning.
+    pub const fn size(&self) -> Option<u64> {
+        self.size
+    }
+
+    /// How many bytes the source has given.
+    pub const fn given(&self) -> u64 {
+        self.start + self.window.len() as u64
+    }
+
+    /// Whether the source has ended without a byte, and neither a file nor a stated size confirms that the value is empty.
+    pub const fn may_be_used_up(&self) -> bool {
+        self.hashes.is_some() && self.given() == 0 && self.file.is_none() && self.size.is_none()
+    }
+
+    /// The whole value, if it is not [large](is_large). Call it before the first part.
+    pub async fn small(&mut self) -> Result<Option<Vec<u8>>, TransferError> {
+        if self.size.is_some_and(is_large) {
+            return Ok(None);
+        }
+        self.fill(MAX_SMALL_BLOB + 1).await?;
+        Ok(self.hashes.is_some().then(|| self.window.clone()))
+    }
+
+    /// Up to `most` bytes from `offset` on, which must not exceed [`Self::given`].
+    pub async fn part(&mut self, offset: u64, most: usize) -> Result<Part, TransferError> {
+        if self.file.is_some() || self.given() > MAX_KEPT_UPLOAD as u64 {
+            self.window.drain(..(offset - self.start) as usize);
+            self.start = offset;
+        }
+        timeout(LINGER, self.fill(offset + most as u64)).await.unwrap_or(Ok(()))?;
+        let rest = &self.window[(offset - self.start) as usize..];
+        Ok(match &self.hashes {
+            Some(hashes) if rest.is_empty() => Part::End(hashes.clone()),
+            _ => Part::Bytes(rest[..rest.len().min(most)].to_vec()),
+        })
+    }
+
+    /// Lets the next part begin at offset 0, unless the first bytes are gone.
+    pub fn rewind(&mut self) -> bool {
+        if let Some(file) = self.file.clone() {
+            self.chunks = read_ahead(file);
+            self.window.clear();
+            self.start = 0;
+            self.hashes = None;
+        }
+        self.start == 0
+    }
+
+    /// Waits until the source has given so many bytes, or has ended. Cancelling the call loses no byte.
+    async fn fill(&mut self, wanted: u64) -> Result<(), TransferError> {
+        while self.hashes.is_none() && self.given() < wanted {
+            match self.chunks.recv().await.ok_or_else(|| unreadable("its reader has panicked"))? {
+                Chunk::Bytes(bytes) => self.window.extend_from_slice(&bytes),
+                Chunk::End(hashed) => self.hashes = Some(hashed?),
+            }
+            self.check_size()?;
+        }
+        Ok(())
+    }
+
+    fn check_size(&self) -> Result<(), TransferError> {
+        let given = self.given();
+        match self.size {
+            Some(size) if given > size => {
+                Err(unreadable(format!("it has more than the stated {size} bytes")))
+            }
+            Some(size) if given < size && self.hashes.is_some() => {
+                Err(unreadable(format!("it ends after {given} of the stated {size} bytes")))
+            }
+            _ if given > MAX_DETACHED_VALUE => Err(TransferError::TooLarge),
+            _ => Ok(()),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write as _;
+
     use super::*;
 
-    #[test]
-    fn a_stream_begins_again_only_while_all_its_bytes_are_kept() {
-        let mut source = Source::new(&b"invoice"[..], 4);
-        source.read_exact(&mut [0; 4]).expect("read");
-        let mut source = source.rewound().expect("four bytes are kept");
-        assert_eq!(io::read_to_string(&mut source).expect("read"), "invoice");
-        assert!(source.rewound().is_none());
+    #[tokio::test]
+    async fn a_stream_takes_bounded_memory_and_begins_again_only_while_it_is_kept() {
+        for (size, is_kept) in [(MAX_KEPT_UPLOAD, true), (2 * MAX_KEPT_UPLOAD, false)] {
+            let mut source = Source::open(io::repeat(7).take(size as u64), None).expect("a stream");
+            let mut offset = 0;
+            while let Part::Bytes(bytes) = source.part(offset, PIECE).await.expect("read") {
+                offset += bytes.len() as u64;
+                assert!(source.window.len() <= MAX_KEPT_UPLOAD + PIECE + CHUNK);
+            }
+            assert_eq!(offset, size as u64);
+            assert_eq!(source.rewind(), is_kept);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_source_must_have_its_stated_size() {
+        for stated in [0, 6, 7, 8] {
+            let mut source = Source::open(&b"invoice"[..], Some(stated)).expect("a stream");
+            assert_eq!(source.small().await.is_ok(), stated == 7);
+        }
+    }
+
+    #[tokio::test]
+    #[ignore = "slow"]
+    async fn a_part_does_not_wait_until_a_slow_pipe_has_filled_it() {
+        let (reader, mut writer) = io::pipe().expect("a pipe");
+        writer.write_all(b"first").expect("written");
+        let mut source = Source::open(reader, None).expect("a stream");
+        source.fill(5).await.expect("read");
+        assert!(matches!(source.part(0, PIECE).await, Ok(Part::Bytes(bytes)) if bytes == b"first"));
     }
 }
