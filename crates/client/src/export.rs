@@ -24,7 +24,7 @@ mod verifying;
 pub use self::check::{Checked, FileCounts, Summary};
 pub use self::error::ExportError;
 pub use self::lines::{BASE64, ENCODING};
-pub use self::record::{Outcome, Record, Start};
+pub use self::record::{Outcome, Place, Record, Start};
 pub use self::rows::{EntryFacts, HolderFacts, Recording};
 pub use self::saving::{UnprovedCounts, save, save_unproved};
 pub use self::verifying::{is_export, verify};

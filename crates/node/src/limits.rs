@@ -243,6 +243,9 @@ pub const MAX_PINNED_STATES: usize = 16;
 /// Exports that a node makes at once. Each takes a thread, and keeps the rows that later blocks replace.
 pub const MAX_EXPORTS: usize = 2;
 
+/// Exports of a group that callers can resume: the running ones, and as many interrupted ones. Each keeps such rows.
+pub const MAX_KEPT_EXPORTS: usize = 2 * MAX_EXPORTS;
+
 /// Rows after which a page of an export ends. With their paths in the state tree, small rows then take about 2 MiB.
 pub const MAX_EXPORTED_ROWS: usize = 4096;
 

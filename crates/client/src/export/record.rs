@@ -81,6 +81,15 @@ pub enum Outcome {
     Damaged,
 }
 
+/// How much of an export has arrived. It counts pieces apart, because a file can be erased or repaired between two requests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Place {
+    /// The records that are no pieces.
+    pub records: u64,
+    /// The pieces after the last of these records.
+    pub pieces: u32,
+}
+
 impl Record {
     /// Writes the record's line.
     pub fn write(&self, out: &mut dyn Write) -> io::Result<()> {

@@ -4,6 +4,7 @@ mod all_blocks;
 mod bulk;
 mod current;
 mod door;
+pub(crate) mod exports;
 mod generations;
 mod keeper;
 mod lag;
@@ -118,6 +119,7 @@ pub struct Group {
     pub key_index: SharedIndex,
     /// The states of lists that have further pages.
     pub pins: Pins,
+    pub(crate) exports: exports::KeptExports,
     author: Arc<Author>,
     signer: Arc<BatchSigner>,
     intake: bulk::Intake,

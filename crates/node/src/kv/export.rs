@@ -1,17 +1,17 @@
 //! Makes the records of an [export](quorate_client::export) from one state and this node's own blobs.
 //!
 //! An export asks no peer and needs no membership. It opens the blobs of a restored node that has not caught up, so
-//! only the node's operator may ask for one. It is one stream, because it can take longer than a node keeps a state
-//! between two requests.
+//! only the node's operator may ask for one. It is one stream, which a caller with a ticket can resume.
 
 mod files;
+mod output;
 mod proved;
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use quorate_client::export::Record;
+use quorate_client::export::{Place, Record};
 use quorate_ledger::chain::anchor::Anchor;
 use quorate_ledger::chain::group::Encryption;
 use quorate_ledger::governance::detached;
@@ -21,10 +21,11 @@ use quorate_ledger::state::{SYSTEM, State};
 use quorate_storage::blobs::BlobStore;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use self::proved::Proved;
+use self::output::Output;
 use super::prover::{self, ProveError, Question, Subject, Unproved};
 use crate::detached::DetachedError;
 use crate::groups::blocks::Group;
+use crate::groups::blocks::exports::{Contents, ExportedState};
 use crate::limits::MAX_EXPORTS;
 
 static UNDER_WAY: Semaphore = Semaphore::const_new(MAX_EXPORTS);
@@ -44,23 +45,42 @@ pub enum NoExport {
     /// See [`MAX_EXPORTS`].
     #[error("this node is already making {MAX_EXPORTS} exports")]
     Busy,
+    /// The node keeps no export under the caller's ticket.
+    #[error("the node cannot resume this export: it has restarted, or the pause was too long")]
+    Forgotten,
 }
 
 /// An export whose block is chosen.
 pub struct Export {
     group: Arc<Group>,
-    /// `None` for [`Self::unproved`].
-    proved: Option<Proved>,
+    contents: Arc<Contents>,
     /// `None` if the group has no detached values.
     blobs: Option<BlobStore>,
     _permit: SemaphorePermit<'static>,
 }
 
-async fn blobs_of(group: &Group) -> Result<BlobStore, DetachedError> {
-    group.detached.store_for_operator().await.map(|store| BlobStore::clone(&store))
-}
-
 impl Export {
+    async fn of(
+        group: Arc<Group>,
+        contents: Arc<Contents>,
+        permit: SemaphorePermit<'static>,
+    ) -> Result<Self, NoExport> {
+        let has_blobs = match &*contents {
+            Contents::Proved(proved) => {
+                group.descriptor().encryption != Encryption::Private
+                    && detached::applies(proved.present.state())
+            }
+            Contents::Unproved(_) => true,
+        };
+        let blobs = if has_blobs {
+            let store = group.detached.store_for_operator().await?;
+            Some(BlobStore::clone(&store))
+        } else {
+            None
+        };
+        Ok(Self { group, contents, blobs, _permit: permit })
+    }
+
     /// Begins an export of these maps after the node's last block, or of all maps if the set is empty.
     pub async fn begin(
         group: Arc<Group>,
@@ -85,43 +105,52 @@ impl Export {
         if let Some(map) = unknown {
             return Err(NoExport::NoMap(map.clone()));
         }
-        let has_blobs =
-            group.descriptor().encryption != Encryption::Private && detached::applies(state);
-        let blobs = if has_blobs { Some(blobs_of(&group).await?) } else { None };
         let holder = group.keys().member.public();
-        let proved = Some(Proved { block, present, holder, maps });
-        Ok(Self { group, proved, blobs, _permit: permit })
+        let contents = Contents::Proved(Box::new(ExportedState { block, present, holder, maps }));
+        Self::of(group, Arc::new(contents), permit).await
     }
 
     /// Begins an export of the written blobs that the node's state lacks. The node needs no state for that.
     pub async fn unproved(group: Arc<Group>) -> Result<Self, NoExport> {
         let permit = UNDER_WAY.try_acquire().map_err(|_| NoExport::Busy)?;
-        let blobs = Some(blobs_of(&group).await?);
-        Ok(Self { group, proved: None, blobs, _permit: permit })
+        Self::of(group, Arc::new(Contents::Unproved(OnceLock::new())), permit).await
     }
 
-    /// Writes all records. The call blocks, and holds one page of rows and one piece of a file at a time.
-    pub fn write(self, out: &mut dyn Write) -> io::Result<()> {
-        if let Some(proved) = &self.proved {
-            proved.write(self.blobs.as_ref(), out)?;
-        }
-        let mut unproved = 0;
-        if let Some(blobs) = &self.blobs {
-            let state = self.latest_state();
-            for id in files::unproved(&state, blobs) {
-                unproved += 1;
-                if self.proved.is_none() {
-                    files::write_unproved(blobs, &id, out)?;
-                }
+    /// Lets later requests [resume](Self::resume) this export.
+    pub fn keep(&self, ticket: u32) {
+        self.group.exports.keep(ticket, Arc::clone(&self.contents));
+    }
+
+    /// The export that the group keeps under this ticket.
+    pub async fn resume(group: Arc<Group>, ticket: u32) -> Result<Self, NoExport> {
+        let contents = group.exports.get(ticket).ok_or(NoExport::Forgotten)?;
+        let permit = UNDER_WAY.try_acquire().map_err(|_| NoExport::Busy)?;
+        Self::of(group, contents, permit).await
+    }
+
+    /// Writes the records from a place on. The call blocks, and holds one page of rows and one piece of a file at a time.
+    pub fn write(self, from: Place, out: &mut dyn Write) -> io::Result<()> {
+        let mut output = Output::new(out, from);
+        let unproved = match (&*self.contents, self.blobs.as_ref()) {
+            (Contents::Proved(proved), blobs) => {
+                proved.write(blobs, &mut output)?;
+                let state = self.latest_state().unwrap_or_else(|| proved.present.state().clone());
+                blobs.map_or(0, |blobs| files::unproved(&state, blobs).count())
             }
-        }
-        Record::End { unproved }.write(out)?;
+            (Contents::Unproved(ids), Some(blobs)) => {
+                let state = self.latest_state().unwrap_or_default();
+                let ids = ids.get_or_init(|| files::unproved(&state, blobs).collect());
+                ids.iter().try_for_each(|id| files::write_unproved(blobs, id, &mut output))?;
+                ids.len()
+            }
+            (Contents::Unproved(_), None) => 0,
+        };
+        Record::End { unproved: unproved as u64 }.write(out)?;
         out.flush()
     }
 
     /// The state with which the node compares its blobs. That of the export's block lacks the writes during the export.
-    fn latest_state(&self) -> State {
-        let latest = self.group.permissions().map(|known| known.state().clone());
-        latest.or_else(|| Some(self.proved.as_ref()?.present.state().clone())).unwrap_or_default()
+    fn latest_state(&self) -> Option<State> {
+        self.group.permissions().map(|known| known.state().clone())
     }
 }

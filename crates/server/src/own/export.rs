@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Write};
+use std::str::FromStr;
 
 use axum::Extension;
 use axum::extract::{Path, RawQuery, State};
 use axum::response::Response;
+use quorate_client::export::Place;
 use quorate_node::groups::{AskError, Hosted};
 use quorate_node::kv::export::{Export, NoExport};
 use quorate_node::kv::prover::{ProveError, Unproved};
@@ -24,9 +26,11 @@ use crate::{ApiError, Context};
 pub fn endpoints() -> Vec<Endpoint> {
     vec![endpoint!(GET "/api/v1/group/{gid}/export", Chain, take,
         "The values of all or some maps after the last block, and this member's detached values, with proofs",
-        [may("map", Texts), may("anchor", Text), may("unproved", Boolean)];
+        [may("map", Texts), may("anchor", Text), may("unproved", Boolean),
+         may("ticket", Integer), may("records", Integer), may("pieces", Integer)];
         strict().act("export data").gives(Bytes).refusals(&[409])
-        .note("the records that `quorate kv export` saves; unproved: only the detached values that the node's ledger lacks"))]
+        .note("the records that `quorate kv export` saves; unproved: only the detached values that the node's ledger lacks; \
+               with the random ticket of an earlier request, the node resumes that export after so many records and pieces"))]
 }
 
 const NO_LEDGER: &str = "let the node catch up, or restore a backup that was made with `--ledgers all`; \
@@ -51,6 +55,7 @@ impl From<NoExport> for ApiError {
             NoExport::Unproved(error) => error.into(),
             NoExport::Detached(error) => Refusal::from(error).into_api(),
             NoExport::NoMap(_) => Self::missing(message).hint("`quorate kv maps` lists the maps"),
+            NoExport::Forgotten => Self::missing(message).hint("begin a new export"),
             NoExport::Busy => {
                 Self::unavailable("overloaded", message).hint("try again when one has ended")
             }
@@ -78,6 +83,11 @@ impl Write for Guarded {
     }
 }
 
+fn number<T: FromStr>(params: &Params, name: &str) -> Result<Option<T>, ApiError> {
+    let read = params.get(name).map(str::parse::<T>).transpose();
+    read.map_err(|_| ApiError::invalid(format!("{name} is no number from 0, or is too large")))
+}
+
 /// `GET /api/v1/group/:gid/export`
 async fn take(
     State(ctx): State<Context>,
@@ -100,14 +110,29 @@ async fn take(
     }
     let maps = BTreeSet::from_iter(params.all("map"));
     let anchor = params.get("anchor").map(anchor_of).transpose()?;
-    let export = match params.flag("unproved", false)? {
-        false => Export::begin(group, maps, anchor).await?,
-        true if maps.is_empty() && anchor.is_none() => Export::unproved(group).await?,
-        true => return Err(ApiError::invalid("unproved takes neither map nor anchor")),
+    let is_unproved = params.flag("unproved", false)?;
+    if is_unproved && (!maps.is_empty() || anchor.is_some()) {
+        return Err(ApiError::invalid("unproved takes neither map nor anchor"));
+    }
+    let ticket = number::<u32>(&params, "ticket")?;
+    let from = Place {
+        records: number(&params, "records")?.unwrap_or_default(),
+        pieces: number(&params, "pieces")?.unwrap_or_default(),
     };
+    let export = if from != Place::default() {
+        let ticket = ticket.ok_or_else(|| ApiError::invalid("records and pieces need a ticket"))?;
+        Export::resume(group, ticket).await?
+    } else if is_unproved {
+        Export::unproved(group).await?
+    } else {
+        Export::begin(group, maps, anchor).await?
+    };
+    if let Some(ticket) = ticket {
+        export.keep(ticket);
+    }
     Ok(download(move |sender| {
         let body = Guarded { body: BodyWriter(sender.clone()), ctx, caller };
-        if let Err(error) = export.write(&mut BufWriter::with_capacity(1 << 16, body)) {
+        if let Err(error) = export.write(from, &mut BufWriter::with_capacity(1 << 16, body)) {
             tracing::warn!(%error, "an export was not finished");
             let _ = sender.blocking_send(Err(error));
         }

@@ -277,6 +277,7 @@ impl Group {
             invitation: opening.invitation,
             key_index: Arc::default(),
             pins: super::Pins::default(),
+            exports: super::exports::KeptExports::default(),
             sent_proposals: Mutex::default(),
             rounds: super::current::Rounds::default(),
             detached,

@@ -1,6 +1,6 @@
 //! Writes the bytes of blobs into an export. A blob that the store cannot read fails alone.
 
-use std::io::{self, Write};
+use std::io;
 
 use quorate_client::export::{Outcome, Record};
 use quorate_crypto::hash::Digest;
@@ -8,6 +8,8 @@ use quorate_ledger::governance::detached::{BlobId, BlobIndex as _};
 use quorate_ledger::state::State;
 use quorate_replica::detached::{Holding, Inventory};
 use quorate_storage::blobs::BlobStore;
+
+use super::output::Output;
 
 /// The blobs that a write has named, or may have named, and that the state lacks.
 ///
@@ -23,31 +25,35 @@ pub fn unproved<'a>(state: &'a State, blobs: &'a BlobStore) -> impl Iterator<Ite
 }
 
 /// Writes the pieces of a blob, and the record that ends them.
-pub fn write(blobs: &BlobStore, id: &BlobId, out: &mut dyn Write) -> io::Result<()> {
+pub fn write(blobs: &BlobStore, id: &BlobId, out: &mut Output<'_>) -> io::Result<()> {
     let outcome = match write_pieces(blobs, id, out)? {
         Some(salt) => Outcome::Saved { salt },
         None if Holding::of(blobs, id) == Holding::Missing => Outcome::Missing,
         None => Outcome::Damaged,
     };
-    Record::File(outcome).write(out)
+    out.record(|| Record::File(outcome))
 }
 
 /// As [`write()`], for a blob that no entry describes.
-pub fn write_unproved(blobs: &BlobStore, id: &BlobId, out: &mut dyn Write) -> io::Result<()> {
+pub fn write_unproved(blobs: &BlobStore, id: &BlobId, out: &mut Output<'_>) -> io::Result<()> {
     let place = hex::encode(id.series.place);
     let writer = hex::encode(id.series.writer);
-    Record::Unproved { place, writer, size: id.size }.write(out)?;
+    out.record(|| Record::Unproved { place, writer, size: id.size })?;
     write(blobs, id, out)
 }
 
-/// Returns the blob's salt if the store has given all pieces.
-fn write_pieces(blobs: &BlobStore, id: &BlobId, out: &mut dyn Write) -> io::Result<Option<Digest>> {
+/// Returns the blob's salt if the caller lacks the file's end, and the store has given all remaining pieces.
+fn write_pieces(
+    blobs: &BlobStore,
+    id: &BlobId,
+    out: &mut Output<'_>,
+) -> io::Result<Option<Digest>> {
+    let Some(first) = out.first_piece() else { return Ok(None) };
     let Ok(pieces) = blobs.pieces(id) else { return Ok(None) };
     let manifest = &pieces.blob().manifest;
-    for number in 0..manifest.pieces() {
+    for number in first..manifest.pieces() {
         let Ok(Some(bytes)) = pieces.read(number) else { return Ok(None) };
-        Record::Piece(bytes.len()).write(out)?;
-        out.write_all(&bytes)?;
+        out.piece(&bytes)?;
     }
     Ok(Some(Digest(*manifest.salt())))
 }

@@ -1,38 +1,28 @@
 //! Cuts one state into the pages of an export.
 
-use std::collections::BTreeSet;
-use std::io::{self, Write};
+use std::io;
 
 use quorate_client::export::{EntryFacts, HolderFacts, Record, Recording, Start};
-use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::encoding::ids::Address;
 use quorate_ledger::governance::detached::{BlobId, ENTRIES, Entry};
-use quorate_ledger::proofs::{Encoded, ProofFile};
+use quorate_ledger::proofs::Encoded;
 use quorate_ledger::state::SYSTEM;
 use quorate_ledger::state::entry::MAPS;
 use quorate_ledger::state::part::StatePart;
-use quorate_replica::blocks::query::prover::Present;
 use quorate_storage::blobs::BlobStore;
 
 use super::files;
+use super::output::Output;
+use crate::groups::blocks::exports::ExportedState;
 use crate::limits::{MAX_EXPORTED_BYTES, MAX_EXPORTED_ROWS};
-
-/// A block with the state after it, and what the operator wants of that state.
-pub struct Proved {
-    pub block: ProofFile,
-    pub present: Present,
-    pub holder: MemberPublicKey,
-    /// Empty for all maps.
-    pub maps: BTreeSet<String>,
-}
 
 fn has_room(page: &Recording<'_>) -> bool {
     page.rows() < MAX_EXPORTED_ROWS && page.bytes() < MAX_EXPORTED_BYTES
 }
 
-impl Proved {
+impl ExportedState {
     /// Writes all records but the last one.
-    pub fn write(&self, blobs: Option<&BlobStore>, out: &mut dyn Write) -> io::Result<()> {
+    pub(super) fn write(&self, blobs: Option<&BlobStore>, out: &mut Output<'_>) -> io::Result<()> {
         let state = self.present.state();
         let page = Recording::new(state);
         let account = HolderFacts::read(&page, &self.holder).account;
@@ -43,7 +33,7 @@ impl Proved {
             all_maps: self.maps.is_empty(),
             restored: blobs.is_some_and(BlobStore::is_restored),
         };
-        Record::Start(Box::new(start)).write(out)?;
+        out.record(|| Record::Start(Box::new(start)))?;
         // The counts also name the maps whose keys are all deleted.
         for (name, _) in state.iter(MAPS) {
             let map = String::from_utf8_lossy(&name);
@@ -65,17 +55,17 @@ impl Proved {
         )
     }
 
-    fn write_map(&self, map: &str, out: &mut dyn Write) -> io::Result<()> {
+    fn write_map(&self, map: &str, out: &mut Output<'_>) -> io::Result<()> {
         let state = self.present.state();
         let count = Encoded::new(&self.present.part([(MAPS, map.as_bytes())]));
-        Record::Map { name: map.to_owned(), count }.write(out)?;
+        out.record(|| Record::Map { name: map.to_owned(), count })?;
         let mut rows = state.iter(map).peekable();
         while rows.peek().is_some() {
             let page = Recording::new(state);
             while let Some((key, value)) = rows.next_if(|_| has_room(&page)) {
                 page.note(map, &key, &value);
             }
-            Record::Values(self.show(page)).write(out)?;
+            out.record(|| Record::Values(self.show(page)))?;
         }
         Ok(())
     }
@@ -84,7 +74,7 @@ impl Proved {
         &self,
         blobs: &BlobStore,
         account: &Address,
-        out: &mut dyn Write,
+        out: &mut Output<'_>,
     ) -> io::Result<()> {
         let state = self.present.state();
         let entries = state.iter(ENTRIES).filter_map(|(key, row)| Entry::decode(&key, &row));
@@ -100,7 +90,7 @@ impl Proved {
                     readable.push(BlobId::of(&entry));
                 }
             }
-            Record::Entries(self.show(page)).write(out)?;
+            out.record(|| Record::Entries(self.show(page)))?;
             readable.iter().try_for_each(|id| files::write(blobs, id, out))?;
         }
         Ok(())
