@@ -18,7 +18,7 @@ pub mod time;
 
 use std::fmt::Display;
 use std::fs::File;
-use std::io::{self, Read, Seek as _};
+use std::io::{self, Read};
 use std::os::fd::AsFd as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -50,14 +50,6 @@ pub fn answer() -> Option<String> {
     Some(line.trim().to_owned())
 }
 
-/// How many bytes standard input has left, if it is a file.
-#[must_use]
-pub fn stdin_size() -> Option<u64> {
-    let mut file = File::from(io::stdin().as_fd().try_clone_to_owned().ok()?);
-    let length = file.metadata().ok().filter(std::fs::Metadata::is_file)?.len();
-    length.checked_sub(file.stream_position().ok()?)
-}
-
 /// How messages call an input.
 #[must_use]
 pub fn name(path: &Path) -> String {
@@ -72,16 +64,28 @@ pub fn unreadable(path: &Path, why: impl Display) -> CliError {
 
 /// Opens a file or standard input.
 pub fn open(path: &Path) -> Result<Box<dyn Read + Send>> {
-    static HAS_TAKEN_STDIN: AtomicBool = AtomicBool::new(false);
     if !is_stdin(path) {
         return Ok(Box::new(File::open(path).map_err(|error| unreadable(path, error))?));
     }
+    claim_stdin()?;
+    Ok(Box::new(io::stdin()))
+}
+
+/// Opens standard input as a file, for a caller that treats pipes and regular files differently.
+pub fn stdin_file() -> Result<File> {
+    claim_stdin()?;
+    let descriptor = io::stdin().as_fd().try_clone_to_owned();
+    descriptor.map(File::from).map_err(|error| unreadable(Path::new("-"), error))
+}
+
+fn claim_stdin() -> Result<()> {
+    static HAS_TAKEN_STDIN: AtomicBool = AtomicBool::new(false);
     // A second reader would get nothing, and could take that for an empty value.
     if HAS_TAKEN_STDIN.swap(true, Ordering::Relaxed) {
         return Err(CliError::usage("two arguments are `-`, and there is one standard input")
             .hint("name a file for one of them"));
     }
-    Ok(Box::new(io::stdin()))
+    Ok(())
 }
 
 /// The exact bytes of an input that may have `most`.

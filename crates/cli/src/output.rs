@@ -246,6 +246,34 @@ pub fn progress(length: u64, what: &str) -> ProgressBar {
     bar
 }
 
+/// Shows the bytes of a transfer on standard error, if that is a terminal. It appears with the first [`Self::show`], and
+/// goes when it is dropped.
+pub struct TransferBar(ProgressBar);
+
+impl Default for TransferBar {
+    fn default() -> Self {
+        Self(ProgressBar::with_draw_target(None, target()))
+    }
+}
+
+impl TransferBar {
+    /// Updates the line. Another `phase` begins a new measurement of the rate.
+    pub fn show(&self, phase: &'static str, done: u64, size: Option<u64>) {
+        let Self(bar) = self;
+        if bar.message() != phase {
+            let template = match size {
+                Some(_) => "{msg} {wide_bar} {bytes} of {total_bytes}, {bytes_per_sec}, {elapsed}",
+                None => "{msg} {bytes}, {bytes_per_sec}, {elapsed}",
+            };
+            bar.set_style(ProgressStyle::with_template(template).expect("the template is correct"));
+            bar.set_length(size.unwrap_or_default());
+            bar.reset();
+            bar.set_message(phase);
+        }
+        bar.set_position(done);
+    }
+}
+
 /// A spinner on standard error; hidden unless that is a terminal.
 #[must_use]
 pub fn spinner(what: &str) -> ProgressBar {

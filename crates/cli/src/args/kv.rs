@@ -106,6 +106,9 @@ pub enum KvCommand {
         /// A member that reads the detached value, beside this node's (repeat for several). Default: all members.
         #[arg(long = "reader", value_name = "NAME", requires = "detached")]
         readers: Vec<String>,
+        /// Refuse the detached value unless it has exactly so many bytes. A pipe does not show that its writer has failed.
+        #[arg(long, value_name = "BYTES", requires = "detached")]
+        size: Option<u64>,
         /// Flags of the write.
         #[command(flatten)]
         flags: WriteFlags,
@@ -122,6 +125,9 @@ pub enum KvCommand {
         /// A member that reads it, beside this node's (repeat for several). Default: all members.
         #[arg(long = "reader", value_name = "NAME")]
         readers: Vec<String>,
+        /// Refuse the detached value unless it has exactly so many bytes. A pipe does not show that its writer has failed.
+        #[arg(long, value_name = "BYTES")]
+        size: Option<u64>,
         /// Which group.
         #[command(flatten)]
         target: GroupFlag,

@@ -1,20 +1,20 @@
 //! The parts of `quorate kv` for detached values.
 
-use std::io::{self, Cursor, IsTerminal as _, Read, Write as _};
+use std::io::{self, IsTerminal as _, Write as _};
 use std::path::Path;
 
 use quorate_client::answers::detached::{Copies, CopyState, Holder, VersionCopies};
-use quorate_client::calls::detached::{Destination, Download, Readers, Reference, TransferError};
+use quorate_client::calls::detached::{Download, Readers, Reference, TransferError};
 use quorate_client::limits::MAX_TEXT;
 use quorate_client::{ApiError, KvApi};
 use quorate_crypto::hash::Digest;
-use quorate_ledger::governance::detached::ERASED;
+use quorate_ledger::governance::detached::{ERASED, PIECE};
 use serde::{Deserialize, Serialize};
 
 use crate::args::Format;
 use crate::error::{CliError, Result};
 use crate::input;
-use crate::output::{Report, count, inline, print_line, print_note, table};
+use crate::output::{Report, TransferBar, count, inline, print_line, print_note, table};
 
 /// The hint for values that an erasure has left.
 pub const WHO_ERASES: &str =
@@ -32,42 +32,6 @@ impl From<TransferError> for CliError {
             }
         }
     }
-}
-
-/// Uploads an argument, or standard input for `-`.
-pub async fn upload(
-    kv: &KvApi,
-    (map, key, value): (&str, &str, String),
-    readers: &[String],
-    idempotency_key: Option<&str>,
-) -> Result<Reference> {
-    let source: (Box<dyn Read + Send>, _) = if input::is_stdin(&value) {
-        (input::open(Path::new(&value))?, input::stdin_size())
-    } else {
-        if input::is_file(&value) {
-            print_note(
-                "note: the value is this text, and not the file with this name; `- < FILE` sends a file",
-            );
-        }
-        let size = value.len() as u64;
-        (Box::new(Cursor::new(value)), Some(size))
-    };
-    let to = Destination {
-        map,
-        key: key.as_bytes(),
-        readers: Some(readers).filter(|it| !it.is_empty()),
-    };
-    Ok(kv.upload(to, source, idempotency_key).await?)
-}
-
-/// The result of `kv upload`.
-pub fn uploaded(reference: &Reference) -> Report {
-    #[derive(Serialize)]
-    struct Uploaded<'a> {
-        reference: &'a str,
-    }
-    let reference = reference.encode();
-    Report::of(&Uploaded { reference: &reference }, &reference)
 }
 
 /// The field that a read of a detached value adds.
@@ -194,7 +158,13 @@ impl Resolved {
         if !is_streamed {
             print_line(&String::from_utf8_lossy(&download.bytes().await?));
         }
+        let bar = TransferBar::default();
+        let mut received = 0;
         while let Some(piece) = download.next().await? {
+            received += piece.len() as u64;
+            if reference.size > PIECE as u64 {
+                bar.show("downloading", received, Some(reference.size));
+            }
             let mut out = io::stdout().lock();
             match out.write_all(&piece).and_then(|()| out.flush()) {
                 Err(error) if error.kind() == io::ErrorKind::BrokenPipe => break,

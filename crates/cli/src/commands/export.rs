@@ -1,5 +1,6 @@
 //! `quorate kv export`, and the words in which it and `quorate verify` describe an export.
 
+use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
 use quorate_client::at::format_time;
@@ -12,7 +13,7 @@ use serde::Serialize;
 use super::verified;
 use crate::args::KvExportArgs;
 use crate::error::{CliError, Result};
-use crate::output::{Report, count, inline, print_for_people, spinner};
+use crate::output::{Report, TransferBar, count, inline, print_for_people};
 
 /// How many maps the text for people names. The JSON output has all.
 const NAMED_MAPS: usize = 50;
@@ -63,7 +64,7 @@ pub async fn run(api: &Api, args: KvExportArgs) -> Result<Report> {
     let name = inline(&dir.display().to_string());
     let answer = api.export(&group, &map, anchor).await.map_err(refused)?;
     let Checked { claim, summary } =
-        saving(move || export::save(answer, &dir, &verified::trust(anchor))).await?;
+        saving(answer, move |answer| export::save(answer, &dir, &verified::trust(anchor))).await?;
     let block = &claim.block;
     if let Some(anchor) = &anchor {
         verified::require_tied(&claim.standing, anchor)?;
@@ -102,7 +103,7 @@ pub async fn run(api: &Api, args: KvExportArgs) -> Result<Report> {
 async fn without_proofs(api: &Api, group: &str, dir: &Path, allow_gaps: bool) -> Result<Report> {
     let answer = api.export_unproved(group).await.map_err(refused)?;
     let folder = dir.to_owned();
-    let counts = saving(move || export::save_unproved(answer, &folder)).await?;
+    let counts = saving(answer, move |answer| export::save_unproved(answer, &folder)).await?;
     let text = format!(
         "wrote {} with {} that the node's ledger lacks; {} damaged\n  \
          warning: nothing proves these files, and their writers may have erased them since",
@@ -125,13 +126,28 @@ fn refused(error: ApiError) -> CliError {
     error.into()
 }
 
+/// The node's answer, whose progress a terminal shows.
+struct Counted {
+    answer: Box<dyn BufRead + Send>,
+    received: u64,
+    bar: TransferBar,
+}
+
+impl Read for Counted {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.answer.read(buffer)?;
+        self.received += length as u64;
+        self.bar.show("exporting", self.received, None);
+        Ok(length)
+    }
+}
+
 async fn saving<T: Send + 'static>(
-    save: impl FnOnce() -> Result<T, ExportError> + Send + 'static,
+    answer: Box<dyn BufRead + Send>,
+    save: impl FnOnce(BufReader<Counted>) -> Result<T, ExportError> + Send + 'static,
 ) -> Result<T> {
-    let bar = spinner("exporting");
-    let saved = tokio::task::spawn_blocking(save).await.expect("no task panics");
-    bar.finish_and_clear();
-    Ok(saved?)
+    let answer = BufReader::new(Counted { answer, received: 0, bar: TransferBar::default() });
+    Ok(tokio::task::spawn_blocking(move || save(answer)).await.expect("no task panics")?)
 }
 
 /// Prints the report of an export with gaps, and returns the command's error.

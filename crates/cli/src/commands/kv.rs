@@ -27,6 +27,7 @@ use super::detached::{self, Resolved};
 use super::idempotency::Key;
 use super::past::Reader;
 use super::tx::Certificate;
+use super::upload::Upload;
 use super::verified::{self, Checked, Verified};
 use super::verify::Marks;
 use crate::args::{Format, KvCommand, ReadFlags, WriteFlags};
@@ -243,23 +244,26 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             )
             .await;
         }
-        KvCommand::Put { map, key, value, absent, if_version, detached, readers, flags } => {
+        KvCommand::Put { map, key, value, absent, if_version, detached, readers, size, flags } => {
             let condition = if absent { Condition::Absent } else { Condition::None };
             let condition = if_version.map_or(condition, Condition::Version);
             let (kv, (options, once)) = (kv(&flags.target.group), options(&flags, condition)?);
             let value = if detached {
-                let upload =
-                    detached::upload(&kv, (&map, &key, value), &readers, Some(once.text()));
-                upload.await?.encode().into_bytes()
+                let uploader = match flags.idempotency_key {
+                    Some(_) => kv.uploader().idempotency_key(once.text()),
+                    None => kv.uploader().new_idempotency_key(once.text()),
+                };
+                let upload = Upload { map: &map, key: &key, value, readers, size };
+                upload.send(uploader).await?.encode().into_bytes()
             } else {
                 bytes_of(value)?
             };
             detached::refuse_mark(&kv, &map, key.as_bytes(), &value).await?;
             report(kv.put(&map, &key, value, &options).await, None, &once, &flags)?
         }
-        KvCommand::Upload { map, key, value, readers, target } => detached::uploaded(
-            &detached::upload(&kv(&target.group), (&map, &key, value), &readers, None).await?,
-        ),
+        KvCommand::Upload { map, key, value, readers, size, target } => {
+            Upload { map: &map, key: &key, value, readers, size }.run(&kv(&target.group)).await?
+        }
         KvCommand::Erase { map, key, version, flags } => {
             erase(&kv(&flags.target.group), &map, &key, version, &flags).await?
         }

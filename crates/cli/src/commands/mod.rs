@@ -53,6 +53,7 @@ mod stream;
 mod token;
 mod trx;
 mod tx;
+mod upload;
 mod users;
 mod verified;
 pub mod verify;
