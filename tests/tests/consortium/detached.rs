@@ -1,8 +1,10 @@
 //! Detached values: the commands, and what they promise through losses and against other partners.
 
+mod cases;
 mod erasing;
 mod exporting;
 mod forged_exports;
+mod gateway;
 mod keeping;
 mod others;
 mod owning;

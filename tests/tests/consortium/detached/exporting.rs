@@ -5,6 +5,7 @@ use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
 use quorate_tests::prelude::*;
 
 use super::super::firms::{Consortium, field};
+use super::gateway::{Fault, Gateway};
 use super::{FOR_BOB, MIB, files_in, random};
 
 /// The contents of the files below a directory, the shortest first.
@@ -41,6 +42,33 @@ async fn a_removed_firm_exports_the_files_that_the_majority_has_overwritten_and_
         }
     }
     assert!(firms.refused("p3", "kv export out").contains("not empty"));
+}
+
+#[tokio::test]
+async fn a_cut_export_resumes_with_its_block_and_within_a_file() {
+    let firms = Consortium::found(1, 1).await;
+    let files = [random(10), random(2 * MIB + 1)];
+    firms.attach("p1", "small", &files[0], "");
+    firms.attach("p1", "large", &files[1], "");
+    let gateway = Gateway::before(&firms.net.url("p1")).await;
+    gateway.plan(
+        [3 * MIB / 2, 0, 5, MIB / 2].map(|after| ("/export", Fault::CutAnswer(after as u64))),
+    );
+    let answer = gateway.api().export(&firms.id, &[], None).await.expect("it begins");
+    firms.attach("p1", "later", b"of another block", "");
+    let dir = firms.net.dir().join("out");
+    let save =
+        move || quorate_client::export::save(answer, &dir, &quorate_ledger::proofs::Trust::NOTHING);
+    tokio::task::spawn_blocking(save).await.expect("no panic").expect("it holds");
+    assert!(gateway.has_applied_all());
+    assert!(contents(&firms, "out/files") == files);
+    firms.at("p1", "verify out");
+
+    for (query, status) in [("ticket=1&records=1", 404), ("records=1", 400), ("ticket=x", 400)] {
+        let path = format!("/api/v1/group/{}/export?{query}", firms.id);
+        let refused = gateway.api().get::<Value>(&path).await.expect_err("nothing resumes");
+        assert_eq!(refused.status(), Some(status), "{query}");
+    }
 }
 
 #[tokio::test]
