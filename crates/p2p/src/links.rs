@@ -8,6 +8,7 @@
 //! queue drops its oldest frames, so that a peer that does not read costs the other peers none of theirs.
 
 pub mod acks;
+pub mod capacity;
 pub mod window;
 mod writer;
 
