@@ -232,5 +232,5 @@ pub const MAX_TRANSFER_PART: usize = 64 * 1024;
 /// Most incoming transfers that wait for the node. Further ones are closed.
 pub const MAX_WAITING_TRANSFERS: usize = 64;
 
-/// Most transfers that this node has opened at once. A connection ends when it has 512 streams.
-pub const MAX_OPENED_TRANSFERS: usize = 64;
+/// Most transfers that this node has opened to one peer. A peer serves 16, and hears of the end of one a little later.
+pub const MAX_OPENED_TRANSFERS: usize = 15;

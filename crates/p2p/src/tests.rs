@@ -4,6 +4,7 @@ mod flow;
 mod proxy;
 mod relays;
 mod returning;
+mod transfers;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -9,61 +9,39 @@
 //!       | 2 acknowledgement(8)  as on the streams of packets
 //! ```
 
+mod pool;
+
 use std::io::{self, ErrorKind};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, StreamExt as _};
-use libp2p::{PeerId, Stream, StreamProtocol};
-use libp2p_stream::Control;
-use quorate_crypto::member::MemberPublicKey;
-use quorate_ledger::encoding::ids::GroupId;
-use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::timeout;
+use futures::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, FutureExt as _};
+use libp2p::Stream;
+use parking_lot::Mutex;
+use tokio::time::{sleep, sleep_until, timeout};
 
-use crate::limits::{
-    MAX_OPENED_TRANSFERS, MAX_TRANSFER_MESSAGE, MAX_TRANSFER_PART, MAX_WAITING_TRANSFERS,
-};
+pub(crate) use self::pool::Transfers;
+use self::pool::{Loan, Pool};
+use crate::limits::{MAX_TRANSFER_MESSAGE, MAX_TRANSFER_PART};
 use crate::links::acks::{Ack, UNIT};
-use crate::links::window::Window;
-use crate::{Network, NetworkError, behaviour};
+use crate::links::capacity::Capacity;
+use crate::links::window::{Pace, Window};
 
-/// A stream must open within this time.
-const OPENING: Duration = Duration::from_secs(5);
-/// A transfer ends after this time without a frame. Nothing else tells that its connection is gone.
+/// An exchange ends after this time without a frame.
 const SILENCE: Duration = Duration::from_secs(30);
+/// A node ends a stream on which the peer has begun no exchange for this long.
+const IDLE: Duration = Duration::from_secs(600);
+/// How often a transfer that waits looks at its stream. Yamux does not wake it when this node closes the connection.
+const LOOK: Duration = Duration::from_secs(2);
+/// If a stream that was idle brings no answer for this long, the node checks whether the peer still runs.
+const DOUBT: Duration = Duration::from_secs(1);
 /// A message must arrive within this time, which a piece needs at 70 kbit/s. So no peer holds a transfer for ever.
 const SLOWEST: Duration = Duration::from_secs(120);
 
 const PART: u8 = 0;
 const LAST: u8 = 1;
 const ACK: u8 = 2;
-
-/// Opens and accepts transfers.
-pub(crate) struct Transfers {
-    control: Control,
-    protocol: StreamProtocol,
-    accepted: Mutex<mpsc::Receiver<(PeerId, Stream)>>,
-    opened: Arc<Semaphore>,
-}
-
-impl Transfers {
-    /// Begins to accept streams in the present runtime.
-    pub(crate) fn start(mut control: Control, network: &str) -> Result<Self, NetworkError> {
-        let protocol = behaviour::protocol(network, "detached/1");
-        let incoming = control.accept(protocol.clone());
-        let mut incoming = incoming.map_err(|error| NetworkError::Setup(error.to_string()))?;
-        let (waiting, accepted) = mpsc::channel(MAX_WAITING_TRANSFERS);
-        // The library drops a stream that arrives while another waits, so this task takes each at once.
-        tokio::spawn(async move {
-            while let Some(opened) = incoming.next().await {
-                drop(waiting.try_send(opened));
-            }
-        });
-        let opened = Arc::new(Semaphore::new(MAX_OPENED_TRANSFERS));
-        Ok(Self { control, protocol, accepted: accepted.into(), opened })
-    }
-}
 
 /// One side of a transfer.
 pub struct Transfer<S = Stream> {
@@ -72,23 +50,79 @@ pub struct Transfer<S = Stream> {
     opened: Instant,
     /// The bytes of all parts that this side has read.
     read: u64,
-    _place: Option<OwnedSemaphorePermit>,
+    /// The first byte of the next frame, if this side has read it.
+    next_kind: Option<u8>,
+    loan: Option<Loan>,
+    /// The pool from which the stream has come, until the peer has sent a frame since.
+    unheard: Option<Arc<Pool>>,
 }
 
 fn invalid(why: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, why)
 }
 
+/// Waits for a read or a write, for about `patience` at most.
+async fn watched<T>(
+    patience: Duration,
+    work: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
+    let began = Instant::now();
+    let mut work = pin!(work);
+    while began.elapsed() < patience {
+        if let Ok(result) = timeout(LOOK, &mut work).await {
+            return result;
+        }
+    }
+    Err(io::Error::new(ErrorKind::TimedOut, "its node does not answer"))
+}
+
 impl<S: AsyncRead + AsyncWrite + Unpin> Transfer<S> {
-    /// A transfer on a stream.
+    /// A transfer that has its link to itself.
     pub fn on(stream: S) -> Self {
-        let opened = Instant::now();
-        Self { stream, window: Window::of_transfer(opened), opened, read: 0, _place: None }
+        Self::sharing(stream, Arc::new(Mutex::new(Capacity::of_transfers(Instant::now()))))
     }
 
+    fn sharing(stream: S, capacity: Arc<Mutex<Capacity>>) -> Self {
+        let opened = Instant::now();
+        let window = Window::sharing(opened, capacity);
+        Self { stream, window, opened, read: 0, next_kind: None, loan: None, unheard: None }
+    }
+
+    /// The kind of the next frame. Dropping the future loses nothing.
+    async fn peek(&mut self) -> io::Result<u8> {
+        if let Some(kind) = self.next_kind {
+            return Ok(kind);
+        }
+        let mut kind = [0];
+        self.stream.read_exact(&mut kind).await?;
+        self.unheard = None;
+        Ok(*self.next_kind.insert(kind[0]))
+    }
+
+    /// Whether the stream is open, and has nothing to read.
+    fn is_quiet(&mut self) -> bool {
+        self.peek().now_or_never().is_none()
+    }
+
+    /// [`Self::peek`] within an exchange. A busy peer still accepts a new stream, so a frozen one fails sooner.
+    async fn await_frame(&mut self) -> io::Result<u8> {
+        let Some(pool) = self.unheard.take() else { return watched(SILENCE, self.peek()).await };
+        let probe = async {
+            sleep(DOUBT).await;
+            pool.open_stream().await.map(drop)
+        };
+        tokio::select! {
+            biased;
+            kind = watched(SILENCE, self.peek()) => kind,
+            Err(error) = probe => Err(error),
+        }
+    }
+
+    /// Reads the field that follows the kind of a frame.
     async fn read<const N: usize>(&mut self) -> io::Result<[u8; N]> {
+        self.next_kind = None;
         let mut bytes = [0; N];
-        timeout(SILENCE, self.stream.read_exact(&mut bytes)).await??;
+        watched(SILENCE, self.stream.read_exact(&mut bytes)).await?;
         Ok(bytes)
     }
 
@@ -98,13 +132,35 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transfer<S> {
             self.stream.write_all(rest).await?;
             self.stream.flush().await
         };
-        timeout(SILENCE, written).await?
+        watched(SILENCE, written).await
     }
 
     async fn take_acknowledgement(&mut self) -> io::Result<()> {
         let ack = Ack::from_bytes(self.read().await?);
         let is_true = self.window.acknowledge(Instant::now(), ack);
         is_true.then_some(()).ok_or_else(|| invalid("the peer acknowledges what was not sent"))
+    }
+
+    /// Waits until the window lets some of `wanted` bytes go, and returns how many.
+    async fn await_room(&mut self, wanted: usize) -> io::Result<usize> {
+        loop {
+            // An acknowledgement that stayed unread would show too long a round trip.
+            while self.window.oldest().is_some()
+                && self.peek().now_or_never().transpose()? == Some(ACK)
+            {
+                self.take_acknowledgement().await?;
+            }
+            match self.window.pace(Instant::now(), wanted) {
+                Pace::Write(room) => return Ok(room),
+                Pace::SleepUntil(due) => sleep_until(due.into()).await,
+                Pace::AwaitAck => {
+                    if self.await_frame().await? != ACK {
+                        return Err(invalid("the peer sends out of turn"));
+                    }
+                    self.take_acknowledgement().await?;
+                }
+            }
+        }
     }
 
     /// Sends a message as fast as the link takes it without delaying other streams.
@@ -115,20 +171,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transfer<S> {
         assert!(message.len() <= MAX_TRANSFER_MESSAGE, "a message is over the wire's limit");
         let all = async {
             loop {
-                let wanted = message.len().min(MAX_TRANSFER_PART);
-                let room = self.window.room(wanted);
-                if room < wanted.min(UNIT) {
-                    if self.read().await? != [ACK] {
-                        return Err(invalid("the peer sends out of turn"));
-                    }
-                    self.take_acknowledgement().await?;
-                    continue;
-                }
+                let room = self.await_room(message.len()).await?;
                 let (part, rest) = message.split_at(room);
                 let [a, b, c, d] = (room as u32).to_be_bytes();
+                self.write(&[if rest.is_empty() { LAST } else { PART }, a, b, c, d], part).await?;
+                // A wait for the window of yamux is no queue on the link.
                 let now = Instant::now();
                 self.window.wrote(now, room, now);
-                self.write(&[if rest.is_empty() { LAST } else { PART }, a, b, c, d], part).await?;
                 if rest.is_empty() {
                     return Ok(());
                 }
@@ -138,12 +187,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transfer<S> {
         timeout(SLOWEST, all).await?
     }
 
+    /// Waits until the peer begins its next exchange. Fails if the stream ends, or stays idle for ten minutes.
+    pub async fn await_message(&mut self) -> io::Result<()> {
+        let begun = async {
+            while self.peek().await? == ACK {
+                self.take_acknowledgement().await?;
+            }
+            Ok(())
+        };
+        watched(IDLE, begun).await
+    }
+
     /// Receives a message of at most so many bytes.
     pub async fn receive(&mut self, most: usize) -> io::Result<Vec<u8>> {
         let all = async {
             let mut message = Vec::new();
             loop {
-                let [kind] = self.read().await?;
+                let kind = self.await_frame().await?;
                 if kind == ACK {
                     self.take_acknowledgement().await?;
                     continue;
@@ -156,7 +216,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transfer<S> {
                 // A message of several parts is nearly always a whole piece, which growing would copy again and again.
                 message.reserve_exact(if kind == PART { most - start } else { length });
                 message.resize(start + length, 0);
-                timeout(SILENCE, self.stream.read_exact(&mut message[start..])).await??;
+                watched(SILENCE, self.stream.read_exact(&mut message[start..])).await?;
                 self.acknowledge(length).await;
                 if kind == LAST {
                     return Ok(message);
@@ -184,32 +244,5 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transfer<S> {
             futures::io::copy(&mut self.stream, &mut futures::io::sink()).await
         };
         drop(timeout(SLOWEST, ended).await);
-    }
-}
-
-impl Network {
-    /// Opens a transfer to the node of a member.
-    ///
-    /// # Errors
-    /// If that node is not connected, or its release has no detached values.
-    pub async fn open_transfer(
-        &self,
-        group: GroupId,
-        member: &MemberPublicKey,
-    ) -> io::Result<Transfer> {
-        let Some(peer) = self.seek_member(group, member) else {
-            return Err(io::Error::new(ErrorKind::NotConnected, "its node is not connected"));
-        };
-        let (mut control, protocol) =
-            (self.transfers.control.clone(), self.transfers.protocol.clone());
-        let place = timeout(OPENING, Arc::clone(&self.transfers.opened).acquire_owned()).await?;
-        let opened = timeout(OPENING, control.open_stream(peer, protocol)).await?;
-        Ok(Transfer { _place: place.ok(), ..Transfer::on(opened.map_err(io::Error::other)?) })
-    }
-
-    /// Waits until a peer opens a transfer. `None` when the network has stopped.
-    pub async fn next_transfer(&self) -> Option<(PeerId, Transfer)> {
-        let (peer, stream) = self.transfers.accepted.lock().await.recv().await?;
-        Some((peer, Transfer::on(stream)))
     }
 }
