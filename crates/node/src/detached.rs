@@ -15,7 +15,7 @@ mod shares;
 mod threads;
 
 pub use self::error::DetachedError;
-pub(crate) use self::handle::{Handle, SmallUpload};
+pub(crate) use self::handle::{Handle, Length, SmallUpload};
 pub(crate) use self::machine::{Leased, Machine, clock};
 pub(crate) use self::shares::Shares;
 pub(crate) use self::threads::{aside, blocking, clean_up};

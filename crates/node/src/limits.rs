@@ -263,9 +263,9 @@ pub const MAX_LARGE_STREAMS: usize = 16;
 /// leaves most of [`MAX_TRANSFERS_OF_PEER`] to transfers for which a caller waits.
 pub const MAX_RELAYS: usize = 4;
 
-/// Most batches of small detached values that one group copies at once for the same readers, and to the same peer.
-/// Values that arrive meanwhile share the next one.
-pub const MAX_SMALL_COPIES: usize = 4;
+/// Most uploads of a similar length that one group copies to one peer at once, and most batches of small values that it
+/// copies for the same readers. Small values that arrive meanwhile share the next batch.
+pub const MAX_COPIES: usize = 4;
 
 /// Most links and nodes that one search for a group's margin looks at. They take a few milliseconds, and each status
 /// searches anew.

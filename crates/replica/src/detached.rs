@@ -36,7 +36,7 @@ mod task;
 mod uploads;
 pub mod wire;
 
-pub use self::copying::{CopyStep, Copying};
+pub use self::copying::{CopyEvent, CopyStep, Copying};
 pub use self::inventory::{Holding, Inventory, Item, Shortage, Tally, sole_test};
 pub use self::keeper::{Keeper, Lease, Refused};
 pub use self::ledger::{Changes, Ledger};

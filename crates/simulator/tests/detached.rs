@@ -45,6 +45,7 @@ const EVENTS: &[&str] = &[
     "upload_refused_by_peer",
     "upload_relayed",
     "upload_repeated",
+    "upload_stalled",
     "value_overwritten",
     "write_error",
     "wrong_piece_refused",

@@ -17,7 +17,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 
 use super::{DetachedError, Machine, Result, Shares, blocking};
-use crate::limits::{MAX_LARGE_STREAMS, MAX_RELAYS, MAX_SMALL_COPIES};
+use crate::limits::{MAX_COPIES, MAX_LARGE_STREAMS, MAX_RELAYS};
 
 /// How long a caller waits for the keeper to start, and for a restored node to catch up.
 const STARTING: Duration = Duration::from_secs(10);
@@ -52,13 +52,21 @@ pub struct SmallUpload {
     pub answer: oneshot::Sender<Result<()>>,
 }
 
+/// A peer has a queue for uploads of each length, so that a paper never waits for a large file.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Length {
+    Small,
+    OnePiece,
+    Pieces,
+}
+
 /// What bounds the transfers of a group.
 pub struct Traffic {
     pub waiting: Mutex<Vec<SmallUpload>>,
     /// For the batches of small uploads, by their readers.
     pub batches: Shares<Vec<Address>>,
-    /// For the transfers of such batches, by the peer's account.
-    pub pushes: Shares<Address>,
+    /// For the transfers of uploads, by the peer's account.
+    pub pushes: Shares<(Address, Length)>,
     pub uploads: Arc<Semaphore>,
     pub downloads: Arc<Semaphore>,
     pub relays: Arc<Semaphore>,
@@ -85,8 +93,8 @@ impl Handle {
         let files = Files { dir, storage_key, space, store: None, is_closed: false };
         let traffic = Traffic {
             waiting: Mutex::default(),
-            batches: Shares::new(MAX_SMALL_COPIES),
-            pushes: Shares::new(MAX_SMALL_COPIES),
+            batches: Shares::new(MAX_COPIES),
+            pushes: Shares::new(MAX_COPIES),
             uploads: Arc::new(Semaphore::new(MAX_LARGE_STREAMS)),
             downloads: Arc::new(Semaphore::new(MAX_LARGE_STREAMS)),
             relays: Arc::new(Semaphore::new(MAX_RELAYS)),

@@ -98,8 +98,17 @@ impl Node {
     ) -> Outcome {
         let id = blob.id();
         self.put(lease, vec![blob]).await?;
-        let request = |pieces| Request::Relay { series: id.series, name: id.name, readers, pieces };
-        self.pull(source, id, request).await
+        let request = |pieces| Request::Relay {
+            series: id.series,
+            name: id.name,
+            readers: readers.clone(),
+            pieces,
+        };
+        match self.pull(source, id, request).await {
+            // A node asks again for some seconds after a broken transfer, and a seed can afford that once.
+            Err(Failure::Peer) => self.pull(source, id, request).await,
+            pulled => pulled,
+        }
     }
 
     /// Waits for an upload whose pieces are on their way.

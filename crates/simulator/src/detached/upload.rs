@@ -1,13 +1,16 @@
 //! Takes a caller's value, and finds its second holder.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::task::{Context, Waker};
 
 use quorate_ledger::encoding::ids::Address;
 use quorate_ledger::governance::detached::{
     self, Blob, BlobId, BlobIndex as _, Manifest, PIECE, Series, is_large, readers_digest,
 };
 use quorate_replica::detached::wire::{Reply, Request};
-use quorate_replica::detached::{CopyStep, Copying, Failure, Origin, access};
+use quorate_replica::detached::{CopyEvent, CopyStep, Copying, Failure, Origin, access};
 use quorate_storage::blobs::{BlobStore, NewFile};
 
 use super::Output;
@@ -127,6 +130,9 @@ impl Node {
         let mut copying = Copying::new(vec![blob.id()], upload.readers.clone());
         // A node relays only values of several pieces, of which a seed can afford few.
         let mut relays = blob.is_large() && self.draw(2) == 0;
+        let events = RefCell::new(Vec::new());
+        let mut transfers = BTreeMap::new();
+        let mut followers = BTreeMap::new();
         loop {
             match self.keeper(|keeper, env| keeper.copy(env, &self.state(), &mut copying)) {
                 CopyStep::Send { peer, .. } if upload.is_abandoned => {
@@ -134,14 +140,37 @@ impl Node {
                     return Err(Failure::Local);
                 }
                 CopyStep::Send { peer, others } => {
-                    if std::mem::take(&mut relays) {
-                        self.line_up(blob, &upload.readers, peer, others);
+                    if !transfers.is_empty() {
+                        self.count("upload_stalled");
                     }
-                    if self.push(peer, blob).await.is_ok() {
-                        copying.taken();
+                    let events = &events;
+                    let report = move |event: CopyEvent| events.borrow_mut().push((peer, event));
+                    let transfer = async move {
+                        let pushed = self.push(peer, blob, || report(CopyEvent::Piece)).await;
+                        report(if pushed.is_ok() { CopyEvent::Taken } else { CopyEvent::Failed });
+                    };
+                    transfers.insert(peer, Box::pin(transfer));
+                    followers.insert(peer, others);
+                }
+                CopyStep::Cancel(peer) => drop(transfers.remove(&peer)),
+                CopyStep::Wait(pause) => {
+                    let look = || {
+                        let mut context = Context::from_waker(Waker::noop());
+                        transfers.retain(|_, it| it.as_mut().poll(&mut context).is_pending());
+                        (!events.borrow().is_empty()).then_some(())
+                    };
+                    self.runtime.within(pause, look).await;
+                    for (peer, event) in events.take() {
+                        if event == CopyEvent::Piece && std::mem::take(&mut relays) {
+                            let mut others = followers.remove(&peer).unwrap_or_default();
+                            others.retain(|it| {
+                                detached::account_of_node(&self.state(), it).is_some()
+                            });
+                            self.line_up(blob, &upload.readers, peer, others);
+                        }
+                        copying.report(peer, event);
                     }
                 }
-                CopyStep::Wait(pause) => self.runtime.sleep(pause).await,
                 CopyStep::Acknowledge => {
                     self.report_held(&[blob.id()]);
                     return Ok(());
@@ -168,15 +197,18 @@ impl Node {
     }
 
     /// Succeeds if the peer says that it holds the blob durably.
-    async fn push(self: &Rc<Self>, peer: Address, blob: &Blob) -> Outcome {
+    async fn push(self: &Rc<Self>, peer: Address, blob: &Blob, on_piece: impl Fn()) -> Outcome {
         self.emit(Output::Gave(peer, blob.id()));
         let mut transfer = self.request(peer, &Request::Keep(vec![blob.clone()]));
         let mut reply = transfer.reply().await?;
         if let Reply::Lacks(pieces) = &reply
             && !pieces.is_empty()
         {
-            let is_member = || detached::account_of_node(&self.state(), &peer).is_some();
-            transfer.send_pieces(blob.id(), pieces, is_member).await;
+            let may_get = || {
+                on_piece();
+                detached::account_of_node(&self.state(), &peer).is_some()
+            };
+            transfer.send_pieces(blob.id(), pieces, may_get).await;
             reply = transfer.reply().await?;
         }
         if reply == Reply::Lacks(Vec::new()) { Ok(()) } else { Err(Failure::Peer) }

@@ -1,34 +1,45 @@
 //! Stores a caller's upload, and sends it to other readers until the keeper acknowledges it.
 
 use std::collections::BTreeMap;
-use std::io;
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_ledger::encoding::ids::Address;
 use quorate_ledger::governance::detached::Blob;
-use quorate_replica::detached::{CopyStep, Copying, Origin};
+use quorate_replica::detached::{CopyEvent, CopyStep, Copying, Origin};
 use quorate_storage::blobs::BlobStore;
-use tokio::sync::oneshot;
-use tokio::time::{sleep, timeout};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use super::context::Context;
 use super::peers::Peer;
 use super::relay;
 use super::transfer::Failure;
-use crate::detached::{DetachedError, Leased, Machine, Result, SmallUpload};
+use crate::detached::{DetachedError, Leased, Length, Machine, Result, SmallUpload};
 use crate::groups::blocks::Group;
+use crate::limits::MAX_COPIES;
 
-/// How long a batch waits for its turn at one peer. A transfer to a silent peer ends after as long.
+/// How long blobs wait for their turn at one peer. A transfer to a silent peer ends after as long.
 const QUEUEING: Duration = Duration::from_secs(30);
+/// The same for a blob of several pieces, which waits behind other such blobs.
+const LONG_QUEUEING: Duration = Duration::from_secs(1_800);
+
+/// What a transfer tells its upload: the peer's account, and an event or the reason of its failure.
+type Report = (Address, std::result::Result<CopyEvent, Failure>);
 
 /// Copies uploads that have the same readers.
+#[derive(Clone)]
 pub struct Copier {
     pub group: Arc<Group>,
     pub machine: Arc<Machine>,
     /// As an entry lists them.
     pub readers: Vec<Address>,
+    /// Gets the bytes of a large blob that a peer has so far.
+    pub copied: Arc<AtomicU64>,
 }
 
 impl Copier {
@@ -82,10 +93,14 @@ impl Copier {
         let leased = self.machine.admit(Origin::Caller, blobs.clone(), put).await?;
         let copying = Copying::new(leased.ids().to_vec(), self.readers.clone());
         leases.push(leased);
-        self.copy(&blobs, copying).await
+        self.copy(blobs.into(), copying).await
     }
 
-    async fn copy(&self, blobs: &[Blob], mut copying: Copying) -> Result<()> {
+    async fn copy(&self, blobs: Arc<[Blob]>, mut copying: Copying) -> Result<()> {
+        let (reporter, mut reports) = mpsc::unbounded_channel::<Report>();
+        let mut transfers = JoinSet::new();
+        // For each peer its latest transfer, and the readers that can follow it.
+        let mut begun = BTreeMap::new();
         let mut reasons = BTreeMap::new();
         // A value of one piece is at the other readers as soon without a relay.
         let mut to_relay = blobs.first().filter(|blob| blob.manifest.pieces() > 1);
@@ -93,16 +108,31 @@ impl Copier {
             let step = self.machine.copy(Context::of(&self.group)?.state(), &mut copying).await;
             match step {
                 CopyStep::Send { peer, others } => {
-                    match self.send(blobs, peer, others, &mut to_relay, &mut copying).await {
-                        Ok(()) => copying.taken(),
-                        Err(Failure::Own(error)) => return Err(error),
-                        Err(failure) => {
+                    while transfers.try_join_next().is_some() {}
+                    let transfer =
+                        self.clone().run_transfer(Arc::clone(&blobs), peer, reporter.clone());
+                    begun.insert(peer, (transfers.spawn(transfer), others));
+                }
+                CopyStep::Cancel(peer) => begun[&peer].0.abort(),
+                CopyStep::Wait(pause) => {
+                    match timeout(pause, reports.recv()).await.ok().flatten() {
+                        Some((peer, Ok(event))) => {
+                            if event == CopyEvent::Piece
+                                && let Some(blob) = to_relay.take()
+                            {
+                                self.line_up(blob.clone(), peer, begun[&peer].1.clone());
+                            }
+                            copying.report(peer, event);
+                        }
+                        Some((_, Err(Failure::Own(error)))) => return Err(error),
+                        Some((peer, Err(failure))) => {
                             let name = Context::of(&self.group)?.name(&peer);
                             reasons.insert(peer, format!("{name}: {failure}"));
+                            copying.report(peer, CopyEvent::Failed);
                         }
+                        None => {}
                     }
                 }
-                CopyStep::Wait(pause) => sleep(pause).await,
                 CopyStep::Acknowledge => return Ok(()),
                 CopyStep::NotCopied => {
                     let reasons = Vec::from_iter(reasons.into_values());
@@ -113,37 +143,46 @@ impl Copier {
         }
     }
 
-    /// Sends the blobs to one reader. The first reader that answers relays `to_relay` to the `others`.
+    /// Lets the first reader that takes pieces relay them to the `others`.
+    fn line_up(&self, blob: Blob, first: Address, others: Vec<Address>) {
+        let group = Arc::clone(&self.group);
+        tokio::spawn(relay::line_up(group, blob, self.readers.clone(), first, others));
+    }
+
+    async fn run_transfer(
+        self,
+        blobs: Arc<[Blob]>,
+        peer: Address,
+        reporter: mpsc::UnboundedSender<Report>,
+    ) {
+        let on_piece = |bytes: u64| {
+            self.copied.fetch_max(bytes, Ordering::Relaxed);
+            drop(reporter.send((peer, Ok(CopyEvent::Piece))));
+        };
+        let sent = self.send(&blobs, peer, on_piece).await;
+        drop(reporter.send((peer, sent.map(|()| CopyEvent::Taken))));
+    }
+
+    /// Waits in the peer's queue for blobs of this length, and sends them.
     async fn send(
         &self,
         blobs: &[Blob],
-        account: Address,
-        others: Vec<Address>,
-        to_relay: &mut Option<&Blob>,
-        copying: &mut Copying,
+        peer: Address,
+        on_piece: impl FnMut(u64),
     ) -> std::result::Result<(), Failure> {
-        // A large upload has its own permit, and small ones must not wait for it.
-        let _permit = if blobs.iter().any(Blob::is_large) {
-            None
-        } else {
-            let permit = self.group.detached.traffic.pushes.of(account).acquire_owned();
-            timeout(QUEUEING, permit).await.map_err(io::Error::from)?.ok()
+        let (length, patience) = match blobs {
+            [blob] if blob.manifest.pieces() > 1 => (Length::Pieces, LONG_QUEUEING),
+            [blob] if blob.is_large() => (Length::OnePiece, QUEUEING),
+            _ => (Length::Small, QUEUEING),
         };
-        let mut peer = Peer::of(&self.group, account).await?;
-        if let Some(blob) = to_relay.take() {
-            let group = Arc::clone(&self.group);
-            tokio::spawn(relay::line_up(
-                group,
-                blob.clone(),
-                self.readers.clone(),
-                account,
-                others,
-            ));
-        }
-        let pushed = peer.push(&self.machine, blobs, &self.readers).await;
-        if pushed.is_err() && peer.sent_pieces > 1 {
-            copying.progressed();
-        }
-        pushed
+        let turn = self.group.detached.traffic.pushes.of((peer, length)).acquire_owned();
+        let Ok(_permit) = timeout(patience, turn).await else {
+            let seconds = patience.as_secs();
+            let why = format!(
+                "its node gets {MAX_COPIES} such uploads at once, and this one has waited {seconds} s"
+            );
+            return Err(io::Error::new(ErrorKind::TimedOut, why).into());
+        };
+        Peer::of(&self.group, peer).await?.push(&self.machine, blobs, &self.readers, on_piece).await
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::encoding::ids::Address;
-use quorate_ledger::governance::detached::{Blob, BlobId};
+use quorate_ledger::governance::detached::{Blob, BlobId, PIECE};
 use quorate_p2p::Transfer;
 use quorate_p2p::limits::MAX_TRANSFER_MESSAGE;
 use quorate_replica::detached::access::may_get_upload;
@@ -17,20 +17,18 @@ use super::transfer::{Failure, Sink, Source};
 use crate::detached::Machine;
 use crate::groups::blocks::Group;
 
-/// A transfer to the node of another member.
+/// One exchange with the node of another member. If it succeeds, its stream serves the next one.
 pub struct Peer<'a> {
     group: &'a Group,
     /// The address of that member's key.
     key: Address,
     transfer: Transfer,
-    /// How many pieces this node has begun to send.
-    pub sent_pieces: u32,
 }
 
 impl<'a> Peer<'a> {
     pub async fn open(group: &'a Group, key: MemberPublicKey) -> Result<Self, Failure> {
         let transfer = group.detached.network.open_transfer(group.id(), &key).await?;
-        Ok(Self { group, key: key.address(), transfer, sent_pieces: 0 })
+        Ok(Self { group, key: key.address(), transfer })
     }
 
     /// Opens a transfer to the node that has the present key of an account.
@@ -47,28 +45,39 @@ impl<'a> Peer<'a> {
         }
     }
 
-    pub async fn ask(&mut self, request: &Request) -> Result<Reply, Failure> {
+    async fn request(&mut self, request: &Request) -> Result<Reply, Failure> {
         self.transfer.send(&request.encode(self.group.id())).await?;
         self.reply().await
     }
 
-    /// Returns when the peer holds these blobs durably: small ones, or one large one.
+    /// Sends a request that has a single reply.
+    pub async fn ask(mut self, request: &Request) -> Result<Reply, Failure> {
+        let reply = self.request(request).await?;
+        self.transfer.release();
+        Ok(reply)
+    }
+
+    /// Returns when the peer holds these blobs durably: small ones, or one large one. Before each piece it tells
+    /// `on_piece` about how many bytes the peer has.
     pub async fn push(
-        &mut self,
+        mut self,
         machine: &Arc<Machine>,
         mut blobs: &[Blob],
         readers: &[Address],
+        mut on_piece: impl FnMut(u64),
     ) -> Result<(), Failure> {
         while !blobs.is_empty() {
             let (now, later) = blobs.split_at(fitting(blobs));
-            let mut reply = self.ask(&Request::Keep(now.to_vec())).await?;
+            let mut reply = self.request(&Request::Keep(now.to_vec())).await?;
             if let (Reply::Lacks(pieces), [blob]) = (&reply, now)
                 && !pieces.is_empty()
             {
                 let source = Source::open(machine, blob.id()).await?;
-                let Self { group, key, transfer, sent_pieces } = &mut *self;
+                let Self { group, key, transfer } = &mut self;
+                let mut held = blob.manifest.pieces().saturating_sub(pieces.len() as u32);
                 let may_get = || {
-                    *sent_pieces += 1;
+                    on_piece(u64::from(held) * PIECE as u64);
+                    held += 1;
                     Context::of(group)
                         .is_ok_and(|it| may_get_upload(it.state(), key, blob, readers))
                 };
@@ -80,6 +89,7 @@ impl<'a> Peer<'a> {
             }
             blobs = later;
         }
+        self.transfer.release();
         Ok(())
     }
 }
@@ -102,10 +112,14 @@ pub async fn pull(
     id: BlobId,
     request: impl FnOnce(Vec<u32>) -> Request,
 ) -> Result<(), Failure> {
+    // Opening the blob reads all pieces that have arrived, which an absent peer must not cause.
+    Peer::of(group, account).await?.transfer.release();
     let sink = Sink::open(machine, id).await?;
     let mut peer = Peer::of(group, account).await?;
     peer.transfer.send(&request(sink.lacking.clone()).encode(group.id())).await?;
-    sink.receive(&mut peer.transfer).await
+    sink.receive(&mut peer.transfer).await?;
+    peer.transfer.release();
+    Ok(())
 }
 
 /// For each of these entries, whether the node with this key says that it has the value.

@@ -10,7 +10,7 @@ use quorate_crypto::hash::Digest;
 use quorate_ledger::encoding::ids::Address;
 use quorate_ledger::governance::detached::{Blob, BlobId, BlobIndex as _, Series};
 use quorate_replica::detached::wire::{Reply, Request};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::peers::{self, Peer};
 use super::transfer::{Failure, Source};
@@ -19,6 +19,12 @@ use crate::groups::blocks::Group;
 
 /// How long a node waits for the next piece to pass on. It is less than the silence that ends a transfer.
 const PATIENCE: Duration = Duration::from_secs(20);
+/// How long the writer waits for a reader's answer before it lines up the next one in its place.
+const ANSWER: Duration = Duration::from_secs(2);
+/// How often a follower asks again after a broken transfer.
+const RESUMPTIONS: usize = 20;
+/// The pause before it does. Two nodes usually connect anew within this time.
+const PAUSE: Duration = Duration::from_secs(1);
 
 /// The writer's part. It tells each of `others` to follow the one before, and the first to follow `source`.
 pub async fn line_up(
@@ -31,7 +37,7 @@ pub async fn line_up(
     for account in others {
         let request = Request::Follow { blob: blob.clone(), readers: readers.clone(), source };
         let reply = async { Peer::of(&group, account).await?.ask(&request).await };
-        if matches!(reply.await, Ok(Reply::Lacks(_))) {
+        if matches!(timeout(ANSWER, reply).await, Ok(Ok(Reply::Lacks(_)))) {
             source = account;
         }
     }
@@ -45,9 +51,23 @@ pub async fn follow(
     readers: Vec<Address>,
     source: Address,
 ) -> Result<(), Failure> {
-    let request = |pieces| Request::Relay { series: id.series, name: id.name, readers, pieces };
+    let request = |pieces| Request::Relay {
+        series: id.series,
+        name: id.name,
+        readers: readers.clone(),
+        pieces,
+    };
+    let pull = async {
+        for _ in 0..RESUMPTIONS {
+            match peers::pull(group, machine, source, id, request).await {
+                Err(Failure::Link(_)) => sleep(PAUSE).await,
+                pulled => return pulled,
+            }
+        }
+        peers::pull(group, machine, source, id, request).await
+    };
     tokio::select! {
-        pulled = peers::pull(group, machine, source, id, request) => pulled,
+        pulled = pull => pulled,
         () = machine.until(|keeper| !keeper.is_upload(&id)) => Ok(()),
     }
 }

@@ -80,6 +80,7 @@ struct Asked {
 }
 
 async fn answer(groups: &Registry, peer: PeerId, transfer: &mut Transfer) -> Result<(), Failure> {
+    transfer.await_message().await?;
     let message = transfer.receive(MAX_TRANSFER_MESSAGE).await?;
     let (id, request) = Request::decode(&message).map_err(|_| Failure::Wrong)?;
     drop(message);
