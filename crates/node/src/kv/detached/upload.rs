@@ -172,7 +172,12 @@ impl Uploader {
     }
 
     fn copier(&self, readers: Vec<Address>) -> Copier {
-        Copier { group: Arc::clone(&self.group), machine: Arc::clone(&self.machine), readers }
+        Copier {
+            group: Arc::clone(&self.group),
+            machine: Arc::clone(&self.machine),
+            readers,
+            copied: Arc::default(),
+        }
     }
 
     /// The earlier upload that this one repeats. Its write must get the same reference, and so the same salt.
