@@ -1,4 +1,4 @@
-//! What a partner that is no reader gets, also with a program of its own.
+//! What a partner gets with a program of its own, above all one that is no reader.
 
 use std::sync::{Arc, Mutex};
 
@@ -213,4 +213,40 @@ async fn uploads_are_bounded(carol: &Own) {
         assert!(matches!(offer(carol.key.address(), number).await, Reply::Lacks(_)));
     }
     assert!(offer(carol.key.address(), 4).await == Reply::Refused(Refusal::TooManyUploads));
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_reader_asks_only_for_the_pieces_that_it_lacks_after_a_cut_and_a_kill() {
+    let mut firms = Consortium::found(2, 2).await;
+    let bob = Own::instead_of(&mut firms, "p2").await;
+    let bytes = random(3 * MIB);
+    let keep = Request::Keep(vec![Blob {
+        series: Series::new("files", b"plan", bob.key.address()),
+        readers: readers_digest(&[]),
+        after: 1,
+        until: i64::MAX,
+        manifest: Manifest::of(rand::random(), &bytes),
+        bytes: Vec::new(),
+    }]);
+    let lacking = async || match Reply::decode(&bob.ask(&keep).await?) {
+        Ok(Reply::Lacks(pieces)) => Some(pieces),
+        _ => None,
+    };
+    for (number, piece) in (0..).zip(bytes.chunks(MIB)) {
+        if number == 2 {
+            firms.net.kill("p1");
+            firms.net.restart("p1").await;
+            wait_for("the restarted node", lacking, Option::is_some).await;
+        }
+        let mut transfer =
+            bob.network.open_transfer(bob.group, &bob.alice).await.expect("it opens");
+        transfer.send(&keep.encode(bob.group)).await.expect("sent");
+        let answer = transfer.receive(MIB).await.expect("an answer");
+        assert_eq!(answer, Reply::Lacks(Vec::from_iter(number..3)).encode());
+        transfer.send(piece).await.expect("sent");
+        let rest = Some(Vec::from_iter(number + 1..3));
+        wait_for("the stored piece", lacking, |pieces| *pieces == rest).await;
+    }
+    firms.net.stop().await;
 }
