@@ -3,17 +3,20 @@
 //!
 //! | module | what it does |
 //! |---|---|
+//! | `callers` | each caller's share of the transfers, and the uploads that have not succeeded |
 //! | `handle` | opens and closes the store, and lets callers wait until they may use it |
 //! | `machine` | the keeper behind its lock, and the leases that it gives |
 //! | `shares` | permits of which each peer, or each set of readers, has its own |
 //! | `threads` | moves work off the runtime's threads |
 
+mod callers;
 mod error;
 mod handle;
 mod machine;
 mod shares;
 mod threads;
 
+pub(crate) use self::callers::{Callers, first_permit};
 pub use self::error::DetachedError;
 pub(crate) use self::handle::{Handle, Length, SmallUpload};
 pub(crate) use self::machine::{Leased, Machine, clock};

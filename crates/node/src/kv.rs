@@ -111,6 +111,11 @@ pub trait Caller: Send + Sync {
     fn holder(&self, _group: GroupId) -> Option<&str> {
         None
     }
+
+    /// The name of the caller's share of a group's transfers. Callers with different names never wait for each other's permits.
+    fn share(&self) -> String {
+        String::new()
+    }
 }
 
 /// The program that embeds the node. It may do all that the node's member may do.

@@ -255,9 +255,19 @@ pub const MAX_EXPORTED_BYTES: usize = 1024 * 1024;
 /// Detached values leave so many bytes of the disk free, so that the ledgers can go on.
 pub const MIN_FREE_FOR_LEDGERS: u64 = 256 << 20;
 
-/// Most large detached values that one group takes from clients at once, and as many that it gives to them. Each holds
-/// up to three pieces in memory. Further ones wait.
-pub const MAX_LARGE_STREAMS: usize = 16;
+/// Most uploads that one caller has open in a group, without small values that come in one request. Each collects up to
+/// 1 MiB in memory.
+pub const MAX_OPEN_UPLOADS: usize = 64;
+
+/// How long a new transfer waits for its caller's share. The refusal must come before the 30 s after which clients and
+/// proxies give up.
+pub const MAX_SHARE_WAIT: Duration = Duration::from_secs(20);
+
+/// A group remembers at least so many uploads that have not succeeded, and at most twice as many: about 1 MiB.
+pub const MAX_UPLOAD_ATTEMPTS: usize = 4096;
+
+/// Most pieces of 1 MiB that one caller's downloads from a group hold in memory, and as many that its uploads write at once.
+pub const MAX_PIECES_OF_CALLER: usize = 16;
 
 /// Most uploads that one group takes from other readers at once. It fetches further ones after their writes. The value
 /// leaves most of [`MAX_TRANSFERS_OF_PEER`] to transfers for which a caller waits.

@@ -6,6 +6,8 @@ use quorate_replica::detached::Refused;
 use quorate_replica::limits::MAX_UNNAMED_BYTES;
 use quorate_storage::blobs::BlobStoreError;
 
+use crate::limits::{MAX_OPEN_UPLOADS, MAX_PIECES_OF_CALLER};
+
 /// Why a detached value cannot be written, read or erased. Nothing was written to the ledger's maps.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "each message explains its variant")]
@@ -32,6 +34,21 @@ pub enum DetachedError {
     Quota { usage: u64, quota: u64 },
     #[error("this member has {} GiB of uploads that no write names", MAX_UNNAMED_BYTES >> 30)]
     TooManyUploads,
+    #[error("this caller has {} open uploads, which is the limit for one token", MAX_OPEN_UPLOADS)]
+    TooManyOpenUploads,
+    #[error(
+        "this caller's downloads have yet to take {} pieces, which is the limit for one token",
+        MAX_PIECES_OF_CALLER
+    )]
+    TooManyDownloads,
+    #[error("this node has no such upload of this caller: it has ended, or the node has restarted")]
+    NoSuchUpload,
+    #[error("the upload's stated size is {stated} bytes, but it would have {found}")]
+    OtherSize { stated: u64, found: u64 },
+    #[error("the bytes that have arrived do not have the stated digest")]
+    OtherDigest,
+    #[error("an earlier upload with this idempotency key had other bytes")]
+    KeyReused,
     #[error(
         "the node of a second reader must hold the value before the write, and none has taken it: {0}"
     )]

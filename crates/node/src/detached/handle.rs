@@ -16,8 +16,8 @@ use tokio::sync::{Semaphore, SetOnce, oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 
-use super::{DetachedError, Machine, Result, Shares, blocking};
-use crate::limits::{MAX_COPIES, MAX_LARGE_STREAMS, MAX_RELAYS};
+use super::{Callers, DetachedError, Machine, Result, Shares, blocking};
+use crate::limits::{MAX_COPIES, MAX_RELAYS};
 
 /// How long a caller waits for the keeper to start, and for a restored node to catch up.
 const STARTING: Duration = Duration::from_secs(10);
@@ -67,8 +67,6 @@ pub struct Traffic {
     pub batches: Shares<Vec<Address>>,
     /// For the transfers of uploads, by the peer's account.
     pub pushes: Shares<(Address, Length)>,
-    pub uploads: Arc<Semaphore>,
-    pub downloads: Arc<Semaphore>,
     pub relays: Arc<Semaphore>,
 }
 
@@ -77,6 +75,7 @@ pub struct Traffic {
 pub struct Handle {
     pub network: Network,
     pub traffic: Traffic,
+    pub callers: Callers,
     /// The task that runs the driver.
     pub driver: OnceLock<AbortHandle>,
     /// Set also on a restored node. A task that gives bytes out takes [`Self::machine`].
@@ -95,13 +94,12 @@ impl Handle {
             waiting: Mutex::default(),
             batches: Shares::new(MAX_COPIES),
             pushes: Shares::new(MAX_COPIES),
-            uploads: Arc::new(Semaphore::new(MAX_LARGE_STREAMS)),
-            downloads: Arc::new(Semaphore::new(MAX_LARGE_STREAMS)),
             relays: Arc::new(Semaphore::new(MAX_RELAYS)),
         };
         Self {
             network,
             traffic,
+            callers: Callers::default(),
             driver: OnceLock::new(),
             running: SetOnce::new(),
             refreshes: watch::Sender::default(),

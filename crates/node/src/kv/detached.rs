@@ -9,6 +9,8 @@
 //! | module | what it does |
 //! |---|---|
 //! | `upload`, `download` | take the bytes from a caller, and give them to one |
+//! | `resumable` | lets an upload outlast the requests of its caller |
+//! | `uploader`, `repetition` | make blobs and references of uploads, and recognise a repeated upload |
 //! | `erasing` | erases values, and tells what remains |
 //! | `copies` | tells who holds a key's values, and who has confirmed their erasure |
 //! | `relay` | passes a large upload on from reader to reader |
@@ -27,11 +29,14 @@ mod driver;
 mod erasing;
 mod peers;
 mod relay;
+mod repetition;
+mod resumable;
 mod serving;
 mod spool;
 mod tasks;
 mod transfer;
 mod upload;
+mod uploader;
 
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::encoding::proto::MapWrite;
@@ -41,8 +46,10 @@ pub(super) use self::admission::Admission;
 use self::context::Context;
 pub use self::download::Download;
 pub(crate) use self::driver::drive;
+pub use self::resumable::{Idle, Resumable, Turn};
 pub(crate) use self::serving::serve;
-pub use self::upload::{Destination, Upload, Uploaded};
+pub use self::upload::Upload;
+pub use self::uploader::{Destination, Uploaded};
 pub use crate::detached::DetachedError;
 use crate::groups::blocks::Group;
 

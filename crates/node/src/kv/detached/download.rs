@@ -7,15 +7,15 @@ use quorate_client::at::format_time;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::governance;
 use quorate_ledger::governance::detached::{
-    BlobId, BlobIndex as _, Entry, Erasure, Manifest, Series, is_large,
+    BlobId, BlobIndex as _, Entry, Erasure, Manifest, Series,
 };
 use quorate_replica::detached::Holding;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
 use super::context::{Context, with_blocks};
 use super::transfer::Source;
-use crate::detached::{DetachedError, Machine, Result, blocking};
+use crate::detached::{DetachedError, Machine, Result, blocking, first_permit};
 use crate::groups::blocks::Group;
 use crate::kv::{Caller, Error, Store};
 
@@ -102,19 +102,23 @@ pub struct Download {
     wanted: Wanted,
     source: Source,
     next: u32,
-    _permit: Option<OwnedSemaphorePermit>,
+    /// The caller's share.
+    reads: Arc<Semaphore>,
+    /// Stands for the last piece, which is in memory until the caller asks for the next one.
+    permit: Option<OwnedSemaphorePermit>,
 }
 
 impl Download {
-    async fn open(group: &Arc<Group>, entry: Entry) -> Result<Self> {
+    async fn open(group: &Arc<Group>, entry: Entry, reads: Arc<Semaphore>) -> Result<Self> {
         let machine = Arc::clone(group.detached.machine().await?);
         let wanted = Wanted { group: Arc::clone(group), machine, id: BlobId::of(&entry), entry };
         let source = wanted.open().await?;
-        let mut permit = None;
-        if is_large(wanted.id.size) {
-            permit = Arc::clone(&group.detached.traffic.downloads).acquire_owned().await.ok();
-        }
-        Ok(Self { wanted, source, next: 0, _permit: permit })
+        Ok(Self { wanted, source, next: 0, reads, permit: None })
+    }
+
+    /// Makes this piece the next one.
+    pub fn seek(&mut self, piece: u32) {
+        self.next = piece.min(self.manifest().pieces());
     }
 
     /// The value's salt and hashes.
@@ -126,6 +130,7 @@ impl Download {
     /// The next piece; `None` after the last. A damaged piece is fetched again first.
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>> {
         if self.next == self.manifest().pieces() {
+            self.permit = None;
             return Ok(None);
         }
         let bytes = self.read(self.next).await?;
@@ -137,6 +142,14 @@ impl Download {
         if !self.source.blob().is_large() {
             return Ok(self.source.blob().bytes.clone());
         }
+        // Each piece queues anew, so a caller's downloads take turns. Only the first piece can still fail with a reason.
+        let has_begun = self.permit.take().is_some();
+        let reads = Arc::clone(&self.reads);
+        self.permit = if has_begun {
+            reads.acquire_owned().await.ok()
+        } else {
+            Some(first_permit(reads, DetachedError::TooManyDownloads).await?)
+        };
         for _ in 0..REPAIRS {
             if let Some(bytes) = self.source.read(piece).await? {
                 return Ok(bytes);
@@ -173,7 +186,8 @@ impl<C: Caller> Store<C> {
             let refusal = || DetachedError::NotAReader(names.join(", "));
             Err(entry.erasure(context.state()).map_or_else(refusal, |it| erased(&context, &it)))
         });
-        Ok(Download::open(group, entry.await?).await?)
+        let reads = group.detached.callers.reads.of(self.caller.share());
+        Ok(Download::open(group, entry.await?, reads).await?)
     }
 
     /// Why a key whose value is no reference has nothing to download.

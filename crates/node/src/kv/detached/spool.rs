@@ -1,7 +1,11 @@
 //! The file of a large upload while its bytes arrive.
 
+use std::sync::Arc;
+
 use futures::future::BoxFuture;
+use quorate_crypto::hash::Digest;
 use quorate_storage::blobs::NewFile;
+use tokio::sync::Semaphore;
 
 use crate::detached::{DetachedError, Machine, Result, aside, clean_up};
 
@@ -10,13 +14,17 @@ pub struct Spool {
     /// The file between two writes.
     file: Option<NewFile>,
     writing: Option<BoxFuture<'static, Result<NewFile>>>,
+    /// The caller's permits for pieces on their way to the disk.
+    writes: Arc<Semaphore>,
 }
 
 impl Spool {
     /// Reserves so many bytes. Each piece beyond them reserves its own space before it is written.
-    pub async fn new(machine: &Machine, size: u64) -> Result<Self> {
+    pub async fn new(machine: &Machine, size: u64, writes: Arc<Semaphore>) -> Result<Self> {
         machine
-            .on_disk(move |store| Ok(Self { file: Some(store.new_file(size)?), writing: None }))
+            .on_disk(move |store| {
+                Ok(Self { file: Some(store.new_file(size)?), writing: None, writes })
+            })
             .await
     }
 
@@ -36,11 +44,26 @@ impl Spool {
         self.file.take().ok_or(DetachedError::NoUpload)
     }
 
-    /// Waits for the last piece, and begins to write this one.
-    pub async fn append(&mut self, piece: Vec<u8>) -> Result<()> {
+    /// Waits for the last piece, and then empties `piece` and begins to write it. A cancelled call changes nothing.
+    pub async fn append(&mut self, piece: &mut Vec<u8>) -> Result<()> {
+        self.written().await?;
+        let permit = Arc::clone(&self.writes).acquire_owned().await;
         let file = self.take().await?;
-        self.writing = Some(aside(move || Ok(file.append(piece)?)));
+        let piece = std::mem::take(piece);
+        self.writing = Some(aside(move || {
+            let _permit = permit;
+            Ok(file.append(piece)?)
+        }));
         Ok(())
+    }
+
+    /// The SHA-256 of all bytes so far. A call that fails or is cancelled removes the file.
+    pub async fn sha256(&mut self) -> Result<Digest> {
+        let file = self.take().await?;
+        let _permit = Arc::clone(&self.writes).acquire_owned().await;
+        let (digest, file) = aside(move || Ok((file.sha256()?, file))).await?;
+        self.file = Some(file);
+        Ok(digest)
     }
 }
 
