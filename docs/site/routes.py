@@ -51,12 +51,13 @@ CONSORTIUM = re.compile(
 """These paths have the tag `groups`. It must stay, because generated clients name their modules after tags."""
 MEDIA = {
     "application/octet-stream": "bytes",
+    "application/offset+octet-stream": "bytes",
     "application/cose": "COSE",
     "text/plain": "text",
     "application/json": "{}",
     "text/event-stream": "server-sent events with {}",
 }
-METHODS = ["get", "head", "put", "post", "delete"]
+METHODS = ["get", "head", "put", "post", "patch", "delete", "options"]
 
 
 def prose(text: str) -> str:

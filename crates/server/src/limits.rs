@@ -46,6 +46,9 @@ pub struct Limits {
     /// Time for which nothing may come from the peer of a websocket, not even the answer to a ping,
     /// and for which a message may stay unfinished. The websocket is closed.
     pub silent: Duration,
+    /// Time after its last request for which a resumable upload keeps its bytes and its space. It covers the restart
+    /// of a router or a proxy.
+    pub upload: Duration,
 }
 
 impl Default for Limits {
@@ -63,6 +66,7 @@ impl Default for Limits {
             blocked_without_room: Duration::from_secs(5),
             ping: Duration::from_secs(20),
             silent: Duration::from_secs(65),
+            upload: Duration::from_secs(15 * 60),
         }
     }
 }
@@ -115,6 +119,9 @@ pub const MAX_SMALL_ANSWER: usize = 256 * 1024;
 
 /// An answer of up to so many bytes does not count against the budget. The state of its request takes as much.
 pub const MAX_UNCOUNTED_ANSWER: usize = 4 * 1024;
+
+/// Longest `Upload-Metadata` of a resumable upload, in bytes. Answers repeat it, and nginx takes 4 KiB of their headers.
+pub const MAX_UPLOAD_METADATA: usize = 2048;
 
 /// Longest text of a field, in bytes. The longest that a handler can use is an encrypted post in
 /// base64, 400 KiB.

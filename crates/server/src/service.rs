@@ -21,7 +21,7 @@ use tower::Service;
 use crate::http::acceptor::Acceptor;
 use crate::http::connections::Activity;
 use crate::http::route::Manner;
-use crate::http::upload;
+use crate::http::{tus, upload};
 use crate::limits::{Limits, TIMEOUT};
 use crate::{ApiError, Context, kv, router, routes};
 
@@ -96,18 +96,23 @@ impl Service<Request<Body>> for ConnectionService {
     fn call(&mut self, mut request: Request<Body>) -> Answer {
         let connections = Arc::clone(&self.api.context.connections);
         let activity = Arc::clone(&self.activity);
+        let is_tus = tus::recognise(&mut request);
         let reads = request.method().is_safe();
         let is_key = self.api.has_maps && kv::key::is_key(request.uri().path());
         let received = upload::guard(&mut request, &connections);
         // A handler that streams its body gives the budget back as it goes.
-        if let Some(received) =
-            received.as_ref().filter(|_| !is_key && request.method() == Method::PUT)
+        if let Some(received) = received
+            .as_ref()
+            .filter(|_| !is_key && matches!(*request.method(), Method::PUT | Method::PATCH))
         {
             request.extensions_mut().insert(Arc::clone(received));
         }
         let answer = self.route(request, is_key);
         Box::pin(async move {
-            let Ok(answer) = answer.await;
+            let Ok(mut answer) = answer.await;
+            if is_tus {
+                tus::announce(answer.headers_mut());
+            }
             drop(received);
             let is_kv = is_key || answer.extensions().get() == Some(&Manner::Kv);
             let read = reads.then_some(if is_kv { Manner::Kv } else { Manner::Lenient });

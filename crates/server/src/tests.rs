@@ -6,6 +6,7 @@ mod metrics;
 mod older_clients;
 mod parallel;
 mod refusals;
+mod resumable;
 mod transfers;
 mod users;
 mod watchers;

@@ -1,6 +1,7 @@
 //! Detached values: the commands, and what they promise through losses and against other partners.
 
 mod cases;
+mod completing;
 mod erasing;
 mod exporting;
 mod forged_exports;

@@ -47,7 +47,7 @@ const WRITES: [&str; 24] = [
 ];
 
 /// The headers that the API reads, with a usual value each.
-const HEADERS: [(&str, &str); 13] = [
+const HEADERS: [(&str, &str); 14] = [
     ("authorization", "Bearer a.b.c"),
     ("origin", "http://localhost:3000"),
     ("host", "localhost:8002"),
@@ -61,6 +61,7 @@ const HEADERS: [(&str, &str); 13] = [
     ("x-quorate-session", "2.3"),
     ("want-repr-digest", "sha-256=1"),
     ("if-match", "\"1.0\""),
+    ("content-encoding", "identity"),
 ];
 
 /// A request may ask the node to wait for a commit. The target waits this long for the status.

@@ -37,6 +37,7 @@
 //! | `witness` | witness records and proofs of forks, with the heads of correct groups | no proof accuses them; a head that verifies is genuine |
 //! | `incident` | incident files, with checksums computed again; images of members and of their inputs | what is loaded can be saved and loaded again |
 //! | `http` | parameters of paths, queries, headers and bodies, for a real node on loopback | the node answers, and never with 500 |
+//! | `resuming` | the headers of tus, completions of uploads, `Range` and `If-Range`, for a real node | only the stated bytes get a reference; a range has the bytes that it names |
 //! | `websocket` | lines for `/app/stream` of that node | the socket still serves afterwards |
 //! | `requests` | changes to the requests of `crates/fuzz/session.txt`, for a real node with a consortium | as `http` |
 //! | `answers` | changes to that node's answers, for the commands and the Rust client | the values that the client verifies are genuine |
@@ -74,6 +75,7 @@ mod incident;
 mod kept;
 mod peer;
 mod proofs;
+mod resuming;
 mod salted;
 mod service;
 mod session;
@@ -130,6 +132,7 @@ targets! {
     "witness": witness::check, witness::seeds;
     "incident": incident::check, incident::seeds;
     "http": http::request, http::request_seeds;
+    "resuming": resuming::check, resuming::seeds;
     "websocket": http::websocket, http::websocket_seeds;
     "requests": session::request, session::request_seeds;
     "answers": session::answer, session::answer_seeds;

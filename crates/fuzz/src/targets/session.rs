@@ -46,11 +46,12 @@ fn seeds(count: fn(&Step) -> usize) -> Vec<Vec<u8>> {
     SESSION.with(|session| session.steps.iter().flat_map(of_step).collect())
 }
 
-/// The requests whose repetition makes the node host no further group or chain.
+/// The requests whose repetition makes the node host no further group, chain or open upload.
 fn repeatable(step: &Step) -> impl Iterator<Item = &Exchange> {
     let founds = step.line.starts_with("group create") || step.line.starts_with("para create");
     step.exchanges
         .iter()
+        .filter(|it| !it.uri.path().ends_with("/app/resumable"))
         .filter(move |it| !founds && (it.method != Method::GET || it.uri.query().is_some()))
 }
 

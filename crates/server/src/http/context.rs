@@ -3,6 +3,7 @@
 mod acknowledged;
 pub mod feed;
 mod shown;
+pub mod uploads;
 
 use std::sync::{Arc, OnceLock};
 
@@ -17,6 +18,7 @@ use tokio::sync::Semaphore;
 use self::acknowledged::Acknowledged;
 use self::feed::Feed;
 use self::shown::Shown;
+use self::uploads::Sessions;
 use super::connections::Connections;
 use super::openapi;
 use super::route::Endpoint;
@@ -34,6 +36,7 @@ pub struct Context {
     pub searches: Arc<Semaphore>,
     pub acknowledged: Arc<Acknowledged>,
     pub shown: Arc<Shown>,
+    pub uploads: Arc<Sessions>,
     /// Makes the table of routes, which lies above the handlers.
     endpoints: fn(NodeKind) -> Vec<Endpoint>,
     openapi: Arc<OnceLock<Value>>,
@@ -49,6 +52,7 @@ impl Context {
             searches: Arc::new(Semaphore::new(MAX_SEARCHES)),
             acknowledged: Arc::default(),
             shown: Arc::default(),
+            uploads: Arc::default(),
             endpoints,
             openapi: Arc::default(),
             node,

@@ -80,6 +80,13 @@ impl Caller for Authorization {
         (holder.group == group).then_some(holder.member.as_str())
     }
 
+    /// A refreshed token keeps its name, so its holder cannot multiply its share.
+    fn share(&self) -> String {
+        let Some(grant) = self.grant() else { return String::new() };
+        let member = grant.holder.as_ref().map_or("", |holder| holder.member.as_str());
+        format!("{member} {}", grant.claims.name)
+    }
+
     fn stamp(&self) -> stamp::Caller {
         let name = self.grant().map(|grant| grant.claims.name.as_str().into());
         name.map_or(stamp::Caller::Local, stamp::Caller::Token)

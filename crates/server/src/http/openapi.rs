@@ -76,6 +76,9 @@ fn parameters(endpoint: &Endpoint, shared: &mut Shared) -> Vec<Parameter> {
         }
         all.push(parameter);
     }
+    for field in endpoint.headers {
+        all.push(parameter(field.name, ParameterIn::Header, field.required, field));
+    }
     for (term, name) in [
         (Term::Idempotency, "Idempotency-Key"),
         (Term::Condition, "If-None-Match"),
@@ -91,13 +94,14 @@ fn parameters(endpoint: &Endpoint, shared: &mut Shared) -> Vec<Parameter> {
 /// The statuses of refusals. Every path may answer 503, because the node is stopping or does not answer in time.
 /// 500 is never intended, but for a write that an election of a `cft` group has undone.
 fn refusals(endpoint: &Endpoint) -> impl Iterator<Item = u16> {
-    let has_body = !matches!(endpoint.method, Method::Get | Method::Head);
+    let has_body = !matches!(endpoint.method, Method::Get | Method::Head | Method::Options);
     let is_kv = endpoint.manner == Manner::Kv;
-    let all: [(bool, &[u16]); 6] = [
+    let all: [(bool, &[u16]); 7] = [
         (true, &[400, 503]),
         (true, endpoint.refusals),
         (endpoint.access != Access::Everybody, &[401, 403]),
         (has_body, &[413, 429]),
+        (matches!(endpoint.method, Method::Put | Method::Patch), &[415]),
         (is_kv, &[404]),
         (is_kv && has_body, &[409, 412, 500]),
     ];
@@ -151,6 +155,8 @@ fn item(endpoint: &Endpoint, shared: &mut Shared) -> PathItem {
         Method::Put => HttpMethod::Put,
         Method::Delete => HttpMethod::Delete,
         Method::Head => HttpMethod::Head,
+        Method::Patch => HttpMethod::Patch,
+        Method::Options => HttpMethod::Options,
     };
     PathItem::new(method, operation.build())
 }
@@ -267,7 +273,7 @@ mod tests {
         let mut shared = Shared::new();
         for line in routes::endpoints(NodeKind::Full) {
             item(&line, &mut shared);
-            let has_body = line.statuses.iter().any(|status| matches!(status, 200 | 202));
+            let has_body = line.statuses.iter().any(|status| matches!(status, 200..=202));
             assert_eq!(has_body, !line.bodies.is_empty(), "{:?} {}", line.method, line.path);
             for body in &line.bodies {
                 let Body::Json(describe) = body else { continue };

@@ -3,6 +3,7 @@
 //! caller relies on it. docs/reference/http.md#which-path-obeys-what has the same table.
 
 use axum::http::request::Parts;
+use axum::http::{Method, StatusCode};
 use percent_encoding::percent_decode_str;
 use quorate_replica::kv::{Code, Error};
 
@@ -11,7 +12,7 @@ use super::group::{Store, hosted};
 use super::headers::{IDEMPOTENCY, SESSION};
 use super::refusal::Refusal;
 use super::route::{Endpoint, Field, Manner};
-use super::terms::{pairs, parameter, terms_of};
+use super::terms::{pairs, parameter, terms_of, wrong_header};
 use crate::Context;
 use crate::limits::{MAX_BATCH_BODY, MAX_BODY};
 
@@ -123,7 +124,8 @@ impl Policy {
             (true, false) => &[Session],
             (false, _) => &[],
         });
-        let knows_privacy = fields.iter().any(|field| PRIVACY.contains(&field.name));
+        let knows_privacy =
+            fields.iter().chain(endpoint.query).any(|field| PRIVACY.contains(&field.name));
         let fields = (manner != Manner::Lenient).then_some(fields);
         Self { obeyed, reads, by_handler, is_batch, knows_privacy, fields }
     }
@@ -150,8 +152,11 @@ impl Policy {
     /// Refuses the terms that the path does not obey, and near misses of its parameters.
     ///
     /// # Errors
-    /// 400, with the name of the parameter or header.
+    /// 400 or 415, with the name of the parameter or header.
     pub fn check(&self, parts: &Parts) -> Result<(), Refusal> {
+        if matches!(parts.method, Method::PUT | Method::PATCH) {
+            require_plain_body(parts)?;
+        }
         for (name, value) in &parts.headers {
             if let Some(term) = term_of(&HEADERS, name.as_str())
                 && !self.takes(term, value.as_bytes())
@@ -215,12 +220,36 @@ impl Policy {
     }
 }
 
+/// The node stores a body as it arrives. So it refuses the headers by which the body is only a part of the value, or an
+/// encoding of it.
+fn require_plain_body(parts: &Parts) -> Result<(), Refusal> {
+    const RESUME: &str =
+        "send the whole value; POST /app/resumable begins an upload that can be resumed";
+    const DECODE: &str = "send the bytes as they shall be stored, without that header";
+    for (name, value) in &parts.headers {
+        let is = |word: &str| value.as_bytes().eq_ignore_ascii_case(word.as_bytes());
+        let (status, hint) = match name.as_str() {
+            "content-range" => (StatusCode::BAD_REQUEST, RESUME),
+            "upload-offset" if parts.method == Method::PUT => (StatusCode::BAD_REQUEST, RESUME),
+            // Some libraries name the character set here.
+            "content-encoding" if !is("identity") && !is("utf-8") => {
+                (StatusCode::UNSUPPORTED_MEDIA_TYPE, DECODE)
+            }
+            "transfer-encoding" if !is("chunked") => (StatusCode::BAD_REQUEST, DECODE),
+            _ => continue,
+        };
+        let refusal = wrong_header(format!("this path does not obey the header `{name}`"));
+        return Err(refusal.status(status).hint(hint));
+    }
+    Ok(())
+}
+
 fn term_of(table: &[(&str, Term)], name: &str) -> Option<Term> {
     table.iter().find(|(known, _)| *known == name).map(|(_, term)| *term)
 }
 
 /// Whether the caller of a write expects from this parameter that not all members read the value.
-fn asks_for_privacy(name: &str, value: &str) -> bool {
+pub fn asks_for_privacy(name: &str, value: &str) -> bool {
     let name = letters(&percent_decode_str(name).decode_utf8_lossy());
     value != "false" && PRIVACY.iter().any(|known| known.as_bytes() == name)
 }

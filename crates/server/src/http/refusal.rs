@@ -391,7 +391,7 @@ impl IntoResponse for Refusal {
         let mut response =
             (status, axum::Json(NestedError { error: self.into_body() })).into_response();
         let headers = response.headers_mut();
-        if status == StatusCode::SERVICE_UNAVAILABLE
+        if matches!(status, StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS)
             || code == Code::TransactionPendingOrUnknown.name()
         {
             headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));

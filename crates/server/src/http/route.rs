@@ -19,6 +19,8 @@ pub enum Method {
     Put,
     Delete,
     Head,
+    Patch,
+    Options,
 }
 
 /// The part of `/openapi.json` that has an operation. Generators make a module or class of each.
@@ -113,6 +115,7 @@ pub struct Endpoint {
     /// Fields of the body (POST) or query parameters (all others).
     pub fields: &'static [Field],
     pub query: &'static [Field],
+    pub headers: &'static [Field],
     pub takes_texts: bool,
     pub takes_plain_text: bool,
     pub takes_lines: bool,
@@ -151,6 +154,7 @@ impl Endpoint {
             summary,
             fields,
             query: if method == Method::Post { &[] } else { fields },
+            headers: &[],
             takes_texts: false,
             takes_plain_text: false,
             takes_lines: false,
@@ -162,7 +166,8 @@ impl Endpoint {
             id: None,
             act: None,
             manner: Manner::Lenient,
-            reads: matches!(method, Method::Get | Method::Head) || access == Access::Light,
+            reads: matches!(method, Method::Get | Method::Head | Method::Options)
+                || access == Access::Light,
             terms: None,
             by_handler: false,
             is_batch: false,
@@ -185,6 +190,11 @@ impl Endpoint {
     /// The query parameters that the document names, if they are not the fields.
     pub fn query(self, query: &'static [Field]) -> Self {
         Self { query, ..self }
+    }
+
+    /// The headers that the document names beside those of the terms.
+    pub fn headers(self, headers: &'static [Field]) -> Self {
+        Self { headers, ..self }
     }
 
     /// The body of the request is a list of texts.
@@ -274,7 +284,7 @@ impl Endpoint {
         Self { is_batch: true, ..self }
     }
 
-    /// The handler reads the body part by part, and checks the caller's token again at its end.
+    /// The handler reads the body part by part, and the caller's token is checked again before the bytes take effect.
     pub fn streams(self) -> Self {
         Self { streams: true, ..self }
     }
@@ -296,6 +306,8 @@ macro_rules! endpoint {
     (GET $($rest:tt)*) => { $crate::http::route::endpoint!(@ Get get $($rest)*) };
     (POST $($rest:tt)*) => { $crate::http::route::endpoint!(@ Post post $($rest)*) };
     (PUT $($rest:tt)*) => { $crate::http::route::endpoint!(@ Put put $($rest)*) };
+    (PATCH $($rest:tt)*) => { $crate::http::route::endpoint!(@ Patch patch $($rest)*) };
+    (OPTIONS $($rest:tt)*) => { $crate::http::route::endpoint!(@ Options options $($rest)*) };
     (HEAD $($rest:tt)*) => { $crate::http::route::endpoint!(@ Head head $($rest)*) };
     (DELETE $($rest:tt)*) => { $crate::http::route::endpoint!(@ Delete delete $($rest)*) };
     (@ $method:ident $route:ident $path:literal, $access:ident, $handler:path, $summary:literal

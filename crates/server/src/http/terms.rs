@@ -99,6 +99,12 @@ pub fn header<'a>(headers: &'a HeaderMap, name: &'static str) -> Result<Option<&
         .map_err(|()| wrong_header(format!("the header `{name}` has two values")))
 }
 
+/// A number in a header, which has only digits. One beyond 64 bits counts as the largest.
+pub fn decimal(text: &str) -> Option<u64> {
+    let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    is_number.then(|| text.parse().unwrap_or(u64::MAX))
+}
+
 /// A header is invalid.
 pub fn wrong_header(message: impl Into<String>) -> Refusal {
     Refusal::of(Code::InvalidHeaderValue, message)

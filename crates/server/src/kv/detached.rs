@@ -1,36 +1,30 @@
-//! Detached values: `/app/detached`, `/app/uploads` and `/app/copies`.
+//! Detached values: `/app/detached`, `/app/uploads`, `/app/resumable` and `/app/copies`.
 //!
 //! They have paths of their own, because a node of an earlier release would ignore a parameter of `/app/kv`, and write
 //! the bytes to the ledger.
 
 mod erasing;
+mod reading;
+mod resumable;
 
-use std::io;
 use std::sync::Arc;
 
 use axum::Json;
-use axum::body::{Body, HttpBody as _};
+use axum::body::{self, Body, HttpBody as _};
 use axum::extract::{Request, State};
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, header};
-use axum::response::Response;
-use futures::{StreamExt as _, stream};
 use http_body_util::BodyExt as _;
 use percent_encoding::percent_decode_str;
 use quorate_client::answers::detached::{Copies, Room, Upload, Uploads};
-use quorate_client::answers::error::Cause;
 use quorate_client::answers::kv::TransactionStatus;
-use quorate_ledger::encoding::codec::Writer;
-use quorate_ledger::governance::detached::{ERASED, Reference};
-use quorate_node::kv::Op;
-use quorate_node::kv::detached::{Destination, Download, Uploaded};
+use quorate_node::kv::detached::{self, Destination, Uploaded};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
+use super::Served;
 use super::key::{conditional, written};
 use super::names::{bytes_of, map_of};
 use super::ops::{Encoding, Text, json_of};
-use super::{Served, version};
 use crate::http::group::Store;
 use crate::http::input;
 use crate::http::openapi::answers::schema;
@@ -56,6 +50,7 @@ const UPLOAD: &[Field] = &[MAP, KEY, READER, ONLY_WRITER];
 const ROOM: &[Field] = &[MAP, KEY, READER, ONLY_WRITER, may("size", Integer)];
 const READ: &[Field] =
     &[MAP, KEY, may("writer", Plain), may("commitment", Plain), may("manifest", Boolean)];
+const RANGE: &[Field] = &[may("Range", Plain), may("If-Range", Plain)];
 const MANY: &[Field] =
     &[must("values", ListOf(schema::<Small<'static>>)), may("encoding", Word(schema::<Encoding>))];
 
@@ -67,9 +62,9 @@ pub fn endpoints() -> Vec<Endpoint> {
              without `only_writer`, all members read it", WRITE;
             json::<TransactionStatus>().statuses(&[200, 202]).streams().refusals(&[409])
             .handler_obeys(&[Condition, Version, Session, Consistency, Idempotency, Wait])),
-        endpoint!(GET "/app/detached", KvRead, read,
+        endpoint!(GET "/app/detached", KvRead, reading::read,
             "Reads the bytes of a key's detached value, or of the one with this `writer` and `commitment`", READ;
-            gives(Bytes).refusals(&[409, 410])
+            gives(Bytes).headers(RANGE).statuses(&[200, 206]).refusals(&[409, 410, 416, 429])
             .note("with manifest=true the salt and the hash of each MiB come first")),
         endpoint!(GET "/app/uploads", Post, room,
             "Checks that the node would take an upload of this `size`", ROOM; refusals(&[409, 413])),
@@ -84,6 +79,7 @@ pub fn endpoints() -> Vec<Endpoint> {
             refusals(&[409])),
     ];
     endpoints.extend(erasing::endpoints());
+    endpoints.extend(resumable::endpoints());
     endpoints
 }
 
@@ -125,19 +121,44 @@ fn destination(query: &str, fields: &[Field]) -> Result<Destination, Refusal> {
     Ok(Destination { map, key, readers })
 }
 
-/// Passes a request's body on to the node, part by part.
-async fn receive(
-    (ctx, store): (&Context, &Store),
+/// Begins an upload, which has exactly this size if the request states one.
+async fn begin(
+    store: &Store,
     to: Destination,
-    (parts, mut body): (&Parts, Body),
-) -> Result<Uploaded, Refusal> {
+    size: Option<u64>,
+    parts: &Parts,
+) -> Result<detached::Upload, Refusal> {
     let key = idempotency_key(&parts.headers)?;
-    let mut upload = store.upload(to, body.size_hint().lower(), key.as_deref()).await?;
-    while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| refusal_of(input::unread(&error, usize::MAX)))?;
-        upload.write(&frame.into_data().unwrap_or_default()).await?;
-        // The node has the bytes on its disk, or in a buffer that has a limit of its own.
-        parts.extensions.get::<Received>().iter().for_each(|received| received.lock().resize(0));
+    let mut upload = store.upload(to, size.unwrap_or_default(), key.as_deref()).await?;
+    if let Some(size) = size {
+        upload.set_size(size)?;
+    }
+    Ok(upload)
+}
+
+/// The next bytes of a request's body; `None` at its end.
+async fn next_part(parts: &Parts, body: &mut Body) -> Result<Option<body::Bytes>, Refusal> {
+    // The node has the earlier bytes on its disk, or in a buffer that has a limit of its own.
+    if let Some(received) = parts.extensions.get::<Received>() {
+        received.lock().resize(0);
+    }
+    let frame = body.frame().await.transpose();
+    let frame = frame.map_err(|error| refusal_of(input::unread(&error, usize::MAX)))?;
+    Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
+}
+
+/// Uploads the body of one request.
+async fn receive(
+    ctx: &Context,
+    store: &Store,
+    to: Destination,
+    parts: &Parts,
+    mut body: Body,
+) -> Result<Uploaded, Refusal> {
+    let size = body.size_hint().exact();
+    let mut upload = begin(store, to, size, parts).await?;
+    while let Some(part) = next_part(parts, &mut body).await? {
+        upload.write(&part).await?;
     }
     store.caller.receive(ctx, Body::empty(), 0).await.map_err(refusal_of)?;
     Ok(upload.finish().await?)
@@ -153,7 +174,7 @@ async fn write(State(ctx): State<Context>, store: Store, request: Request) -> Se
     let op = |value| conditional(&parts, Arc::from(&*to.map), to.key.clone(), value);
     // Mistakes in the request must show before the body is read.
     let (terms, _) = (terms_of(&store, &parts)?, op(None)?);
-    let uploaded = receive((&ctx, &store), to.clone(), (&parts, body)).await?;
+    let uploaded = receive(&ctx, &store, to.clone(), &parts, body).await?;
     let put = op(Some(uploaded.reference.encode().as_bytes().into()))?;
     Ok(written(&store.call(terms.transaction(&store, vec![put])?).await?, None))
 }
@@ -172,7 +193,7 @@ async fn upload(
 ) -> Result<Json<Upload>, Refusal> {
     let (parts, body) = request.into_parts();
     let to = destination(query_of(&parts), UPLOAD)?;
-    Ok(Json(shown(receive((&ctx, &store), to, (&parts, body)).await?)))
+    Ok(Json(shown(receive(&ctx, &store, to, &parts, body).await?)))
 }
 
 /// One of several values to upload.
@@ -218,65 +239,6 @@ async fn upload_all(store: Store, request: Request) -> Result<Json<Uploads>, Ref
     let values = values.into_iter().map(read).collect::<Result<_, _>>()?;
     let uploaded = store.upload_all(values, key.as_deref()).await?;
     Ok(Json(Uploads { uploads: uploaded.into_iter().map(shown).collect() }))
-}
-
-/// The value that a request names, and the version of its key if that is the present one.
-async fn open(store: &Store, parts: &Parts) -> Result<(Download, Option<String>), Refusal> {
-    let query = query_of(parts);
-    let (map, key) = name_of(query)?;
-    let writer = bytes_of(query, "writer").map(|name| String::from_utf8_lossy(&name).into_owned());
-    let (writer, commitment, version) =
-        match (writer, parameter(query, "commitment")?.map(str::parse)) {
-            (Some(writer), Some(Ok(commitment))) => (writer, commitment, None),
-            (None, None) => {
-                let get = Op::Get { map: Arc::from(&*map), key: key.clone() };
-                let found = store.call(quorate_node::kv::Terms::default().read(vec![get])).await?;
-                let absent =
-                    || Refusal::not_found("the map has no such key").cause(Cause::NoSuchKey);
-                let (value, version) = found.versioned()?.ok_or_else(absent)?;
-                if *value == *ERASED {
-                    store.require_erased(&map, &key, None).await?;
-                }
-                let other = || store.why_no_download(&map, &key, *value == *ERASED);
-                let Reference { writer, commitment, .. } =
-                    Reference::decode(&value).ok_or_else(other)?;
-                (writer, commitment, version)
-            }
-            _ => {
-                return Err(Refusal::parameter(
-                    "give both `writer` and `commitment` as a reference has them, or neither",
-                ));
-            }
-        };
-    Ok((store.download((&map, &key), (&writer, commitment)).await?, version))
-}
-
-async fn read(State(ctx): State<Context>, store: Store, parts: Parts) -> Served {
-    let (with_manifest, mut first) = (flag(query_of(&parts), "manifest")?, Writer::new());
-    let (mut download, version) = open(&store, &parts).await?;
-    if with_manifest {
-        download.manifest().write(&mut first);
-    }
-    let mut first = first.finish();
-    let length = first.len() as u64 + download.manifest().size();
-    // An error of the first piece can still be an answer with a reason.
-    first.extend(download.next().await.map_err(quorate_node::kv::Error::from)?.unwrap_or_default());
-    let rest =
-        stream::try_unfold((download, ctx, store.caller), async |(mut download, ctx, caller)| {
-            if !caller.still_holds(&ctx) {
-                return Err(io::Error::from(io::ErrorKind::PermissionDenied));
-            }
-            let piece = download.next().await.map_err(io::Error::other)?;
-            Ok(piece.map(|piece| (piece, (download, ctx, caller))))
-        });
-    let mut response = Response::new(Body::from_stream(stream::iter([Ok(first)]).chain(rest)));
-    let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
-    headers.insert(header::CONTENT_LENGTH, length.into());
-    // No cache may outlast an erasure.
-    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    version::tag(headers, version.as_deref());
-    Ok(response)
 }
 
 async fn copies(store: Store, parts: Parts) -> Result<Json<Copies>, Refusal> {

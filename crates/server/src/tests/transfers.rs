@@ -119,7 +119,8 @@ async fn every_path_gives_up_on_a_body_that_does_not_arrive() {
             Method::Post => "POST",
             Method::Put => "PUT",
             Method::Delete => "DELETE",
-            Method::Get | Method::Head => continue,
+            // A PATCH needs an upload: see `resumable`.
+            Method::Get | Method::Head | Method::Options | Method::Patch => continue,
         };
         begun.push(server.begin(method, &path, 10_000, 1_000).await);
     }

@@ -1,5 +1,6 @@
 //! Media types and schemas of requests and answers.
 
+use quorate_client::answers::detached::tus;
 use quorate_client::answers::error::{ErrorBody, NestedError};
 use quorate_client::answers::schemas::{AnyObject, Event};
 use utoipa::openapi::RefOr;
@@ -52,6 +53,7 @@ pub fn parameter(field: &Field, shared: &mut Shared) -> Schema {
 pub fn request(endpoint: &Endpoint, shared: &mut Shared) -> Option<Content> {
     match endpoint.method {
         Method::Put => Some((BYTES, bytes())),
+        Method::Patch => Some((tus::CONTENT_TYPE, bytes())),
         Method::Post if endpoint.takes_lines => Some((BYTES, bytes())),
         Method::Post if endpoint.takes_plain_text => Some(("text/plain", of(Type::String).into())),
         Method::Post if endpoint.takes_texts => Some((JSON, list(of(Type::String).into()))),

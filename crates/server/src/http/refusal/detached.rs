@@ -43,6 +43,26 @@ impl From<DetachedError> for Refusal {
                 "TooManyUploads",
                 "write them, or wait: an upload expires after an hour",
             ),
+            TooManyOpenUploads | TooManyDownloads => (
+                StatusCode::TOO_MANY_REQUESTS,
+                "TooManyTransfers",
+                "run fewer transfers at once, or give each application a token with a name of its own",
+            ),
+            NoSuchUpload => (
+                StatusCode::NOT_FOUND,
+                "NoSuchUpload",
+                "begin the upload again, and send all its requests with one token to one node",
+            ),
+            OtherSize { .. } | OtherDigest => (
+                CONFLICT,
+                "UploadMismatch",
+                "nothing was written; check that the source is whole and does not change, and upload it again",
+            ),
+            KeyReused => (
+                CONFLICT,
+                Code::IdempotencyKeyReused.name(),
+                "repeat an upload from its first byte, or take a new idempotency key for another value",
+            ),
             NotCopied(_) => (
                 UNAVAILABLE,
                 "NotCopied",

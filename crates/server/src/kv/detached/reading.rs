@@ -1,0 +1,167 @@
+//! Downloads of detached values, whole or in ranges.
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::{Body, Bytes};
+use axum::extract::State;
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use axum::response::IntoResponse as _;
+use futures::{StreamExt as _, stream};
+use quorate_client::answers::error::Cause;
+use quorate_crypto::hash::Digest;
+use quorate_ledger::encoding::codec::Writer;
+use quorate_ledger::governance::detached::{ERASED, PIECE, Reference};
+use quorate_node::kv::Op;
+use quorate_node::kv::detached::{DetachedError, Download};
+use tokio::time::timeout;
+
+use super::{flag, name_of, query_of};
+use crate::http::download::lacks_room;
+use crate::http::group::Store;
+use crate::http::range;
+use crate::http::refusal::{Refusal, refusal_of};
+use crate::http::terms::parameter;
+use crate::kv::names::bytes_of;
+use crate::kv::{Served, version};
+use crate::{ApiError, Context};
+
+/// How long a request for a range waits for a value that the node lacks. Clients and proxies give up after 30 s or more.
+const SILENCE: Duration = Duration::from_secs(20);
+
+/// The value that a request names, with its entity tag: the version of its key, or the commitment that the request has.
+async fn open(store: &Store, parts: &Parts) -> Result<(Download, Option<String>), Refusal> {
+    let query = query_of(parts);
+    let (map, key) = name_of(query)?;
+    let writer = bytes_of(query, "writer").map(|name| String::from_utf8_lossy(&name).into_owned());
+    let (writer, commitment, version) =
+        match (writer, parameter(query, "commitment")?.map(str::parse::<Digest>)) {
+            (Some(writer), Some(Ok(commitment))) => {
+                (writer, commitment, Some(commitment.to_string()))
+            }
+            (None, None) => {
+                let get = Op::Get { map: Arc::from(&*map), key: key.clone() };
+                let found = store.call(quorate_node::kv::Terms::default().read(vec![get])).await?;
+                let absent =
+                    || Refusal::not_found("the map has no such key").cause(Cause::NoSuchKey);
+                let (value, version) = found.versioned()?.ok_or_else(absent)?;
+                if *value == *ERASED {
+                    store.require_erased(&map, &key, None).await?;
+                }
+                let other = || store.why_no_download(&map, &key, *value == *ERASED);
+                let Reference { writer, commitment, .. } =
+                    Reference::decode(&value).ok_or_else(other)?;
+                (writer, commitment, version)
+            }
+            _ => {
+                return Err(Refusal::parameter(
+                    "give both `writer` and `commitment` as a reference has them, or neither",
+                ));
+            }
+        };
+    // A caller that sends no `Range` may not repeat its request either, so it waits as long as the value arrives.
+    let patience = if parts.headers.contains_key(header::RANGE) { SILENCE } else { Duration::MAX };
+    let download = timeout(patience, store.download((&map, &key), (&writer, commitment))).await;
+    let fetching = |_| {
+        let message = "this node is still fetching the value from another reader";
+        Refusal::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "StillFetching",
+            message,
+            "repeat the request",
+        )
+    };
+    Ok((download.map_err(fetching)??, version))
+}
+
+/// The bytes of a value that an answer has yet to send.
+struct Remainder {
+    download: Download,
+    range: Range<u64>,
+}
+
+impl Remainder {
+    /// The part of the next piece that lies in the range.
+    async fn next(&mut self) -> Result<Option<Bytes>, DetachedError> {
+        if self.range.is_empty() {
+            return Ok(None);
+        }
+        let Range { start, end } = self.range;
+        self.download.seek((start / PIECE as u64) as u32);
+        let piece = self.download.next().await?.ok_or(DetachedError::Missing)?;
+        let mut part = Bytes::from(piece).slice(start as usize % PIECE..);
+        part.truncate((end - start) as usize);
+        self.range.start += part.len() as u64;
+        Ok(Some(part))
+    }
+}
+
+/// A range of the body that has `prefix` and then the value.
+async fn body(
+    ctx: Context,
+    store: Store,
+    prefix: Bytes,
+    download: Download,
+    part: Range<u64>,
+) -> Result<Body, Refusal> {
+    if lacks_room(ctx.connections.budget(), download.manifest().length_of(0)) {
+        return Err(refusal_of(ApiError::overloaded()));
+    }
+    let border = prefix.len() as u64;
+    let prefix = prefix.slice(part.start.min(border) as usize..part.end.min(border) as usize);
+    let range = part.start.saturating_sub(border)..part.end.saturating_sub(border);
+    let mut remainder = Remainder { download, range };
+    // An error of the first piece can still be an answer with a reason.
+    let first = remainder.next().await?.unwrap_or_default();
+    let rest =
+        stream::try_unfold((remainder, ctx, store.caller), async |(mut remainder, ctx, caller)| {
+            let piece = remainder.next().await.map_err(io::Error::other)?;
+            if !caller.still_holds(&ctx) {
+                return Err(io::Error::from(io::ErrorKind::PermissionDenied));
+            }
+            Ok(piece.map(|piece| (piece, (remainder, ctx, caller))))
+        });
+    Ok(Body::from_stream(stream::iter([Ok(prefix), Ok(first)]).chain(rest)))
+}
+
+/// `GET /app/detached`
+pub async fn read(State(ctx): State<Context>, store: Store, parts: Parts) -> Served {
+    let with_manifest = flag(query_of(&parts), "manifest")?;
+    let (download, tag) = open(&store, &parts).await?;
+    let mut prefix = Writer::new();
+    if with_manifest {
+        download.manifest().write(&mut prefix);
+    }
+    let prefix = Bytes::from(prefix.finish());
+    let length = prefix.len() as u64 + download.manifest().size();
+
+    let mut headers = HeaderMap::new();
+    version::tag(&mut headers, tag.as_deref());
+    headers.insert(header::ACCEPT_RANGES, HeaderValue::from_static("bytes"));
+    // No cache may outlast an erasure.
+    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    let wanted = range::wanted(&parts.headers, length, headers.get(header::ETAG))
+        .filter(|_| parts.method == Method::GET);
+    let content_range =
+        wanted.as_ref().map(|part| [(header::CONTENT_RANGE, range::content_range(part, length))]);
+    let (status, part) = match wanted {
+        None => (StatusCode::OK, 0..length),
+        Some(part) if !part.is_empty() => (StatusCode::PARTIAL_CONTENT, part),
+        Some(_) => return Ok((headers, content_range, outside(length)).into_response()),
+    };
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
+    headers.insert(header::CONTENT_LENGTH, (part.end - part.start).into());
+    // Without it nginx, by default, writes the value to a temporary file for a slow reader.
+    headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
+    let body = body(ctx, store, prefix, download, part).await?;
+    Ok((status, headers, content_range, body).into_response())
+}
+
+fn outside(length: u64) -> Refusal {
+    let message = format!("the range has none of the answer's {length} bytes");
+    let hint = "a range counts from 0, and includes its last byte";
+    Refusal::new(StatusCode::RANGE_NOT_SATISFIABLE, "RangeNotSatisfiable", message, hint)
+}
