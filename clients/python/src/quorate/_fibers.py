@@ -4,8 +4,10 @@ Where a thread would block, a fiber hands an awaitable to its task. So one imple
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
+import threading
+from collections.abc import Awaitable, Callable, Iterator
+from concurrent.futures import Future
+from contextlib import contextmanager, suppress
 from typing import Any, TypeVar, cast
 
 from greenlet import getcurrent, greenlet
@@ -38,7 +40,7 @@ async def run(work: Callable[[], T], ending: Callable[[], QuorateError]) -> T:
     return cast(T, given)
 
 
-def block(begin: Callable[[], Awaitable[T]], seconds: float) -> T:
+def block(begin: Callable[[], Awaitable[T]], seconds: float | None) -> T:
     """Lets the other fibers run until the result is there. Raises TimeoutError."""
     fiber = getcurrent()
     assert isinstance(fiber, _Fiber) and fiber.parent is not None
@@ -126,4 +128,32 @@ class _Lock:
         self._released.notify_all()
 
 
-FIBERS = Waits(_Event, _Lock, _Condition)
+def _blocking(work: Callable[[], None]) -> None:
+    """Gives the work a thread of its own. In a pool, a few silent streams would keep all others waiting."""
+    outcome: Future[None] = Future()
+    outcome.set_running_or_notify_cancel()
+
+    def main() -> None:
+        try:
+            work()
+        except BaseException as error:
+            outcome.set_exception(error)
+        else:
+            outcome.set_result(None)
+
+    threading.Thread(target=main, name="quorate-read", daemon=True).start()
+    block(lambda: asyncio.wrap_future(outcome), None)
+
+
+@contextmanager
+def _shield() -> Iterator[None]:
+    fiber = getcurrent()
+    assert isinstance(fiber, _Fiber)
+    ending, fiber.ending = fiber.ending, None
+    try:
+        yield
+    finally:
+        fiber.ending = fiber.ending or ending
+
+
+FIBERS = Waits(_Event, _Lock, _Condition, _blocking, _shield)

@@ -1,11 +1,9 @@
 """Requests to a node, with limits on the size of answers and the time for them."""
 
 import json
-import math
 import re
 import ssl
-import time
-from collections.abc import Callable, Generator, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, closing, contextmanager
 from functools import partial
 from typing import Any, NamedTuple, TypeVar
@@ -153,41 +151,6 @@ def _connect(
     return _Connections(client, network.closed)
 
 
-class Download:
-    """The body of an answer, in parts of the reader's choice. A `take` that has failed can be repeated."""
-
-    def __init__(
-        self, ask: Callable[[], httpx.Response], typed_errors: Callable[[], AbstractContextManager[None]]
-    ) -> None:
-        self._ask, self._typed_errors = ask, typed_errors
-        self._received = 0
-        self._rest = bytearray()
-        self._chunks = self._chunks_after(0)
-
-    def _chunks_after(self, known: int) -> Generator[bytes, None, None]:
-        """Sends the request, and passes over the bytes that earlier answers have given."""
-        with closing(self._ask()) as response, self._typed_errors():
-            for chunk in response.iter_raw():
-                yield chunk[known:]
-                known = max(0, known - len(chunk))
-            raise httpcore.ReadError("the answer ends early")
-
-    def close(self) -> None:
-        self._chunks.close()
-
-    def take(self, length: int) -> bytes:
-        while len(self._rest) < length:
-            try:
-                chunk = next(self._chunks)
-            except QuorateError:
-                self._chunks = self._chunks_after(self._received)
-                raise
-            self._received += len(chunk)
-            self._rest += chunk
-        taken, self._rest = bytes(self._rest[:length]), self._rest[length:]
-        return taken
-
-
 class Http:
     """Each request needs an enclosing `call`, whose deadline it obeys."""
 
@@ -278,34 +241,32 @@ class Http:
         return bytes(body)
 
     def repeated(
-        self, request: Callable[[], T], *, transfer: float | None = None, rewind: Callable[[], bool] = lambda: True
+        self,
+        request: Callable[[], T],
+        seconds: float | None = None,
+        may_repeat: Callable[[QuorateError], bool] = lambda _: True,
     ) -> T:
-        """Repeats a read or an upload while the node is away, busy or not ready, and while `rewind` succeeds.
+        """Repeats a read or an upload while the node is away, busy or not ready.
 
-        `transfer` gives an attempt more seconds than the client's timeout. The repetitions then end one timeout after
-        the first failure, because a large value is no reason to wait longer for a node.
+        An attempt has `seconds`, by default the client's timeout.
         """
         failure: QuorateError | None = None
-        end = math.inf
         for _ in self.attempts():
             try:
                 # A long `wait` must not hang on one dead connection.
-                with self.call(transfer):
+                with self.call(seconds):
                     return request()
             except (NodeError, Unreachable) as error:
-                if transfer and not failure:
-                    end = time.monotonic() + self.timeout
-                pause = error.retry_after if isinstance(error, NodeError) else 0
-                if not may_pass(error) or time.monotonic() + pause >= end or not rewind():
+                if not may_pass(error) or not may_repeat(error):
                     raise
                 # An attempt that the deadline has cut says less than the one before.
                 failure = error if left() else failure or error
-                self.pause(pause)
+                self.pause(error.retry_after if isinstance(error, NodeError) else 0)
         assert failure
         raise failure
 
     def raw(self, path: str, query: Query | None = None, headers: Mapping[str, str] | None = None) -> bytes:
-        return self.repeated(lambda: self._body(self._open("GET", path, query, headers, None)))
+        return self.repeated(lambda: self.send("GET", path, query, headers))
 
     def with_headers(self, path: str, query: Query, headers: Mapping[str, str]) -> tuple[bytes, Mapping[str, str]]:
         def read() -> tuple[bytes, Mapping[str, str]]:
@@ -323,15 +284,19 @@ class Http:
         """Sends JSON once. Bytes are JSON already."""
         content = body if isinstance(body, bytes) else json.dumps(body).encode()
         headers = {"Content-Type": "application/json", **(headers or {})}
-        return parse(self._body(self._open("POST", path, query, headers, content)))
+        return parse(self.send("POST", path, query, headers, content))
 
-    def put(self, path: str, query: Query, headers: Mapping[str, str], body: Iterator[bytes]) -> Any:
-        """Sends bytes once, as they come."""
-        return parse(self._body(self._open("PUT", path, query, headers, body)))
+    def send(
+        self, method: str, path: str, query: Query | None, headers: Mapping[str, str] | None, body: _Content = None
+    ) -> bytes:
+        """Sends a request once, and returns the body of its answer."""
+        return self._body(self._open(method, path, query, headers, body))
 
-    def download(self, path: str, query: Query) -> Download:
-        """Sends nothing yet. Each `take` obeys the deadline of its own `call`. The caller closes the result."""
-        return Download(lambda: self._open("GET", path, query, None, None), self._typed_errors)
+    @contextmanager
+    def stream(self, path: str, query: Query, headers: Mapping[str, str]) -> Iterator[tuple[int, Iterator[bytes]]]:
+        """The status and the chunks of an answer. Each later read obeys the deadline of its own `call`."""
+        with closing(self._open("GET", path, query, headers, None)) as response, self._typed_errors():
+            yield response.status_code, response.iter_raw()
 
     @contextmanager
     def events(self, path: str, query: Query) -> Iterator[Iterator[tuple[str, bytes]]]:

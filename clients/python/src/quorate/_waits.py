@@ -1,8 +1,9 @@
 """How calls wait for each other. Those of `Client` are threads, and those of `aio.Client` are fibers."""
 
+import operator
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any, NamedTuple, Protocol
 
 from ._deadline import left
@@ -30,9 +31,13 @@ class Waits(NamedTuple):
     event: Callable[[], Event]
     lock: Callable[[], Lock]
     condition: Callable[[], Condition]
+    blocking: Callable[[Callable[[], None]], None]
+    """Runs code of the application that may block for long, and lets the other calls go on."""
+    shield: Callable[[], AbstractContextManager[None]]
+    """Encloses the request with which a call cleans up, also after its cancellation."""
 
 
-THREADS = Waits(threading.Event, threading.Lock, threading.Condition)
+THREADS = Waits(threading.Event, threading.Lock, threading.Condition, operator.call, nullcontext)
 
 
 @contextmanager

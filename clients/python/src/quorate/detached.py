@@ -1,73 +1,23 @@
 """Detached values: their bytes go only to the nodes of their readers, and can be erased."""
 
 import os
-import re
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Generator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 from secrets import token_hex
-from typing import Any, TypeVar
+from typing import Any
 
-from ._arguments import given_names
 from ._checked import checked_calls
+from ._download import Download
 from ._http import Query
 from ._json import from_json
 from ._ledger import Ledger
-from ._source import Source, UploadBody, opened
-from .errors import Erased, InvalidInput, NotDetached, VerificationFailed
+from .errors import Erased, NotDetached, VerificationFailed
 from .results import Value
 from .verify.codec import member, require
-from .verify.detached import ERASED, LARGEST, PIECE, Hashes, Reference, hash_of
-
-T = TypeVar("T")
-
-_SLOWEST = 64 * 1024
-"""Bytes a second of the slowest link over which a node may have to pass a value on, or fetch it."""
-
-
-def _transfer(ledger: Ledger, size: int, attempt: Callable[[], T], rewind: Callable[[], bool] = lambda: True) -> T:
-    """Repeats a request for which the node may have to move so many bytes."""
-    seconds = ledger.http.timeout + size / _SLOWEST
-    with ledger.http.call(seconds):
-        return ledger.http.repeated(attempt, transfer=seconds, rewind=rewind)
-
-
-def upload(
-    ledger: Ledger, map: str, key: bytes, source: Source, readers: Sequence[str] | None, idempotency_key: str | None
-) -> str:
-    names = None if readers is None else given_names(readers, "the readers")
-    if idempotency_key is not None and not re.fullmatch("[!-~]+", str(idempotency_key)):
-        raise InvalidInput("the idempotency key is not valid", "use printable ASCII without spaces")
-    http, path = ledger.http, f"{ledger.path}/app/uploads"
-    # Without any reader the node would choose all members.
-    audience: Query = {"only_writer": "true"} if names == [] else {"reader": names or []}
-    query: Query = {"map": map, "key": key, **audience}
-    # With a key the node stores a repeated upload only once.
-    headers = {"Idempotency-Key": idempotency_key or token_hex(16)}
-    with opened(source) as file:
-        body = UploadBody(file)
-        size = body.size
-        # A refusal in the middle of a long body would reach this client only as a broken connection.
-        if size is None or size > _SLOWEST:
-            with http.call():
-                http.get(path, {**query, "size": size or 0}, headers)
-        headers |= {} if size is None else {"Content-Length": str(size)}
-        try:
-            most = LARGEST if size is None else size
-            answer = _transfer(ledger, most, lambda: http.put(path, query, headers, body.pieces()), body.rewind)
-            hashes = body.hashes
-        finally:
-            # The application may repeat its call with the same file, also because the write after the upload fails.
-            body.rewind()
-    text, salt = member(answer, "reference", str), member(answer, "salt", str)
-    reference = Reference.of(text.encode(errors="replace"))
-    if not reference or not re.fullmatch("[0-9a-f]{64}", salt) or not hashes.are_of(reference, bytes.fromhex(salt)):
-        raise VerificationFailed("the node's reference is not that of these bytes")
-    wanted = None if names is None else tuple(sorted({*names, reference.writer}))
-    require(reference.readers == wanted, "the node's reference names other readers")
-    return text
+from .verify.detached import ERASED, PIECE, Hashes, Reference, hash_of
 
 
 @checked_calls
@@ -93,17 +43,11 @@ class Detached:
             **{"map": value.map, "key": value.key, "manifest": "true"},
             **{"writer": reference.writer, "commitment": reference.commitment},
         }
-        body = ledger.http.download(f"{ledger.path}/app/detached", query)
-
-        def take(length: int) -> bytes:
-            return _transfer(ledger, PIECE, lambda: body.take(length))
-
-        with closing(body):
-            # The node may have to fetch the whole value before it answers.
-            salt = _transfer(ledger, reference.size, lambda: body.take(32))
-            hashes = Hashes(reference.size, take(32 * -(-reference.size // PIECE)))
+        with closing(Download(ledger.http, f"{ledger.path}/app/detached", query, reference.size)) as body:
+            salt = body.take(32)
+            hashes = Hashes(reference.size, body.take(32 * -(-reference.size // PIECE)))
             require(hashes.are_of(reference, salt), "the node's hashes are not those of the reference")
-            yield salt, hashes, take
+            yield salt, hashes, body.take
 
     def pieces(self) -> Generator[bytes, None, None]:
         """The bytes in pieces of up to 1 MiB, each verified before the application gets it."""

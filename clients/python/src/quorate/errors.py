@@ -27,7 +27,7 @@ class QuorateError(Exception):
 
 
 class InvalidInput(QuorateError, ValueError):
-    """An argument is wrong. The client has sent nothing."""
+    """An argument is wrong. The client has sent no write."""
 
 
 class ClientClosed(QuorateError, RuntimeError):

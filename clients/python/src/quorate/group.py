@@ -27,6 +27,7 @@ from ._position import Position, given_anchor
 from ._posts import PendingPost, PostKeys
 from ._request import Request, waiting
 from ._source import Source
+from ._uploads import Given, Place, upload_all
 from .detached import Copies, Detached
 from .errors import InvalidInput, StaleAnswer, Unverifiable
 from .governance import Governance
@@ -35,6 +36,7 @@ from .results import ANY, Anything, Change, MapSummary, Post, Progress, Receipt,
 from .rows import RowChange, RowGap, recorded
 from .rules import Rules
 from .verify.detached import ERASED
+from .verify.maps import MapWrite
 from .verify.trx import MAP_WRITE, POST
 from .writers import Writers
 
@@ -298,13 +300,22 @@ class Group:
         request = Request(self._ledger, idempotency_key, share)
         if not asked:
             raise InvalidInput("the list of writes is empty", "pass at least one Write")
-        for at, one in enumerate(given):
-            if one.detached is not None:
-                text = self.upload(one.map, one.key, one.detached, readers=one.readers, idempotency_key=request.key)
-                asked[at] = given_write(replace(one, value=text, detached=None, readers=None))
+        self._upload_values(given, asked, request.key)
         with request.call():
             names_versions = any(write.expected_version is not ANY for write in given)
             return _writes.write(request, asked, names_versions, self._collectors.get(MAP_WRITE))
+
+    def _upload_values(self, given: list[Write], asked: list[MapWrite], idempotency_key: str) -> None:
+        """Puts the references into `asked`. Only the last write to a key counts, so each key has one upload."""
+        places: dict[int, Place] = {}
+        values: dict[Place, Given] = {}
+        for at, one in enumerate(given):
+            if one.detached is not None:
+                places[at] = Place(asked[at].map, asked[at].key)
+                values[places[at]] = Given(one.detached, one.readers)
+        references = upload_all(self._ledger, values, idempotency_key) if values else {}
+        for at, place in places.items():
+            asked[at] = given_write(replace(given[at], value=references[place], detached=None, readers=None))
 
     def upload(
         self,
@@ -320,7 +331,8 @@ class Group:
         `readers` names the members that get the bytes beside this node's; with None all do. With the same idempotency
         key and bytes it is the same reference. Only a consortium has detached values.
         """
-        return detached.upload(self._ledger, given_map(map), given_bytes(key), source, readers, idempotency_key)
+        place = Place(given_map(map), given_bytes(key))
+        return upload_all(self._ledger, {place: Given(source, readers)}, idempotency_key)[place]
 
     def put_detached(
         self,

@@ -13,7 +13,7 @@ from ._http import MAX_ANSWER, parse
 from ._options import Demands, demanding, trust_in
 from ._position import Position
 from ._proved import change_in, post_of, receipt_of, values_of
-from ._source import Source, opened, pieces_of
+from ._source import Source, hashes_of
 from .errors import InvalidInput, VerificationFailed
 from .results import Change, Proved, ProvedHistory, Value
 from .verify import proof, service_file
@@ -21,7 +21,7 @@ from .verify._legacy import files as legacy_files
 from .verify.basis import FUTURE
 from .verify.caveats import caveats_of
 from .verify.codec import member, require
-from .verify.detached import Hashes, Reference
+from .verify.detached import Reference
 from .verify.proof import Proof
 from .verify.service import version_of
 from .verify.trust import Trust, is_in_future
@@ -86,11 +86,7 @@ def _require_bytes(proved: Proved, salt: object, source: Source) -> None:
         raise VerificationFailed("the proof is not that of one detached value", "leave out `detached`")
     if not isinstance(salt, str) or not re.fullmatch("[0-9a-f]{64}", salt):
         raise VerificationFailed("the proof has no salt", "ask a reader for the proof: only readers know the salt")
-    hashes = Hashes()
-    with opened(source) as file:
-        for _ in pieces_of(file, hashes):
-            pass
-    if not hashes.are_of(reference, bytes.fromhex(salt)):
+    if not hashes_of(source).are_of(reference, bytes.fromhex(salt)):
         raise VerificationFailed("the bytes are not those of the proved value", "ask the sender for the right file")
 
 

@@ -1,6 +1,7 @@
 """How the client reads blocks of formats 1 to 4, and how a seed without an anchor leads to its first proof.
 
-Only `BlockLedger` uses this package. A client that has an anchor of a group that began with format 5 needs none of it.
+Only `BlockLedger` uses these names. A client that has an anchor of a group that began with format 5 needs none of them.
+`uploads` serves nodes of release 0.5.0.
 """
 
 from .committees import Committees

@@ -1,0 +1,108 @@
+"""Uploads the detached values of a write, and checks the references that the node makes for them."""
+
+import json
+import re
+from base64 import b64encode
+from collections.abc import Mapping, Sequence
+from secrets import token_hex
+from typing import NamedTuple
+
+from ._arguments import given_names
+from ._http import Query
+from ._ledger import Ledger
+from ._resumable import upload_large
+from ._source import Source, reading
+from ._transfer import seconds_for
+from .errors import InvalidInput, VerificationFailed
+from .verify.codec import member, require
+from .verify.detached import Hashes, Reference
+
+_MAX_SMALL = 60 * 1024
+"""Bytes of a value that can share its request with others."""
+_MAX_VALUES, _MAX_BYTES = 1024, 1_000_000
+"""Of such a request. With the JSON around the values it stays within the 1 MiB that a node and nginx take."""
+
+
+class Place(NamedTuple):
+    map: str
+    key: bytes
+
+
+class Given(NamedTuple):
+    """A detached value as the application has given it."""
+
+    source: Source
+    readers: Sequence[str] | None
+
+
+class _Sent(NamedTuple):
+    """What the reference of a value must state."""
+
+    hashes: Hashes
+    readers: list[str] | None
+
+    def reference_in(self, answer: object) -> str:
+        text, salt = member(answer, "reference", str), member(answer, "salt", str)
+        found = Reference.of(text.encode(errors="replace"))
+        if not found or not re.fullmatch("[0-9a-f]{64}", salt) or not self.hashes.are_of(found, bytes.fromhex(salt)):
+            raise VerificationFailed("the node's reference is not that of these bytes")
+        wanted = None if self.readers is None else tuple(sorted({*self.readers, found.writer}))
+        require(found.readers == wanted, "the node's reference names other readers")
+        return text
+
+
+class _Uploads:
+    """Sends each large value at once, and collects the small ones until `flush`."""
+
+    def __init__(self, ledger: Ledger, idempotency_key: str) -> None:
+        self._http, self._root = ledger.http, ledger.path
+        self._headers = {"Idempotency-Key": idempotency_key}
+        self._waiting: dict[Place, _Sent] = {}
+        self._texts: list[bytes] = []
+        """The JSON of each waiting value."""
+        self.references: dict[Place, str] = {}
+
+    def add(self, place: Place, given: Given) -> None:
+        names = None if given.readers is None else given_names(given.readers, "the readers")
+        with reading(given.source, self._http.waits) as reader:
+            if (value := reader.whole(_MAX_SMALL)) is not None:
+                self._collect(place, value, _Sent(reader.hashes, names))
+                return
+            # Without any reader the node would choose all members.
+            audience: Query = {"only_writer": "true"} if names == [] else {"reader": names or []}
+            answer = upload_large(self._http, self._root, {**place._asdict(), **audience}, self._headers, reader)
+            self.references[place] = _Sent(reader.hashes, names).reference_in(answer)
+
+    def _collect(self, place: Place, value: bytes, sent: _Sent) -> None:
+        fields = {"map": place.map, "key": b64encode(place.key).decode(), "value": b64encode(value).decode()}
+        text = json.dumps(fields if sent.readers is None else {**fields, "readers": sent.readers}).encode()
+        if len(self._texts) == _MAX_VALUES or sum(map(len, self._texts)) + len(text) > _MAX_BYTES:
+            self.flush()
+        self._waiting[place] = sent
+        self._texts.append(text)
+
+    def flush(self) -> None:
+        if not self._waiting:
+            return
+        http = self._http
+        body = b'{"encoding":"base64","values":[%b]}' % b",".join(self._texts)
+        with http.call(seconds := seconds_for(http, len(body))):
+            answer = http.repeated(lambda: http.post(f"{self._root}/app/uploads", body, None, self._headers), seconds)
+        answers = member(answer, "uploads", list)
+        require(len(answers) == len(self._waiting), "the answer has not one reference for each value")
+        for (place, sent), one in zip(self._waiting.items(), answers, strict=True):
+            self.references[place] = sent.reference_in(one)
+        self._waiting.clear()
+        self._texts.clear()
+
+
+def upload_all(ledger: Ledger, values: Mapping[Place, Given], idempotency_key: str | None) -> dict[Place, str]:
+    """Returns the reference of each value."""
+    if idempotency_key is not None and not re.fullmatch("[!-~]+", str(idempotency_key)):
+        raise InvalidInput("the idempotency key is not valid", "use printable ASCII without spaces")
+    # With a key the node stores a repeated upload only once.
+    uploads = _Uploads(ledger, idempotency_key or token_hex(16))
+    for place, given in values.items():
+        uploads.add(place, given)
+    uploads.flush()
+    return uploads.references
