@@ -131,18 +131,6 @@ export class Call implements Waiter {
     return this.repeat(attempt, mayPass);
   }
 
-  /**
-   * As `read`, in a call that has more time because it moves many bytes. That is no reason to wait longer for a node,
-   * so the repetitions end one timeout of the client after the first failure.
-   */
-  transfer<T>(attempt: () => Promise<T>): Promise<T> {
-    let sinceFailure: Call | undefined;
-    return this.repeat(attempt, (error) => {
-      sinceFailure ??= this.lasting(this.http.timeoutMs);
-      return mayPass(error) && sinceFailure.left > 0;
-    });
-  }
-
   /** Reads until an attempt has a result. `undefined`: the time is over, and the node's last answer had none. */
   async poll<T>(attempt: () => Promise<T | undefined>): Promise<T | undefined> {
     let result = await attempt();

@@ -25,7 +25,7 @@ export class QuorateError extends Error {
   }
 }
 
-/** An argument is wrong. The client has sent nothing. */
+/** An argument is wrong. The client has sent no write. */
 export class InvalidInput extends QuorateError {}
 
 /** The application has closed the client. A write may have reached the node nevertheless. */

@@ -6,7 +6,7 @@ import { ensure } from "./answer.js";
 import { BlockLedger } from "./blocks.js";
 import { Call, waiting } from "./call.js";
 import { checkArguments, checkCalls, jsonOf } from "./checked.js";
-import { copiesOf, Detached, upload } from "./detached.js";
+import { copiesOf, Detached } from "./detached.js";
 import { erase, isMark, requireErased } from "./erasing.js";
 import { InvalidInput, MissingHistory, StaleAnswer } from "./errors.js";
 import { requireWrites, steps } from "./follow.js";
@@ -51,6 +51,7 @@ import type {
   Write,
   WriteOptions,
 } from "./types.js";
+import { Uploads } from "./uploads.js";
 import { Writers } from "./writers.js";
 import { keyOf, naming, write, type Submitted } from "./writes.js";
 
@@ -234,16 +235,17 @@ export class Group {
     const [ledger, call, asked] = [this.#ledger, new Call(this.#ledger.http), writes.map(askedWrite)];
     const shares = shareIn(options);
     let key = options.idempotencyKey;
-    for (const [at, one] of [...writes].entries()) {
-      if (!("detached" in one)) continue;
+    const detached = [...writes].filter((one) => "detached" in one);
+    if (detached.length > 0) {
+      const uploads = new Uploads(ledger, detached);
+      const isDetached = writes.map((one) => "detached" in one);
       // A repetition with the key of an error must get the same references.
       const chosen = await keyOf(key);
       await ledger.requireKeys(call, "writes");
       key ??= ledger.sentKey(chosen);
-      const { detached, readers, ...plain } = one;
-      const idempotencyKey = ledger.sentKey(key);
-      const value = await this.upload(one.map, one.key, detached, { ...(readers && { readers }), idempotencyKey });
-      asked[at] = askedWrite({ ...plain, value });
+      await uploads.send(ledger.sentKey(key));
+      for (const [at, one] of asked.entries())
+        if (isDetached[at]) asked[at] = { ...one, value: bytesOf(uploads.referenceOf(one)) };
       call.renew();
     }
     return ledger instanceof BlockLedger
@@ -256,7 +258,11 @@ export class Group {
    * a consortium has detached values.
    */
   async upload(map: string, key: Bytes, source: Source, options: UploadOptions = {}): Promise<string> {
-    return upload(this.#ledger, { map, key: bytesOf(key) }, source, options);
+    const { idempotencyKey, ...terms } = options;
+    const value = { map, key: bytesOf(key), detached: source, ...terms };
+    const uploads = new Uploads(this.#ledger, [value]);
+    await uploads.send(idempotencyKey);
+    return uploads.referenceOf(value);
   }
 
   /** Writes one detached value, as `write` does. */

@@ -31,8 +31,9 @@ export interface Request {
   headers?: Headers;
   /** Makes it a POST. */
   body?: string;
-  /** Makes it a PUT. */
-  bytes?: Blob | ReadableStream<Uint8Array>;
+  /** For a request without a `body`. Default: GET. */
+  method?: "POST" | "PUT" | "PATCH" | "DELETE";
+  bytes?: Uint8Array<ArrayBuffer> | Blob | ReadableStream<Uint8Array>;
   /** Gets the headers of the answer, also of a refusal. */
   heard?: (headers: Response["headers"]) => void;
 }
@@ -45,6 +46,14 @@ export interface Waiter {
   onEnd(listener: () => void): () => void;
   /** Waits for work until the deadline. An abort alone does not do: it never ends a read that is being decompressed. */
   race<T>(work: () => Promise<T>): Promise<T>;
+}
+
+/** A successful answer whose body is still arriving. */
+export interface OpenAnswer {
+  status: number;
+  /** The next chunk, within the deadline of this call; `undefined` at the end. */
+  next(call: Waiter): Promise<Uint8Array | undefined>;
+  close(): void;
 }
 
 /** Why `fetch` has failed: the code or message of the innermost cause. Browsers give only a general message. */
@@ -180,19 +189,20 @@ export class Http {
   }
 
   async #open(call: Waiter, request: Request, signal: AbortSignal): Promise<Response> {
-    const { path, query, headers, body, bytes, heard } = request;
+    const { path, query, headers, body, method = "GET", bytes, heard } = request;
     const pairs = Object.entries(query).flatMap(([name, value]) =>
       (Array.isArray(value) ? value : [value]).map((one) => `${name}=${escaped(one)}`),
     );
     const url = this.url + path + (pairs.length > 0 ? `?${pairs.join("&")}` : "");
     const init: RequestInit = {
+      method,
       ...(body !== undefined && { method: "POST", body }),
       headers: { ...this.#headers, ...headers },
       redirect: "manual",
       cache: "no-store",
       signal,
       // With other settings `fetch` keeps a copy of the whole body in memory, for a redirection.
-      ...(bytes && { method: "PUT", body: bytes, duplex: "half", redirect: "error", window: null }),
+      ...(bytes && { body: bytes, duplex: "half", redirect: "error", window: null }),
     };
     const response = await call.race(() => fetch(url, init));
     heard?.(response.headers);
@@ -218,18 +228,21 @@ export class Http {
     }
   }
 
-  /** The body of an answer as it arrives. `call` bounds the wait for the headers, and `later` that for each chunk. */
-  async *download(call: Waiter, request: Request, later: Waiter): AsyncGenerator<Uint8Array, void> {
+  /** `call` bounds the wait for the headers. The caller closes the result. */
+  async stream(call: Waiter, request: Request): Promise<OpenAnswer> {
     const abort = new AbortController();
     const forget = call.onEnd(() => abort.abort());
-    try {
-      yield* chunksOf(later, await this.#open(call, request, abort.signal));
-    } catch (error) {
-      throw this.#failure(call, error);
-    } finally {
+    const close = (): void => {
       abort.abort();
       forget();
-    }
+    };
+    const fail = (error: unknown): never => {
+      close();
+      throw this.#failure(call, error);
+    };
+    const { status, body } = await this.#open(call, request, abort.signal).catch(fail);
+    const reader = body?.getReader();
+    return { status, close, next: (later) => later.race(async () => (await reader?.read())?.value).catch(fail) };
   }
 
   /**

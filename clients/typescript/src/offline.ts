@@ -16,12 +16,12 @@ import { ensure, verifying } from "./answer.js";
 import { ageFromNow, basisOf, dateOf, givenTrust, verified, withParties } from "./basis.js";
 import { postOf, receiptOf } from "./blocks.js";
 import { checkArguments } from "./checked.js";
-import { hashesOf, sourceOf } from "./detached.js";
 import { InvalidInput } from "./errors.js";
 import { placed, textOf } from "./position.js";
 import { changeIn, keyValueOf } from "./records.js";
 import { versionOf } from "./service.js";
 import { CHECK_PROOF } from "./signatures.js";
+import { Reader } from "./source.js";
 import type { CheckOptions, FileOptions, Proved, ProvedHistory, Source } from "./types.js";
 
 type Json = Record<string, unknown>;
@@ -130,6 +130,6 @@ export async function checkDetached(
   const [reference, salt] = [referenceIn(only?.value), saltOf(only?.proof?.["salt"])];
   ensure(!!reference && !other, "the proof is not that of one detached value");
   ensure(!!salt, "the proof has no salt, which only a reader can give");
-  ensure((await hashesOf(sourceOf(source))).areOf(reference, salt), "the bytes are not those of the proved value");
+  ensure((await new Reader(source).hashAll()).areOf(reference, salt), "the bytes are not those of the proved value");
   return { ...proved, reference };
 }
