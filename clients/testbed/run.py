@@ -2,6 +2,7 @@
 
 TEST_NODE, TEST_OTHER_NODE   two nodes of one network
 TEST_LIAR                    liar.py before the first
+TEST_GATEWAY                 gateway.py before the first
 TEST_RECOVERED_SEED          a `cft` group of the second, which has written public:m/k and was recovered twice
 TEST_DATABASE                PostgreSQL
 TEST_CERTIFICATES            a folder with authority.pem, and node.pem and node.key for 127.0.0.1
@@ -18,6 +19,7 @@ import threading
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+from gateway import Gateway
 from liar import Liar
 
 TESTS = str(Path(__file__).resolve().parents[2] / "tests")
@@ -86,13 +88,16 @@ def main():
         other, seed = recovered(network)
         node = network.start("node")
         liar = Liar(node.api.port)
-        threading.Thread(target=liar.serve_forever, daemon=True).start()
+        gateway = Gateway(node.api.port, network.dir)
+        for proxy in (liar, gateway):
+            threading.Thread(target=proxy.serve_forever, daemon=True).start()
         servers = {
             "PYTHONPATH": TESTS,
             "QUORATE_BIN": TESTED,
             "TEST_NODE": node.url,
             "TEST_OTHER_NODE": other.url,
             "TEST_LIAR": f"http://127.0.0.1:{liar.server_port}",
+            "TEST_GATEWAY": gateway.url,
             "TEST_RECOVERED_SEED": seed,
             "TEST_DATABASE": stack.enter_context(postgres()),
             "TEST_CERTIFICATES": certificates(network.dir),

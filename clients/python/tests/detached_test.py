@@ -33,11 +33,6 @@ class DetachedValues(Case):
     def setUp(self):
         self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
 
-    def found(self):
-        group = self.client().create_consortium("trade", ALICE)
-        self.addCleanup(command, "group", "leave", group.id, "--clear", "--yes")
-        return group
-
     def test_the_commitments_are_those_of_the_vectors(self):
         for case in json.loads((Path(__file__).parents[3] / "vectors/detached.json").read_text())["cases"]:
             value, hashes = bytes(at % 251 for at in range(case["size"])), Hashes()
@@ -46,7 +41,7 @@ class DetachedValues(Case):
             self.assertEqual(hashes.commitment(bytes([7] * 32)), case["commitment"])
 
     def test_only_readers_get_a_value_until_it_is_erased(self):
-        alice, invoice, file = self.found(), os.urandom(2 * PIECE + 1), self.folder / "invoice.pdf"
+        alice, invoice, file = self.consortium(), os.urandom(2 * PIECE + 1), self.folder / "invoice.pdf"
         bob = self.client(OTHER_NODE).join_group(alice.governance.invite(BOB, "writer").text)
         file.write_bytes(invoice)
         receipt = alice.put_detached("files", "invoice", file, readers=[BOB], expected_version=None)
@@ -77,7 +72,7 @@ class DetachedValues(Case):
         self.assertEqual((version.erased.by, [one.member for one in version.holders]), (ALICE, [ALICE, BOB]))
 
     def test_values_stream_and_repetitions_write_once(self):
-        group, size = self.found(), 24 * PIECE
+        group, size = self.consortium(), 64 * PIECE
         tracemalloc.start()
         self.addCleanup(tracemalloc.stop)
         group.put_detached("files", "large", Pipe(size))
@@ -87,17 +82,14 @@ class DetachedValues(Case):
         self.assertEqual((first.trx_id, group.get_detached("files", b"\xff").read()), (second.trx_id, b""))
 
     def test_reads_and_uploads_outlast_a_restart(self):
-        def cut_after(length):
-            return lambda request: request.answer(200, request.ask()[1][:length])
-
         faults = [
-            *[("GET .*/uploads", lambda request: request.drop())] * 3,
-            ("PUT", lambda request: request.answer(502, b"<html>")),
-            ("PUT", lambda request: (request.ask(), request.drop())),
-            ("PUT", lambda request: request.refuse(503, "NotOpen")),
-            ("/detached", cut_after(PIECE + 500)),
-            ("/detached", lambda request: request.answer(504, b"<html>")),
-            ("/detached", cut_after(500)),
+            *[("POST .*/resumable", lambda request: request.drop())] * 3,
+            ("PATCH", lambda request: request.drop()),
+            ("GET .*/resumable", lambda request: request.refuse(503, "NotOpen")),
+            ("GET .*/resumable", lambda request: request.refuse(404, "NoSuchUpload")),
+            ("PATCH", lambda request: request.refuse(409, "WrongOffset")),
+            ("/detached", lambda request: request.refuse(503, "StillFetching")),
+            ("/detached", lambda request: request.answer(206, request.ask()[1][:500])),
             *[("/proof", lambda request: request.drop())] * 3,
         ]
 
@@ -105,7 +97,7 @@ class DetachedValues(Case):
             if faults and re.search(faults[0][0], request.requestline):
                 faults.pop(0)[1](request)
 
-        group, file = self.through(interfere, self.found()), io.BytesIO(os.urandom(PIECE + 1000))
+        group, file = self.through(interfere, self.consortium()), io.BytesIO(os.urandom(PIECE + 1000))
         file.seek(7)
         group.put_detached("files", "key", file)
         self.assertEqual((file.tell(), group.get_detached("files", "key").read()), (7, file.getvalue()[7:]))
@@ -113,15 +105,17 @@ class DetachedValues(Case):
         self.assertEqual(faults, [])
 
     def test_an_upload_ends_with_its_timeout_and_never_sends_the_rest_of_a_stream(self):
-        server = self.stand_in(lambda request: request.drop() if request.command == "PUT" else request.answer(200, {}))
-        group, stream = self.client(server.url, timeout=1).group(self.found().seed), Pipe(3 * PIECE)
+        def drop_bytes(request):
+            if request.body:
+                request.drop()
+
+        group, stream = self.through(drop_bytes, self.consortium(), timeout=1), Pipe(3 * PIECE)
         self.assertRaises(quorate.Unreachable, group.upload, "files", "key", stream)
         self.assertRaisesRegex(quorate.InvalidInput, "earlier upload", group.upload, "files", "key", stream)
-        self.assertEqual([request.command for request in server.requests], ["GET", "PUT"])
-        self.assertRaises(quorate.Unreachable, group.upload, "files", "key", bytes(PIECE))
+        self.assertRaises(quorate.Unreachable, group.upload, "files", "key", b"small")
 
     def test_wrong_input_is_refused_before_it_is_sent(self):
-        group, huge = self.through(lambda _: None, self.found()), self.folder / "huge"
+        group, huge = self.through(lambda _: None, self.consortium()), self.folder / "huge"
         with huge.open("wb") as file:
             file.truncate(2**30 + 1)
         for source, readers in [(huge, None), (io.StringIO("x"), None), ({1}, None), (b"x", BOB)]:
@@ -133,7 +127,7 @@ class DetachedValues(Case):
         self.assertRaises(quorate.QuotaExceeded, group.put_detached, "files", "key", bytes(PIECE))
 
     def test_a_lying_node_gets_no_byte_through(self):
-        honest, value = self.found(), os.urandom(PIECE + 5)
+        honest, value = self.consortium(), os.urandom(PIECE + 5)
         honest.put_detached("files", "key", value)
         for at in (0, 40, 100, -1):
 
@@ -148,8 +142,8 @@ class DetachedValues(Case):
             self.assertEqual(list(self.folder.iterdir()), [])
 
         def change(request):
-            if request.command == "PUT":
-                request.path, request.body = request.path.replace("&only_writer=true", ""), b"1200"
+            if request.path.endswith("/uploads"):
+                request.body = json.dumps({"values": [{"map": "files", "key": "price", "value": "1200"}]}).encode()
 
         with self.refuses("not that of these bytes"):
             self.through(change, honest).put_detached("files", "price", "1300")
@@ -165,7 +159,7 @@ class DetachedValues(Case):
                 found = await group.get_detached("files", "key")
                 return [len(piece) async for piece in found.pieces()]
 
-        self.assertEqual(asyncio.run(run(self.found().seed)), [PIECE, 1])
+        self.assertEqual(asyncio.run(run(self.consortium().seed)), [PIECE, 1])
 
     @for_each("bft", "cft")
     def test_other_groups_refuse(self, group):

@@ -98,6 +98,8 @@ class InConsortium(Guest):
         signer = quorate.Signer.generate()
         self.alice.governance.register(signer, "shop")
         shop = self.client().group(self.alice.seen, signer=signer)
+        shop.write([quorate.Write("files", str(size), detached=bytes(size)) for size in (10, 100_000)])
+        self.assertEqual(shop.get_detached("files", "100000").read(), bytes(100_000))
         reference = shop.upload("files", "1", b"invoice")
         for kind in (quorate.NodeError, quorate.Rejected):
             self.assertRaisesRegex(kind, "upload", shop.put, "files", "2", reference)

@@ -71,6 +71,11 @@ class Case(unittest.TestCase):
     def create(self, protocol="bft", **options):
         return self.client().create_group("a test", protocol, **options)
 
+    def consortium(self):
+        group = self.client().create_consortium("trade", "Alice GmbH")
+        self.addCleanup(command, "group", "leave", group.id, "--clear", "--yes")
+        return group
+
     def create_in_format(self, block_format, protocol="poa"):
         return self.create(protocol, block_format=block_format)
 

@@ -8,6 +8,8 @@ from contextlib import closing, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import urlsplit
 
+PASSED_ON = ("Idempotency-Key", "Content-Type", "Range", "Tus-", "Upload-")
+
 
 class StandIn(ThreadingHTTPServer):
     """Passes each request to `interfere`, and then to the node unless that has answered or returned True."""
@@ -48,13 +50,15 @@ class Request(BaseHTTPRequestHandler):
                     while chunk := answer.read1():
                         self.wfile.write(chunk)
 
-    do_POST = do_PUT = do_GET
+    do_POST = do_PUT = do_PATCH = do_DELETE = do_GET
 
     def forward(self):
         """The node's answer, unread."""
         node, target = http.client.HTTPConnection(self.server.node), urlsplit(self.path)
-        headers = {name: self.headers[name] for name in ("Idempotency-Key",) if name in self.headers}
-        node.request(self.command, f"{target.path}?{target.query}", self.body, headers | {"Connection": "close"})
+        headers = {name: value for name, value in self.headers.items() if name.startswith(PASSED_ON)}
+        node.request(
+            self.command, f"{target.path}?{target.query}".rstrip("?"), self.body, headers | {"Connection": "close"}
+        )
         return node.getresponse()
 
     def ask(self):

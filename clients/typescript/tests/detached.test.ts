@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { checkDetached, Client, ConditionFailed, Erased, InvalidInput, NotDetached, QuotaExceeded } from "quorate";
 
 import { all, forEach, node, otherNode } from "./servers.js";
-import { counting, json, proxy, refusal } from "./stand-ins.js";
+import { counting, proxy, refusal } from "./stand-ins.js";
 
 const [ALICE, BOB, MIB] = ["Alice GmbH", "Bob Ltd", 2 ** 20];
 
@@ -64,28 +64,25 @@ test("values stream, and repetitions write once", async () => {
 test("uploads and downloads outlast a restart", async () => {
   const { seed } = await node.createConsortium("trade", ALICE);
   const invoice = randomBytes(MIB / 2 + 500).toString("hex");
-  const uploads = [new Response("<html>", { status: 502 }), undefined, refusal(503, "NotOpen")];
-  const cuts = [MIB + 500, 0, 500];
-  const url = await proxy(async ({ path, body }, pass) => {
-    if (path.includes("/app/uploads") && body && uploads.length > 0) return uploads.shift();
-    if (!path.includes("/app/detached") || cuts.length === 0) return pass();
-    return new Response((await (await pass()).arrayBuffer()).slice(0, cuts.shift()));
+  const uploads = [undefined, refusal(503, "NotOpen"), refusal(404, "NoSuchUpload"), refusal(409, "WrongOffset")];
+  const downloads = [undefined, refusal(503, "StillFetching"), new Response("", { status: 206 })];
+  const url = await proxy(({ path }, pass) => {
+    if (path.includes("/app/resumable/") && uploads.length > 0) return uploads.shift();
+    return path.includes("/app/detached") && downloads.length > 0 ? downloads.shift() : pass();
   });
   const group = new Client(url).group(seed);
   await group.putDetached("files", "key", invoice);
   ok(Buffer.from(invoice).equals(await (await group.getDetached("files", "key")).read()));
-  deepEqual([uploads, cuts], [[], []]);
+  deepEqual([uploads, downloads], [[], []]);
 });
 
 test("an upload ends with its timeout, and never sends the rest of a stream", async () => {
   const { seed } = await node.createConsortium("trade", ALICE);
-  let uploads = 0;
-  const url = await proxy(({ body }) => (body ? void (uploads += 1) : json({})));
+  const url = await proxy(({ body }, pass) => (body ? undefined : pass()));
   const group = new Client(url, { timeoutMs: 1000 }).group(seed);
   const stream = Readable.from(["first", "second"]);
   await rejects(group.upload("files", "key", stream), { name: "Unreachable" });
   await rejects(group.upload("files", "key", stream), /earlier upload/);
-  equal(uploads, 1);
   await rejects(group.upload("files", "key", new Uint8Array(MIB)), { name: "Unreachable" });
 });
 
@@ -116,9 +113,8 @@ test("a lying node gets no byte through", async () => {
     const found = await new Client(url).group(honest.seed).getDetached("files", "key");
     await rejects(found.read(), /not those of the reference/);
   }
-  const url = await proxy(({ path }, pass) =>
-    pass(path.includes("/app/uploads") ? { path: path.replace("&only_writer=true", ""), body: "1200" } : {}),
-  );
+  const body = JSON.stringify({ values: [{ map: "files", key: "price", value: "1200" }] });
+  const url = await proxy(({ path }, pass) => pass(path.includes("/app/uploads") ? { body } : {}));
   const group = new Client(url).group(honest.seed);
   await rejects(group.putDetached("files", "price", "1300"), /not that of these bytes/);
   await rejects(group.putDetached("files", "price", "1200", { readers: [] }), /other readers/);

@@ -16,6 +16,7 @@ export async function serve(listener: RequestListener): Promise<string> {
 }
 
 export interface Request {
+  method: string;
   path: string;
   body: string;
   /** The idempotency key. */
@@ -28,18 +29,25 @@ type Handler = (
   pass: (changes?: Partial<Request>) => Promise<Response>,
 ) => Promise<Response | undefined> | Response | undefined;
 
+const OF_TRANSFERS = /^(content-type|range|tus-|upload-)/;
+
 export const proxy = (handler: Handler, node = setting("TEST_NODE")): Promise<string> =>
   serve((incoming, outgoing) => {
     const abort = new AbortController();
     outgoing.on("close", () => abort.abort());
     const answer = async (): Promise<void> => {
       const key = incoming.headers["idempotency-key"] as string | undefined;
-      const request = { path: incoming.url ?? "", body: (await buffer(incoming)).toString(), key };
+      const { method = "GET", url: path = "" } = incoming;
+      const ofTransfers = Object.entries(incoming.headers).filter(([name]) => OF_TRANSFERS.test(name));
+      const request = { method, path, body: (await buffer(incoming)).toString(), key };
       const response = await handler(request, (changes) => {
-        const { path, body, key } = { ...request, ...changes };
-        const headers = { "Accept-Encoding": "identity", ...(key && { "Idempotency-Key": key }) };
-        const method = incoming.method === "PUT" ? "PUT" : "POST";
-        return fetch(node + path, { headers, signal: abort.signal, ...(body && { method, body }) });
+        const { method, path, body, key } = { ...request, ...changes };
+        const headers = {
+          ...(Object.fromEntries(ofTransfers) as Record<string, string>),
+          "Accept-Encoding": "identity",
+          ...(key && { "Idempotency-Key": key }),
+        };
+        return fetch(node + path, { method, headers, signal: abort.signal, ...(body && { body }) });
       });
       if (!response) throw new Error("cut");
       const kept = [...response.headers].filter(([name]) => ["retry-after", "etag", "x-quorate-at"].includes(name));
