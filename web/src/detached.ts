@@ -1,7 +1,7 @@
 /** Reads detached values and their copies. No byte leaves this module unless it fits the reference. */
 import { call, path, Problem } from "./api";
 import type { Place } from "./maps";
-import { concatBytes, toHex } from "./verify/bytes";
+import { toHex } from "./verify/bytes";
 import { Hashes, PIECE, piecesOfBlob, type Reference } from "./verify/detached";
 import { refuse } from "./verify/refused";
 
@@ -9,6 +9,21 @@ import { refuse } from "./verify/refused";
 const HASH = 32;
 const OTHER_BYTES =
   "The node has sent other bytes than the ledger names, so the page has dropped them. Ask another reader for the value.";
+
+/** Bytes of one request, and so the most that a broken connection loses. */
+const REQUEST = 4 * PIECE;
+const PARTIAL_CONTENT = 206;
+/** How often one request may fail. With the pauses, a download outlasts a restart of the node. */
+const MOST_FAILURES = 15;
+const PAUSE_MS = 1000;
+
+interface Range {
+  start: number;
+  end: number;
+}
+
+/** A value that the node cannot get must show as an error at once. */
+const mayResume = ({ code, passing }: Problem): boolean => passing && code !== "NotHeld";
 
 export interface VersionCopies {
   version: string;
@@ -37,26 +52,54 @@ export const detachedPath = (
   what: "detached" | "copies" | "erasures" = "detached",
 ): string => path`api/v1/group/${group}/app/${what}?map=${map}&key=${key}`;
 
-const withManifest = (
+/** Asks once for bytes of the manifest and the value that follows it. */
+async function askRange(
   place: Place,
   { writer, commitment }: Reference,
+  { start, end }: Range,
   signal?: AbortSignal,
-): Promise<Response> =>
-  call(detachedPath(place) + path`&writer=${writer}&commitment=${commitment}&manifest=true`, {
+): Promise<Blob> {
+  const from = detachedPath(place) + path`&writer=${writer}&commitment=${commitment}&manifest=true`;
+  const answer = await call(from, {
+    headers: { range: `bytes=${start}-${end - 1}` },
     signal: signal ?? null,
   });
-
-const manifestSize = ({ size }: Reference): number => HASH * (1 + Math.ceil(size / PIECE));
-
-/** A blob, because the browser can keep a large one on its disk. */
-export async function readDetached(place: Place, reference: Reference, signal?: AbortSignal): Promise<Blob> {
-  const answer = await (await withManifest(place, reference, signal)).blob().catch(() => {
+  const bytes = await answer.blob().catch(() => {
     throw new Problem(
       0,
       "unreachable",
       "The download broke off, or this browser has no room for it. Try again.",
     );
   });
+  // Behind a proxy that drops the header, the answer has everything.
+  return answer.status === PARTIAL_CONTENT ? bytes : bytes.slice(start);
+}
+
+/** Repeats a request while the node is away, or still fetches the value itself. */
+async function repeated(ask: () => Promise<Blob>, signal?: AbortSignal): Promise<Blob> {
+  for (let failures = 0; ;) {
+    try {
+      return await ask();
+    } catch (error) {
+      signal?.throwIfAborted();
+      if (!(error instanceof Problem) || !mayResume(error)) throw error;
+      if (error.code !== "StillFetching" && ++failures === MOST_FAILURES) throw error;
+    }
+    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+  }
+}
+
+const manifestSize = ({ size }: Reference): number => HASH * (1 + Math.ceil(size / PIECE));
+
+/** A blob, because the browser can keep a large one on its disk. */
+export async function readDetached(place: Place, reference: Reference, signal?: AbortSignal): Promise<Blob> {
+  const size = manifestSize(reference) + reference.size;
+  let answer = new Blob();
+  while (answer.size < size) {
+    const range = { start: answer.size, end: Math.min(size, answer.size + REQUEST) };
+    const part = await repeated(() => askRange(place, reference, range, signal), signal);
+    answer = part.size > 0 ? new Blob([answer, part]) : refuse(OTHER_BYTES);
+  }
   const [value, hashes] = [answer.slice(manifestSize(reference)), new Hashes()];
   for await (const piece of piecesOfBlob(value)) {
     signal?.throwIfAborted();
@@ -68,17 +111,14 @@ export async function readDetached(place: Place, reference: Reference, signal?: 
 
 /** The salt for a proof file; `undefined` if the value is erased or not for this reader. */
 export async function readSalt(place: Place, reference: Reference): Promise<string | undefined> {
-  const [stop, size] = [new AbortController(), manifestSize(reference)];
+  const size = manifestSize(reference);
   try {
-    const reader = (await withManifest(place, reference, stop.signal)).body?.getReader();
-    let read: Uint8Array = new Uint8Array();
-    while (read.length < size) read = concatBytes(read, (await reader?.read())?.value ?? refuse(OTHER_BYTES));
+    const manifest = await repeated(() => askRange(place, reference, { start: 0, end: size }));
+    const read = new Uint8Array(await manifest.slice(0, size).arrayBuffer());
     const [salt, hashes] = [read.subarray(0, HASH), new Hashes(reference.size, read.subarray(HASH, size))];
     return hashes.areOf(reference, salt) ? toHex(salt) : refuse(OTHER_BYTES);
   } catch (error) {
     if (error instanceof Problem && ["NotAReader", "Erased"].includes(error.code)) return undefined;
     throw error;
-  } finally {
-    stop.abort();
   }
 }

@@ -278,6 +278,20 @@ test("a reader downloads an attachment and its proof, but no other bytes and no 
   await row(/page.html.*could not be read/);
 });
 
+test("the download of an attachment resumes after a broken connection", async () => {
+  const bytes = Buffer.concat([PDF, PDF, PDF, PDF]);
+  await attach(alice, "scan", bytes, BOB);
+  await visit(bob, "vote");
+  const starts: number[] = [];
+  await view.page.route(/app\/detached.*key=%73%63%61%6e&/, async (route) => {
+    starts.push(Number(/\d+/.exec(route.request().headers()["range"] ?? "")?.[0]));
+    await (starts.length === 2 ? route.abort("connectionreset") : route.continue());
+  });
+  await open("invoices/key/scan");
+  expect((await download(value().getByText("Download"))).bytes.equals(bytes)).toBe(true);
+  expect(starts).toEqual([0, 2 ** 22, 2 ** 22]);
+});
+
 test("only readers see a small value, and only its writer erases it, after a question", async () => {
   await attach(alice, "secret", "990.00", ALICE);
   for (const name of ["Erika", "Erika Muster"]) await attach(bob, "contact", JSON.stringify({ name }), ALICE);
