@@ -114,11 +114,12 @@ class Machine(Node):
     @contextmanager
     def entered(self) -> Iterator[None]:
         """Moves the calling thread, and the threads that it starts, into this machine's network."""
-        _system(_LIBC.setns(self._net, _NEW_NET))
-        try:
-            yield
-        finally:
-            _system(_LIBC.setns(self._switch, _NEW_NET))
+        with Path(_OWN_NET).open("rb") as before:
+            _system(_LIBC.setns(self._net, _NEW_NET))
+            try:
+                yield
+            finally:
+                _system(_LIBC.setns(before.fileno(), _NEW_NET))
 
     def _socket(self) -> socket.socket:
         """A socket of this machine. So clients reach their node also while it is cut off from the others."""

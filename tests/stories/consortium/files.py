@@ -5,7 +5,7 @@ import os
 import shlex
 import shutil
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -38,6 +38,21 @@ class Version:
 
     def is_for(self, firm: Firm) -> bool:
         return self.readers is None or firm.name in self.readers
+
+
+class Draft(NamedTuple):
+    """A value that a firm is about to upload."""
+
+    firm: Firm
+    key: str
+    data: bytes
+    readers: list[str]
+    request: str
+    """The idempotency key."""
+
+
+Upload = Callable[[Draft], str]
+"""A way to upload a value. It returns the reference."""
 
 
 def contents(folder: Path) -> Iterator[tuple[Path, bytes]]:
@@ -91,7 +106,7 @@ class Files:
             self.has_rule = True
         return self.has_rule
 
-    def attach(self, random: Random, firm: Firm) -> None:
+    def attach(self, random: Random, firm: Firm, sizes: list[int] = SIZES, upload: Upload | None = None) -> None:
         """Writes a value, of which another reader is there."""
         others = [other for other in self.model.present if other is not firm]
         if not others:
@@ -99,19 +114,27 @@ class Files:
         readers = {firm.name, random.choice(others).name} | {
             it.name for it in self.model.members if random.random() < 0.3
         }
-        self.write(random, firm, sorted(readers) if random.random() < 0.8 else [])
+        self.write(random, firm, sorted(readers) if random.random() < 0.8 else [], sizes, upload)
 
-    def write(self, random: Random, firm: Firm, names: list[str]) -> None:
-        """Writes a value for the readers with these names, which include the writer's, or without names for all."""
+    def write(
+        self, random: Random, firm: Firm, names: list[str], sizes: list[int] = SIZES, upload: Upload | None = None
+    ) -> None:
+        """Writes a value for the readers with these names, which include the writer's, or without names for all.
+
+        With `upload`, the single PUT repeats that upload.
+        """
         if firm not in self.model.writers or not self.prepare():
             return
-        key, data = f"f{random.randrange(6)}", random.randbytes(random.choice(SIZES))
+        key, data = f"f{random.randrange(6)}", random.randbytes(random.choice(sizes))
         request = f"file{len(self.machines.script)}"
         flags = shlex.join(word for name in names for word in ("--reader", name))
         command = f"on {firm.node.name} kv put files {key} - --detached {flags}"
         self.machines.script.append(f"head -c {len(data)} /dev/urandom | {command}")
-        path, headers = self._path(firm, "uploads", key=key, reader=names), {"Idempotency-Key": request}
+        reference = upload(Draft(firm, key, data, names, request)) if upload else None
+        path, headers = self.path(firm, "uploads", key=key, reader=names), {"Idempotency-Key": request}
         made = json.loads(soon("an upload succeeds", lambda: firm.node.api.raw("PUT", path, data, headers=headers)))
+        if reference not in (None, made["reference"]):
+            raise Broken("a repeated upload gets the same reference", [reference, made["reference"]])
         words = ["kv", "put", "files", key, made["reference"], "--idempotency-key", request]
         soon("the group goes on", lambda: self.machines.look(firm.node, *words))
         commitment, salt = json.loads(made["reference"])["quorate.detached"], bytes.fromhex(made["salt"])
@@ -182,13 +205,13 @@ class Files:
             soon("readers get the bytes, and others do not", lambda: self._read(firm))
             soon("a disk has the values of its reader, and no others", lambda: self._count(firm))
 
-    def _path(self, firm: Firm, name: str, **query: str | list[str]) -> str:
+    def path(self, firm: Firm, name: str, **query: str | list[str]) -> str:
         group = soon("a node lists its group", lambda: firm.node.api.get("/api/v1/groups"))["groups"][0]["group_id"]
         return f"/api/v1/group/{group}/app/{name}?{urlencode({'map': 'files', **query}, doseq=True)}"
 
     def _read(self, firm: Firm) -> None:
         for version in self.kept + self.erased:
-            path = self._path(firm, "detached", key=version.key, writer=version.writer, commitment=version.commitment)
+            path = self.path(firm, "detached", key=version.key, writer=version.writer, commitment=version.commitment)
             is_erased = any(version is it for it in self.erased)
             try:
                 data = firm.node.api.raw("GET", path)
