@@ -7,7 +7,7 @@ use super::names::{accepting, lists, recording};
 
 const KEY: &str = ", primary key (id, month)";
 const ROWS: &str = "insert into @ values (1, 1, 10), (2, 2, 20), (3, 2, 30)";
-const EDIT: &str = "update @_new set v = 1 where id = 2; delete from @_new where id = 3; \
+const EDIT: &str = "update @_new set v = null where id = 2; delete from @_new where id = 3; \
     insert into @_new values (4, 2, 40)";
 const SWAP: &str = "alter table @ rename to @_old; alter table @_new rename to @";
 const REPLACE: &str = "drop table @; alter table @_new rename to @";
@@ -49,7 +49,7 @@ async fn hand_over(flags: &str, has_key: bool) {
         for (round, edit) in ["", EDIT].into_iter().enumerate() {
             let name = format!("{kind}{round}");
             schema.push(
-                format!("{old}; {ROWS}; insert into @ values (5, 2, 50)").replace('@', &name),
+                format!("{old}; {ROWS}; insert into @ values (5, 2, null)").replace('@', &name),
             );
             let sql = format!(
                 "update @ set v = 11 where id = 1; {new}; insert into @_new table @; {edit}; {swap}"

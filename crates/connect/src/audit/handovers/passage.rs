@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use quorate_crypto::hash::Hasher;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use super::Swap;
@@ -32,8 +32,14 @@ pub enum Way {
 #[derive(Serialize, Deserialize)]
 pub struct Cell {
     pub column: Column,
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "known")]
     pub clear: Option<Value>,
     pub hash: Option<Value>,
+}
+
+/// Reads NULL as a known value. By default serde would make it `None`.
+fn known<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
+    Value::deserialize(deserializer).map(Some)
 }
 
 /// Equal rows of one side.
