@@ -88,10 +88,9 @@ fn own_cores() -> usize {
 }
 
 fn conditions(args: &PlanArgs) -> Result<Conditions> {
-    if args.loopback {
-        return Ok(Conditions::loopback());
-    }
-    let Some(path) = &args.rtt else { return Ok(Conditions::wan()) };
+    let Some(path) = &args.rtt else {
+        return Ok(if args.loopback { Conditions::loopback() } else { Conditions::wan() });
+    };
     let wrong = |error: &dyn std::fmt::Display| {
         CliError::usage(format!("{}: {error}", path.display()))
             .hint("copy vectors/wan.toml and change its figures")
@@ -101,7 +100,7 @@ fn conditions(args: &PlanArgs) -> Result<Conditions> {
     if conditions.one_machine {
         return Err(wrong(&"one_machine: use --loopback"));
     }
-    Ok(conditions)
+    Ok(Conditions { one_machine: args.loopback, ..conditions })
 }
 
 fn loads(args: &PlanArgs) -> Vec<Demand> {
@@ -163,9 +162,9 @@ fn one(scenario: &Scenario) -> Result<Prediction> {
 
 fn headline(args: &PlanArgs, cores: usize) -> String {
     let network = match (&args.rtt, args.loopback) {
-        (_, true) => "one machine".to_owned(),
+        (None, true) => "one machine".to_owned(),
         (Some(path), _) => path.display().to_string(),
-        (None, _) => "eight regions".to_owned(),
+        (None, false) => "eight regions".to_owned(),
     };
     let of = if args.loopback { "for all" } else { "each" };
     let kind = if args.consortium { " consortium" } else { "" };

@@ -114,9 +114,10 @@ pub struct PlanArgs {
     #[arg(long, value_delimiter = ',', default_value = "4,7,16")]
     pub nodes: Vec<usize>,
     /// Regions, round-trip times and bandwidths (TOML). Default: the contents of vectors/wan.toml.
-    #[arg(long, value_name = "FILE", conflicts_with = "loopback")]
+    #[arg(long, value_name = "FILE")]
     pub rtt: Option<PathBuf>,
-    /// All nodes and the clients are processes on this machine, as in `bench load`.
+    /// All nodes and the clients are processes on this machine, as in `bench load`. With --rtt
+    /// they have these lines between them, as in `bench far`.
     #[arg(long)]
     pub loopback: bool,
     /// Cores of each node (2 by default), or of this machine with --loopback (all by default).

@@ -19,7 +19,7 @@ pub struct Conditions {
     /// Maximum jitter in percent of a packet's delay, uniformly distributed.
     #[serde(default)]
     pub jitter_percent: u64,
-    /// Whether all nodes and clients share one machine's cores, disk and loopback network.
+    /// Whether all nodes and clients share one machine's cores and disk.
     #[serde(default)]
     pub one_machine: bool,
 }

@@ -114,6 +114,8 @@ struct Pending {
     since: u64,
     /// The node that the client asks and watches.
     node: usize,
+    /// The node that the client asks while that is up.
+    home: usize,
 }
 
 /// The clients of all nodes. Times are in microseconds.
@@ -160,7 +162,7 @@ impl TimedWorld {
         });
         self.play.blocks.clear();
         match self.play.scenario.demand {
-            Demand::UnderWay(count) => (0..count).for_each(|_| self.send_new()),
+            Demand::UnderWay(count) => (0..count).for_each(|_| self.send_new(None)),
             Demand::Rate(_) => self.act(ClientEvent::Next),
         }
     }
@@ -169,7 +171,7 @@ impl TimedWorld {
         match event {
             ClientEvent::Next => {
                 let Demand::Rate(rate) = self.play.scenario.demand else { return };
-                self.send_new();
+                self.send_new(None);
                 let next = self.clients().began + self.clients().load.made * 1_000_000 / rate;
                 self.plan_client(next, ClientEvent::Next);
             }
@@ -177,13 +179,16 @@ impl TimedWorld {
             ClientEvent::Seal(node) => self.seal(node),
             ClientEvent::Seen(ids) => {
                 for id in ids {
-                    let Some(Pending { since, .. }) = self.clients().pending.remove(&id) else {
+                    let Some(Pending { since, post, home, .. }) =
+                        self.clients().pending.remove(&id)
+                    else {
                         continue;
                     };
                     let latency = self.now - since;
                     self.clients().latencies.push(latency);
                     if let Demand::UnderWay(_) = self.play.scenario.demand {
-                        self.send_new();
+                        // A partner's caller stays at its node, so those at the leader write more often.
+                        self.send_new(post.is_none().then_some(home));
                     }
                 }
             }
@@ -194,17 +199,17 @@ impl TimedWorld {
         self.at(time, WorldEvent::Play(Event::Client(event)));
     }
 
-    /// Sends a new trx. The nodes take turns, so each partner of a consortium writes at its own node.
-    fn send_new(&mut self) {
+    /// Sends a new trx to a node. Without one, the nodes take turns.
+    fn send_new(&mut self, node: Option<usize>) {
         let (now, since, nodes) = (self.clock(0), self.now, self.nodes.len());
         let Clients { load, pending, .. } = self.clients();
-        let node = load.made as usize % nodes;
+        let node = node.unwrap_or(load.made as usize % nodes);
         let post = (!load.is_of_writes())
             .then(|| CheckedTrx::new(load.post(now), load.group).expect("it is well-formed"));
         load.made += u64::from(post.is_none());
         let id =
             post.as_ref().map_or_else(|| TrxId::from_random(load.rng.random()), |post| post.id);
-        pending.insert(id, Pending { post, since, node });
+        pending.insert(id, Pending { post, since, node, home: node });
         self.request(id);
     }
 
@@ -330,7 +335,7 @@ impl TimedWorld {
         }
     }
 
-    /// Shows a node's clients a block that is final there. Clients on the nodes' machine see it at their next poll.
+    /// Shows a node's clients a block that is final there. A write gets its answer at once, and the sender of a post polls.
     pub(super) fn show(&mut self, node: usize, block: &Block) {
         let Some(Clients { pending, .. }) = &self.play.clients else { return };
         let is_watched = |id: &TrxId| pending.get(id).is_some_and(|it| it.node == node);
@@ -338,7 +343,8 @@ impl TimedWorld {
         if let Some(result) = block.results.iter().find(|result| **result != TrxResult::Done) {
             return self.fail("validity", format!("a good trx has the result {result:?}"));
         }
-        self.plan_client(self.next_poll(), ClientEvent::Seen(ids));
+        let seen = if self.play.scenario.consortium { self.now } else { self.next_poll() };
+        self.plan_client(seen, ClientEvent::Seen(ids));
     }
 
     /// When a client learns what a node shows now.

@@ -88,6 +88,15 @@ fn a_consortium_pays_the_costs_of_writes() {
 }
 
 #[test]
+fn distant_partners_make_a_block_in_fewer_than_four_delays() {
+    let cities = include_str!("../../../../../vectors/cities.toml");
+    let conditions = Conditions::parse(cities).expect("the file is good");
+    let demand = Demand::Rate(50);
+    let prediction = of(&Scenario { conditions, demand, warm_up: 10, blocks: 20, ..consortium(4) });
+    assert!(prediction.block_ms < 4.0 * 20.0, "{prediction:?}");
+}
+
+#[test]
 fn each_protocol_pays_for_its_signatures() {
     for protocol in Protocol::ELIGIBLE {
         let cheap = Scenario { protocol, demand: Demand::UnderWay(10), ..scenario(4) };

@@ -150,12 +150,12 @@ impl TimedWorld {
         costs.disk_sync + costs.disk_sync_busy.saturating_sub(costs.disk_sync) * others / BUSY_SYNCS
     }
 
-    /// Charges the work that does not depend on the load: pings, timers, and the polls of a client on the machine.
+    /// Charges the work that does not depend on the load: pings, timers, and the polls of posting clients on the machine.
     pub(super) fn tick(&mut self) {
         self.at(self.now + TICK_US, WorldEvent::Play(Event::Tick));
-        let Scenario { costs, conditions, .. } = &self.play.scenario;
+        let Scenario { costs, conditions, consortium, .. } = &self.play.scenario;
         let upkeep = costs.idle * TICK_US / 1_000_000;
-        if conditions.one_machine {
+        if conditions.one_machine && !consortium {
             let (asking, answering) = (costs.client_look, costs.api_look);
             self.work(0, Threads::Client, asking, Job::Idle);
             self.work(0, Threads::Api, answering, Job::Idle);
