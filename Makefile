@@ -383,6 +383,7 @@ bench: program wheel npm-package $(OLD) $(WITHOUT_BATCHES) $(IN_MEMORY) ## Measu
 	clients/typescript/scripts/install-tests $(CURDIR)/$(PACKAGES)/*.tgz $(TS_APP)
 	$(PROGRAM) bench consortium --against $(OLD) --etcd $(ETCD) --readers 30 --write target/benchmarks.md \
 	    --client '$(PY_APP)/bin/python clients/python/tests/rate.py' --client 'node $(TS_APP)/tests/rate.js'
+	$(PROGRAM) bench far --against $(OLD) --etcd $(ETCD) --write target/benchmarks.md
 	$(PROGRAM) bench indexes --write target/benchmarks.md
 	$(PROGRAM) bench detached --write target/benchmarks.md
 	$(PROGRAM) bench transfers --write target/benchmarks.md

@@ -75,6 +75,18 @@ fn transfers_are_measured_over_lines() {
 
 #[test]
 #[ignore = "slow"]
+fn distant_partners_and_etcd_are_measured_over_lines() {
+    let line = "bench far latency lone --seconds 3 --output json";
+    let etcd = root().join("target/etcd/usr/bin/etcd");
+    let said = json_of(&quorate(&[&words(line)[..], &["--etcd", utf8(&etcd)]].concat()));
+    // On any machine a write needs more than one way of a line, which takes 20 ms.
+    for (row, side) in [(0, "value"), (0, "against"), (1, "value")] {
+        assert!(said["rows"][row][side].as_f64() > Some(30.0), "{said}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_consortium_is_measured_and_keeps_its_writes_when_its_partners_are_killed() {
     let line =
         "bench consortium --nodes 2 --keys 100 --readers 1 --rounds 1 --seconds 1 --output json";

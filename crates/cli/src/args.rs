@@ -37,9 +37,9 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 pub use self::audit::{AuditArgs, AuditCommand, AuditTrust, ProveRowArgs};
 pub use self::backup::{BackupArgs, BackupLedgers, RestoreArgs};
 pub use self::bench::{
-    BenchCommand, ConsortiumBenchArgs, DetachedBenchArgs, IndexesBenchArgs, KvArgs, KvSystem,
-    KvWire, LedgerArgs, LoadArgs, MemoryArgs, MemoryPart, PostsArgs, PostsWay, RulesArgs,
-    RulesPart, SourceBenchArgs, StateArgs, TransfersBenchArgs,
+    BenchCommand, ConsortiumBenchArgs, DetachedBenchArgs, FarBenchArgs, FarFigure,
+    IndexesBenchArgs, KvArgs, KvSystem, KvWire, LedgerArgs, LoadArgs, MemoryArgs, MemoryPart,
+    PostsArgs, PostsWay, RulesArgs, RulesPart, SourceBenchArgs, StateArgs, TransfersBenchArgs,
 };
 pub use self::cft::{ChangeFlags, MemberCommand, RecoverArgs};
 pub use self::committee::{AdmissionPolicy, CommitteeCommand, CommitteeSettings};

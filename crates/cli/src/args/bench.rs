@@ -12,6 +12,9 @@ pub enum BenchCommand {
     /// Measure writes, reads and proofs of four partners with default settings and a rule, beside
     /// an earlier program and etcd.
     Consortium(ConsortiumBenchArgs),
+    /// Measure four partners with round trips of 40 ms beside etcd, also when their leader moves
+    /// away or stops.
+    Far(FarBenchArgs),
     /// Measure proofs of lists, what indexes cost writes, and the blocks that build an index.
     Indexes(IndexesBenchArgs),
     /// Measure a large detached value on its way to its readers, and small ones in bulk.
@@ -70,6 +73,46 @@ pub struct ConsortiumBenchArgs {
     #[arg(long, default_value_t = 30, value_parser = time::seconds(1..=3600))]
     pub seconds: u64,
     /// Write the result into the section `consortium` of this Markdown file.
+    #[arg(long, value_name = "FILE")]
+    pub write: Option<PathBuf>,
+}
+
+/// A figure of `bench far`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+pub enum FarFigure {
+    /// The writes a second of 256 callers.
+    Rate,
+    /// The latency at 50 writes a second.
+    Latency,
+    /// A lone write at a follower.
+    Lone,
+    /// The latency at the other partners after the leader has moved away.
+    Distant,
+    /// The pause when the leader stops, and when it is killed.
+    Stop,
+    /// The writes a second of 256 callers without lines.
+    Loopback,
+}
+
+/// Flags of `bench far`.
+#[derive(Args, Clone, Debug)]
+pub struct FarBenchArgs {
+    /// The figures to measure.
+    #[arg(value_enum, default_values_t = FarFigure::value_variants().to_vec())]
+    pub figures: Vec<FarFigure>,
+    /// The etcd executable, whose three nodes take the loads of `rate` and `latency` by turns.
+    #[arg(long, value_name = "FILE")]
+    pub etcd: Option<PathBuf>,
+    /// The program of an earlier release, which takes the load of `loopback` by turns.
+    #[arg(long, value_name = "PROGRAM")]
+    pub against: Option<PathBuf>,
+    /// Length of each turn of writes, in seconds.
+    #[arg(long, default_value_t = 5, value_parser = time::seconds(1..=3600))]
+    pub seconds: u64,
+    /// Measure `distant` so many seconds after the leader has moved.
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = time::seconds(1..=3600))]
+    pub after: u64,
+    /// Write the result into the section `far` of this Markdown file.
     #[arg(long, value_name = "FILE")]
     pub write: Option<PathBuf>,
 }

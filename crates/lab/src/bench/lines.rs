@@ -33,6 +33,8 @@ use super::failed;
 /// A delay that varies keeps each value for so many milliseconds. With a new value for each read, bytes that keep
 /// their order would nearly always get the longest delay.
 const STEADY_MS: u128 = 100;
+/// Tokio rounds both a deadline and its wait to milliseconds, so its timers are about this late on average.
+const TIMER_LAG: Duration = Duration::from_millis(1);
 /// The bytes that a line without a limit of speed reads at once.
 const READ: usize = 256 * 1024;
 
@@ -48,6 +50,9 @@ pub struct Line {
 }
 
 impl Line {
+    /// A line of any speed with a round trip of 40 ms.
+    pub const BETWEEN_CITIES: Self = Self { mbit: None, trip_ms: 40, jitter_ms: 0 };
+
     /// A line of limited speed and constant delay.
     pub const fn steady(mbit: u32, trip_ms: u32) -> Self {
         Self { mbit: Some(mbit), trip_ms, jitter_ms: 0 }
@@ -261,7 +266,7 @@ impl Shared {
         let (enter, mut on_line) = mpsc::unbounded_channel::<(Instant, Vec<u8>)>();
         tokio::spawn(async move {
             while let Some((arrives, bytes)) = on_line.recv().await {
-                sleep_until(arrives).await;
+                sleep_until(arrives - TIMER_LAG).await;
                 if to.write_all(&bytes).await.is_err() {
                     return;
                 }

@@ -63,6 +63,7 @@ pub async fn run(command: BenchCommand) -> Result<Report> {
     }
     match command {
         BenchCommand::Consortium(args) => presets::consortium::run(&args).await,
+        BenchCommand::Far(args) => presets::consortium::far::run(&args).await,
         BenchCommand::Indexes(args) => presets::indexes::run(&args).await,
         BenchCommand::Detached(args) => presets::detached::run(&args).await,
         BenchCommand::Transfers(args) => presets::transfers::run(&args).await,

@@ -1,10 +1,10 @@
-//! The plain copy of a file over lines, against which a detached value is measured.
+//! Plain copies over lines, of a file or of one byte, against which the benchmarks measure the nodes.
 
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use quorate_crypto::hash::sha256;
 use quorate_ledger::governance::detached::PIECE;
@@ -63,10 +63,7 @@ pub fn seconds(lines: &Lines, file: &Path, receivers: usize) -> io::Result<f64> 
     std::thread::scope(|scope| {
         let mut senders = Vec::new();
         for _ in 0..receivers {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-            let entrance = lines.add_site()?;
-            let port = entrance.port;
-            lines.open(entrance, listener.local_addr()?.port())?;
+            let (listener, port) = listen(lines)?;
             scope.spawn(move || receive(&listener, dir, pieces));
             senders.push(scope.spawn(move || send(file, port, pieces)));
         }
@@ -75,4 +72,28 @@ pub fn seconds(lines: &Lines, file: &Path, receivers: usize) -> io::Result<f64> 
             .try_for_each(|sender| sender.join().expect("a sender does not panic"))?;
         Ok(began.elapsed().as_secs_f64())
     })
+}
+
+/// The mean time that one byte takes over a line, with all that the proxy and this machine add.
+pub fn delay(lines: &Lines) -> io::Result<Duration> {
+    const SAMPLES: u32 = 25;
+    let (listener, port) = listen(lines)?;
+    let mut near = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
+    near.set_nodelay(true)?;
+    let mut far = listener.accept()?.0;
+    let mut cross = || near.write_all(&[0]).and_then(|()| far.read_exact(&mut [0]));
+    // The first byte also waits while the entrance looks for the dialer.
+    cross()?;
+    let began = Instant::now();
+    (0..SAMPLES).try_for_each(|_| cross())?;
+    Ok(began.elapsed() / SAMPLES)
+}
+
+/// A listener at a new site, and the port of that site's entrance.
+fn listen(lines: &Lines) -> io::Result<(TcpListener, u16)> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let entrance = lines.add_site()?;
+    let port = entrance.port;
+    lines.open(entrance, listener.local_addr()?.port())?;
+    Ok((listener, port))
 }

@@ -3,6 +3,7 @@
 //! This program, an earlier one and etcd take each load by turns. At the end all partners are killed under load, and
 //! the verified ledger must have each acknowledged write.
 
+pub mod far;
 mod past;
 mod readers;
 mod relayed;
@@ -65,12 +66,12 @@ const LOADS: [(&str, Calls, usize); 8] = [
 pub async fn run(args: &ConsortiumBenchArgs) -> Result<Report> {
     let etcd_version = args.etcd.as_deref().map(Etcd::version).transpose()?;
     let bar = spinner("writing all keys");
-    let mut groups = vec![Partners::filled(None, Links::Direct, args).await?];
+    let mut groups = vec![Partners::filled(None, Links::Direct, args.nodes, args.keys).await?];
     if let Some(earlier) = &args.against {
-        groups.push(Partners::filled(Some(earlier), Links::Direct, args).await?);
+        groups.push(Partners::filled(Some(earlier), Links::Direct, args.nodes, args.keys).await?);
     }
     let etcd = match &args.etcd {
-        Some(program) => Some(filled_etcd(program, args.keys).await?),
+        Some(program) => Some(filled_etcd(program, args.keys, None).await?),
         None => None,
     };
     let (whole, mut rows, mut runs) = (Duration::from_secs(args.seconds), Vec::new(), Vec::new());

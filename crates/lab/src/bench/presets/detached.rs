@@ -178,7 +178,7 @@ pub async fn run(args: &DetachedBenchArgs) -> Result<Report> {
     let mut bench = Bench::start(Links::Lines(Line::steady(args.mbit, args.trip_ms))).await?;
     let [empty, file] = ["empty", "large"].map(|name| bench.network.cluster.dir().join(name));
     random_file(&empty, 0).and_then(|()| random_file(&file, args.mib)).map_err(failed)?;
-    let lines = bench.network.lines.as_ref().expect("the site has lines");
+    let lines = bench.network.lines();
     let [once, twice] =
         [1, 2].map(|receivers| copy::seconds(lines, &file, receivers).map_err(failed));
     let (once, twice, (idle, _)) = (once?, twice?, bench.attach(&empty, "empty").await?);

@@ -13,7 +13,6 @@ use quorate_cli::cluster::GroupNode;
 use quorate_cli::error::Result;
 use quorate_cli::output::{Report, spinner};
 use quorate_cli::programs::product;
-use quorate_client::KvApi;
 use quorate_client::calls::detached::Destination;
 use quorate_client::group::{Group, Options, Write};
 use serde::Serialize;
@@ -22,15 +21,13 @@ use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 use crate::bench::failed;
-use crate::bench::lines::{Line, Lines, copy};
+use crate::bench::lines::{Line, copy};
 use crate::bench::measured::{Latencies, ms};
 use crate::bench::report::{Figures, command};
 use crate::bench::subject::network::{Links, Network, Site};
 
 /// The line of the large file: 40 to 60 ms each way.
 const UNSTEADY: Line = Line { mbit: None, trip_ms: 80, jitter_ms: 20 };
-/// The line of the orders.
-const BETWEEN_CITIES: Line = Line { mbit: None, trip_ms: 40, jitter_ms: 0 };
 /// The pause of the client whose latency counts, in which all nodes finish its last block.
 const PAUSE: Duration = Duration::from_millis(50);
 /// The time between two orders for the firm that goes away.
@@ -66,6 +63,22 @@ impl Row {
     }
 }
 
+/// Writes a new order. With a `reader`, the same transaction has two papers for that firm.
+async fn order(client: &mut Group, reader: Option<&GroupNode>) -> Result<()> {
+    let id = Uuid::new_v4().to_string();
+    let mut writes = vec![Write::put("orders", &id, ORDER)];
+    if let Some(reader) = reader {
+        let readers = Some(std::slice::from_ref(&reader.name));
+        let papers = ["prices", "contacts"]
+            .map(|map| (Destination { map, key: id.as_bytes(), readers }, PAPER));
+        let references = client.uploader().upload_all(&papers).await?;
+        for ((to, _), reference) in papers.iter().zip(references) {
+            writes.push(Write::put(to.map, to.key, reference.encode()));
+        }
+    }
+    client.batch(&writes, None).await.map(drop).map_err(failed)
+}
+
 /// A consortium, and the roles of three of its firms.
 struct Firms {
     network: Network,
@@ -91,28 +104,8 @@ impl Firms {
         Ok(Self { network, anchor, writer, reader, fourth })
     }
 
-    fn lines(&self) -> &Lines {
-        self.network.lines.as_ref().expect("the site has lines")
-    }
-
     fn client(&self) -> Result<Group> {
         Group::open(self.writer.api.clone(), &self.anchor, Options::default()).map_err(failed)
-    }
-
-    /// Writes a new order. With a `reader`, the same transaction has two papers for that firm.
-    async fn order(&self, client: &mut Group, reader: Option<&GroupNode>) -> Result<()> {
-        let id = Uuid::new_v4().to_string();
-        let mut writes = vec![Write::put("orders", &id, ORDER)];
-        if let Some(reader) = reader {
-            let readers = Some(std::slice::from_ref(&reader.name));
-            let papers = ["prices", "contacts"]
-                .map(|map| (Destination { map, key: id.as_bytes(), readers }, PAPER));
-            let kv = KvApi::new(self.writer.api.clone(), Some(self.network.id()));
-            for ((to, _), reference) in papers.iter().zip(kv.upload_all(&papers).await?) {
-                writes.push(Write::put(to.map, to.key, reference.encode()));
-            }
-        }
-        client.batch(&writes, None).await.map(drop).map_err(failed)
     }
 
     /// The latencies of one client's orders during some work. The order that is under way at the end counts, too.
@@ -123,14 +116,14 @@ impl Firms {
     ) -> Result<(Latencies, T)> {
         let mut client = self.client()?;
         // A client's first write also fetches the group's keys.
-        self.order(&mut client, None).await?;
+        order(&mut client, None).await?;
         let is_done = Cell::new(false);
         let orders = async {
             let mut latencies = Latencies::default();
             while !is_done.get() {
                 sleep(PAUSE).await;
                 let began = Instant::now();
-                self.order(&mut client, reader).await?;
+                order(&mut client, reader).await?;
                 latencies.push(began.elapsed());
             }
             Result::<Latencies>::Ok(latencies)
@@ -156,7 +149,7 @@ impl Firms {
         let others = ticks.for_each_concurrent(None, |()| async move {
             if let Ok(mut client) = self.client() {
                 // These orders wait or fail while their reader is away.
-                let _ = self.order(&mut client, Some(&self.fourth)).await;
+                let _ = order(&mut client, Some(&self.fourth)).await;
             }
         });
         let measured = async {
@@ -177,13 +170,13 @@ impl Firms {
         put.args(["kv", "put", "files", key, "-", "--detached", "--reader", &self.reader.name]);
         put.args(["--group", self.network.id()]).env("QUORATE_API", self.writer.api.url());
         put.stdin(File::open(file).map_err(failed)?).kill_on_drop(true);
-        self.lines().take_carried();
+        self.network.lines().take_carried();
         let began = Instant::now();
         let output = put.output().await.map_err(failed)?;
         if !output.status.success() {
             return Err(failed(String::from_utf8_lossy(&output.stderr)));
         }
-        if self.lines().take_carried() < file.metadata().map_err(failed)?.len() {
+        if self.network.lines().take_carried() < file.metadata().map_err(failed)?.len() {
             return Err(failed("the write has ended before the file has crossed a line"));
         }
         Ok(began.elapsed())
@@ -199,12 +192,12 @@ async fn large_file(line: Line, mib: u64, length: Duration) -> Result<Vec<Row>> 
     let mut rows = vec![Row {
         figure: format!("a file of {mib} MiB, against a plain copy"),
         line: line.to_string(),
-        against_ms: 1e3 * copy::seconds(firms.lines(), &file, 1).map_err(failed)?,
+        against_ms: 1e3 * copy::seconds(firms.network.lines(), &file, 1).map_err(failed)?,
         ms: ms(firms.send(&file, "first").await?),
     }];
     let (beside, sent) = firms.orders_during(None, firms.send(&file, "second")).await?;
     sent?;
-    firms.lines().check_no_bypass()?;
+    firms.network.lines().check_no_bypass()?;
     rows.extend(Row::of_latencies("a put meanwhile, against one without", line, &beside, &alone));
     Ok(rows)
 }
@@ -214,7 +207,7 @@ async fn small_papers(line: Line, length: Duration) -> Result<Vec<Row>> {
     let plain = firms.orders_for(None, length).await?;
     let with_papers = firms.orders_for(Some(&firms.reader), length).await?;
     let with_all = firms.orders_beside_others(length).await?;
-    firms.lines().check_no_bypass()?;
+    firms.network.lines().check_no_bypass()?;
     firms.network.cluster.node_mut(&firms.fourth.name).kill();
     let with_three = firms.orders_beside_others(length).await?;
     let papers =
@@ -236,7 +229,7 @@ pub async fn run(args: &TransfersBenchArgs) -> Result<Report> {
         rows.extend(large_file(Line { mbit, ..UNSTEADY }, args.mib, length).await?);
     }
     bar.set_message("placing orders");
-    rows.extend(small_papers(BETWEEN_CITIES, length).await?);
+    rows.extend(small_papers(Line::BETWEEN_CITIES, length).await?);
     bar.finish_and_clear();
     let head = ["figure", "line and round trip", "ms", "against, ms", "ratio"];
     Figures::of(serde_json::json!({ "rows": rows }))

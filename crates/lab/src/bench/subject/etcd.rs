@@ -19,6 +19,7 @@ use quorate_cli::wait::{look, until};
 
 use crate::bench::failed;
 use crate::bench::generator::Target;
+use crate::bench::lines::Lines;
 use crate::bench::wire::{Pool, Request};
 
 /// Timeout for a leader election; many times the usual election timeout.
@@ -130,15 +131,33 @@ impl Etcd {
         Ok(version.to_owned())
     }
 
-    /// Starts three members, and waits for their leader.
-    pub async fn start(program: &Path, election_timeout: Duration) -> Result<Self> {
+    /// Starts three members, and waits for their leader. With `lines` each member gets a site there.
+    pub async fn start(
+        program: &Path,
+        election_timeout: Duration,
+        lines: Option<&Lines>,
+    ) -> Result<Self> {
+        // The entrances come first, because they could take a port that is only known to be free.
+        let entrances = lines.into_iter().flat_map(|lines| [(); 3].map(|()| lines.add_site()));
+        let entrances = entrances.collect::<std::io::Result<Vec<_>>>().map_err(failed)?;
         let ports = free_ports(6)?;
-        let peers = Vec::from_iter((0..3).map(|n| format!("m{n}=http://{}", ports[n]))).join(",");
+        let announced = Vec::from_iter((0..3).map(|n: usize| {
+            let port = entrances.get(n).map_or(ports[n].port(), |entrance| entrance.port);
+            format!("http://127.0.0.1:{port}")
+        }));
         let mut etcd = Self { members: Vec::new(), dir: Workdir::temporary(&product()?)? };
         for n in 0..3 {
             let place = etcd.dir.path().join(format!("m{n}"));
-            let child = spawn(program, &place, n, &ports, &peers, election_timeout)?;
+            let child = spawn(program, &place, n, &ports, &announced, election_timeout)?;
             etcd.members.push((ports[3 + n], child));
+        }
+        if let Some(lines) = lines {
+            for (entrance, (_, child)) in entrances.iter().zip(&etcd.members) {
+                lines.place(entrance.site, child.id());
+            }
+            for (entrance, address) in entrances.into_iter().zip(&ports) {
+                lines.open(entrance, address.port()).map_err(failed)?;
+            }
         }
         etcd.leader().await?;
         Ok(etcd)
@@ -201,20 +220,21 @@ fn spawn(
     place: &Path,
     n: usize,
     ports: &[SocketAddr],
-    peers: &str,
+    announced: &[String],
     election_timeout: Duration,
 ) -> Result<Child> {
     std::fs::create_dir_all(place).map_err(|e| CliError::file("make", place, &e))?;
     let log = place.with_extension("log");
     let log = File::create(&log).map_err(|e| CliError::file("write", &log, &e))?;
     let (peer, client) = (format!("http://{}", ports[n]), format!("http://{}", ports[3 + n]));
+    let peers = Vec::from_iter(announced.iter().enumerate().map(|(n, url)| format!("m{n}={url}")));
     // `setpriv` makes etcd exit even if this process is killed. etcd has no flag for that.
     Command::new("setpriv")
         .args(["--pdeathsig", "KILL"])
         .arg(program)
-        .args(["--name", &format!("m{n}"), "--initial-cluster", peers])
+        .args(["--name", &format!("m{n}"), "--initial-cluster", &peers.join(",")])
         .args(["--initial-cluster-state", "new", "--initial-cluster-token", "bench"])
-        .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
+        .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &announced[n]])
         .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
         .args(["--heartbeat-interval", "100", "--election-timeout"])
         .arg(election_timeout.as_millis().to_string())

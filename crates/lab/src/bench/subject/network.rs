@@ -172,6 +172,11 @@ impl Network {
         &self.groups[0]
     }
 
+    /// The lines of a site with [`Links::Lines`].
+    pub fn lines(&self) -> &Lines {
+        self.lines.as_ref().expect("the site has lines")
+    }
+
     /// The id of the first group of any protocol.
     pub fn id(&self) -> &str {
         self.cft.as_ref().map_or_else(|| &self.group().id, |group| &group.id)

@@ -43,7 +43,7 @@ impl Store {
     pub async fn start(system: KvSystem, args: &KvArgs) -> Result<Self> {
         if system == KvSystem::Etcd {
             let election = Duration::from_millis(args.election_timeout);
-            return Etcd::start(&args.etcd, election).await.map(Self::Etcd);
+            return Etcd::start(&args.etcd, election, None).await.map(Self::Etcd);
         }
         let election = format!("{}ms", args.election_timeout);
         let mut settings =

@@ -46,8 +46,8 @@ pub async fn compare(args: &ConsortiumBenchArgs) -> Result<Vec<Rates>> {
         return Ok(rates);
     }
     let mut groups = [
-        (Partners::filled(None, Links::Direct, args).await?, 0),
-        (Partners::filled(None, Links::Relayed, args).await?, 1),
+        (Partners::filled(None, Links::Direct, args.nodes, args.keys).await?, 0),
+        (Partners::filled(None, Links::Relayed, args.nodes, args.keys).await?, 1),
     ];
     let length = Duration::from_secs(args.seconds) / 2;
     for &(load, calls, callers) in &LOADS[..2] {

@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_cli::args::ConsortiumBenchArgs;
 use quorate_cli::cluster::Consortium;
 use quorate_cli::error::Result;
 use quorate_client::calls::consortium::ProposalOptions;
@@ -14,6 +13,7 @@ use uuid::Uuid;
 
 use super::Calls;
 use crate::bench::generator::{Load, Window};
+use crate::bench::lines::Lines;
 use crate::bench::measured::Measured;
 use crate::bench::process_usage::{cpu_of, named_threads_ns, written_bytes};
 use crate::bench::subject::etcd::{self, Etcd};
@@ -84,9 +84,19 @@ pub fn put(number: u64) -> String {
     json!({ "op": "put", "map": MAP, "key": key(number), "value": order() }).to_string()
 }
 
+/// Single puts of random ones among so many keys.
+pub fn puts<'a>(group: &str, keys: u64) -> Workload<'a> {
+    let group = group.to_owned();
+    let put = move |_| {
+        let path = path_in(&group, MAP, rand::random_range(0..keys)) + COMMITTED;
+        Request::http(Transport::Http1, "PUT", &path, &[], order().as_bytes())
+    };
+    Workload::new(1, put).with_ids(1)
+}
+
 /// A consortium whose map has all its keys, and the rule.
 pub struct Partners {
-    network: Network,
+    pub network: Network,
     keys: u64,
     /// The group's anchor and last block before the loads.
     first: (Anchor, u64),
@@ -100,19 +110,20 @@ impl Partners {
     pub async fn filled(
         program: Option<&Path>,
         links: Links,
-        args: &ConsortiumBenchArgs,
+        nodes: u16,
+        keys: u64,
     ) -> Result<Self> {
-        let site = Site { program, links, groups: 0, ..Site::new("bft", args.nodes.into()) };
+        let site = Site { program, links, groups: 0, ..Site::new("bft", nodes.into()) };
         let mut network = site.start().await?;
         let firms = network.found().await?;
         let (founder, options) = (&firms.partners[0], ProposalOptions::default());
         let anchor = founder.anchor(&firms.id).await?.anchor;
-        network.fill(args.keys, &put).await?;
+        network.fill(keys, &put).await?;
         let act = founder.set_rule(&firms.id, (MAP, ""), Some(RULE), &options).await?;
         firms.approve(&Consortium::id_of(act.answer.proposed)?, None).await?;
         let first = (anchor, network.idle().await?);
         rest(&network.pids(), AT_REST).await?;
-        Ok(Self { network, keys: args.keys, first, written: Vec::new(), in_bulk: Vec::new() })
+        Ok(Self { network, keys, first, written: Vec::new(), in_bulk: Vec::new() })
     }
 
     /// Waits until so many links between the partners run through a relay, and all others are direct.
@@ -139,18 +150,7 @@ impl Partners {
         let proof = move |anchor: Anchor| get(format!("?prove=true&anchor={anchor}"));
         let newest = self.network.group().owner().api.anchor(id).await?.anchor;
         Ok(match calls {
-            Calls::Put => {
-                let put = move |_| {
-                    Request::http(
-                        Transport::Http1,
-                        "PUT",
-                        &path(COMMITTED),
-                        &[],
-                        order().as_bytes(),
-                    )
-                };
-                Workload::new(1, put).with_ids(1)
-            }
+            Calls::Put => puts(id, keys),
             Calls::Bulk(count) => {
                 let writes = Writes::new(id, count, &put);
                 Writes { independent: true, query: COMMITTED, ..writes }.random(keys).with_ids(1)
@@ -220,8 +220,13 @@ fn etcd_put(number: u64) -> Request {
     etcd::put(std::iter::once((key(number).as_str(), order().as_bytes())))
 }
 
-pub async fn filled_etcd(program: &Path, keys: u64) -> Result<Etcd> {
-    let etcd = Etcd::start(program, Duration::from_secs(1)).await?;
+/// As [`puts`], for etcd.
+pub fn etcd_puts<'a>(keys: u64) -> Workload<'a> {
+    Workload::new(1, move |_| etcd_put(rand::random_range(0..keys)))
+}
+
+pub async fn filled_etcd(program: &Path, keys: u64, lines: Option<&Lines>) -> Result<Etcd> {
+    let etcd = Etcd::start(program, Duration::from_secs(1), lines).await?;
     // Writes in bulk would be faster, but etcd 3.4 reads three times slower after them.
     let workload = Workload::new(1, etcd_put).times(keys);
     let leader = etcd.target().only(etcd.leader().await?);
@@ -233,7 +238,7 @@ pub async fn filled_etcd(program: &Path, keys: u64) -> Result<Etcd> {
 pub async fn etcd_takes(etcd: &Etcd, keys: u64, turn: Turn, sum: &mut Spent) -> Result<()> {
     let ((calls, callers, length), any) = (turn, move || rand::random_range(0..keys));
     let workload = match calls {
-        Calls::Put => Workload::new(1, move |_| etcd_put(any())),
+        Calls::Put => etcd_puts(keys),
         Calls::LinearizableGet => Workload::new(1, move |_| etcd::get(&key(any()))),
         _ => return Ok(()),
     };

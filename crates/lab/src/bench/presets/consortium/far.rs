@@ -1,0 +1,261 @@
+//! `quorate bench far`: four partners in different cities, with default settings and a rule.
+//!
+//! Each caller sits beside its server. etcd's three members get lines of the same kind.
+
+use std::cell::RefCell;
+use std::path::Path;
+use std::time::Duration;
+
+use quorate_cli::args::{FarBenchArgs, FarFigure};
+use quorate_cli::error::{CliError, Result};
+use quorate_cli::output::{Report, spinner};
+use serde::Serialize;
+use tokio::time::{Instant, sleep};
+
+use super::subject::{Partners, etcd_puts, filled_etcd, puts};
+use crate::bench::failed;
+use crate::bench::generator::{Load, Pace, Target, Window};
+use crate::bench::lines::{Line, Lines, copy};
+use crate::bench::measured::{Measured, longest_gap, ms, turns};
+use crate::bench::report::{Figures, command};
+use crate::bench::subject::etcd::Etcd;
+use crate::bench::subject::network::{Links, Network};
+use crate::bench::workload::Workload;
+
+const LINKS: Links = Links::Lines(Line::BETWEEN_CITIES);
+const KEYS: u64 = 4096;
+const CALLERS: usize = 256;
+/// The light load. Its callers keep this pace while a write takes up to five seconds.
+const LIGHT: Pace<'static> = Pace::Rate(50);
+/// The start of each load does not count, because the callers connect and the leader adapts to them.
+const WARM_UP: Duration = Duration::from_secs(1);
+/// It puts a site 150 ms from all others.
+const DETOUR: Duration = Duration::from_millis(130);
+
+#[derive(Serialize)]
+struct Row {
+    figure: String,
+    value: f64,
+    /// `None` if the command names no other system.
+    against: Option<f64>,
+}
+
+impl Row {
+    fn new(figure: &str, value: f64, against: Option<f64>) -> Self {
+        Self { figure: figure.to_owned(), value, against }
+    }
+
+    fn cells(&self) -> String {
+        let Self { figure, value, against } = self;
+        match against {
+            Some(against) => {
+                format!("{figure} | {value:.1} | {against:.1} | {:.2}", value / against)
+            }
+            None => format!("{figure} | {value:.1} | - | -"),
+        }
+    }
+}
+
+/// Servers, and single puts in their protocol.
+struct System {
+    target: Target,
+    puts: Workload<'static>,
+}
+
+impl System {
+    fn of(network: &Network) -> Self {
+        Self { target: network.target(), puts: puts(network.id(), KEYS) }
+    }
+
+    /// Leaves a node without callers.
+    fn without(mut self, node: usize) -> Self {
+        self.target.addresses.remove(node);
+        self.target.pids.remove(node);
+        self
+    }
+
+    fn load(&self, pace: Pace<'static>, window: Window) -> Load<'static> {
+        let rotates = matches!(pace, Pace::Rate(_));
+        Load { pace, rotates, ..Load::closed(self.target.clone(), CALLERS, window) }
+    }
+
+    async fn take(
+        &self,
+        pace: Pace<'static>,
+        warm_up: Duration,
+        length: Duration,
+    ) -> Result<Measured> {
+        self.load(pace, Window::Steady { warm_up, length }).run(&self.puts).await
+    }
+}
+
+async fn partners(program: Option<&Path>, links: Links) -> Result<Network> {
+    Ok(Partners::filled(program, links, 4, KEYS).await?.network)
+}
+
+fn median(measured: &Measured) -> f64 {
+    measured.latencies.ms(0.5).unwrap_or(f64::NAN)
+}
+
+/// Lets each system take a load twice, by turns, and returns their sums.
+async fn by_turns(
+    systems: &[System],
+    pace: Pace<'static>,
+    length: Duration,
+) -> Result<Vec<Measured>> {
+    let mut sums = Vec::from_iter(systems.iter().map(|_| Measured::default()));
+    for place in turns(2, systems.len()) {
+        sums[place].add(systems[place].take(pace, WARM_UP, length).await?);
+    }
+    Ok(sums)
+}
+
+async fn beside_etcd(
+    program: Option<&Path>,
+    pace: Pace<'static>,
+    length: Duration,
+) -> Result<Vec<Measured>> {
+    let network = partners(None, LINKS).await?;
+    let lines = Lines::new(Line::BETWEEN_CITIES).map_err(failed)?;
+    let etcd = match program {
+        Some(program) => Some(filled_etcd(program, KEYS, Some(&lines)).await?),
+        None => None,
+    };
+    let mut systems = vec![System::of(&network)];
+    systems
+        .extend(etcd.as_ref().map(|etcd| System { target: etcd.target(), puts: etcd_puts(KEYS) }));
+    let sums = by_turns(&systems, pace, length).await?;
+    network.lines().check_no_bypass()?;
+    lines.check_no_bypass()?;
+    Ok(sums)
+}
+
+async fn on_loopback(against: Option<&Path>, length: Duration) -> Result<Vec<Measured>> {
+    let mut networks = vec![partners(None, Links::Direct).await?];
+    if against.is_some() {
+        networks.push(partners(against, Links::Direct).await?);
+    }
+    by_turns(&Vec::from_iter(networks.iter().map(System::of)), Pace::Closed, length).await
+}
+
+async fn lone_write(length: Duration) -> Result<Row> {
+    let network = partners(None, LINKS).await?;
+    let followers = System::of(&network).without(network.leader().await?);
+    let load = Load::closed(followers.target, 1, Window::Steady { warm_up: WARM_UP, length });
+    let latency = median(&load.run(&followers.puts).await?);
+    network.lines().check_no_bypass()?;
+    let delay = copy::delay(network.lines()).map_err(failed)?;
+    Ok(Row::new(
+        "a lone write at a follower, against one way of the line: ms",
+        latency,
+        Some(ms(delay)),
+    ))
+}
+
+async fn distant_leader(wait: Duration, length: Duration) -> Result<Row> {
+    let network = partners(None, LINKS).await?;
+    let leader = network.leader().await?;
+    let others = System::of(&network).without(leader);
+    let before = others.take(LIGHT, WARM_UP, length).await?;
+    require_leader(&network, leader).await?;
+    network.lines().set_detour(leader, DETOUR);
+    let after = others.take(LIGHT, wait, length).await?;
+    network.lines().check_no_bypass()?;
+    let figure = format!(
+        "{} s after the leader has moved 150 ms away, against before: median ms",
+        wait.as_secs()
+    );
+    Ok(Row::new(&figure, median(&after), Some(median(&before))))
+}
+
+/// A fault that hits a follower would give a figure that is far too good.
+async fn require_leader(network: &Network, leader: usize) -> Result<()> {
+    let is_same = network.leader().await? == leader;
+    is_same.then_some(()).ok_or_else(|| failed("the group has changed its leader without a fault"))
+}
+
+/// The longest time without an answer at the followers when the leader's node ends, in ms. No write may fail.
+async fn pause(kills: bool, length: Duration) -> Result<f64> {
+    let mut network = partners(None, LINKS).await?;
+    let leader = network.leader().await?;
+    let answers = RefCell::new(Vec::new());
+    let others = System::of(&network).without(leader);
+    let load = others.load(LIGHT, Window::Drained(2 * length));
+    let workload = puts(network.id(), KEYS).checked(|_, _| {
+        answers.borrow_mut().push(Instant::now());
+        Ok(())
+    });
+    let end_leader = async {
+        sleep(length).await;
+        require_leader(&network, leader).await?;
+        let at = Instant::now();
+        let node = &mut network.cluster.nodes_mut()[leader];
+        if kills {
+            node.kill();
+        } else {
+            node.stop().await?;
+        }
+        Ok::<_, CliError>(at)
+    };
+    let (_, at) = tokio::try_join!(load.run(&workload), end_leader)?;
+    network.lines().check_no_bypass()?;
+    let answers = answers.take();
+    let last = answers.last().filter(|last| **last > at);
+    Ok(longest_gap(
+        &answers,
+        at,
+        *last.ok_or_else(|| failed("the load has ended before the leader"))?,
+    ))
+}
+
+/// Each figure gets a new consortium, so that its leader has learned nothing from an earlier load.
+async fn measure(figure: FarFigure, args: &FarBenchArgs) -> Result<Row> {
+    let length = Duration::from_secs(args.seconds);
+    let compared = |figure: &str, sums: &[Measured], of: fn(&Measured) -> f64| {
+        Row::new(figure, of(&sums[0]), sums.get(1).map(of))
+    };
+    Ok(match figure {
+        FarFigure::Rate => {
+            let sums = beside_etcd(args.etcd.as_deref(), Pace::Closed, length).await?;
+            compared("256 callers, against etcd: writes a second", &sums, Measured::per_second)
+        }
+        FarFigure::Latency => {
+            let sums = beside_etcd(args.etcd.as_deref(), LIGHT, length).await?;
+            compared("50 writes a second, against etcd: median ms", &sums, median)
+        }
+        FarFigure::Lone => lone_write(length).await?,
+        FarFigure::Distant => distant_leader(Duration::from_secs(args.after), length).await?,
+        FarFigure::Stop => Row::new(
+            "the pause when the leader stops, against a kill: ms",
+            pause(false, length).await?,
+            Some(pause(true, length).await?),
+        ),
+        FarFigure::Loopback => {
+            let sums = on_loopback(args.against.as_deref(), length).await?;
+            compared(
+                "256 callers on loopback, against the earlier program: writes a second",
+                &sums,
+                Measured::per_second,
+            )
+        }
+    })
+}
+
+pub async fn run(args: &FarBenchArgs) -> Result<Report> {
+    let etcd_version = args.etcd.as_deref().map(Etcd::version).transpose()?;
+    let bar = spinner("starting");
+    let mut rows = Vec::new();
+    for &figure in &args.figures {
+        bar.set_message(format!("figure {} of {}", rows.len() + 1, args.figures.len()));
+        rows.push(measure(figure, args).await?);
+    }
+    bar.finish_and_clear();
+    let mut figures = Figures::of(
+        serde_json::json!({ "rows": rows, "etcd_version": etcd_version }),
+    )
+    .table(["figure", "value", "against", "ratio"], Vec::from_iter(rows.iter().map(Row::cells)));
+    if let Some(version) = etcd_version {
+        figures = figures.paragraph(format!("etcd has version {version}."));
+    }
+    figures.publish(args.write.as_deref(), "far", &command())
+}
