@@ -9,7 +9,7 @@ use quorate_cli::output::{Report, print_note, progress, table};
 use quorate_ledger::chain::view::Protocol;
 use quorate_ledger::encoding::limits::MAX_GROUP_MEMBERS;
 use quorate_p2p::limits::FORWARDERS;
-use quorate_replica::limits::SMALL_BLOCK;
+use quorate_replica::limits::{DISTANT_ROUNDS, SMALL_BLOCK};
 use quorate_simulator::whatif::costs::Costs;
 use quorate_simulator::whatif::{Demand, Prediction, Scenario, predict};
 use quorate_simulator::world::conditions::Conditions;
@@ -22,6 +22,8 @@ pub async fn run(args: &PlanArgs) -> Result<Report> {
     let loads = loads(args);
     let protocol = Protocol::from_name(&args.protocol).expect("clap accepts only protocols");
     let (costs, source) = costs(args).await?;
+    // A leader overlaps its blocks only after it has measured some rounds.
+    let learning = if protocol == Protocol::Bft { DISTANT_ROUNDS as usize } else { 0 };
     let mut predictions = Vec::new();
     for demand in &loads {
         for nodes in &args.nodes {
@@ -36,7 +38,7 @@ pub async fn run(args: &PlanArgs) -> Result<Report> {
                 demand: *demand,
                 trx_bytes: args.trx,
                 interval_ms: args.interval,
-                warm_up,
+                warm_up: learning + warm_up,
                 blocks,
                 crash: !args.no_crash,
                 seed: args.seed,
