@@ -113,6 +113,8 @@ pub enum Event<M> {
     /// The ledger has the outcomes of all epochs before this one. From the first such event on, a protocol with a
     /// leader helps to decide no later epoch.
     Applied(Epoch),
+    /// The replica wants another leader. A leader resigns, and a follower asks for the next one in the epoch in progress.
+    Dismiss,
 }
 
 /// Whether trxs wait at this member. A protocol with a leader needs it to notice a leader that

@@ -65,6 +65,7 @@ fn narrow<M>(
             Event::Receive(from, Verified::assume(message))
         }
         Event::Wake => Event::Wake,
+        Event::Dismiss => Event::Dismiss,
         Event::Applied(epoch) => Event::Applied(epoch),
         Event::Resend { to, from } => Event::Resend { to, from },
         Event::Backlog(backlog) => Event::Backlog(backlog),

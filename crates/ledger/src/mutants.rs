@@ -91,6 +91,17 @@ mutants! {
         /// Mod-SMaRt: a member says ACCEPT before it has the certificate of the block before.
         BftAcceptsBeforeCertificate,
     }
+    /// Those of the rules by which followers judge their leader, and by which a leader hands over.
+    LEADERS {
+        /// A follower that finds its leader slow asks for no other.
+        SlowLeaderKept,
+        /// A follower blames the leader for trxs that it has not forwarded to it.
+        TrxsNotForwarded,
+        /// A follower blames the leader for its own distance from all producers.
+        OwnDistanceIgnored,
+        /// Followers wait for their timers although the leader has resigned.
+        ResignationIgnored,
+    }
     /// Those of flow control.
     FLOW {
         /// A member takes no notice of the bytes that are under way, and repeats by its timers alone.

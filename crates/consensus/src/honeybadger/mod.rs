@@ -517,7 +517,7 @@ where
             Event::Wake => {}
             // Epochs begin by the group's interval, and there is no leader who could leave a trx
             // out.
-            Event::Backlog(_) | Event::Applied(_) => return step,
+            Event::Backlog(_) | Event::Applied(_) | Event::Dismiss => return step,
             Event::Resend { to, from } => self.resend(to, from, &mut step),
             Event::Advance(epoch) if epoch > self.epoch => {
                 step.trace(Trace::new("EP-6", move || format!("epochs before {epoch} are over")));

@@ -19,6 +19,7 @@ impl<G: KeyGeneration> ModSmart<G> {
     pub(super) fn may_propose_ahead(&self) -> bool {
         let next = self.ballots.get(&self.epoch.next());
         self.leads()
+            && !self.reign.dismissal.has_resigned
             && self.ballots.get(&self.epoch).is_some_and(|ballot| ballot.own.accepted.is_some())
             && next.is_none_or(|ballot| !ballot.proposals.contains_key(&self.reign.regency))
     }

@@ -111,6 +111,11 @@ impl Ballot {
         same.map(|(member, _)| *member)
     }
 
+    /// Whether a member has written any value in this regency.
+    pub(super) fn has_write(&self, member: NodeIndex, regency: Regency) -> bool {
+        self.writes.get(&member).is_some_and(|(at, _)| *at == regency)
+    }
+
     /// Who has accepted this value in this regency.
     pub(super) fn accepters(
         &self,

@@ -92,11 +92,21 @@
 //! * **PCM-2** The timeout follows the mean duration of an epoch and its deviation, measured from
 //!   decision to decision while trxs wait. So it covers whatever the group needs for a block,
 //!   execution and disks included.
-//! * **PCM-3** Each change of regency doubles it, up to the longest. After a short run of decisions
-//!   the member keeps only the doublings that it needs for twice the slowest of them.
+//! * **PCM-3** Each change of regency doubles it, up to the longest (but see DIS-4). After a short
+//!   run of decisions the member keeps only the doublings that it needs for twice the slowest of them.
 //! * **PCM-4** A STOP is repeated after the timeout without back-off.
 //! * **PCM-5** A leader that has decided some epochs in its regency and still leaves out a trx
 //!   ([`Backlog::Overdue`]) is replaced though it makes progress.
+//!
+//! Dismissal (`dismissal.rs`). These rules only add reasons for a STOP, and always for the next regency,
+//! so no member chooses a successor, and members that lack the rules follow by SYN-1 and SYN-2:
+//! * **DIS-1** A follower says STOP on [`Event::Dismiss`]: its replica finds the leader slow.
+//! * **DIS-2** A leader *resigns* on that event. It proposes no further value of its own, and says
+//!   STOP as soon as it could have, which is when its last proposal is decided.
+//! * **DIS-3** A follower joins the leader's STOP at once if the regency is open and the leader has
+//!   written nothing in that epoch. So a leader whose timer is due while it may propose says no STOP.
+//! * **DIS-4** A member that has said STOP by these rules does not double its timeout, unless trxs
+//!   wait and the regency has decided nothing.
 //!
 //! Forwarding (`forwarding.rs`):
 //! * **FWD-1** A member that has the proof of a decision but not the value, or hears `f + 1` others
@@ -174,6 +184,7 @@
 mod ahead;
 mod ballot;
 mod codec;
+mod dismissal;
 mod forwarding;
 pub mod message;
 mod normal;
@@ -317,6 +328,7 @@ impl<G: KeyGeneration> ModSmart<G> {
     /// Takes all transitions that have become possible.
     fn go_on(&mut self, now: Time, step: &mut OwnStep) {
         while self.decide(now, step)
+            || self.dismiss(step)
             || self.tally_stops(now, step)
             || self.synchronize(now, step)
             || self.propose_bound(step)
@@ -447,7 +459,8 @@ impl<G: KeyGeneration> Core for ModSmart<G> {
                 self.receive(now, from, message.into_inner(), &mut step);
             }
             Event::Wake => {
-                if self.pacemaker.expired(now) {
+                // DIS-3: the followers would take this leader's STOP for a resignation.
+                if self.pacemaker.expired(now) && !self.may_propose() {
                     self.complain("no progress", &mut step);
                 }
             }
@@ -464,6 +477,7 @@ impl<G: KeyGeneration> Core for ModSmart<G> {
             }
             Event::Advance(epoch) => self.advance(now, epoch, &mut step),
             Event::Applied(epoch) => self.applied = Some(epoch),
+            Event::Dismiss => self.on_dismiss(),
         }
         self.go_on(now, &mut step);
         step

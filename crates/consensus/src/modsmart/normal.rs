@@ -19,6 +19,11 @@ use crate::limits::{FUTURE_EPOCHS, FUTURE_REGENCIES, MAX_LEADER_BATCH, MAX_WRITE
 impl<G: KeyGeneration> ModSmart<G> {
     /// Whether this member may propose a value of its own now.
     pub(super) fn may_propose(&self) -> bool {
+        self.is_free_to_propose() && !self.reign.dismissal.has_resigned
+    }
+
+    /// Whether this member leads, and the epoch in progress waits for a value of its choice.
+    pub(super) fn is_free_to_propose(&self) -> bool {
         let ballot = self.ballots.get(&self.epoch);
         self.leads()
             && self.choice() == Some(Choice::Free)

@@ -127,7 +127,8 @@ impl Pacemaker {
         expired
     }
 
-    fn arm(&mut self, now: Time) {
+    /// Starts the timer anew.
+    pub(super) fn arm(&mut self, now: Time) {
         self.since = Some(now);
         self.due = Some(now.after(self.timeout()));
     }

@@ -9,6 +9,7 @@ use quorate_ledger::encoding::ids::Epoch;
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::ballot::Ballot;
+use super::dismissal::Dismissal;
 use super::message::{Body, Collect, ModSmartMessage, Proof, Regency, Signatures};
 use super::notes::Note;
 use super::predicates::{Choice, choose, normalised};
@@ -67,6 +68,7 @@ pub(super) struct RegencyState {
     pub decisions: u32,
     /// The epoch and regency of the last own report that a note says of.
     pub reported: Option<(Epoch, Regency)>,
+    pub dismissal: Dismissal,
 }
 
 impl<G: KeyGeneration> ModSmart<G> {
@@ -172,6 +174,7 @@ impl<G: KeyGeneration> ModSmart<G> {
             return;
         }
         self.keep_stop(from, epoch, regency, signature);
+        self.note_resignation(from, epoch, regency);
     }
 
     /// SYN-2, SYN-3: joins others, and installs a regency that enough ask for.
@@ -231,12 +234,17 @@ impl<G: KeyGeneration> ModSmart<G> {
             // The note stays without the bytes, because a restarted member counts its statements.
             self.note(self.epoch, &Note::Write(at, hash, None), step);
         }
+        if self.ends_in_order() {
+            self.pacemaker.arm(now);
+        } else {
+            self.pacemaker.changed(now);
+        }
+        self.reign.dismissal = Dismissal::default();
         self.reign.opening = None;
         self.reign.warrant = None;
         self.reign.decisions = 0;
         self.reign.stops.retain(|_, stop| stop.regency > regency);
         self.reign.collects.retain(|_, collect| collect.regency >= regency);
-        self.pacemaker.changed(now);
         self.trace(step, "SYN-3", move || format!("regency {regency} is in force"));
     }
 
