@@ -119,6 +119,19 @@ pub const DISTANT_ROUND_MS: u64 = 25;
 /// OVL-3: so many rounds in a row must take that long. Distance slows every round, and load only some.
 pub const DISTANT_ROUNDS: u32 = 8;
 
+/// JDG-1: the bytes of trxs that a follower samples in a millisecond. It may forward them all, with about 0.5 Mbit/s.
+pub const WATCHED_BYTES_PER_MS: usize = 64;
+
+/// JDG-1: longest trx that a follower samples, in bytes. The wait of a longer one depends more on links than on the leader.
+pub const MAX_WATCHED_BYTES: usize = 64 * 1024;
+
+/// JDG-1: most sampled trxs that wait. A follower then samples no more, because only the oldest count.
+pub const MAX_WATCHED_TRXS: usize = 256;
+
+/// JDG-9: how long a follower waits for a proposal before it forwards a trx, in milliseconds. That is a little more than
+/// [`MAX_GATHERING_MS`], and leaves the leader three quarters of the shortest timeout.
+pub const FORWARD_AFTER_MS: u64 = 125;
+
 /// DFT-1: the smallest proposal that a producer executes before its decision, in bytes. A smaller one takes less time
 /// than the further turn.
 pub const DRAFTED_BYTES: usize = 2048;

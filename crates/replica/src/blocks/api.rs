@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_consensus::core::Leadership;
+use quorate_consensus::core::{Leadership, Time};
 use quorate_consensus::evidence::Evidence;
 use quorate_consensus::image::Image;
 use quorate_crypto::hash::Digest;
@@ -209,6 +209,8 @@ pub enum Command {
     /// As [`Self::SubmitChecked`], but it fails with [`CommandError::IdTaken`] if the pool or the ledger has the given id.
     /// An idempotency key has two ids, and only one of them may take effect.
     SubmitUnless(crate::executor::CheckedTrx, TrxId),
+    /// The leader of a `bft` group hands over to the next producer. The reply does not wait for that one.
+    Resign,
 }
 
 /// Answer to a [`Command`]. The caller receives it only after everything that it promises is
@@ -452,6 +454,19 @@ pub enum Notice {
     Evidence(Evidence),
 }
 
+/// A leader that a follower has found slow.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Image)]
+pub struct SlowLeader {
+    /// Its member key.
+    pub member: MemberPublicKey,
+    /// How long trxs have waited for this leader alone, in milliseconds.
+    pub share_ms: u64,
+    /// How long all votes for a block have taken meanwhile, in milliseconds.
+    pub votes_ms: u64,
+    /// When the committee replaced it; `None` while it leads.
+    pub replaced: Option<Time>,
+}
+
 /// The status of a group on this node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupStatus {
@@ -490,6 +505,8 @@ pub struct GroupStatus {
     /// The leader of the committee, as far as this node knows. `None` if this node is no producer
     /// or the protocol has no leader.
     pub leadership: Option<Leadership>,
+    /// The leader if this producer finds it slow, or else the last such leader of the view.
+    pub slow_leader: Option<SlowLeader>,
     /// Why this node, though a producer, does not vote in its view. `None` if it takes part.
     pub silence: Option<Silence>,
     /// What the group waits for, if it makes no progress.

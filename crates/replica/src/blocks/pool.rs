@@ -451,6 +451,12 @@ impl Pool {
         self.fairness.note_block(oldest.map(|(place, _)| *place));
     }
 
+    /// Whether more blocks have overtaken the oldest trx than the ways of gossip explain.
+    #[must_use]
+    pub const fn is_overtaken(&self) -> bool {
+        self.fairness.is_overtaken()
+    }
+
     /// Whether blocks leave a trx out, although they take many that came later.
     #[must_use]
     pub const fn leaves_out(&self) -> bool {
@@ -570,8 +576,19 @@ impl Pool {
         self.order.values().map(|id| &self.entries[id].trx)
     }
 
+    /// The place in the order of arrival that the latest trx has got.
+    #[must_use]
+    pub const fn last_place(&self) -> u64 {
+        self.next_place
+    }
+
+    /// The waiting trxs that have arrived after the one with this place.
+    pub fn after(&self, place: u64) -> impl Iterator<Item = &CheckedTrx> {
+        self.order.range(place + 1..).map(|(_, id)| &self.entries[id].trx)
+    }
+
     /// The trxs that had not expired at `time_ns`, the time of the last block, in order of arrival.
-    fn unexpired(&self, time_ns: i64) -> impl Iterator<Item = &CheckedTrx> {
+    pub fn unexpired(&self, time_ns: i64) -> impl Iterator<Item = &CheckedTrx> {
         self.oldest().filter(move |trx| !trx.trx.is_expired(time_ns))
     }
 

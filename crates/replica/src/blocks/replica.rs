@@ -114,6 +114,7 @@ impl<C: Core> Replica<C> {
             last_update: genesis.timestamp,
             pool: self.pool.items(),
             leadership: self.core().and_then(C::leadership),
+            slow_leader: self.ordering.slow_leader(),
             silence: self.ordering.absence(self.local.head_id()),
             waiting_for: self.waiting_for().filter(|_| self.local.later_revision().is_none()),
             unheard: self.ordering.unheard(self.local.now, &self.watch).map(|m| m.member).collect(),

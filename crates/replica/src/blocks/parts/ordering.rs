@@ -10,6 +10,7 @@
 mod begun;
 mod drafting;
 mod gathering;
+mod judging;
 mod naming;
 mod overlap;
 mod producer;
@@ -18,6 +19,7 @@ pub(crate) mod recall;
 pub(crate) mod resting;
 mod standstill;
 mod status;
+mod tenure;
 pub(crate) mod timely;
 pub(crate) mod view_keys;
 mod voting;

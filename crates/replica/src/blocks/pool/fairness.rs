@@ -38,6 +38,11 @@ impl Fairness {
         self.overtaken = self.overtaken.saturating_add(u32::from(taken > oldest));
     }
 
+    /// Whether more than one block has taken later trxs than the oldest one.
+    pub const fn is_overtaken(&self) -> bool {
+        self.overtaken > 1
+    }
+
     /// Whether [`OVERTAKEN_BLOCKS`] blocks have taken later trxs than the oldest one.
     pub const fn is_broken(&self) -> bool {
         self.overtaken >= OVERTAKEN_BLOCKS

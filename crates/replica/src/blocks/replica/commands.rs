@@ -79,6 +79,7 @@ impl<C: Core> Replica<C> {
                 unreachable!("the turn takes it, because its reply comes later")
             }
             Command::Govern(request) => self.govern(env, journal, *request, out),
+            Command::Resign => self.ordering.resign(env, out),
             Command::Resume => self.ordering.resume_speaking(),
             Command::SignTakeover(block, signed) => {
                 self.changing.sign_takeover(&self.local, &block, &signed, out)

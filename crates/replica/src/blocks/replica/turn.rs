@@ -330,6 +330,10 @@ impl<C: Core> Replica<C> {
     ) {
         // The core suspects its leader only while trxs wait.
         self.ordering.tell_backlog(env, self.backlog(), out);
+        // A follower whose STOP replaces a slow leader may lead next.
+        if let Some(chain) = self.local.chain() {
+            self.ordering.judge_leader(env, &chain.head, &self.pool, out);
+        }
         // The batch comes after the backlog, which can change whether the core wants one.
         self.propose(env, out);
         // A sole producer decides its own proposal at once.

@@ -20,6 +20,7 @@ use quorate_ledger::state::checkpoint::Checkpoint;
 
 use super::drafting::Drafting;
 use super::gathering::Gathering;
+use super::judging::Judging;
 use super::overlap::Overlap;
 use super::recall::{Heard, Hold, Past};
 use super::timely::Arrival;
@@ -72,6 +73,7 @@ pub(super) struct Producing<C: Core> {
     pub(super) gathering: Gathering,
     pub(super) overlap: Overlap,
     pub(super) drafting: Drafting,
+    pub(super) judging: Judging,
     progress_at: Time,
     pub(super) status_at: Time,
     pub(super) status_pause: u64,
@@ -113,6 +115,7 @@ impl<C: Core> Producing<C> {
         let answers = self.hold.as_ref().map_or(0, Hold::answers);
         into.add("answered_challenges", answers, members);
         self.compact.footprint(members, into);
+        self.judging.footprint(into);
         if !self.held.is_empty() {
             into.add("held_proposals", self.held.len(), members * MAX_HELD_PROPOSALS);
         }
@@ -150,6 +153,11 @@ impl<C: Core> Producing<C> {
     /// When this producer last made progress.
     pub(super) const fn since_progress(&self) -> Time {
         self.progress_at
+    }
+
+    /// LAG-1: for how many milliseconds packets wait on this node.
+    pub(super) const fn lag_ms(&self) -> u64 {
+        self.grace_ms / LAGS_PER_EPOCH
     }
 
     /// Whether this process has proposed in the view.
@@ -243,6 +251,7 @@ impl<C: Core> Ordering<C> {
             gathering: Gathering::default(),
             overlap: Overlap::default(),
             drafting: Drafting::default(),
+            judging: Judging::default(),
             progress_at: env.now,
             status_at: env.now,
             status_pause: STATUS_MS,
@@ -346,7 +355,7 @@ impl<C: Core> Ordering<C> {
 
     /// TIM-1: when a packet of this turn began to arrive from a producer.
     pub(crate) fn began_to_arrive(&self, now: Time, from: NodeIndex) -> Time {
-        let lag_ms = self.producing.as_ref().map_or(0, |it| it.grace_ms / LAGS_PER_EPOCH);
+        let lag_ms = self.producing.as_ref().map_or(0, Producing::lag_ms);
         now.before(self.flow.arriving_ms(from).saturating_add(lag_ms).min(MAX_FLOW_WAIT_MS))
     }
 
@@ -378,6 +387,9 @@ impl<C: Core> Ordering<C> {
         {
             producing.heard.entry(sender).or_default().hear(epoch, word);
             self.wake_by_message(epoch);
+        }
+        if let Some(epoch) = message.fresh_epoch() {
+            self.note_proposal(env.now, sender, epoch);
         }
         self.step_core(env, Event::Receive(sender, Verified::assume(message)), out);
     }
@@ -514,6 +526,7 @@ impl<C: Core> Ordering<C> {
             producing.core_due(&self.flow),
             producing.compact.wake(now),
             producing.drafting.wake(),
+            producing.judging.wake(),
             proposal,
             status,
             self.recall_wake(now),

@@ -39,6 +39,9 @@ impl<C: Core> Ordering<C> {
         if let Some(hold) = &mut producing.hold {
             hold.answer(sender, &status);
         }
+        if let Some(asked) = status.answer {
+            producing.judging.tenure.note_answer(env.now, Time(asked), sender, producing.committee);
+        }
         let answered = producing.answered.get(&sender);
         // An answer to this member's own status asks for nothing, so it does not count against the
         // sender's limit.
@@ -116,6 +119,15 @@ impl<C: Core> Ordering<C> {
         if let Some(vote) = vote {
             producing.say_vote(vote);
         }
+    }
+
+    /// JDG-4: makes all producers answer with the time of this question. It names the view's first epoch, because
+    /// producers of every release answer a status that is behind (STA-2), and repeat no proposals for it.
+    pub(super) fn ask_round_trips(&mut self, now: Time, head: &Head) {
+        let own = self.own_status(head, None);
+        let Some(producing) = &mut self.producing else { return };
+        let status = Status { epoch: producing.view.start_epoch, challenge: Some(now.0), ..own };
+        producing.say(Target::All, &CommitteeMessage::Status(status));
     }
 
     /// STA-1: sends the status if it is due.
