@@ -348,6 +348,8 @@ pub struct World<P: SimulatedProtocol> {
     /// The nodes on one side of a partition, and when it ends.
     island: (BTreeSet<usize>, u64),
     cuts: BTreeMap<(usize, usize), u64>,
+    /// Further delays by sender and receiver, in microseconds.
+    detours: BTreeMap<(usize, usize), u64>,
     /// By sender and receiver.
     lines: BTreeMap<(usize, usize), lines::Line<P::PacketCache>>,
     faulty: bool,
@@ -398,6 +400,7 @@ impl<P: SimulatedProtocol> World<P> {
             violation: None,
             island: (BTreeSet::new(), 0),
             cuts: BTreeMap::new(),
+            detours: BTreeMap::new(),
             lines: BTreeMap::new(),
             faulty: false,
             // Three in sixteen seeds, independent of all random choices.

@@ -8,6 +8,7 @@ mod consortium;
 mod detached;
 mod flow;
 mod knobs;
+mod leaders;
 mod mutants;
 mod names;
 mod parallel;

@@ -262,8 +262,20 @@ pub const PROPERTIES: &[Property] = &[
     Property {
         name: "leader_stays",
         source: "docs/spec/modsmart.md",
-        text: "a leader that orders everything that the rules allow is not replaced",
+        text: "a leader that promptly orders everything that the rules allow is not replaced",
         checker: "World::check_calm",
+    },
+    Property {
+        name: "slow_leader_goes",
+        source: "docs/spec/modsmart.md#slow-leaders",
+        text: "a leader that is slow, distant or dawdling is replaced, or costs little latency",
+        checker: "World::check_latency",
+    },
+    Property {
+        name: "leader_hands_over",
+        source: "docs/spec/modsmart.md#handing-over",
+        text: "no trx waits for a timeout when the leader resigns and stops",
+        checker: "World::check_handover",
     },
     Property {
         name: "timeouts_recover",

@@ -95,6 +95,7 @@ impl Origins {
                 self.others.insert((member, TrxType::Consensus as i32));
             }
             Command::Resume
+            | Command::Resign
             | Command::Prune { .. }
             | Command::StoreState
             | Command::FreshHeads(_)

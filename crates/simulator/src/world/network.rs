@@ -209,6 +209,7 @@ impl<P: SimulatedProtocol> World<P> {
         if delay > QUIET_DELAY_MS * MS {
             self.counts.add("delay");
         }
+        delay += self.detours.get(&(from, to.node)).unwrap_or(&0);
         for node in [from, to.node] {
             if self.nodes[node].slow_until > self.now {
                 delay += 1_000 * MS;

@@ -11,6 +11,7 @@
 //! | `conflicts` | clients whose trxs exclude each other, and how those trxs end |
 //! | `consortium` | firms that found, join, govern and leave a closed group |
 //! | `harm` | disk damage, and the guarantees that remain |
+//! | `leaders` | leaders that are slow or resign, and members that make a good one look slow |
 //! | `main_group` | the group as the main group of a parallel chain |
 //! | `maps` | clients that write, read and prove maps |
 //! | `members` | opens replicas and handles their inputs and outputs |
@@ -33,6 +34,7 @@ mod conflicts;
 mod consortium;
 mod harm;
 mod late;
+mod leaders;
 mod main_group;
 mod maps;
 mod members;
@@ -66,6 +68,7 @@ use quorate_storage::store::GroupStore;
 use rand::Rng;
 use rand_chacha::ChaCha20Rng;
 
+pub use self::leaders::LeaderTrial;
 use super::network::Packet;
 use super::play::{SimulatedProtocol, StartResult};
 use super::{BEGIN, MemberId, Plan, World, replays};
@@ -92,6 +95,8 @@ pub struct Poa<C> {
     names: names::NameWatch,
     /// Whether the network loses all trxs, so that only their own nodes have them.
     loses_gossip: bool,
+    /// A node that sends no trxs to another one, and that one.
+    withheld: Option<(usize, usize)>,
     /// When a node has last worked on a consensus change.
     changed_at: u64,
     recording: replays::Recording,
@@ -129,6 +134,8 @@ pub enum PoaEvent {
         /// The node.
         node: usize,
     },
+    /// The leaders of all `bft` groups hand over.
+    Resign,
     /// The owner asks for block format 5.
     Upgrade,
     /// The auditor visits a node.
@@ -217,6 +224,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 batching: batches::Batching::default(),
                 names: names::NameWatch::default(),
                 loses_gossip: false,
+                withheld: None,
                 changed_at: 0,
                 recording: replays::Recording::new(seed, machines.len()),
                 core: std::marker::PhantomData,
@@ -314,6 +322,7 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
                 world.vote(rotate_after.filter(|_| world.play.rotates));
             }
             PoaEvent::Prune { node } => world.prune(node),
+            PoaEvent::Resign => world.resign_leaders(),
             PoaEvent::Upgrade => world.upgrade(),
             PoaEvent::Audit => world.visit(),
             PoaEvent::Fresh(fresh) => world.check_freshness(&fresh),

@@ -357,7 +357,8 @@ impl<C: ObservedCore> PoaWorld<C> {
                 return;
             }
         };
-        if self.play.loses_gossip && matches!(inbound, Inbound::Trxs { .. }) {
+        let loses_trxs = self.play.loses_gossip || self.play.withheld == Some((from, to.node));
+        if loses_trxs && matches!(inbound, Inbound::Trxs { .. }) {
             return;
         }
         self.tell(|| {

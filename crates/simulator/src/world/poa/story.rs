@@ -113,6 +113,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.schedule_changes();
         self.schedule_prunes();
         self.schedule_blows();
+        self.schedule_resignations();
         self.schedule_audits();
     }
 
