@@ -9,6 +9,10 @@ pub const MAX_OUTSIDER_PACKETS: usize = 256;
 /// Longest packet that it takes from a peer without the group's key, in bytes: enough for a question.
 pub const MAX_KEYLESS_PACKET: usize = 1024;
 
+/// Longest wait of a stopping node for other members to take the lead of its groups. A handover between continents takes
+/// about half of it. The node then stops, and their timers replace it.
+pub const MAX_RESIGNATION_WAIT: Duration = Duration::from_secs(1);
+
 /// Largest size of the decoded entries that the node keeps for the streams of one ledger, in bytes: some full
 /// blocks. A stream that is further behind reads the ledger itself.
 pub const MAX_TAIL_BYTES: usize = 16 * 1024 * 1024;

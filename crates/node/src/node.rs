@@ -10,6 +10,7 @@ mod invitation;
 mod main_service;
 mod opening;
 mod parts;
+mod resigning;
 mod unopened;
 
 use std::net::SocketAddr;
@@ -469,9 +470,10 @@ impl Node {
         }
     }
 
-    /// Stops the node: closes the groups, and tells peers that it leaves.
+    /// Stops the node: hands over where it leads, closes the groups, and tells peers that it leaves.
     pub async fn shutdown(&self) {
         self.announce_stop().await;
+        resigning::resign_all(&self.groups(), self.network()).await;
         self.close().await;
         tracing::info!("node stopped");
     }

@@ -92,6 +92,8 @@ pub enum MemberCommand {
         target: GroupFlag,
     },
     /// Make the leader transfer leadership to another node.
+    ///
+    /// In a `bft` group, run it at the node that leads.
     Nominate {
         /// Which group.
         #[command(flatten)]

@@ -69,7 +69,7 @@ pub async fn run(api: &Api, command: MemberCommand, format: Format) -> Result<Re
         }
         MemberCommand::Abort { target: args } => abort(&kv(&args.group)).await,
         MemberCommand::Nominate { target: args, timeout } => {
-            nominate(&kv(&args.group), Duration::from_secs(timeout)).await
+            nominate(&kv(&args.group), args.group.as_deref(), Duration::from_secs(timeout)).await
         }
     }
 }
@@ -318,12 +318,12 @@ async fn abort(kv: &KvApi) -> Result<Report> {
     Ok(Report::of(&MemberResult::Aborted { aborted: true }, human))
 }
 
-async fn nominate(kv: &KvApi, limit: Duration) -> Result<Report> {
-    let before = leader_id(kv).await?;
+async fn nominate(kv: &KvApi, group: Option<&str>, limit: Duration) -> Result<Report> {
+    let before = leader_id(kv, group).await?;
     kv.nominate().await.map_err(|e| explain(e, &[]))?;
     let bar = spinner("waiting for another leader");
     let after = until("another leader", limit, || async {
-        match leader_id(kv).await {
+        match leader_id(kv, group).await {
             Ok(Some(id)) if Some(&id) != before.as_ref() => Polled::Done(id),
             Ok(Some(_)) => Polled::NotYet("the same one leads".to_owned()),
             Ok(None) => Polled::NotYet("nobody is known to lead".to_owned()),
@@ -334,14 +334,19 @@ async fn nominate(kv: &KvApi, limit: Duration) -> Result<Report> {
     bar.finish_and_clear();
     let after = after.map_err(|late| {
         CliError::from(late).hint(
-            "the others must be caught up to take over: `quorate member list` shows who is behind",
+            "the others must be caught up to take over: `quorate group status` shows who can vote, \
+             and in a cft group `quorate member list` shows who is behind",
         )
     })?;
     let human = format!("node {after} leads now");
     Ok(Report::of(&MemberResult::Nominated { before, leader: after }, human))
 }
 
-async fn leader_id(kv: &KvApi) -> Result<Option<String>> {
+/// The leader's node id in a `cft` group, and its member key in a `bft` group.
+async fn leader_id(kv: &KvApi, group: Option<&str>) -> Result<Option<String>> {
+    if let Some(group) = group {
+        return Ok(kv.api().status(group).await?.answer.leader);
+    }
     Ok(kv.members().await?.leader().map(|leader| leader.node_id.clone()))
 }
 

@@ -3,7 +3,7 @@
 use quorate_client::answers::consortium::{Holding, Membership};
 use quorate_client::answers::operations::KnownMember;
 use quorate_client::answers::own::{
-    Connectivity, GroupStatus, Health, KindStatus, Level, LinkState, Standstill, Voters,
+    Connectivity, GroupStatus, Health, KindStatus, Level, LinkState, SlowLeader, Standstill, Voters,
 };
 use quorate_node::health::{Facts, Kind, Wait, judge};
 
@@ -166,6 +166,20 @@ fn ages(health: &Health) -> String {
     lines.collect()
 }
 
+/// The line about a leader that is or was slow. It begins with a line break.
+fn slow_leader(slow: &SlowLeader) -> String {
+    let state = match slow.replaced_seconds {
+        Some(seconds) => format!("replaced {} ago", duration(seconds)),
+        None => "this node asks for another".to_owned(),
+    };
+    format!(
+        "\nslow leader: {}, {state}; writes waited {} ms for it, and {} ms for all votes",
+        inline(&slow.member),
+        slow.share_ms,
+        slow.votes_ms
+    )
+}
+
 /// The text of `group status`.
 pub fn status(status: &GroupStatus, health: &Health, absent: &[KnownMember]) -> String {
     let GroupStatus { group_id, head, view, peers, .. } = status;
@@ -199,6 +213,7 @@ pub fn status(status: &GroupStatus, health: &Health, absent: &[KnownMember]) -> 
     // Only `bft` needs this line: the role of a `cft` node already names the leader.
     if let Some((leader, blocks)) = status.leader.as_ref().zip(status.blocks()) {
         lines += &format!("\nleader: {leader}, regency {}", or_blank(blocks.regency));
+        lines.extend(blocks.slow_leader.as_ref().map(slow_leader));
     }
     // A finding already reports a failed admission, and so does that of a join.
     let admission = status.blocks().and_then(|blocks| blocks.admission.as_ref());
@@ -252,6 +267,15 @@ mod tests {
             assert!(text.contains(part), "{part} is not in\n{text}");
         }
         assert!(shown(&json!({ "waiting_for": null })).starts_with("group G works\n"));
+    }
+
+    #[test]
+    fn a_slow_leader_is_named_without_a_warning() {
+        let slow =
+            json!({ "member": "A", "share_ms": 280, "votes_ms": 64, "replaced_seconds": 75 });
+        let text = shown(&json!({ "leader": "B", "regency": 1, "slow_leader": slow }));
+        assert!(text.contains("\nslow leader: A, replaced 1 min 15 s ago; writes waited 280 ms"));
+        assert!(!text.contains("warning"), "{text}");
     }
 
     #[test]

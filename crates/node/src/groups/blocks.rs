@@ -282,6 +282,11 @@ impl Group {
         self.command(Command::GiveUpVote(block), |_| Some(())).await
     }
 
+    /// See [`Command::Resign`].
+    pub async fn resign(&self) -> Result<(), AskError> {
+        self.command(Command::Resign, |_| Some(())).await
+    }
+
     /// See [`Command::Resume`].
     pub async fn resume(&self) -> Result<(), AskError> {
         if self.regain().await.is_err() {

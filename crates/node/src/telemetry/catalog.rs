@@ -49,6 +49,7 @@ pub const METRICS: &[(&str, &str)] = &[
     ("quorate_epoch", "The epoch in progress."),
     ("quorate_block", "The last certified block."),
     ("quorate_regency", "The term of the leader of a bft group."),
+    ("quorate_slow_leaders_total", "How often this producer has found a leader slow."),
     ("quorate_pool_trxs", "Transactions that wait to be ordered."),
     ("quorate_syncing", "1 while the node fetches blocks that it has missed."),
     ("quorate_archived_block", "The last block or transaction in the archive."),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use axum::extract::{Request, State};
+use axum::extract::{RawPathParams, Request, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
 use libp2p::PeerId;
@@ -25,7 +25,8 @@ use serde_json::{Value, json};
 use super::Typed;
 use super::target::CftTarget;
 use crate::http::access::Authorization;
-use crate::http::input::JsonInput;
+use crate::http::group::hosted;
+use crate::http::input::{JsonInput, in_path};
 use crate::http::refusal::Refusal;
 use crate::kv::key::body_of;
 use crate::own::govern::{self, DRAFT, EXPIRES_IN, MEMO};
@@ -431,8 +432,14 @@ pub async fn abort(
 }
 
 /// `POST /node/members/nominate`
-pub async fn nominate(target: CftTarget) -> Result<(StatusCode, Json<Nomination>), Refusal> {
-    target.cft.command(Command::Nominate).await?;
+pub async fn nominate(
+    State(context): State<Context>,
+    path: RawPathParams,
+) -> Result<(StatusCode, Json<Nomination>), Refusal> {
+    match hosted(&context, in_path(&path, "gid"))? {
+        Hosted::Cft(cft) => drop(cft.command(Command::Nominate).await?),
+        Hosted::Group(group) => group.resign().await?,
+    }
     Ok((StatusCode::ACCEPTED, Json(Nomination { nominated: true })))
 }
 

@@ -89,7 +89,8 @@ fn of_operators() -> Vec<Endpoint> {
         endpoint!(POST "/node/members/heirs", Chain, members::name_heirs,
             "Lets the members of these nodes inherit the group when its owner's node retires", HEIRS;
             act("name heirs")),
-        endpoint!(POST "/node/members/nominate", Operate, members::nominate, "The leader hands over";
+        endpoint!(POST "/node/members/nominate", Operate, members::nominate,
+            "The leader hands over. In a bft group only the leader's own node takes this request";
             act("nominate leader").statuses(&[202])),
     ]
 }

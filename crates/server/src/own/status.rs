@@ -12,7 +12,7 @@ use quorate_node::node::Node;
 use quorate_node::{clock, waiting};
 use quorate_p2p::clocks;
 use quorate_replica::blocks::admission::Admission;
-use quorate_replica::blocks::api::{REFUSED, Silence};
+use quorate_replica::blocks::api::{REFUSED, Silence, SlowLeader};
 
 use crate::http::access::Authorization;
 use crate::{ApiError, Context};
@@ -51,6 +51,7 @@ pub async fn status(
                 revision: status.revision.map(|revision| revision.0),
                 stopped: status.stopped(),
                 regency: status.leadership.map(|leadership| leadership.regency),
+                slow_leader: status.slow_leader.map(slow_leader),
                 first: status.first.0,
                 lacks_ids: status.lacks_ids,
                 lacks_hashes: status.lacks_hashes,
@@ -117,6 +118,15 @@ pub async fn status(
             }
         }
     }))
+}
+
+fn slow_leader(slow: SlowLeader) -> own::SlowLeader {
+    own::SlowLeader {
+        member: slow.member.to_string(),
+        share_ms: slow.share_ms,
+        votes_ms: slow.votes_ms,
+        replaced_seconds: slow.replaced.map(|at| clock::now_ms().saturating_sub(at.0) / 1_000),
+    }
 }
 
 fn admission(node: &Node, group: &Group, admission: &Admission) -> own::Admission {

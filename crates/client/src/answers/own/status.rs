@@ -91,6 +91,9 @@ pub struct BlocksStatus {
     pub stopped: Option<String>,
     /// How many leaders the view has had before the present one.
     pub regency: Option<u64>,
+    /// The leader if this producer finds it slow, or else the last such leader since the view and the node began.
+    #[serde(default)]
+    pub slow_leader: Option<SlowLeader>,
     /// The first block that this node has.
     #[serde(default)]
     pub first: u64,
@@ -107,6 +110,19 @@ pub struct BlocksStatus {
     /// Why this node's member does not take part in a group of block format 5; null if it does.
     #[serde(default)]
     pub admission: Option<Admission>,
+}
+
+/// A leader of a `bft` group that has kept transactions waiting for longer than the votes of the committee take.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct SlowLeader {
+    /// Its member key.
+    pub member: String,
+    /// How long transactions have waited for this leader alone, in milliseconds.
+    pub share_ms: u64,
+    /// How long all votes for a block have taken meanwhile, in milliseconds.
+    pub votes_ms: u64,
+    /// How many seconds ago the committee replaced it; null while it leads.
+    pub replaced_seconds: Option<u64>,
 }
 
 /// How far a join is, or why the group's members do not serve this node.

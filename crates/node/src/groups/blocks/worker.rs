@@ -9,7 +9,7 @@ use quorate_ledger::encoding::ids::GroupId;
 use quorate_p2p::Network;
 use quorate_replica::api::Ticket;
 use quorate_replica::blocks::TurnOutput;
-use quorate_replica::blocks::api::{Command, Input, Output, REFUSED};
+use quorate_replica::blocks::api::{Command, Input, Output, REFUSED, SlowLeader};
 use tokio::sync::{broadcast, watch};
 
 use super::all_blocks::BlockUsers;
@@ -157,6 +157,18 @@ impl BlockWorker {
         self.publish(turn.stalled);
     }
 
+    /// Logs and counts a slow leader when the status begins to name it.
+    fn tell_slow_leader(&self, before: Option<SlowLeader>, now: Option<SlowLeader>) {
+        let Some(SlowLeader { member, share_ms, votes_ms, .. }) = now else { return };
+        // While the status names the present leader, it only renews the figures or returns to an earlier leader.
+        if before == now || before.is_some_and(|named| named.replaced.is_none()) {
+            return;
+        }
+        tracing::warn!(group = %self.group, %member, share_ms, votes_ms, "this node has found a leader slow");
+        let labels = [("group", self.label.clone()), ("member", member.to_string())];
+        metrics::counter!("quorate_slow_leaders_total", &labels).increment(1);
+    }
+
     fn publish(&self, stalled: Option<String>) {
         let status = self.driver.status();
         if stalled.is_none() {
@@ -191,6 +203,7 @@ impl BlockWorker {
             tracing::info!(group = %self.group, %leader, regency, "a producer leads");
             metrics::gauge!("quorate_regency", "group" => self.label.clone()).set(regency as f64);
         }
+        self.tell_slow_leader(before.status.slow_leader, status.slow_leader);
         if before.status.silence != status.silence {
             keeper::tell(self.group, status.silence);
         }
