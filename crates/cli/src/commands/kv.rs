@@ -27,7 +27,7 @@ use super::detached::{self, Resolved};
 use super::idempotency::Key;
 use super::past::Reader;
 use super::tx::Certificate;
-use super::upload::Upload;
+use super::upload::{Once, Upload};
 use super::verified::{self, Checked, Verified};
 use super::verify::Marks;
 use crate::args::{Format, KvCommand, ReadFlags, WriteFlags};
@@ -249,12 +249,12 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             let condition = if_version.map_or(condition, Condition::Version);
             let (kv, (options, once)) = (kv(&flags.target.group), options(&flags, condition)?);
             let value = if detached {
-                let uploader = match flags.idempotency_key {
-                    Some(_) => kv.uploader().idempotency_key(once.text()),
-                    None => kv.uploader().new_idempotency_key(once.text()),
+                let once = match flags.idempotency_key {
+                    Some(_) => Once::Given(once.text()),
+                    None => Once::Drawn(once.text()),
                 };
                 let upload = Upload { map: &map, key: &key, value, readers, size };
-                upload.send(uploader).await?.encode().into_bytes()
+                upload.send(&kv, once).await?.encode().into_bytes()
             } else {
                 bytes_of(value)?
             };

@@ -1,17 +1,33 @@
 //! Sends the value of `quorate kv put --detached` and `quorate kv upload`.
 
-use std::io::Cursor;
+use std::fs::File;
+use std::io::{self, Cursor, Read as _};
 use std::os::unix::fs::FileTypeExt as _;
+use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_client::KvApi;
 use quorate_client::calls::detached::{Destination, Reference, UploadProgress, Uploader};
+use quorate_ledger::governance::detached::MAX_DETACHED_VALUE;
 use serde::Serialize;
 
 use crate::error::{CliError, Result};
 use crate::input;
-use crate::output::{Report, TransferBar, print_note};
+use crate::output::{Report, TransferBar, inline, print_note};
 
 const USED_PIPE: &str = "a pipe gives its bytes only once, so repeat the whole pipeline";
+/// How long a slow pipe may delay the message of an error.
+const NOTE_AFTER: Duration = Duration::from_secs(1);
+
+/// The idempotency key of an upload.
+#[derive(Clone, Copy)]
+pub enum Once<'a> {
+    None,
+    /// The command has drawn it.
+    Drawn(&'a str),
+    /// The user has given it, and so may run the command several times.
+    Given(&'a str),
+}
 
 /// A detached value as the arguments describe it.
 pub struct Upload<'a> {
@@ -31,15 +47,20 @@ impl Upload<'_> {
         struct Uploaded<'a> {
             reference: &'a str,
         }
-        let reference = self.send(kv.uploader()).await?.encode();
+        let reference = self.send(kv, Once::None).await?.encode();
         Ok(Report::of(&Uploaded { reference: &reference }, &reference))
     }
 
     /// Sends the bytes, and shows the progress of a large value.
-    pub async fn send(self, uploader: Uploader) -> Result<Reference> {
+    pub async fn send(self, kv: &KvApi, once: Once<'_>) -> Result<Reference> {
         let Self { map, key, value, readers, size } = self;
         let readers = Some(readers.as_slice()).filter(|names| !names.is_empty());
         let to = Destination { map, key: key.as_bytes(), readers };
+        let uploader = match once {
+            Once::None => kv.uploader(),
+            Once::Drawn(key) => kv.uploader().new_idempotency_key(key),
+            Once::Given(key) => kv.uploader().idempotency_key(key),
+        };
         let bar = TransferBar::default();
         let uploader = uploader.on_progress(move |progress| match progress {
             UploadProgress::Sending { sent, size } => bar.show("uploading", sent, size),
@@ -48,7 +69,7 @@ impl Upload<'_> {
             }
         });
         if input::is_stdin(&value) {
-            return send_standard_input(&uploader, to, size).await;
+            return send_standard_input(uploader, to, size, once).await;
         }
         if input::is_file(&value) {
             print_note(
@@ -61,17 +82,37 @@ impl Upload<'_> {
 }
 
 async fn send_standard_input(
-    uploader: &Uploader,
+    uploader: Uploader,
     to: Destination<'_>,
     size: Option<u64>,
+    once: Once<'_>,
 ) -> Result<Reference> {
-    let file = input::stdin_file()?;
-    let is_pipe = file.metadata().is_ok_and(|found| found.file_type().is_fifo());
-    match uploader.upload(to, file, size).await.map_err(CliError::from) {
-        Err(error) if is_pipe => {
-            let first = error.hint.as_ref().map(|hint| format!("{hint}; ")).unwrap_or_default();
-            Err(error.hint(first + USED_PIPE))
-        }
-        outcome => outcome,
+    let file = Arc::new(input::stdin_file()?);
+    let is_pipe = file
+        .metadata()
+        .is_ok_and(|found| found.file_type().is_fifo() || found.file_type().is_socket());
+    let error = match uploader.upload(to, Arc::clone(&file), size).await.map_err(CliError::from) {
+        Err(error) if is_pipe => error,
+        outcome => return outcome,
+    };
+    // That clears the line of progress.
+    drop(uploader);
+    if matches!(once, Once::Given(_)) && size.is_none() {
+        discard_rest(file, &error).await;
+    }
+    let first = error.hint.as_ref().map(|hint| format!("{hint}; ")).unwrap_or_default();
+    Err(error.hint(first + USED_PIPE))
+}
+
+/// Empties a pipe. A repetition of the command refuses an empty pipe, but would take a pipe's rest for the value.
+async fn discard_rest(pipe: Arc<File>, error: &CliError) {
+    let discard = move || io::copy(&mut pipe.take(MAX_DETACHED_VALUE), &mut io::sink());
+    let mut discarding = tokio::task::spawn_blocking(discard);
+    if tokio::time::timeout(NOTE_AFTER, &mut discarding).await.is_err() {
+        print_note(&format!(
+            "the upload has failed: {}; discarding the rest of the pipe, so that a repetition cannot store it",
+            inline(&error.message)
+        ));
+        drop(discarding.await);
     }
 }

@@ -201,6 +201,24 @@ async fn the_command_passes_all_cases() {
 
 #[tokio::test]
 #[ignore = "slow"]
+async fn a_repeated_command_does_not_store_the_rest_of_a_pipe() {
+    let mut runner = Runner::start(Caller::Command).await;
+    let case = json!({ "source": "stream", "size": 20_000_000 });
+    let pipe = source_of(&case, 0).expect("a pipe");
+    runner.gateway.plan([("create", Fault::Status(403, None))]);
+    for reason in ["403", "the stream is empty"] {
+        let refused = runner.put(&case, "dump", pipe.try_clone().expect("a second handle")).await;
+        let message = refused.expect_err("nothing is stored").to_string();
+        assert!(message.contains(reason), "{message}");
+    }
+    for flags in ["", "--idempotency-key empty --size 0"] {
+        let line = format!("kv put files empty - --detached {flags}");
+        runner.command(&line, Stdio::piped()).await.expect("an empty value");
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow"]
 async fn the_small_values_of_a_write_share_as_few_requests_as_the_node_takes() {
     let Runner { firms, gateway, .. } = Runner::start(Caller::Library).await;
     let kv = KvApi::new(gateway.api(), Some(&firms.id));
