@@ -17,6 +17,7 @@ mod history;
 mod holdings;
 mod indexes;
 mod invitations;
+mod leaders;
 mod links;
 mod losses;
 mod offline;

@@ -105,6 +105,34 @@ class Events(Detached, Transfers, Losses, Links):
             if succeeded or "right to vote" not in str(said):
                 raise Broken("whatever lowers protection needs the right to vote", said)
 
+    def hand_over(self) -> None:
+        """The leader resigns on command, or by stopping its node."""
+        self.come_back()
+        if len(self.model.voters) < 2:
+            return
+
+        def leader_at(firm: Firm) -> str | None:
+            status = self.machines.status(firm.node)[1]
+            name: str | None = status.get("names", {}).get(status.get("leader"))
+            return name
+
+        def agreed_leader() -> Firm:
+            names = {leader_at(firm) for firm in self.model.voters}
+            leaders = [firm for firm in self.model.voters if names == {firm.name}]
+            need(leaders, f"the partners name {names}")
+            return leaders[0]
+
+        leader = soon("the partners agree on their leader", agreed_leader)
+        other = self.random.choice(self._others(leader))
+        if len(self.model.voters) >= 4 and self.random.random() < 0.5:
+            self.machines.script.append(f"kill ${{pid[{leader.node.name}]}}; wait ${{pid[{leader.node.name}]}}")
+            leader.node.stop()
+            leader.is_away = True
+        else:
+            self.machines.do(leader.node, "member", "nominate", "--group", GROUP)
+        soon("a leader hands over", lambda: need(leader_at(other) not in (None, leader.name), leader.name))
+        self.come_back()
+
     def reuse_invitation(self) -> None:
         self._intrude(self.random.choice(self.invitations))
 

@@ -30,6 +30,7 @@ WEIGHTS = {
     "close_ports": 4,
     "stop_relaying": 4,
     "stay_away": 7,
+    "hand_over": 4,
     "come_back": 2,
     "vanish": 3,
     "move": 3,
