@@ -162,6 +162,7 @@ export interface Status {
   epoch?: number;
   protocol?: "poa" | "bft";
   regency?: number | null;
+  slow_leader?: SlowLeader | null;
   block_format?: number | null;
   revision?: number | null;
   /** Of `cft` groups. */
@@ -224,6 +225,14 @@ export interface Consensus {
   trx_epoch_interval: number;
   curr_epoch: number;
   curr_block_id: number;
+}
+
+export interface SlowLeader {
+  member: string;
+  share_ms: number;
+  votes_ms: number;
+  /** Null while it leads. */
+  replaced_seconds: number | null;
 }
 
 export interface Led {

@@ -1,10 +1,10 @@
 /** A committee with a leader (Mod-SMaRt): the leader, its regency, and votes about the committee. */
 import type { JSX } from "preact";
 
-import type { Committee, Led } from "../../answers";
+import type { Committee, Led, SlowLeader } from "../../answers";
 import { path } from "../../api";
 import { Ago, Asking, Facts, Foreign, Key, Kind, Part, State, Table } from "../../parts/basics";
-import { number, plural } from "../../format";
+import { duration, number, plural } from "../../format";
 import { useApi, usePoll } from "../../use";
 import { Reach } from "../../parts/reach";
 import type { GroupProps } from "../group";
@@ -15,6 +15,18 @@ const ADMISSION: Readonly<Record<string, string>> = {
   owner: "votes of the committee, or the owner",
   allow_list: "votes of the committee, or the group's allow list",
 };
+
+function Slow({ leader }: { leader: SlowLeader }): JSX.Element {
+  return (
+    <p>
+      <Key value={leader.member} />{" "}
+      {leader.replaced_seconds === null
+        ? "is a slow leader, and this node asks for another."
+        : `was a slow leader, and the committee replaced it ${duration(leader.replaced_seconds)} ago.`}{" "}
+      Writes waited {number(leader.share_ms)} ms for it, and {number(leader.votes_ms)} ms for all votes.
+    </p>
+  );
+}
 
 export function BftPage({ group, status }: GroupProps): JSX.Element {
   const id = group.group_id;
@@ -29,7 +41,7 @@ export function BftPage({ group, status }: GroupProps): JSX.Element {
     <>
       <Part
         title={<Kind name="bft" />}
-        note="The leader proposes what to order next, and the committee votes on it. When the leader is silent or faulty, the committee begins the next regency, with another leader."
+        note="The leader proposes what to order next, and the committee votes on it. When the leader is silent, slow or faulty, the committee begins the next regency, with another leader."
       >
         <Facts
           rows={[
@@ -58,6 +70,7 @@ export function BftPage({ group, status }: GroupProps): JSX.Element {
             ],
           ]}
         />
+        {status.slow_leader && <Slow leader={status.slow_leader} />}
         <Table
           caption={`${plural(members.length, "member")} that can be chosen as producers`}
           columns={["Member", "Place", "Connection", "Weight", "Votes for"]}
