@@ -190,7 +190,7 @@ pub enum Command {
     /// Create, follow and inspect the parallel chains of a group.
     #[command(subcommand)]
     Para(ParaCommand),
-    /// Show and change the nodes of a cft group.
+    /// Show and change the nodes of a cft group, or let a leader hand over.
     #[command(subcommand)]
     Member(MemberCommand),
     /// Write, read and prove keys and values; set rules for them.
