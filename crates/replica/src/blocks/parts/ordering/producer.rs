@@ -62,7 +62,7 @@ pub(super) struct Producing<C: Core> {
     /// LAG-1: for how many milliseconds after the last progress the timers wait.
     grace_ms: u64,
     /// The last [`Backlog`] that the core was told.
-    told: Backlog,
+    pub(super) told: Backlog,
     /// How many epochs in a row have made no block while trxs waited.
     pub(super) barren: u32,
     /// When this process began to take part in the view.

@@ -1,6 +1,6 @@
 //! Connects the [bounds on the time of blocks](crate::blocks::time) with the core and with signed heads.
 
-use quorate_consensus::core::{Core, Decision, Env, Prospect, Time};
+use quorate_consensus::core::{Backlog, Core, Decision, Env, Prospect, Time};
 use quorate_consensus::image::Image;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::chain::header::BlockHeader;
@@ -79,7 +79,9 @@ impl<C: Core> Ordering<C> {
         if !local.bounds_time() {
             return (nanoseconds(local.now), Time(0));
         }
-        let is_ordering = !self.queue.is_empty()
+        // The proposal for a waiting trx may be on its way, and on a slow link for longer than the margin.
+        let is_ordering = self.producing.as_ref().is_some_and(|it| it.told != Backlog::Empty)
+            || !self.queue.is_empty()
             || self.abandoned(local).is_some()
             || self.core().is_none_or(C::has_votes);
         let promise = if is_ordering { Time(0) } else { now.before(HEAD_MARGIN_MS) };

@@ -57,6 +57,16 @@ fn promised(net: &mut Net, index: usize) -> i64 {
     heads.0.iter().map(|head| head.time).min().expect("a head")
 }
 
+/// Asks for signed heads, and lets 400 ms pass.
+fn ask_for_heads(net: &mut Net, index: usize) -> crate::api::Ticket {
+    let mut nonce = [0; 32];
+    nonce[..8].copy_from_slice(&net.now.0.to_be_bytes());
+    let ticket = net.command(index, Command::FreshHeads(nonce));
+    let end = net.now.after(400);
+    net.run_to(end);
+    ticket
+}
+
 /// Gives a voter a proposal in the name of the leader of the regency `ahead` after the present one. `link_ms` is how
 /// long that leader's link says that it has taken.
 fn propose(net: &mut Net, to: usize, (time, ahead): (Time, u64), link_ms: u64) {
@@ -164,6 +174,34 @@ fn signed_heads_cost_no_leader_its_place() {
         assert!(had_it || time < net.nodes[0].chain().head.timestamp);
     }
     assert_eq!(leader(&net), before);
+}
+
+#[test]
+fn a_reader_of_signed_heads_stops_no_write_on_links_slower_than_the_margin() {
+    for n in [3, 4] {
+        let mut net = partners(n, 91);
+        net.delay = 1_300..=1_300;
+        orders_in_time(&mut net, 0);
+        let reader = (leader(&net).0 + 1) % n;
+        for after_leader in [1, 0] {
+            let writer = (leader(&net).0 + after_leader) % n;
+            let before = net.nodes[reader].head();
+            let mut tickets = Vec::from_iter((0..10).map(|_| ask_for_heads(&mut net, reader)));
+            let (sent, post) = (net.now, net.post(writer, "{}"));
+            while !net.everywhere(&post) {
+                assert!(net.now < sent.after(60_000), "{n} partners order nothing");
+                tickets.push(ask_for_heads(&mut net, reader));
+            }
+            let node = &net.nodes[reader];
+            let promises = tickets.iter().filter_map(|ticket| match node.replies.get(ticket)? {
+                Ok(Reply::Heads(_, heads)) if heads.0.iter().all(|it| it.height == before) => {
+                    heads.0.iter().map(|head| head.time).min()
+                }
+                _ => None,
+            });
+            assert!(promises.max().expect("the reader gets heads") < node.chain().head.timestamp);
+        }
+    }
 }
 
 #[test]
