@@ -1,4 +1,4 @@
-//! The network, clock, disks and keys that the tests of the protocols and the simulator share.
+//! The network, clock, disks, keys and models that the tests of the protocols and the simulator share.
 //! Time is virtual, and a seed determines everything. A node never uses this crate.
 //!
 //! The unit tests of `quorate-consensus` are compiled into a second copy of that crate, whose types
@@ -7,6 +7,7 @@
 pub mod cluster;
 pub mod journal;
 pub mod keyed;
+pub mod modsmart;
 pub mod network;
 pub mod notary;
 pub mod queue;

@@ -1,5 +1,5 @@
-//! A model of the normal and the synchronization phase: four members of which one is a traitor, explored state by
-//! state. What a leader may propose is decided by the real [`choose`].
+//! An exhaustive search over the steps of [the model](quorate_testbed::modsmart), with four members of which one is a
+//! traitor. For every set of reports that it meets, it also checks that the real [`choose`] allows no more than the model.
 //!
 //! # The state
 //! What each of the three correct members has voted, in which regency and epoch it is, and where it was when each
@@ -11,55 +11,50 @@
 //! It leads every regency, so it also does whatever a correct leader might do. It proposes any value to anybody,
 //! as far as a SYNC allows it: it picks the reports and adds one of its own, with anything in it. Its
 //! WRITE and ACCEPT stand behind every value. It has members install regencies whenever it likes.
+//! Early proposals (AHD-2) are among its choices. No ledger holds an ACCEPT back (AHD-1), which would only remove states.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use quorate_consensus::committee::Committee;
 use quorate_consensus::modsmart::Regency;
-use quorate_consensus::modsmart::message::Report;
-use quorate_consensus::modsmart::predicates::{Choice, choose};
+use quorate_consensus::modsmart::message::{Collect, Report};
+use quorate_consensus::modsmart::predicates::{Choice, choose, normalised};
 use quorate_crypto::hash::Digest;
+use quorate_crypto::view::ViewSignature;
+use quorate_ledger::encoding::ids::Epoch;
+use quorate_testbed::modsmart::{Action, Ballot, Knowledge, Member, Opening, Quorums};
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
-/// Most regencies and voting epochs of a run.
+/// Most regencies of a run.
 const REGENCIES: usize = 3;
-const EPOCHS: usize = 2;
 
-/// A vote in one epoch and regency.
+/// Two values are enough to break agreement.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-enum Vote {
-    None,
-    Wrote(bool),
-    Accepted(bool),
+enum Value {
+    A,
+    B,
 }
 
-impl Vote {
-    fn wrote(self, value: bool) -> bool {
-        self == Self::Wrote(value) || self.accepted(value)
-    }
+const VALUES: [Value; 2] = [Value::A, Value::B];
 
-    fn accepted(self, value: bool) -> bool {
-        self == Self::Accepted(value)
+impl From<Value> for Digest {
+    fn from(value: Value) -> Self {
+        Self([value as u8; 32])
     }
 }
 
-/// Votes in one epoch, by regency.
-type Votes = [Vote; REGENCIES];
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-struct Member {
-    epoch: usize,
-    regency: usize,
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+struct Correct {
+    member: Member<Value>,
     /// The epoch in which each regency began, up to the one in force.
-    since: [usize; REGENCIES],
-    votes: [Votes; EPOCHS],
+    since: [Epoch; REGENCIES],
 }
 
-type State = [Member; 3];
+type State = [Correct; 3];
 
-/// A transition: a member, and what it is afterwards.
-type Action = (usize, Member);
+/// For each correct member, the reports that it may have sent to one leader.
+type Reported = Vec<Vec<(Epoch, Report)>>;
 
 /// A mistake of the synchronization phase.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -75,27 +70,88 @@ struct LeaderChangeModel {
     /// Thresholds. A committee of two has the quorum of `f + 1` for four members.
     committee: Committee,
     mistake: Option<Mistake>,
-    regencies: usize,
+    regencies: u64,
     /// Epochs in which members vote. They can go on to one more.
-    epochs: usize,
+    epochs: u64,
     most: usize,
-    /// What a SYNC with these reports of correct members allows, in this regency: bits of the values.
-    known: Mutex<BTreeMap<(usize, Vec<Votes>), u8>>,
+    /// The results of [`Self::can_open`].
+    known: Mutex<BTreeMap<Question, bool>>,
 }
 
-const VALUES: [bool; 2] = [false, true];
-
-const fn bit(value: bool) -> u8 {
-    1 << value as u8
+/// Whether the traitor can make a SYNC for `current` that allows `ballot`.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Question {
+    ballot: Ballot<Value>,
+    current: Epoch,
+    reported: Reported,
 }
 
-fn hash(value: bool) -> Digest {
-    Digest([bit(value); 32])
+/// Everything that was said in a state, and everything that the traitor can add.
+struct Said<'a> {
+    model: &'a LeaderChangeModel,
+    state: &'a State,
+}
+
+impl Said<'_> {
+    fn decides(&self, epoch: Epoch, regency: Regency, value: Value) -> bool {
+        self.accepts(Ballot { epoch, regency, value }) >= self.quorums().full
+    }
+
+    fn is_decided(&self, epoch: Epoch, value: Value) -> bool {
+        (0..self.model.regencies).any(|at| self.decides(epoch, Regency(at), value))
+    }
+}
+
+impl Knowledge<Value> for Said<'_> {
+    fn quorums(&self) -> Quorums {
+        self.model.quorums()
+    }
+
+    fn leads(&self, _: Regency) -> bool {
+        false
+    }
+
+    fn is_elected(&self, regency: Regency) -> bool {
+        regency.0 < self.model.regencies
+    }
+
+    fn is_proposed(&self, ballot: Ballot<Value>) -> bool {
+        ballot.epoch.0 < self.model.epochs
+    }
+
+    fn writes(&self, ballot: Ballot<Value>) -> usize {
+        1 + self.state.iter().filter(|it| it.member.writes.contains(&ballot)).count()
+    }
+
+    fn accepts(&self, ballot: Ballot<Value>) -> usize {
+        1 + self.state.iter().filter(|it| it.member.accepts.contains(&ballot)).count()
+    }
+
+    fn has_decision_before(&self, epoch: Epoch, regency: Regency) -> bool {
+        (0..epoch.0).any(|of| VALUES.iter().any(|value| self.decides(Epoch(of), regency, *value)))
+    }
+
+    /// The member has reached the ballot's epoch, so all earlier decisions have proofs.
+    fn has_sync_for(&self, ballot: Ballot<Value>) -> bool {
+        (0..=ballot.epoch.0).map(Epoch).any(|current| {
+            let reporters = self.state.iter().filter(|it| it.member.regency >= ballot.regency);
+            let mut reported: Reported =
+                reporters.map(|it| self.model.reports(it, ballot.regency, current)).collect();
+            reported.sort_unstable();
+            let question = Question { ballot, current, reported };
+            let mut known = self.model.known.lock().expect("one thread searches");
+            *known.entry(question).or_insert_with_key(|it| self.model.can_open(it))
+        })
+    }
+
+    fn has_applied_before(&self, _: Epoch) -> bool {
+        true
+    }
 }
 
 impl LeaderChangeModel {
-    fn new(regencies: usize, epochs: usize) -> Self {
-        assert!(regencies <= REGENCIES && epochs <= EPOCHS, "the state has room for it");
+    fn new(regencies: u64, epochs: u64) -> Self {
+        assert!(regencies as usize <= REGENCIES, "the state has room for it");
         Self {
             committee: Committee::new(4),
             mistake: None,
@@ -106,140 +162,84 @@ impl LeaderChangeModel {
         }
     }
 
-    /// Votes of correct members that are enough, as the traitor's is always there.
-    fn needed(&self) -> usize {
-        self.committee.correct() - 1
+    fn quorums(&self) -> Quorums {
+        Quorums::of(self.committee.size())
     }
 
-    /// What a member reports of its votes in an epoch, to the leader of `regency`.
-    fn report(&self, votes: &Votes, regency: usize) -> Report {
-        let mut report = Report::default();
-        for (at, vote) in votes.iter().enumerate().take(regency) {
-            let at = Regency(at as u64);
-            if let Vote::Wrote(value) | Vote::Accepted(value) = vote {
-                report.write_set.insert(hash(*value), at);
-            }
-            if let Vote::Accepted(value) = vote {
-                report.quorum_write = Some((at, hash(*value)));
-            }
-        }
+    /// The reports that a member may have sent in a regency. A SYNC for `current` reads only the epoch of the others.
+    fn reports(&self, of: &Correct, regency: Regency, current: Epoch) -> Vec<(Epoch, Report)> {
+        let mut report = of.member.report(current, regency);
         if self.mistake == Some(Mistake::ZeroIsNothing) {
             report.quorum_write = report.quorum_write.filter(|(at, _)| *at > Regency(0));
         }
-        report
+        let epochs = (of.since[regency.0 as usize].0..=of.member.epoch.0).map(Epoch);
+        let sent = epochs.map(|epoch| match self.mistake {
+            _ if epoch == current => (epoch, report.clone()),
+            Some(Mistake::LaterIsEmpty) => (current, Report::default()),
+            _ => (epoch, Report::default()),
+        });
+        sent.collect()
     }
 
     /// The traitor's reports: any quorum write or none, and all or nothing written.
-    fn lies(regency: usize) -> Vec<Report> {
-        let last = Regency(regency as u64 - 1);
-        let full = BTreeMap::from(VALUES.map(|value| (hash(value), last)));
+    fn lies(regency: Regency, current: Epoch) -> Vec<(Epoch, Report)> {
+        let last = Regency(regency.0 - 1);
+        let full = BTreeMap::from(VALUES.map(|value| (Digest::from(value), last)));
         let mut lies = Vec::new();
         for write_set in [full, BTreeMap::new()] {
-            lies.push(Report { quorum_write: None, write_set: write_set.clone() });
-            for at in 0..regency as u64 {
+            lies.push((current, Report { quorum_write: None, write_set: write_set.clone() }));
+            for at in 0..regency.0 {
                 for value in VALUES {
-                    let quorum_write = Some((Regency(at), hash(value)));
-                    lies.push(Report { quorum_write, write_set: write_set.clone() });
+                    let quorum_write = Some((Regency(at), Digest::from(value)));
+                    lies.push((current, Report { quorum_write, write_set: write_set.clone() }));
                 }
             }
         }
         lies
     }
 
-    /// What a SYNC with these reports of correct members allows, with or without one of the traitor.
-    fn allows(&self, regency: usize, mut said: Vec<Votes>) -> u8 {
-        said.sort_unstable();
-        let key = (regency, said);
-        if let Some(known) = self.known.lock().expect("nobody panics here").get(&key) {
-            return *known;
-        }
-        let honest: Vec<Report> = key.1.iter().map(|votes| self.report(votes, regency)).collect();
-        let lies = Self::lies(regency).into_iter().map(Some).chain([None]);
-        let choices = lies.filter_map(|lie| {
-            let reports: Vec<Report> = honest.iter().cloned().chain(lie).collect();
-            choose(self.committee, &reports)
-        });
-        let bits = choices.fold(0, |bits, choice| {
-            bits | match choice {
-                Choice::Free => bit(false) | bit(true),
-                Choice::Bound(bound) => {
-                    VALUES.into_iter().find(|v| hash(*v) == bound).map_or(0, bit)
+    /// Tries each SYNC with at most one report of each member.
+    fn can_open(&self, question: &Question) -> bool {
+        let Question { ballot, current, .. } = *question;
+        let lies = Self::lies(ballot.regency, current);
+        let mut openings = vec![Opening { current, reports: Vec::new() }];
+        for choices in question.reported.iter().chain([&lies]) {
+            let mut longer = Vec::new();
+            for opening in &openings {
+                for report in choices {
+                    let reports = opening.reports.iter().chain([report]).cloned().collect();
+                    longer.push(Opening { current, reports });
                 }
             }
-        });
-        self.known.lock().expect("nobody panics here").insert(key, bits);
-        bits
-    }
-
-    /// What the leader may propose to a member.
-    fn proposals(&self, state: &State, me: &Member) -> u8 {
-        let all = bit(false) | bit(true);
-        if me.regency == 0 {
-            return all;
+            openings.extend(longer);
         }
-        let mut bits = 0;
-        for current in 0..=me.epoch {
-            let proven =
-                current == 0 || VALUES.iter().any(|v| self.decided(state, current - 1, *v));
-            if !proven {
-                continue;
-            }
-            let mut sets = vec![Vec::new()];
-            for member in state.iter().filter(|member| member.regency >= me.regency) {
-                let reports = self.reports(member, me.regency, current);
-                let more = |set: &Vec<Votes>| {
-                    let with = |report: &Votes| set.iter().chain([report]).copied().collect();
-                    reports.iter().map(with).collect::<Vec<Vec<Votes>>>()
-                };
-                let longer: Vec<Vec<Votes>> = sets.iter().flat_map(more).collect();
-                sets.extend(longer);
-            }
-            for set in sets.into_iter().filter(|set| set.len() >= self.needed()) {
-                let allowed = self.allows(me.regency, set);
-                bits |= if allowed != 0 && current < me.epoch { all } else { allowed };
-            }
-        }
-        bits
+        openings.iter().any(|opening| {
+            let allows = opening.allows(self.quorums(), ballot.epoch, ballot.value.into());
+            assert!(allows || !self.core_allows(opening, ballot), "{ballot:?} after {opening:?}");
+            allows
+        })
     }
 
-    /// What reports of a member can be used as in a SYNC for `current`.
-    fn reports(&self, member: &Member, regency: usize, current: usize) -> BTreeSet<Votes> {
-        let nothing = [Vote::None; REGENCIES];
-        let reported = member.since[regency]..=member.epoch;
-        let used = reported.filter_map(|epoch| match epoch.cmp(&current) {
-            std::cmp::Ordering::Less => Some(nothing),
-            std::cmp::Ordering::Equal => Some(member.votes.get(epoch).copied().unwrap_or(nothing)),
-            std::cmp::Ordering::Greater => {
-                (self.mistake == Some(Mistake::LaterIsEmpty)).then_some(nothing)
-            }
-        });
-        let mut used: BTreeSet<Votes> = used.collect();
-        // Votes in the regency and later are not in its reports.
-        used = used
-            .into_iter()
-            .map(|mut votes| {
-                votes[regency..].fill(Vote::None);
-                votes
-            })
-            .collect();
-        used
-    }
-
-    fn decided(&self, state: &State, epoch: usize, value: bool) -> bool {
-        (0..self.regencies).any(|at| {
-            let accepted = |member: &&Member| member.votes[epoch][at].accepted(value);
-            state.iter().filter(accepted).count() >= self.needed()
+    fn core_allows(&self, opening: &Opening, ballot: Ballot<Value>) -> bool {
+        let collect = |(epoch, report): &(Epoch, Report)| Collect {
+            epoch: *epoch,
+            regency: ballot.regency,
+            report: report.clone(),
+            signature: ViewSignature([0; 64]),
+        };
+        let collects: Vec<Collect> = opening.reports.iter().map(collect).collect();
+        let reports = normalised(opening.current, &collects).unwrap_or_default();
+        choose(self.committee, &reports).is_some_and(|choice| {
+            ballot.epoch > opening.current
+                || [Choice::Free, Choice::Bound(ballot.value.into())].contains(&choice)
         })
     }
 
     /// Whether the reports of all correct members always let the next leader go on.
     fn sound(&self, state: &State) -> bool {
-        let current = state.iter().map(|member| member.epoch).max().unwrap_or_default();
-        let report = |member: &Member| match member.votes.get(current) {
-            Some(votes) if member.epoch == current => self.report(votes, REGENCIES),
-            _ => Report::default(),
-        };
-        choose(self.committee, &state.map(|member| report(&member))).is_some()
+        let current = state.iter().map(|it| it.member.epoch).max().unwrap_or_default();
+        let reports = state.each_ref().map(|it| it.member.report(current, Regency(self.regencies)));
+        choose(self.committee, &reports).is_some()
     }
 
     /// Explores everything within the bounds, or until what is looked for is found.
@@ -272,70 +272,59 @@ struct Findings {
 
 impl Model for LeaderChangeModel {
     type State = State;
-    type Action = Action;
+    type Action = (usize, Action<Value>);
 
     fn init_states(&self) -> Vec<State> {
-        let votes = [[Vote::None; REGENCIES]; EPOCHS];
-        vec![[Member { epoch: 0, regency: 0, since: [0; REGENCIES], votes }; 3]]
+        let new = |_| Correct { member: Member::new(Epoch(0)), since: [Epoch(0); REGENCIES] };
+        vec![std::array::from_fn(new)]
     }
 
-    fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        for (who, me) in state.iter().enumerate() {
-            if me.regency + 1 < self.regencies {
-                let mut next = *me;
-                next.regency += 1;
-                next.since[next.regency] = me.epoch;
-                actions.push((who, next));
-            }
-            if me.epoch == self.epochs {
-                continue;
-            }
-            if VALUES.iter().any(|value| self.decided(state, me.epoch, *value)) {
-                actions.push((who, Member { epoch: me.epoch + 1, ..*me }));
-            }
-            let (epoch, at) = (me.epoch, me.regency);
-            let mut vote = |vote| {
-                let mut next = *me;
-                next.votes[epoch][at] = vote;
-                actions.push((who, next));
-            };
-            match me.votes[epoch][at] {
-                Vote::None => {
-                    let allowed = self.proposals(state, me);
-                    let values = VALUES.into_iter().filter(|value| allowed & bit(*value) != 0);
-                    values.for_each(|value| vote(Vote::Wrote(value)));
+    /// Offers each member every vote and decision within the bounds, so that the guards alone choose.
+    fn actions(&self, state: &State, actions: &mut Vec<Self::Action>) {
+        let said = Said { model: self, state };
+        for (who, Correct { member, .. }) in state.iter().enumerate() {
+            let mut offer = |action: Action<Value>| {
+                if member.check(action, &said).is_ok() {
+                    actions.push((who, action));
                 }
-                Vote::Wrote(value) => {
-                    let wrote = state.iter().filter(|other| other.votes[epoch][at].wrote(value));
-                    if wrote.count() >= self.needed() {
-                        vote(Vote::Accepted(value));
+            };
+            offer(Action::Install(member.regency.next()));
+            for epoch in (0..self.epochs).map(Epoch) {
+                for regency in (0..self.regencies).map(Regency) {
+                    for value in VALUES {
+                        let ballot = Ballot { epoch, regency, value };
+                        offer(Action::Write(ballot));
+                        offer(Action::Accept(ballot));
+                        offer(Action::Decide(ballot));
                     }
                 }
-                Vote::Accepted(_) => {}
             }
         }
     }
 
-    fn next_state(&self, state: &State, (who, member): Action) -> Option<State> {
-        let mut next = *state;
-        next[who] = member;
+    fn next_state(&self, state: &State, (who, action): Self::Action) -> Option<State> {
+        let mut next = state.clone();
+        let Correct { member, since } = &mut next[who];
+        member.apply(action);
+        if let Action::Install(regency) = action {
+            since[regency.0 as usize] = member.epoch;
+        }
         // The correct members are alike.
         next.sort_unstable();
         Some(next)
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        fn after(table: &LeaderChangeModel, state: &State, again: bool) -> bool {
-            let decides = |at: usize, value| {
-                let accepted = state.iter().filter(|member| member.votes[0][at].accepted(value));
-                accepted.count() >= table.needed()
-            };
+        fn after(model: &LeaderChangeModel, state: &State, again: bool) -> bool {
+            let said = Said { model, state };
+            let decides = |at, value| said.decides(Epoch(0), Regency(at), value);
             VALUES.into_iter().any(|value| decides(0, value) == again && decides(1, value))
         }
         vec![
-            Property::always(RULES[0], |table: &Self, state: &State| {
-                let both = |epoch| VALUES.iter().all(|value| table.decided(state, epoch, *value));
-                !(0..table.epochs).any(both)
+            Property::always(RULES[0], |model: &Self, state: &State| {
+                let said = Said { model, state };
+                let both = |epoch| VALUES.iter().all(|value| said.is_decided(Epoch(epoch), *value));
+                !(0..model.epochs).any(both)
             }),
             Property::always(RULES[1], |table: &Self, state: &State| table.sound(state)),
             Property::sometimes(SIGHTS[0], |table: &Self, state: &State| {

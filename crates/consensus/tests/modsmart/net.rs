@@ -1,5 +1,5 @@
 //! A cluster of Mod-SMaRt cores, with a model of the replica around each, and an audit of
-//! everything that correct members send.
+//! everything that correct members send. A [`Monitor`] checks each step of each core against the model.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,6 +18,7 @@ use quorate_ledger::encoding::ids::Epoch;
 use quorate_testbed::cluster::{Cluster, START, Sent, key};
 use quorate_testbed::journal::MemoryDisk;
 use quorate_testbed::keyed::KeyedGeneration;
+use quorate_testbed::modsmart::Monitor;
 use quorate_testbed::network::{Flight, Next};
 use rand::RngExt;
 
@@ -98,6 +99,7 @@ pub struct Net {
     /// What was given to cores to propose.
     pub proposed: BTreeSet<Vec<u8>>,
     audit: Audit,
+    monitors: Vec<Monitor>,
     /// Messages that did not verify.
     pub refused: usize,
     footprint: Footprint,
@@ -114,10 +116,13 @@ impl Net {
             decided: BTreeMap::new(),
             proposed: BTreeSet::new(),
             audit: Audit::default(),
+            monitors: Vec::new(),
             refused: 0,
             footprint: Footprint::new(),
         };
         for me in net.everybody() {
+            let monitor = Monitor::new(&net.view, me);
+            net.monitors.push(monitor);
             net.start(me);
         }
         net
@@ -128,8 +133,13 @@ impl Net {
         let replica = &mut self.replicas[me.get()];
         (replica.told, replica.progress_at) = (Backlog::Empty, self.cluster.network.now);
         let (view, epoch) = (Arc::clone(&self.view), replica.next_epoch());
-        let sent = self.open(me, |env, votes| {
-            ModSmart::open(env, Setup { view, me, key: key(me), keys: None, epoch, votes })
+        let monitor = &mut self.monitors[me.get()];
+        let sent = self.cluster.open(me, |env, votes| {
+            monitor.opens(epoch, &votes);
+            let setup = Setup { view, me, key: key(me), keys: None, epoch, votes };
+            let (core, mut step) = ModSmart::<KeyedGeneration>::open(env, setup);
+            assert_eq!(monitor.follow(&mut step), Ok(()));
+            (core, step)
         });
         self.after_step(me, sent);
     }
@@ -147,7 +157,16 @@ impl Net {
     }
 
     pub fn act(&mut self, me: NodeIndex, event: Event<ModSmartMessage>) {
-        let sent = self.step(me, |core, env| core.step(env, event));
+        let monitor = &mut self.monitors[me.get()];
+        let sent = self.cluster.step(me, |core, env| {
+            monitor.is_told(&event);
+            if let Event::Receive(from, message) = &event {
+                monitor.receives(*from, message.get());
+            }
+            let mut step = core.step(env, event);
+            assert_eq!(monitor.follow(&mut step), Ok(()));
+            step
+        });
         self.after_step(me, sent);
     }
 
