@@ -1,5 +1,5 @@
-//! Checks the messages of correct members for equivocation and for shares revealed too early. The
-//! blocks alone would show neither.
+//! Checks the messages of correct members for equivocation, for shares revealed too early, and against
+//! the model of Mod-SMaRt. The blocks alone would show none of these faults.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +16,7 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_crypto::threshold::{Joint, NodeIndex};
 use quorate_ledger::chain::view::View;
 use quorate_ledger::encoding::ids::{Epoch, GroupId, ViewNumber};
+use quorate_testbed::modsmart::Monitor;
 
 use crate::properties::Violation;
 
@@ -35,6 +36,19 @@ thread_local! {
         const { RefCell::new(BTreeMap::new()) };
     /// The members that may contradict themselves, because they have lost notes undetectably.
     static EXCUSED: RefCell<BTreeSet<MemberPublicKey>> = const { RefCell::new(BTreeSet::new()) };
+    /// The monitors of the Mod-SMaRt cores, which outlive the crashes of their members.
+    static MONITORS: RefCell<BTreeMap<Seat, Monitor>> = const { RefCell::new(BTreeMap::new()) };
+}
+
+/// A producer in one view.
+type Seat = (NodeIndex, ViewNumber, GroupId);
+
+/// Calls `show` with the monitor of a producer of a `bft` view.
+pub(crate) fn monitor(view: &View, me: NodeIndex, show: impl FnOnce(&mut Monitor)) {
+    MONITORS.with_borrow_mut(|monitors| {
+        let seat = (me, view.number, view.group);
+        show(monitors.entry(seat).or_insert_with(|| Monitor::new(view, me)));
+    });
 }
 
 /// Takes the first violation since the last call.
@@ -49,6 +63,7 @@ pub fn begin() {
     SHARED.with(RefCell::take);
     WORDS.with(RefCell::take);
     EXCUSED.with(RefCell::take);
+    MONITORS.with(RefCell::take);
 }
 
 /// Treats a member as faulty from now on, because it has lost notes undetectably.
@@ -90,11 +105,11 @@ pub fn heard(group: GroupId, view: &View, from: NodeIndex, message: &HoneyBadger
     }
 }
 
-/// As [`heard`], for Mod-SMaRt.
+/// As [`heard`], for the votes of Mod-SMaRt. Its [`Monitor`] checks proposals, because a leader that has lost its journal
+/// may replace an early one (OVL-2).
 pub fn heard_led(group: GroupId, view: &View, from: NodeIndex, message: &ModSmartMessage) {
     let start = |digest: Digest| u64::from_be_bytes(*digest.0.first_chunk().expect("32 bytes"));
     let (kind, regency, value) = match &message.body {
-        Body::Propose { regency, value } => ("PROPOSE", *regency, start(value.hash())),
         Body::Write { regency, hash } => ("WRITE", *regency, start(*hash)),
         Body::Accept { regency, hash, .. } => ("ACCEPT", *regency, start(*hash)),
         _ => return,
@@ -121,7 +136,7 @@ fn keeps(
     }
 }
 
-fn report(property: &'static str, detail: String) {
+pub(crate) fn report(property: &'static str, detail: String) {
     BREACH.with(|cell| {
         cell.borrow_mut().get_or_insert(Violation::new(property, detail));
     });

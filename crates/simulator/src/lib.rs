@@ -67,6 +67,9 @@ pub const BATCHES_FROM: u64 = 100;
 /// on the stories of the lower seeds and of the multiples of three.
 pub const KEYS_FROM: u64 = 150;
 
+/// From this seed on, two of five `bft` seeds whose group can be founded in block format 5 have [`Plan::rushes`].
+pub const RUSHES_FROM: u64 = 200;
+
 /// Of the seeds from [`ALL_CLIENTS_FROM`] on, one in so many has links with a bandwidth and an overload instead of those clients.
 pub const LINES_EVERY: u64 = 8;
 
@@ -219,6 +222,24 @@ pub struct Report {
 /// Derives the plan of a run from the seed and the options.
 #[must_use]
 pub fn plan(options: &Options, seed: u64) -> Plan {
+    let mut plan = plan_story(options, seed);
+    let founded = plan.audit.map(|audit| audit.founded).or(plan.format);
+    let has_own_load = options.chains || plan.detached || plan.lines.is_some();
+    plan.rushes = seed >= RUSHES_FROM
+        && matches!(seed % 5, 1 | 4)
+        && plan.protocol.elects_committees()
+        && founded.is_some_and(Format::proves_history)
+        && !has_own_load;
+    if plan.rushes
+        && seed.is_multiple_of(3)
+        && let Some(traitor) = plan.traitors.first_mut()
+    {
+        *traitor = Attack::Runner;
+    }
+    plan
+}
+
+fn plan_story(options: &Options, seed: u64) -> Plan {
     let plan = match options.protocol {
         Protocol::Poa => plan_poa(options, seed),
         Protocol::Bft => plan_bft(options, seed),

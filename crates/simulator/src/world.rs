@@ -125,6 +125,9 @@ pub struct Plan {
     pub bursts: bool,
     /// Whether clients send batches once the group has block format 5, and traitors forge them.
     pub batches: bool,
+    /// Whether the machines are distant during the faults, and clients post steadily for a part of that time. Such a plan
+    /// has block format 5, in which its groups are founded.
+    pub rushes: bool,
     /// The bandwidth of the links, and an overload after the faults. `cft` has none.
     pub lines: Option<Lines>,
     /// The network of a prediction. It replaces the random delays, and gives the lines their delay and bandwidth.
@@ -191,6 +194,7 @@ impl Plan {
             conflicts: false,
             bursts: false,
             batches: false,
+            rushes: false,
             lines: None,
             conditions: None,
             rests: false,
@@ -353,6 +357,8 @@ pub struct World<P: SimulatedProtocol> {
     /// By sender and receiver.
     lines: BTreeMap<(usize, usize), lines::Line<P::PacketCache>>,
     faulty: bool,
+    /// Until when all packets take longer, for [`Plan::rushes`].
+    distant_until: u64,
     /// Whether members sometimes defer the writes that no client waits for, until their next write
     /// or a short timeout.
     lazy: bool,
@@ -403,6 +409,7 @@ impl<P: SimulatedProtocol> World<P> {
             detours: BTreeMap::new(),
             lines: BTreeMap::new(),
             faulty: false,
+            distant_until: 0,
             // Three in sixteen seeds, independent of all random choices.
             lazy: matches!(seed % 16, 0 | 3 | 12),
             tickets: 0,

@@ -11,6 +11,7 @@ mod knobs;
 mod leaders;
 mod mutants;
 mod names;
+mod overlap;
 mod parallel;
 mod raft_model;
 mod raft_play;

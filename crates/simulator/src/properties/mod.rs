@@ -339,6 +339,12 @@ pub const PROPERTIES: &[Property] = &[
         checker: "conduct::heard",
     },
     Property {
+        name: "follows_model",
+        source: "docs/spec/modsmart.md#the-model",
+        text: "each proposal, vote, report and decision of a correct `bft` producer is a step of the model",
+        checker: "Monitor::follow",
+    },
+    Property {
         name: "replay",
         source: "docs/operate/health.md#incidents",
         text: "a replay of a member's recording gives the same traces, records, packets and memory",

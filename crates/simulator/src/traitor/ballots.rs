@@ -1,5 +1,5 @@
 //! Byzantine member that votes for two blocks at one height, for a block that was not decided, and
-//! for future heights.
+//! for future heights, or that withholds its votes.
 
 use quorate_consensus::core::Message;
 use quorate_crypto::hash::Digest;
@@ -54,6 +54,19 @@ pub(super) fn rewrite<M: Message>(
         said.push(wire::encode_payload(&message));
     }
     Some(vec![from.purse.frame(seat, seat.me, &said)])
+}
+
+/// Takes the block votes out of a frame, so that the members get a certificate at different times.
+pub(super) fn withhold<M: Message>(
+    from: &AttackContext<'_>,
+    packet: &Packet,
+) -> Option<Vec<Packet>> {
+    let Inbound::Committee(frame) = from.purse.open::<M>(packet)? else { return None };
+    let frame = frame.into_inner();
+    let seat = from.purse.seats.iter().find(|seat| seat.view.number == frame.view)?;
+    let others = frame.payloads.iter().filter(|said| !matches!(said, CommitteeMessage::Vote(_)));
+    let said: Vec<_> = others.map(wire::encode_payload).collect();
+    Some(Vec::from_iter((!said.is_empty()).then(|| from.purse.frame(seat, seat.me, &said))))
 }
 
 /// Sends votes for future block ids, inside and outside the vote window.

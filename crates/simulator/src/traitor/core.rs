@@ -16,6 +16,7 @@ use quorate_ledger::chain::view::View;
 use quorate_ledger::encoding::ids::{Epoch, GroupId};
 use quorate_replica::blocks::names::names_trxs;
 use quorate_replica::incident::Recordable;
+use quorate_testbed::journal::Note;
 
 use super::{Attack, batches, names, role_of};
 
@@ -32,6 +33,12 @@ pub trait Adversary<C: Core> {
 
     /// Checks a message of a correct member when another member receives it.
     fn overheard(group: GroupId, view: &View, from: NodeIndex, message: &C::Message);
+
+    /// Observes the epoch and the notes with which the member's core opens.
+    fn opens(&self, _epoch: Epoch, _notes: &[Note]) {}
+
+    /// Observes any event before the member's core gets it.
+    fn is_told(&self, _event: &Event<C::Message>) {}
 
     /// Observes a message that the member receives while it is in `epoch`.
     fn hears(&mut self, epoch: Epoch, from: NodeIndex, message: &C::Message);
@@ -81,10 +88,11 @@ impl<C: Core, A: Adversary<C>> Core for Traitor<C, A> {
         setup: Setup<<C::Generation as KeyGeneration>::Keys>,
     ) -> (Self, Step<C::Message>) {
         let member = setup.view.producers[setup.me.get()].member;
-        let adversary = Some(A::new(&setup.view, setup.me, &setup.key));
+        let adversary = A::new(&setup.view, setup.me, &setup.key);
+        adversary.opens(setup.epoch, &setup.votes);
         let naming = names_trxs(&setup.view).then_some(setup.view.group);
         let (core, step) = C::open(env, setup);
-        let mut this = Self { core, member, adversary, naming };
+        let mut this = Self { core, member, adversary: Some(adversary), naming };
         let step = this.betray(env, step);
         (this, step)
     }
@@ -103,6 +111,9 @@ impl<C: Core, A: Adversary<C>> Core for Traitor<C, A> {
             && let Some(adversary) = &mut self.adversary
         {
             adversary.hears(self.core.epoch(), *from, message.get());
+        }
+        if let Some(adversary) = &self.adversary {
+            adversary.is_told(&event);
         }
         let step = self.core.step(env, event);
         self.betray(env, step)

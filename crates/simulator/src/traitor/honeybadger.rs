@@ -94,6 +94,7 @@ where
                 | Attack::Twins
                 | Attack::Amnesiac
                 | Attack::WrongBallots
+                | Attack::Runner
                 | Attack::Echo
                 | Attack::Impersonator
                 | Attack::NameWithholder

@@ -9,7 +9,7 @@
 //! | `modsmart` | the same attacks on Mod-SMaRt, mainly as the leader | the core's step |
 //! | `flood` | sends future epochs, requests, junk and oversized packets | the core's step, packets |
 //! | `history` | false blocks, certificates, heads, statuses, documents | packets |
-//! | `ballots` | votes for other blocks than the decided one | packets |
+//! | `ballots` | votes for other blocks than the decided one, or withholds its votes | packets |
 //! | `echoes` | replays packets, also in other views and groups | packets |
 //! | `masks` | impersonates other members | packets |
 //! | [`batches`] | forges batches, whatever its other attack is | packets, its proposals |
@@ -88,6 +88,8 @@ pub enum Attack {
     Echo,
     /// Names other members as the senders of its messages.
     Impersonator,
+    /// As a `bft` leader, proposes and votes several epochs ahead. Sends its votes for blocks to only some members.
+    Runner,
     /// Names batches that too few correct producers have, and answers no producer that asks for them.
     NameWithholder,
     /// Proposes false names, and answers questions for named trxs with other bytes.
@@ -140,6 +142,7 @@ impl Attack {
             Self::WrongBallots => "wrong_block_votes",
             Self::Echo => "old_frames",
             Self::Impersonator => "impersonate",
+            Self::Runner => "run_ahead",
             Self::NameWithholder => "withhold_named",
             Self::NameForger => "forge_named",
             Self::NameFlooder => "flood_named",
@@ -149,7 +152,11 @@ impl Attack {
     /// The kind of this name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().chain(Self::ON_NAMES).find(|treason| treason.name() == name)
+        Self::ALL
+            .into_iter()
+            .chain(Self::ON_NAMES)
+            .chain([Self::Runner])
+            .find(|treason| treason.name() == name)
     }
 
     /// Whether `f + 1` members with this behaviour are enough to stop, split or livelock a

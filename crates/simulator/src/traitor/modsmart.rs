@@ -9,12 +9,14 @@
 //! | double_vote | votes for a value to some and for another one to others; complaints about every leader |
 //! | withhold | each message to only some members, including SYNC, so that only they enter a regency |
 //! | flood | regencies, epochs and values that do not exist |
+//! | run_ahead | proposals and votes for the next epochs, whatever is decided or certified |
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_consensus::core::{Env, Step, Target, Time};
+use quorate_consensus::core::{Env, Event, Step, Target, Time};
 use quorate_consensus::honeybadger::HoneyBadger;
+use quorate_consensus::limits::FUTURE_EPOCHS;
 use quorate_consensus::modsmart::message::{Body, Report, Value};
 use quorate_consensus::modsmart::signatures::{sign_accept, sign_collect, sign_stop};
 use quorate_consensus::modsmart::{ModSmartMessage, Regency};
@@ -26,6 +28,8 @@ use quorate_crypto::view::{ViewKey, ViewSignature};
 use quorate_ledger::chain::view::{Protocol, View};
 use quorate_ledger::encoding::ids::{Epoch, GroupId};
 use quorate_replica::executor::proposal::Proposal;
+use quorate_testbed::journal::Note;
+use quorate_testbed::modsmart::Monitor;
 use rand::{Rng, RngExt};
 
 use super::core::{Adversary, Traitor};
@@ -44,6 +48,8 @@ const MESSAGES: usize = 40;
 const PAUSE_MS: u64 = 10;
 /// Chance per message that a double voter also complains about the leader.
 const COMPLAINS: f64 = 0.05;
+/// Chance per proposal that a runner also makes those of the next epochs.
+const RUNS: f64 = 0.2;
 
 type Sent = Vec<(Target, ModSmartMessage)>;
 
@@ -94,6 +100,24 @@ where
         }
     }
 
+    fn opens(&self, epoch: Epoch, notes: &[Note]) {
+        if let Self::Bft(bft) = self {
+            bft.monitor(|monitor| monitor.opens(epoch, notes));
+        }
+    }
+
+    fn is_told(&self, event: &Event<OrderingMessage>) {
+        let Self::Bft(bft) = self else { return };
+        bft.monitor(|monitor| {
+            monitor.is_told(event);
+            if let Event::Receive(from, message) = event
+                && let OrderingMessage::ModSmart(message) = message.get()
+            {
+                monitor.receives(*from, message);
+            }
+        });
+    }
+
     fn hears(&mut self, epoch: Epoch, from: NodeIndex, message: &OrderingMessage) {
         match (self, message) {
             (Self::Poa(poa), OrderingMessage::HoneyBadger(message)) => {
@@ -123,9 +147,14 @@ where
                 said.redirect(|to, message| [(to, OrderingMessage::HoneyBadger(message))])
             }
             Self::Bft(bft) => {
-                let own = step.redirect(|to, message| match message {
+                let mut own = step.redirect(|to, message| match message {
                     OrderingMessage::ModSmart(message) => Some((to, message)),
                     OrderingMessage::HoneyBadger(_) => None,
+                });
+                bft.monitor(|monitor| {
+                    if let Err(detail) = monitor.follow(&mut own) {
+                        conduct::report("follows_model", detail);
+                    }
                 });
                 let said = bft.speaks(env, treason, epoch, own);
                 said.redirect(|to, message| [(to, OrderingMessage::ModSmart(message))])
@@ -135,6 +164,13 @@ where
 }
 
 impl BftAdversary {
+    /// Calls `show` with the member's monitor, as long as the member is correct.
+    fn monitor(&self, show: impl FnOnce(&mut Monitor)) {
+        if role_of(&self.view.producers[self.me.get()].member).is_none() {
+            conduct::monitor(&self.view, self.me, show);
+        }
+    }
+
     /// Notes the variants of a received proposal, so that an equivocator can support an
     /// equivocating leader.
     fn hears(&mut self, message: &ModSmartMessage) {
@@ -169,6 +205,7 @@ impl BftAdversary {
             Some(Attack::Forger) => step.redirect(|to, said| self.forge(env, to, said)),
             Some(Attack::DoubleVoter) => step.redirect(|to, said| self.double(env, to, said)),
             Some(Attack::Withholder) => step.redirect(|to, said| withhold(n, env, to, &said)),
+            Some(Attack::Runner) => step.redirect(|to, said| self.run_ahead(env, to, said)),
             Some(Attack::Flooder) => self.pour(env, epoch, step),
             // These behaviours act on packets or machines, not on the core: see the table in
             // `mod.rs`.
@@ -215,6 +252,28 @@ impl BftAdversary {
             (to, ModSmartMessage { epoch, body: bodies[usize::from(second)].clone() })
         });
         halves.collect()
+    }
+
+    /// Spreads the trxs of a proposal over all later epochs whose messages the others keep, so that each can make a block.
+    fn run_ahead(&self, env: &mut Env, target: Target, message: ModSmartMessage) -> Sent {
+        let Body::Propose { regency, value } = message.body.clone() else {
+            return vec![(target, message)];
+        };
+        let proposal = Proposal::decode(value.batch()).ok().filter(|_| env.rng.random_bool(RUNS));
+        let Some(Proposal { time_ns, trxs }) = proposal else { return vec![(target, message)] };
+        let mut sent = Vec::new();
+        for (ahead, trx) in (0..=FUTURE_EPOCHS).zip(trxs.iter().cycle()) {
+            let epoch = Epoch(message.epoch.0 + ahead);
+            let value = Value::new(regency, Proposal { time_ns, trxs: vec![trx] }.encode().into());
+            let hash = value.hash();
+            let bodies = [
+                Body::Propose { regency, value },
+                Body::Write { regency, hash },
+                self.accept(epoch, regency, hash),
+            ];
+            sent.extend(bodies.map(|body| (target, ModSmartMessage { epoch, body })));
+        }
+        sent
     }
 
     fn spoil(&self, env: &mut Env, target: Target, message: ModSmartMessage) -> Sent {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use quorate_replica::api::Address;
 use quorate_replica::blocks::wire;
+use quorate_replica::limits::DISTANT_ROUND_MS;
 use rand::RngExt;
 
 use super::play::SimulatedProtocol;
@@ -210,6 +211,9 @@ impl<P: SimulatedProtocol> World<P> {
             self.counts.add("delay");
         }
         delay += self.detours.get(&(from, to.node)).unwrap_or(&0);
+        if self.distant_until > self.now {
+            delay += DISTANT_ROUND_MS * MS / 2;
+        }
         for node in [from, to.node] {
             if self.nodes[node].slow_until > self.now {
                 delay += 1_000 * MS;

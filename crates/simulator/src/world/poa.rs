@@ -19,6 +19,7 @@
 //! | `overload` | clients that offer more than the lines carry |
 //! | `replays` | records a member, and checks that a replay is identical |
 //! | `rest` | heartbeats, and the epochs of groups that rest |
+//! | `rush` | a steady load on distant producers |
 //! | `set_back` | restarts a producer from an old copy of its disk |
 //! | `story` | the phases of a seed; scenarios that remove a producer or renew keys |
 //! | `upgrade` | raises a group to format 5; the scenario of a takeover |
@@ -41,6 +42,7 @@ mod members;
 mod names;
 mod overload;
 mod rest;
+mod rush;
 mod set_back;
 mod story;
 mod upgrade;
@@ -72,6 +74,7 @@ pub use self::leaders::LeaderTrial;
 use super::network::Packet;
 use super::play::{SimulatedProtocol, StartResult};
 use super::{BEGIN, MemberId, Plan, World, replays};
+use crate::conduct;
 use crate::disk::FaultyDisk;
 use crate::faults::DiskDamage;
 use crate::properties::LedgerChecker;
@@ -110,6 +113,8 @@ pub enum PoaEvent {
         /// The group's index.
         group: usize,
     },
+    /// A client posts as part of a steady load.
+    Rush,
     /// A node makes a batch of the writes that it has collected.
     Writes(MemberId),
     /// A client sends a request with many posts again.
@@ -204,6 +209,7 @@ impl<C: ObservedCore> PoaWorld<C> {
     #[must_use]
     pub fn new(seed: u64, plan: Plan) -> Self {
         traitor::cast(BTreeMap::new());
+        conduct::begin();
         let mut world = Self::build(seed, plan, |plan, machines, keys| {
             let mut groups: Vec<_> = (0..plan.groups)
                 .map(|_| GroupState::new(plan, &machines[0].member, keys))
@@ -312,6 +318,7 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
                 world.post(group);
                 world.read_soon(group);
             }
+            PoaEvent::Rush => world.post_in_rush(),
             PoaEvent::Writes(place) => world.send_collected(place),
             PoaEvent::Repeat(request) => world.request(*request),
             PoaEvent::Read { group } => world.read(group),

@@ -1,6 +1,7 @@
-//! Mutants of the rule that binds a new leader, tested with the reports that make them fatal: one
-//! of four members has decided epoch 5 in regency 0, and a traitor leads regency 1. The model in
-//! `crates/consensus/tests/modsmart/model.rs` explores the rules exhaustively.
+//! Mutants of Mod-SMaRt. In seeded runs the model's monitor must refuse their first wrong step, before any fork.
+//!
+//! Those of the rule that binds a new leader also meet the reports that make them fatal: one of four members has decided
+//! epoch 5 in regency 0, and a traitor leads regency 1.
 
 use std::collections::BTreeMap;
 
@@ -12,6 +13,10 @@ use quorate_crypto::hash::Digest;
 use quorate_crypto::view::ViewSignature;
 use quorate_ledger::encoding::ids::Epoch;
 use quorate_ledger::mutants::{Mutant, activate};
+use quorate_simulator::faults::Faults;
+use quorate_simulator::traitor::Attack;
+
+use crate::overlap::rushed;
 
 const VALUE: Digest = Digest([7; 32]);
 
@@ -54,4 +59,34 @@ fn a_vote_in_the_first_regency_is_one() {
 fn a_value_that_two_have_accepted_binds_the_leader() {
     let shown = [Report::default(), accepted(), accepted()].map(|r| report(Epoch(5), r));
     frees_the_leader(Mutant::BftNeverBound, &shown, Some(Choice::Bound(VALUE)));
+}
+
+/// A seed ends with its first violation, so no other property has failed before the monitor names this rule.
+fn breaks_rule(mutant: Mutant, rule: &str, traitors: &[Attack], drop: f64) {
+    super::hunt(mutant, 60, &["follows_model"], |seed| {
+        let result = rushed(seed, traitors, Faults { drop, ..Faults::none() });
+        let violation = result.violation.as_ref();
+        assert!(violation.is_none_or(|it| it.detail.starts_with(rule)), "{violation:?}");
+        result
+    });
+}
+
+#[test]
+fn an_accept_without_a_quorum_is_a_wrong_step() {
+    breaks_rule(Mutant::QuorumOffByOne, "NRM-4", &[], 0.0);
+}
+
+#[test]
+fn a_new_value_of_a_bound_leader_is_a_wrong_step() {
+    breaks_rule(Mutant::BftNeverBound, "SYN-7", &[], 0.3);
+}
+
+#[test]
+fn a_proposal_that_overlooks_the_first_regency_is_a_wrong_step() {
+    breaks_rule(Mutant::BftFirstRegencyIsNone, "SYN-7", &[], 0.3);
+}
+
+#[test]
+fn an_accept_before_the_certificate_is_a_wrong_step() {
+    breaks_rule(Mutant::BftAcceptsBeforeCertificate, "AHD-1", &[Attack::Runner], 0.0);
 }

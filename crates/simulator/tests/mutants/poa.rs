@@ -24,6 +24,7 @@ const SAFETY: &[&str] = &[
     "progress_after_heal",
     "no_acknowledged_loss",
     "one_voice",
+    "follows_model",
 ];
 /// The properties that may fail when the store loses data that it has reported as durable.
 const STORAGE: &[&str] =
@@ -127,13 +128,13 @@ impl MutantTest {
 
 /// The mutants that have their own tests, because seeds rarely expose them. `StatusUnasked` needs a
 /// producer that loses its notes and the end of its ledger at once, and then receives old statuses.
-/// The others need a member that is cut off just when it alone has decided, and a traitor as the
-/// next leader.
-const ELSEWHERE: [Mutant; 4] = [
+/// `modsmart.rs` has the others.
+const ELSEWHERE: [Mutant; 5] = [
     Mutant::StatusUnasked,
     Mutant::BftFirstRegencyIsNone,
     Mutant::BftLaterReportIsEmpty,
     Mutant::BftNeverBound,
+    Mutant::BftAcceptsBeforeCertificate,
 ];
 
 /// Defines a test for each mutant, and one that checks that the list is complete.
@@ -218,7 +219,7 @@ hunts! {
     backoff_stays: BftBackoffStays => led(4, &["timeouts_recover"]).told(Scenario::Conflicts);
     #[ignore = "slow"]
     led_by_a_quorum_off_by_one: QuorumOffByOne => led(4, SAFETY).with(&[Attack::Equivocator]);
-    led_with_votes_forgotten: VoteForgotten => led(4, SAFETY)
+    led_with_votes_forgotten: VoteForgotten => led(4, &["follows_model"])
         .under(Faults { crash: 1.0, crash_all: 0.5, delay_ms: 200, ..Faults::none() });
     #[ignore = "slow"]
     proof_unverified: BftProofUnverified => led(4, SAFETY).with(&[Attack::Forger])

@@ -50,7 +50,9 @@ impl<C: ObservedCore> PoaWorld<C> {
             if candidates.is_empty() {
                 break;
             }
-            let chosen = candidates.swap_remove(self.rng.random_range(0..candidates.len()));
+            // A rush is too short to wait for the turn of any other leader than the next.
+            let among = if self.plan.rushes && roles.is_empty() { 1 } else { candidates.len() };
+            let chosen = candidates.swap_remove(self.rng.random_range(0..among));
             let member = self.nodes[chosen].member.clone();
             self.tell(|| format!("n{chosen} betrays: {}", treason.name()));
             roles.insert(member.public(), treason);

@@ -118,7 +118,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
     }
 
-    fn post_load(&mut self, node: usize) {
+    pub(super) fn post_load(&mut self, node: usize) {
         let payload = format!(r#"{{"load":{}}}"#, self.tickets).into_bytes();
         let command = Command::Submit { kind: TrxType::Post, payload };
         self.command(MemberId { node, group: GROUP }, command);

@@ -156,7 +156,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 .plan
                 .audit
                 .map(|audit| audit.founded)
-                .or(self.plan.format.filter(|_| self.plan.consortium)),
+                .or(self.plan.format.filter(|_| self.plan.consortium || self.plan.rushes)),
             genesis_revision: self.plan.revision,
             from_checkpoint: self.plan.late && place.node >= self.plan.founders(),
             anchor_head: BlockId(0),
@@ -198,16 +198,21 @@ impl<C: ObservedCore> PoaWorld<C> {
         format!("{{\"post\":{}}}", self.play.groups[group].posted).into_bytes()
     }
 
-    /// Submits a post to a random correct node that is running.
-    pub(super) fn post(&mut self, group: usize) {
-        let payload = self.next_post(group);
-        let live: Vec<usize> = (0..self.nodes.len())
+    /// The correct nodes that take a post now.
+    pub(super) fn posting_nodes(&self) -> Vec<usize> {
+        (0..self.nodes.len())
             .filter(|&n| {
                 let node = &self.nodes[n];
                 self.is_up(n) && node.paused_until <= self.now && !node.traitor
             })
             .filter(|&n| !self.is_before_anchor(n))
-            .collect();
+            .collect()
+    }
+
+    /// Submits a post to a random correct node that is running.
+    pub(super) fn post(&mut self, group: usize) {
+        let payload = self.next_post(group);
+        let live = self.posting_nodes();
         if live.is_empty() {
             return;
         }
@@ -238,6 +243,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             }
             self.follow_names(place, line.line);
         }
+        self.count_overlap(&turn.trace);
         if let Some(reason) = &turn.stalled {
             self.tell(|| format!("{place} stalled: {reason}"));
         }

@@ -115,6 +115,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.schedule_blows();
         self.schedule_resignations();
         self.schedule_audits();
+        self.schedule_rushes();
     }
 
     pub(super) fn phases(&mut self) -> Option<u64> {

@@ -133,7 +133,9 @@ impl<C: ObservedCore> PoaWorld<C> {
     fn lose(&mut self, event: Event, victims: &[usize], saved: &[Saved]) -> Option<()> {
         let producers = self.plan.producers;
         let is_busy = self.clients.random_bool(0.4);
-        if is_busy {
+        if is_busy && self.plan.rushes {
+            self.run_into_rush();
+        } else if is_busy {
             let node = self.clients.random_range(0..producers);
             self.post_at(node);
             let ms = self.clients.random_range(0..BUSY_MS);

@@ -1,0 +1,82 @@
+//! Seeds whose leaders propose before the last block is certified.
+
+use quorate_ledger::encoding::revision::Revision;
+use quorate_simulator::faults::{Counts, Faults};
+use quorate_simulator::traitor::{Attack, BlockTraitor};
+use quorate_simulator::world::{Plan, PoaWorld, SeedResult};
+use quorate_simulator::{
+    ALL_CLIENTS_FROM, Options, Protocol, RUSHES_FROM, guarded, plan, run_seed,
+};
+use quorate_testbed::keyed::KeyedGeneration;
+
+/// Both forms of OVL-2, and DFT-1.
+const EVENTS: [&str; 3] = ["proposal_with_accept", "proposal_with_vote", "block_drafted"];
+
+/// Runs four distant producers under a steady load, with only these traitors and faults.
+pub fn rushed(seed: u64, traitors: &[Attack], faults: Faults) -> SeedResult {
+    let plan = Plan {
+        protocol: quorate_ledger::chain::view::Protocol::Bft,
+        traitors: traitors.to_vec(),
+        faults,
+        faulty_ms: 3_000,
+        heal_ms: 240_000,
+        rushes: true,
+        ..Plan::quiet(4).with_batches()
+    };
+    let _memory = quorate_testbed::signatures::stand_in();
+    guarded(|| PoaWorld::<BlockTraitor<KeyedGeneration>>::new(seed, plan).run())
+}
+
+/// Takes results until they have had all [`EVENTS`].
+fn reach_the_overlap(results: impl Iterator<Item = (u64, SeedResult)>) {
+    let mut counts = Counts::default();
+    for (seed, result) in results {
+        assert_eq!(result.violation, None, "seed {seed}");
+        counts.merge(&result.faults);
+        if EVENTS.iter().all(|event| counts.0.contains_key(event)) {
+            return;
+        }
+    }
+    panic!("the seeds lack one of {EVENTS:?}: {counts:?}");
+}
+
+#[test]
+fn a_rush_reaches_the_overlap() {
+    reach_the_overlap((1..6).map(|seed| (seed, rushed(seed, &[], Faults::none()))));
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_seeds_of_the_command_reach_it_with_traitors_in_consortia_and_before_losses() {
+    let usual = Options::new(Protocol::Bft, 4, RUSHES_FROM);
+    for options in [
+        Options { faulty: 1, first: ALL_CLIENTS_FROM, ..usual.clone() },
+        Options { faulty: 1, consortium: true, ..usual.clone() },
+        Options { losses: true, ..usual },
+    ] {
+        let seeds = (options.first..options.first + 200).filter(|seed| {
+            let plan = plan(&options, *seed);
+            plan.rushes && plan.revision == Revision::NEWEST
+        });
+        reach_the_overlap(seeds.map(|seed| (seed, run_seed(&options, seed))));
+    }
+}
+
+#[test]
+fn a_leader_that_runs_far_ahead_and_withholds_its_votes_does_no_harm() {
+    for seed in 1..=crate::share(32) {
+        let result = rushed(seed, &[Attack::Runner], Faults::none());
+        assert_eq!(result.violation, None, "seed {seed}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn no_other_traitor_does_harm_in_a_rush() {
+    for attack in Attack::ALL {
+        for seed in 1..=crate::share(4) {
+            let result = rushed(seed, &[attack], Faults::none());
+            assert_eq!(result.violation, None, "{attack:?}, seed {seed}");
+        }
+    }
+}
