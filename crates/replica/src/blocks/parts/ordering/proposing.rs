@@ -87,6 +87,7 @@ impl<C: Core> Ordering<C> {
             pool.select_in_turn(block_ns, local.chain().and_then(Chain::accounts), under_way)
         };
         if let Some(trxs) = self.overlapped(local).map(select).filter(|trxs| !trxs.is_empty()) {
+            tracing::debug!(group = %self.group, "proposes before the certificate");
             out.trace(Trace::new("OVL-2", || "proposes before the certificate".to_owned()));
             self.propose_as_leader(local, env, self.epoch().next(), trxs, out);
             return true;
