@@ -88,7 +88,7 @@ def torture(
             if number % 25 == 0:
                 for name in NODES[1:]:
                     cluster.back_up(cluster.machines[name])
-            say(f"{number + 1}/{len(rounds)} {' + '.join(map(str, step.faults))}, {step.seconds} s")
+            say(f"{number + 1}/{len(rounds)} {step}")
             faults.play(step)
             audit.check_logs(folder)
         say("checking histories and ledgers")
@@ -160,7 +160,7 @@ def main() -> int:
     options = arguments()
     if options.plan:
         for step in rounds_of(options, options.seed):
-            print(f"{' + '.join(map(str, step.faults))}, {step.seconds} s")
+            print(step)
         return 0
     options.out.mkdir(parents=True, exist_ok=True)
     isolate()

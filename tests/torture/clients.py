@@ -8,7 +8,8 @@ import time
 import traceback
 from base64 import urlsafe_b64encode
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -124,6 +125,27 @@ class Clients:
         thread = threading.Thread(target=run, daemon=True)
         self._threads.setdefault(stop, []).append(thread)
         thread.start()
+
+    @contextmanager
+    def rushing(self) -> Iterator[None]:
+        """Adds a steady load on the consortium at each node: single posts, and enough writes for some large blocks."""
+        ledger, stop = self._cluster.consortium.ledger, threading.Event()
+
+        def rush(machine: Machine, rng: random.Random) -> None:
+            while not stop.wait(rng.uniform(0, 0.2)):
+                if rng.random() < 0.03:
+                    self._submit_many(ledger, "writes", machine, 20, rng.choice(_KEYS), repeat=False)
+                else:
+                    self.submit(ledger, "post", [machine])
+
+        for machine in self._machines:
+            self._spawn(f"rush {next(self._numbers)}", stop, partial(rush, machine))
+        try:
+            yield
+        finally:
+            stop.set()
+            for thread in self._threads.pop(stop):
+                thread.join()
 
     def stop(self, readers: bool) -> None:
         stops = [self._stop_writers, self._stop_readers][: 1 + readers]

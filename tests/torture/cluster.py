@@ -17,6 +17,8 @@ CACHE = 32 << 10
 """Bytes of `memory.cache`: less than the states have, so that they lie in files."""
 _DISK = 768 << 20
 """Bytes of a disk, of which detached values leave 256 MiB free."""
+_PROPOSING = "quorate_replica::blocks::parts::ordering::proposing"
+"""The module that logs early proposals."""
 _SETTINGS = {
     "QUORATE_KEYSTORE_PASSWORD": "torture",
     # Small enough that a run of minutes closes ledger files and writes snapshots.
@@ -50,7 +52,16 @@ class Cluster:
         """How many changes of each group had failed before its latest request."""
 
     def _add(self, name: str, program: str) -> Machine:
-        return self.lab.add(name, Program(program, _SETTINGS), disk=_DISK)
+        machine = self.lab.add(name, Program(program, _SETTINGS), disk=_DISK)
+        level = machine.program.variables["QUORATE_LOG_LEVEL"]
+        machine.program = machine.program.having(QUORATE_LOG_LEVEL=f"{level},{_PROPOSING}=debug")
+        return machine
+
+    def early_proposals(self) -> int:
+        """How often the consortium's leaders have proposed before the certificate of the last block."""
+        logs = [machine.log.read_text(errors="replace") for machine in self.machines.values()]
+        lines = [line for log in logs for line in log.splitlines() if "proposes before the certificate" in line]
+        return sum(self.consortium.ledger.group in line for line in lines)
 
     def _build_firewalls(self) -> None:
         """Only two of the first four partners have an open port, and one of the others is behind a proxy."""

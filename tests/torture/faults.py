@@ -2,17 +2,25 @@
 
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import replace
 
-from harness.api import until
+from harness.api import need, until
+from harness.distance import distant
 from harness.lab import Machine
+from harness.node import NEWEST_REVISION
 
 from .clients import Clients
 from .cluster import Cluster
 from .ledger import Ledger
 from .plan import NODES, Fault, Round
+
+_DELAY = 0.02
+"""Seconds that a packet takes in a rush."""
+_EARLY_PROPOSALS = 20
+"""So many early proposals precede the faults of a rush."""
 
 
 class Faults:
@@ -24,8 +32,11 @@ class Faults:
 
     def play(self, step: Round) -> None:
         """Begins the faults, heals them, and waits until every ledger makes progress on every node."""
-        for fault in step.faults:
-            self._begin(fault, [self._cluster.machines[name] for name in fault.nodes])
+        # With `--only` a run can lack the upgrade.
+        is_rushed = step.is_rushed and self._consortium.revision() == NEWEST_REVISION
+        with self._rush() if is_rushed else nullcontext():
+            for fault in step.faults:
+                self._begin(fault, [self._cluster.machines[name] for name in fault.nodes])
         time.sleep(step.seconds)
         self._heal()
         while self._repairs:
@@ -35,10 +46,34 @@ class Faults:
         self._consortium.await_health()
         self.done.update(fault.kind for fault in step.faults)
 
+    @contextmanager
+    def _rush(self) -> Iterator[None]:
+        """Makes the machines distant and busy, and waits until the consortium's epochs overlap."""
+        goal = self._cluster.early_proposals() + _EARLY_PROPOSALS
+
+        def look() -> None:
+            missing = goal - self._cluster.early_proposals()
+            need(missing <= 0, f"{missing} of {_EARLY_PROPOSALS} are missing")
+
+        with ExitStack() as stack:
+            for machine in self._cluster.machines.values():
+                stack.enter_context(distant(machine, _DELAY))
+            stack.enter_context(self._clients.rushing())
+            until("early proposals in the consortium", look)
+            yield
+        self.done["rush"] += 1
+
     def _begin(self, fault: Fault, machines: list[Machine]) -> None:
         match fault.kind:
             case "cut" | "cut_one_way":
                 self._lab.cut(*fault.nodes, one_way=fault.kind == "cut_one_way")
+            case "kill" | "kill_all":
+                # A kill waits for the end of its process, and the next victim must not run on meanwhile.
+                for machine in machines:
+                    machine.check_alive()
+                    machine.freeze()
+                for machine in machines:
+                    machine.kill()
             case "full_disk":
                 self._fill(machines)
             case "producers":
@@ -65,9 +100,6 @@ class Faults:
 
     def _strike(self, fault: Fault, machine: Machine) -> None:
         match fault.kind:
-            case "kill" | "kill_all":
-                machine.check_alive()
-                machine.kill()
             case "freeze":
                 machine.freeze()
             case "slow":

@@ -11,6 +11,8 @@ DISTURBANCES = ("kill", "kill_all", "freeze", "full_disk", "cut", "cut_one_way",
 PROCEDURES = ("restore", "update", "producers", "protocol", "join", "replacement", "removal")
 KINDS = DISTURBANCES + PROCEDURES
 """What each pass has. A plan also has one `upgrade`, after which `restart` stands for `update`."""
+RUSHED = ("kill_all", "freeze", "restart", "restore")
+"""After the upgrade these faults strike in a rush."""
 
 
 @dataclass(frozen=True)
@@ -31,6 +33,11 @@ class Round:
 
     faults: tuple[Fault, ...]
     seconds: float
+    is_rushed: bool
+    """Whether the machines are distant, and so busy that the consortium's leader proposes before each certificate."""
+
+    def __str__(self) -> str:
+        return f"{' + '.join(map(str, self.faults))}{' in a rush' if self.is_rushed else ''}, {self.seconds} s"
 
 
 def _fault(kind: str, rng: random.Random) -> Fault:
@@ -52,6 +59,7 @@ def plan(seed: int, passes: int) -> list[Round]:
     """Each pass has every kind of fault once. From the second on, rounds are longer and have a second fault.
 
     In the middle, `upgrade` updates all nodes and raises the block formats and the consortium's revision.
+    A further `kill_all` ends the plan, so that each has one in a rush.
     """
     rng = random.Random(seed)
     kinds = [(n, kind) for n in range(passes) for kind in rng.sample(KINDS, len(KINDS))]
@@ -59,6 +67,7 @@ def plan(seed: int, passes: int) -> list[Round]:
     # One node is updated before the others, also in a run of one pass.
     kinds[:0] = [(0, "update")]
     kinds.insert(middle, (0, "upgrade"))
+    kinds.append((0, "kill_all"))
     rounds: list[Round] = []
     for place, (number, kind) in enumerate(kinds):
         if kind == "update" and place > middle:
@@ -67,5 +76,6 @@ def plan(seed: int, passes: int) -> list[Round]:
         if number > 0:
             # A procedure needs its node and the owner to begin, so the second fault comes after it.
             faults.append(_fault(rng.choice(DISTURBANCES), rng))
-        rounds.append(Round(tuple(faults), round(rng.uniform(2, 5) if number == 0 else rng.uniform(2, 15), 1)))
+        seconds = round(rng.uniform(2, 5) if number == 0 else rng.uniform(2, 15), 1)
+        rounds.append(Round(tuple(faults), seconds, is_rushed=place > middle and kind in RUSHED))
     return rounds

@@ -17,3 +17,7 @@ class Plans(unittest.TestCase):
             self.assertLessEqual(set(KINDS), set(kinds))
             self.assertNotIn("update", kinds[kinds.index("upgrade") :])
             self.assertFalse([f for f in faults if f.kind in ("producers", "restore") and OWNER in f.nodes])
+
+    def test_all_nodes_are_killed_in_a_rush(self):
+        for seed in range(200):
+            self.assertIn("kill_all", [step.faults[0].kind for step in plan(seed, 1) if step.is_rushed])
