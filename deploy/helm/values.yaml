@@ -16,7 +16,8 @@ replicas: 4
 secretName: ""
 
 # All nodes sign tokens with the key `token-key` of that Secret (32 bytes or more), and the Service RELEASE-api
-# balances callers over the ready nodes. You must then revoke a token on each node.
+# balances callers over the ready nodes. You must then revoke a token on each node. An application with detached
+# values calls one pod by its name instead, because all requests of an upload, and its write, must reach one node.
 sharedTokens: false
 
 # The node's settings (docs/reference/configuration.md), such as `log: {json: true}`.
