@@ -120,7 +120,7 @@ test-build:
 # One more test runs at a time than there are cores, because many tests wait for timers.
 RUST_TESTS = QUORATE_BIN=$(TESTED) $(WITH_SEED) $(TEST_CARGO)
 NEXTEST = $(RUST_TESTS) nextest run --locked --workspace --tests --test-threads $$(($$(nproc) + 1))
-RUST_TOOLS := proxy age git deb:openssl
+RUST_TOOLS := proxy age git deb:openssl deb:curl deb:jq
 
 test: test-build ## The Rust tests, those with real processes included, but for the slow ones.
 	.ci/setup $(RUST_TOOLS)

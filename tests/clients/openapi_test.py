@@ -132,7 +132,8 @@ class Document(unittest.TestCase):
 
     def test_a_generated_client_is_small_and_works(self):
         folder = self.network.dir
-        (folder / "settings.json").write_text('{"post_hooks": []}')
+        as_bytes = {"application/offset+octet-stream": "application/octet-stream"}
+        (folder / "settings.json").write_text(json.dumps({"post_hooks": [], "content_type_overrides": as_bytes}))
         generate = [sys.executable, "-m", "openapi_python_client", "generate", "--url", f"{self.api}/openapi.json"]
         options = "--meta none --output-path generated --config settings.json".split()
         done = subprocess.run(generate + options, cwd=folder, capture_output=True, text=True)

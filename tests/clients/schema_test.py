@@ -30,6 +30,8 @@ SETTINGS = """
 # A node may be too busy. The document says which answers have this status.
 not_a_server_error.expected-statuses = ["2xx", "3xx", "4xx", "503"]
 negative_data_rejection.expected-statuses = ["4xx"]
+# tus answers 412 to a request without its version.
+missing_required_header.expected-statuses = ["4xx"]
 
 # The same handlers answer at the root, for the cft group.
 [[operations]]
