@@ -29,10 +29,18 @@ impl<G: KeyGeneration> ModSmart<G> {
         let (regency, next) = (self.reign.regency, self.epoch.next());
         let accepted = self.ballot().own.accepted.expect("the leader has said ACCEPT");
         self.note(self.epoch, &Note::Accept(regency, accepted, Some(value.clone())), step);
-        self.ballots.entry(next).or_default().proposals.insert(regency, value.clone());
         let length = value.batch().len();
-        let body = Body::Propose { regency, value };
-        step.send(Target::All, ModSmartMessage { epoch: next, body });
+        self.ballots.entry(next).or_default().proposals.insert(regency, value);
+        self.say_ahead(Target::All, step);
         self.trace(step, "AHD-2", move || format!("proposes {length} bytes for the next epoch"));
+    }
+
+    /// AHD-2, FWD-4: sends this leader's proposal for the next epoch, if it has one.
+    pub(super) fn say_ahead(&self, to: Target, step: &mut OwnStep) {
+        let (regency, epoch) = (self.reign.regency, self.epoch.next());
+        let proposed = self.ballots.get(&epoch).and_then(|ballot| ballot.proposals.get(&regency));
+        if let Some(value) = proposed.filter(|_| self.leads()).cloned() {
+            step.send(to, ModSmartMessage { epoch, body: Body::Propose { regency, value } });
+        }
     }
 }

@@ -174,6 +174,7 @@ impl<G: KeyGeneration> ModSmart<G> {
         for body in said {
             self.say(to, body, step);
         }
+        self.say_ahead(to, step);
         if self.reign.opening.is_none() {
             self.report(to, step);
         }

@@ -32,6 +32,9 @@ fn a_leader_keeps_to_its_early_proposal_after_a_crash_at_any_point() {
         let mut net = with_early_proposal(point);
         net.run_until(point, |_| false);
         net.crash(LEADER, 0);
+        if point == 0 {
+            net.network.flying.retain(|flight| flight.from != LEADER);
+        }
         net.start(LEADER);
         net.settle(20_000);
         assert_eq!(decided(&net), [[1], [2], [3]], "after {point} ms");
