@@ -115,7 +115,7 @@ class Upload {
       }
     } while (await call.pause(POLL_PAUSE_MS));
     const message = `the node has passed only ${this.#copied} of ${size} bytes on to another reader`;
-    throw new Unreachable(message, {}, "check `quorate group status`, and repeat the call");
+    throw new Unreachable(message, {}, "check `quorate group status`; if other files fill the line, raise timeoutMs");
   }
 
   /** Frees the upload's space now. Otherwise the node does that when the upload expires. */

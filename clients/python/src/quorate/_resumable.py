@@ -100,7 +100,7 @@ class _Upload:
                 self._copied = copied
                 return answer.get("upload")
         message = f"the node has passed only {self._copied} of {hashes.size} bytes on to another reader"
-        raise Unreachable(message, "check `quorate group status`, and repeat the call")
+        raise Unreachable(message, "check `quorate group status`; if other files fill the line, raise the timeout")
 
     def abandon(self) -> None:
         """Frees the upload's space now. Otherwise the node does that when the upload expires."""
