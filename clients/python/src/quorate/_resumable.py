@@ -72,7 +72,8 @@ class _Upload:
         headers = {**_TUS, "Content-Type": "application/offset+octet-stream", "Upload-Offset": str(self._offset)}
         began = time.monotonic()
         try:
-            self._http.send("PATCH", self._path, None, headers, body)
+            # httpx keeps a request in a cycle until the garbage collector runs. A used iterator holds no bytes.
+            self._http.send("PATCH", self._path, None, headers | {"Content-Length": str(len(body))}, iter([body]))
         except QuorateError:
             self._is_in_doubt = True
             # Some proxies cut a body that is too long or too slow, and give no status.
