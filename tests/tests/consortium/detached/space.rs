@@ -99,7 +99,7 @@ async fn small_uploads_for_an_absent_reader_hold_up_no_others_and_leave_nothing(
     firms.admit("p3", "reader").await;
     firms.net.kill("p3");
     let mut waiting = Vec::new();
-    for number in 1..=quorate_node::limits::MAX_SMALL_COPIES {
+    for number in 1..=quorate_node::limits::MAX_COPIES {
         waiting.push(upload(&firms, &format!("{number}&reader=Carol%20SA"), vec![1]));
         firms.metric_reaches("p1", "unnamed_bytes", number).await;
     }
