@@ -261,11 +261,12 @@ impl TransferBar {
     pub fn show(&self, phase: &'static str, done: u64, size: Option<u64>) {
         let Self(bar) = self;
         if bar.message() != phase {
-            let template = match size {
-                Some(_) => "{msg} {wide_bar} {bytes} of {total_bytes}, {bytes_per_sec}, {elapsed}",
-                None => "{msg} {bytes}, {bytes_per_sec}, {elapsed}",
+            let figures = match size {
+                Some(_) => "{wide_bar} {bytes} of {total_bytes}, {bytes_per_sec}, {elapsed}",
+                None => "{bytes}, {bytes_per_sec}, {elapsed}",
             };
-            bar.set_style(ProgressStyle::with_template(template).expect("the template is correct"));
+            let style = ProgressStyle::with_template(&format!("{phase} {figures}"));
+            bar.set_style(style.expect("the template is correct"));
             bar.set_length(size.unwrap_or_default());
             bar.reset();
             bar.set_message(phase);

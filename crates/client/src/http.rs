@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use self::retry::Patience;
 pub(crate) use self::retry::Retry;
 use crate::answers::error::{Cause, ErrorBody, NestedError};
 use crate::{proxy, tls};
@@ -207,7 +208,7 @@ pub struct Api {
     /// Whether requests go through the proxy of the environment, or why that proxy cannot be used.
     is_proxied: Result<bool, &'static str>,
     /// `None` until somebody has chosen.
-    patience: Option<Duration>,
+    patience: Option<Patience>,
 }
 
 impl Api {
@@ -241,17 +242,34 @@ impl Api {
     /// does not, because its callers also ask whether the node runs.
     #[must_use]
     pub const fn with_patience(mut self, patience: Duration) -> Self {
-        self.patience = Some(patience);
+        self.patience = Some(Patience::For(patience));
         self
     }
 
+    /// Sets the patience of a command, whose user wants to hear at once that the node is down or refuses, but does not
+    /// want to lose half a transfer. The client repeats a first request only once, and only if it gets no answer. An
+    /// upload, a download or an export that has begun gets the default of 30 s.
+    #[must_use]
+    pub const fn patient_in_transfers(mut self) -> Self {
+        self.patience = Some(Patience::InTransfers);
+        self
+    }
+
+    /// The API for the further requests of a transfer that the node has begun.
+    pub(crate) fn in_transfer(&self) -> Self {
+        match self.patience {
+            Some(Patience::For(_)) => self.clone(),
+            Some(Patience::InTransfers) | None => self.clone().with_patience(PATIENCE),
+        }
+    }
+
     pub(crate) fn patient_by_default(mut self) -> Self {
-        self.patience.get_or_insert(PATIENCE);
+        self.patience.get_or_insert(Patience::For(PATIENCE));
         self
     }
 
     pub(crate) fn retry(&self) -> Retry {
-        Retry::new(self.patience.unwrap_or_default())
+        Retry::new(self.patience.unwrap_or(Patience::For(Duration::ZERO)))
     }
 
     /// Its URL.

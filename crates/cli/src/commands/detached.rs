@@ -107,6 +107,7 @@ impl Resolved {
     ) -> Result<Self> {
         let is_ordinary = |error: &ApiError| !is_proved && is_called_ordinary(error);
         if let Some(reference) = Reference::decode(stored) {
+            let kv = kv.with_api(kv.api().clone().patient_in_transfers());
             return match kv.download(map, key.as_bytes(), &reference).await {
                 Err(TransferError::Node(error)) if is_ordinary(&error) => Ok(Self::Stored),
                 Err(TransferError::Node(error)) => Err(withheld(error)),

@@ -58,6 +58,7 @@ pub async fn run(api: &Api, args: KvExportArgs) -> Result<Report> {
         CliError::usage("an export needs a poa or bft group")
             .hint("name one with --group; `quorate kv list MAP` gives the values of a cft group")
     })?;
+    let api = &api.clone().patient_in_transfers();
     if unproved {
         return without_proofs(api, &group, &dir, allow_gaps).await;
     }

@@ -56,6 +56,7 @@ impl Upload<'_> {
         let Self { map, key, value, readers, size } = self;
         let readers = Some(readers.as_slice()).filter(|names| !names.is_empty());
         let to = Destination { map, key: key.as_bytes(), readers };
+        let kv = kv.with_api(kv.api().clone().patient_in_transfers());
         let uploader = match once {
             Once::None => kv.uploader(),
             Once::Drawn(key) => kv.uploader().new_idempotency_key(key),

@@ -148,7 +148,7 @@ impl Api {
         query.push(format!("ticket={}", rand::random::<u32>()));
         let path = format!("/api/v1/group/{group}/export?{}", query.join("&"));
         let answer = Some(Answer::open(self, &path).await?);
-        let api = self.clone().patient_by_default();
+        let api = self.in_transfer();
         let records = Records { api, path, answer, place: Place::default(), has_ended: false };
         let body = Body { runtime: Handle::current(), records, record: Cursor::default() };
         Ok(Box::new(BufReader::new(body)))

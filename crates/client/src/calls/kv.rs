@@ -111,6 +111,12 @@ impl KvApi {
         Self { api: api.patient_by_default(), root }
     }
 
+    /// The same group through another [`Api`], such as one with another patience.
+    #[must_use]
+    pub fn with_api(&self, api: Api) -> Self {
+        Self { api: api.patient_by_default(), root: self.root.clone() }
+    }
+
     /// The node's API.
     #[must_use]
     pub const fn api(&self) -> &Api {

@@ -11,16 +11,24 @@ const FIRST_PAUSE: Duration = Duration::from_millis(20);
 /// The longest pause, which is what a node asks for in `Retry-After`.
 const LAST_PAUSE: Duration = Duration::from_secs(1);
 
+/// For how long a client repeats a request.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Patience {
+    For(Duration),
+    /// See [`Api::patient_in_transfers`](super::Api::patient_in_transfers).
+    InTransfers,
+}
+
 /// The attempts of one request. The caller passes each error to [`Retry::after`], and tries again if that succeeds.
 pub(crate) struct Retry {
-    patience: Duration,
+    patience: Patience,
     /// The patience counts from here, because a large transfer may have taken longer than that before it failed.
     first_failure: Option<Instant>,
     pause: Duration,
 }
 
 impl Retry {
-    pub(super) const fn new(patience: Duration) -> Self {
+    pub(super) const fn new(patience: Patience) -> Self {
         Self { patience, first_failure: None, pause: FIRST_PAUSE }
     }
 
@@ -31,17 +39,22 @@ impl Retry {
 
     /// How much of the patience is left.
     pub(crate) fn left(&self) -> Duration {
-        self.patience.saturating_sub(self.first_failure.map_or(Duration::ZERO, |at| at.elapsed()))
+        let whole = match self.patience {
+            Patience::For(time) => time,
+            Patience::InTransfers => FIRST_PAUSE,
+        };
+        whole.saturating_sub(self.first_failure.map_or(Duration::ZERO, |at| at.elapsed()))
     }
 
     /// Whether another attempt follows this error.
     pub(crate) fn follows(&self, error: &ApiError) -> bool {
-        error.may_pass() && !self.left().is_zero()
+        let is_final = matches!(self.patience, Patience::InTransfers) && error.status().is_some();
+        error.may_pass() && !is_final && !self.left().is_zero()
     }
 
     /// Waits until the next attempt is due, or gives the error back if none follows.
     pub(crate) async fn after(&mut self, error: ApiError) -> Result<(), ApiError> {
-        if error.may_pass() { self.pause(error).await } else { Err(error) }
+        if self.follows(&error) { self.pause(error).await } else { Err(error) }
     }
 
     /// As [`Self::after`], for any error that the caller knows how to overcome.

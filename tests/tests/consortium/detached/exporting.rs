@@ -64,6 +64,13 @@ async fn a_cut_export_resumes_with_its_block_and_within_a_file() {
     assert!(contents(&firms, "out/files") == files);
     firms.at("p1", "verify out");
 
+    gateway
+        .plan([("/export", Fault::CutAnswer(MIB as u64)), ("/export", Fault::Status(502, None))]);
+    let mut export = firms.command("p1", &format!("kv export again --api {}", gateway.api().url()));
+    let output = tokio::task::spawn_blocking(move || export.output()).await.expect("no panic");
+    output.expect("it starts").succeeded();
+    assert!(gateway.has_applied_all());
+
     for (query, status) in [("ticket=1&records=1", 404), ("records=1", 400), ("ticket=x", 400)] {
         let path = format!("/api/v1/group/{}/export?{query}", firms.id);
         let refused = gateway.api().get::<Value>(&path).await.expect_err("nothing resumes");

@@ -98,7 +98,7 @@ impl Body {
                 taken.extend_from_slice(
                     &self.rest.split_to(self.rest.len().min(length - taken.len())),
                 );
-                retry.renew();
+                retry = self.api.retry();
             } else if let Err(error) = self.receive().await {
                 if error.code() == Some("StillFetching") && began.elapsed() < self.limit {
                     retry.renew();
@@ -119,6 +119,7 @@ impl Body {
             // A range also tells the node that this client asks again, so that no request stays silent for long.
             let response =
                 self.api.download_from(&self.path, Some(self.received), self.limit).await?;
+            self.api = self.api.in_transfer();
             // A node of release 0.5.0 ignores the range. Bytes of another range would fail the check of their piece.
             let is_range = response.status() == StatusCode::PARTIAL_CONTENT;
             (response, if is_range { self.received } else { 0 })

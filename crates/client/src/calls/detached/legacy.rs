@@ -50,7 +50,7 @@ pub(super) async fn upload(
     let question = format!("{path}&size={}", source.size().unwrap_or_default());
     kv.api().call(Method::GET, &question, Vec::new(), &headers).await?;
     let limit = time_for(source.size().unwrap_or(MAX_DETACHED_VALUE));
-    let mut retry = kv.api().retry();
+    let mut retry = kv.api().in_transfer().retry();
     loop {
         let (parts, body) = mpsc::channel(2);
         let request = kv.api().put_stream(&path, reqwest::Body::wrap(Piped(body)), &headers, limit);

@@ -89,7 +89,7 @@ impl Session {
             }
         };
         let path = format!("{base}/{}", escape(&id));
-        Ok(Some(Self { api: kv.api().clone(), path, has_ended: false }))
+        Ok(Some(Self { api: kv.api().in_transfer(), path, has_ended: false }))
     }
 
     /// Sends all bytes, and waits until the node has passed them on.

@@ -144,6 +144,10 @@ impl Source {
             self.window.drain(..(offset - self.start) as usize);
             self.start = offset;
         }
+        // A window that grew by doubling would take twice the memory.
+        let kept = if self.file.is_some() { 0 } else { MAX_KEPT_UPLOAD };
+        self.window
+            .reserve_exact((kept + MAX_UPLOAD_PART + CHUNK).saturating_sub(self.window.len()));
         timeout(LINGER, self.fill(offset + most as u64)).await.unwrap_or(Ok(()))?;
         let rest = &self.window[(offset - self.start) as usize..];
         Ok(match &self.hashes {

@@ -161,9 +161,10 @@ impl Uploader {
         let key = self.key();
         let is_patient = !self.kv.api().retry().left().is_zero();
         let mut restarts_left = if is_patient { MAX_UPLOAD_RESTARTS } else { 0 };
+        let mut kv = self.kv.clone();
         loop {
-            let Some(session) = Session::create(&self.kv, to, source.size(), &key).await? else {
-                return legacy::upload(&self.kv, to, source, &key, &*self.observer).await;
+            let Some(session) = Session::create(&kv, to, source.size(), &key).await? else {
+                return legacy::upload(&kv, to, source, &key, &*self.observer).await;
             };
             match session.run(source, &*self.observer).await {
                 Err(TransferError::Node(error))
@@ -172,6 +173,7 @@ impl Uploader {
                         && source.rewind() =>
                 {
                     restarts_left -= 1;
+                    kv = kv.with_api(kv.api().in_transfer());
                 }
                 outcome => return outcome,
             }
