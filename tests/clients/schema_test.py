@@ -38,6 +38,11 @@ missing_required_header.expected-statuses = ["4xx"]
 include-path-regex = '^/api/v1/group/\\{{gid\\}}/(app|node)/'
 enabled = false
 
+# Schemathesis makes up no bodies with the media type of tus. The fuzz target `resuming` sends them.
+[[operations]]
+include-name = "PATCH /app/resumable/{{upload}}"
+phases.fuzzing.enabled = false
+
 # Otherwise the answer does not end.
 [[operations]]
 include-path = "/api/v1/group/{{gid}}/stream"
