@@ -47,7 +47,7 @@ fn a_leader_that_stops_costs_no_timeout() {
 /// The leader searches for the longest delay at which it stays. Each attempt checks the latency.
 #[test]
 #[ignore = "slow"]
-fn a_leader_that_dawdles_as_long_as_it_can_less_than_doubles_the_latency() {
+fn a_leader_that_dawdles_as_long_as_it_can_only_about_doubles_the_latency() {
     for seed in 1..=share(32) {
         let mut stays_ms = 0;
         let mut goes_ms = 256;

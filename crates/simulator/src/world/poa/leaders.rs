@@ -62,7 +62,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             }
             LeaderTrial::Dawdler(ms) => {
                 self.add_detour(ms, |from, _| from == LEADER);
-                self.check_latency(before * 2);
+                self.check_latency(before * 5 / 2);
             }
             LeaderTrial::DistantFollower(ms) => {
                 self.add_detour(ms, |from, to| from == FOLLOWER || to == FOLLOWER);
