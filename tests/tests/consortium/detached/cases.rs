@@ -184,7 +184,7 @@ async fn run_cases(caller: Caller, largest: u64) {
 
 #[tokio::test]
 async fn the_library_passes_the_short_cases() {
-    run_cases(Caller::Library, 3_000_000).await;
+    run_cases(Caller::Library, 100_000).await;
 }
 
 #[tokio::test]

@@ -71,10 +71,14 @@ async fn a_cut_export_resumes_with_its_block_and_within_a_file() {
     output.expect("it starts").succeeded();
     assert!(gateway.has_applied_all());
 
-    for (query, status) in [("ticket=1&records=1", 404), ("records=1", 400), ("ticket=x", 400)] {
+    for (query, words) in [
+        ("ticket=1&records=1", "cannot resume"),
+        ("records=1", "need a ticket"),
+        ("ticket=x", "no number"),
+    ] {
         let path = format!("/api/v1/group/{}/export?{query}", firms.id);
         let refused = gateway.api().get::<Value>(&path).await.expect_err("nothing resumes");
-        assert_eq!(refused.status(), Some(status), "{query}");
+        assert!(refused.to_string().contains(words), "{query}: {refused}");
     }
 }
 
