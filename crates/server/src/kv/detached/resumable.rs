@@ -176,5 +176,7 @@ async fn complete(
     }
     let upload = session.upload.turn().await.complete(stated, POLL).await?.map(shown);
     let status = if upload.is_some() { StatusCode::OK } else { StatusCode::ACCEPTED };
-    Ok((status, Json(Progress { copied: session.upload.copied(), upload })))
+    // The count of a transfer stops before the last piece, and a value without other readers has no transfer.
+    let copied = if upload.is_some() { stated.size } else { session.upload.copied() };
+    Ok((status, Json(Progress { copied, upload })))
 }
