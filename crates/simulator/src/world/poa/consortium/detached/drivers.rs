@@ -128,7 +128,8 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.check_reserve(node, &usage);
         outputs.into_iter().for_each(|output| self.take_output(node, output));
         if let Some(time) = wake_at {
-            self.wake_driver(node, time.as_micros() as u64);
+            // A driver that woke before its time would ask for the same time for ever.
+            self.wake_driver(node, time.as_nanos().div_ceil(1_000) as u64);
         }
     }
 
