@@ -19,8 +19,8 @@ use quorate_ledger::mutants::{Mutant, mutated};
 
 use crate::limits::STATUS_ANSWER_MS;
 
-/// Few enough blocks for a verdict on a group with one caller.
-const WINDOW_BLOCKS: u32 = 4;
+/// One block beside the worst. More would put off the verdict on a leader whose blocks take seconds.
+const WINDOW_BLOCKS: u32 = 2;
 /// A verdict needs four windows, so a leader outlasts a disturbance of some seconds.
 const WINDOW_MS: u64 = 3_000;
 /// The pause that a commit of the state's file or a slow sync causes now and then, in milliseconds.
