@@ -41,6 +41,8 @@ pub(crate) struct Flow {
     trxs_until: Time,
     /// FLW-3.
     leader_until: Time,
+    /// JDG-1.
+    congested_until: Time,
     /// FLW-4.
     repeats_until: Time,
     /// FLW-5.
@@ -89,6 +91,9 @@ impl Flow {
         if is_leader_late || (leads && late >= self.one_correct) {
             self.leader_until = now.after(AFTER_LATE_MS);
         }
+        if late >= self.one_correct {
+            self.congested_until = now.after(RESEND_MS);
+        }
         if late > 0 {
             self.repeats_until = now.after(AFTER_LATE_MS);
         }
@@ -127,6 +132,11 @@ impl Flow {
     pub(crate) fn holds_trxs(&self, now: Time) -> Option<u64> {
         let sending_ms = || self.of_one_correct(|link| Some(link.sending_ms)).unwrap_or(0);
         (now < self.trxs_until).then(|| RESEND_MAX_MS.saturating_add(sending_ms()))
+    }
+
+    /// JDG-1: whether the links to `f + 1` producers have just been late, which faulty producers alone cannot cause.
+    pub(crate) fn is_congested(&self, now: Time) -> bool {
+        now < self.congested_until
     }
 
     /// FLW-2: in how many milliseconds a client should try again, if the links have no room.

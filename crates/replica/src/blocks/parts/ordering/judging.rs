@@ -6,7 +6,7 @@
 //!
 //! | line | rule |
 //! |---|---|
-//! | JDG-1 | A follower notes when trxs enter its pool, for a sample of [`WATCHED_BYTES_PER_MS`]. It leaves out the leader's trxs, and those above [`MAX_WATCHED_BYTES`]. An own trx counts from the time at which it has reached the others. |
+//! | JDG-1 | A follower notes when trxs enter its pool, for a sample of [`WATCHED_BYTES_PER_MS`]. It leaves out the leader's trxs, and those above [`MAX_WATCHED_BYTES`]. An own trx counts from the time at which it has reached the others. It drops the sample while its links to `f + 1` producers are late: votes overtake trxs there, so every leader would look slow. |
 //! | JDG-2 | The leader's *share* of a block is the longer of two waits that end with the proposal. The first begins when a trx waits, the block before is certified, and the leader's wait for callers (RHY-4) is over. The second begins with the oldest trx that the block leaves out, unless the block is half full. Under a correct leader neither exceeds a round trip and a sync, however the epochs overlap. |
 //! | JDG-8 | While the leader is slow, the follower says STOP in each epoch (DIS-1). |
 //! | JDG-9 | A follower forwards its oldest trx to the leader, once, if it is another node's and blocks overtake it or no proposal comes for [`FORWARD_AFTER_MS`]. Otherwise a member could depose any leader by giving trxs only to the followers (PCM-1, PCM-5). |
@@ -79,6 +79,10 @@ impl Observed {
         let dropped = self.watched.iter().take_while(|(_, id)| pool.get(id).is_none()).count();
         self.watched.drain(..dropped);
         let place = std::mem::replace(&mut self.place, pool.last_place());
+        if flow.is_congested(now) {
+            self.watched.clear();
+            return None;
+        }
         if now < self.next_sample || self.watched.len() == MAX_WATCHED_TRXS {
             return None;
         }
