@@ -113,6 +113,9 @@ def reset_long_connections(firm: Firm) -> None:
         for link in ("lo", "eth0")
     )
     firm.run(f"nft 'table inet resets {{ chain output {{ type filter hook output priority 0; {rules}}}; }}'")
+    # The kernel counts only the bytes of connections that are newer than the rule.
+    firm.restart()
+    firm.repeat("quorate group status trade --strict", "can vote now: 4 of 4")
 
 
 def resets(firm: Firm) -> list[int]:
