@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use quorate_crypto::hash::Digest;
 use quorate_ledger::governance::detached::Series;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
@@ -48,38 +47,41 @@ pub async fn first_permit(
 /// The series of a value, and the number that follows from its idempotency key.
 type AttemptId = (Series, u64);
 
-#[derive(Clone, Copy)]
-struct Attempt {
-    size: u64,
-    /// `None` if not all bytes have arrived.
-    digest: Option<Digest>,
-}
-
-/// The uploads with an idempotency key that have not succeeded. The store keeps nothing of a failed upload, but
-/// that is the one which a caller repeats, perhaps from a stream that the first attempt has used up.
+/// The uploads with an idempotency key that have not succeeded, each with the least size of its repetition.
+///
+/// A caller may repeat a failed upload from a source that the attempt has used up, and so send only that source's rest.
+/// Other bytes alone are no sign of that: a program may make its document anew, with a new time or nonce.
 #[derive(Default)]
 pub struct Attempts {
-    recent: BTreeMap<AttemptId, Attempt>,
+    recent: BTreeMap<AttemptId, u64>,
     /// What `recent` had when it was last full.
-    older: BTreeMap<AttemptId, Attempt>,
+    older: BTreeMap<AttemptId, u64>,
 }
 
 impl Attempts {
-    /// Records an attempt, unless an earlier one had other bytes.
-    pub fn note(&mut self, id: AttemptId, size: u64, digest: Option<Digest>) -> Result<()> {
-        let earlier = self.recent.get(&id).or_else(|| self.older.get(&id)).copied();
-        let earlier = earlier.unwrap_or(Attempt { size, digest });
-        if earlier.size != size || earlier.digest.zip(digest).is_some_and(|(old, new)| old != new) {
+    /// Refuses a size that the rest of the last attempt's source can have.
+    pub fn check(&self, id: AttemptId, size: u64) -> Result<()> {
+        let least = self.recent.get(&id).or_else(|| self.older.get(&id));
+        if least.is_some_and(|least| size < *least) {
             return Err(DetachedError::KeyReused);
         }
-        if self.recent.len() >= MAX_UPLOAD_ATTEMPTS {
-            self.older = std::mem::take(&mut self.recent);
-        }
-        self.recent.insert(id, Attempt { size, digest: earlier.digest.or(digest) });
         Ok(())
     }
 
-    /// Forgets an attempt whose value the store now has, so that no digest outlasts the value's erasure.
+    /// Notes the size that an attempt has stated. If it breaks off, the rest of its source is shorter.
+    pub fn stated(&mut self, id: AttemptId, size: u64) {
+        if self.recent.len() >= MAX_UPLOAD_ATTEMPTS {
+            self.older = std::mem::take(&mut self.recent);
+        }
+        self.recent.insert(id, size);
+    }
+
+    /// Notes that all bytes of an attempt have arrived, so the rest of its source is empty.
+    pub fn arrived(&mut self, id: AttemptId, size: u64) {
+        self.stated(id, size.min(1));
+    }
+
+    /// Forgets an attempt whose value the store now has.
     pub fn forget(&mut self, id: AttemptId) {
         self.recent.remove(&id);
         self.older.remove(&id);
@@ -95,28 +97,25 @@ mod tests {
     }
 
     #[test]
-    fn a_repetition_must_fit_all_that_earlier_attempts_have_shown() {
+    fn a_repetition_is_refused_only_if_it_can_be_the_rest_of_a_source() {
+        let taken =
+            |attempts: &Attempts| [0, 4, 5, 6].map(|size| attempts.check(id(1), size).is_ok());
         let mut attempts = Attempts::default();
-        for (size, digest, fits) in [
-            (5, None, true),
-            (0, None, false),
-            (5, Some(1), true),
-            (5, None, true),
-            (5, Some(2), false),
-            (5, Some(1), true),
-        ] {
-            let noted = attempts.note(id(1), size, digest.map(|byte| Digest([byte; 32])));
-            assert_eq!(noted.is_ok(), fits, "{size} {digest:?}");
-        }
+        attempts.stated(id(1), 5);
+        assert_eq!(taken(&attempts), [false, false, true, true]);
+        attempts.arrived(id(1), 5);
+        assert_eq!(taken(&attempts), [false, true, true, true]);
+        attempts.forget(id(1));
+        assert_eq!(taken(&attempts), [true; 4]);
     }
 
     #[test]
     fn only_the_oldest_attempts_are_forgotten() {
         let mut attempts = Attempts::default();
         for number in 0..=2 * MAX_UPLOAD_ATTEMPTS {
-            attempts.note(id(number), 5, None).expect("a new key");
+            attempts.stated(id(number), 5);
         }
-        assert!(attempts.note(id(MAX_UPLOAD_ATTEMPTS), 0, None).is_err());
-        assert!(attempts.note(id(0), 0, None).is_ok());
+        assert!(attempts.check(id(MAX_UPLOAD_ATTEMPTS), 0).is_err());
+        assert!(attempts.check(id(0), 0).is_ok());
     }
 }

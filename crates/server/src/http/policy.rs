@@ -10,6 +10,7 @@ use quorate_replica::kv::{Code, Error};
 use super::access::Authorization;
 use super::group::{Store, hosted};
 use super::headers::{IDEMPOTENCY, SESSION};
+use super::range;
 use super::refusal::Refusal;
 use super::route::{Endpoint, Field, Manner};
 use super::terms::{pairs, parameter, terms_of, wrong_header};
@@ -229,7 +230,9 @@ fn require_plain_body(parts: &Parts) -> Result<(), Refusal> {
     for (name, value) in &parts.headers {
         let is = |word: &str| value.as_bytes().eq_ignore_ascii_case(word.as_bytes());
         let (status, hint) = match name.as_str() {
-            "content-range" => (StatusCode::BAD_REQUEST, RESUME),
+            "content-range" if !range::is_whole_body(&parts.headers, value) => {
+                (StatusCode::BAD_REQUEST, RESUME)
+            }
             "upload-offset" if parts.method == Method::PUT => (StatusCode::BAD_REQUEST, RESUME),
             // Some libraries name the character set here.
             "content-encoding" if !is("identity") && !is("utf-8") => {

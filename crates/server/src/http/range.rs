@@ -1,4 +1,4 @@
-//! The headers `Range` and `If-Range` of RFC 9110.
+//! The headers `Range`, `If-Range` and `Content-Range` of RFC 9110.
 
 use std::ops::Range;
 
@@ -32,6 +32,12 @@ pub fn content_range(part: &Range<u64>, length: u64) -> String {
     } else {
         format!("bytes {}-{}/{length}", part.start, part.end - 1)
     }
+}
+
+/// Whether a request's `Content-Range` says that its body is the whole value, as that of `curl -C - -T` does.
+pub fn is_whole_body(headers: &HeaderMap, stated: &HeaderValue) -> bool {
+    let length = headers.get(header::CONTENT_LENGTH).and_then(|it| decimal(it.to_str().ok()?));
+    length.is_some_and(|length| stated.as_bytes() == content_range(&(0..length), length).as_bytes())
 }
 
 #[cfg(test)]

@@ -121,7 +121,7 @@ fn destination(query: &str, fields: &[Field]) -> Result<Destination, Refusal> {
     Ok(Destination { map, key, readers })
 }
 
-/// Begins an upload, which has exactly this size if the request states one.
+/// Begins an upload, and checks that the node has room for the size that the request states.
 async fn begin(
     store: &Store,
     to: Destination,
@@ -129,11 +129,7 @@ async fn begin(
     parts: &Parts,
 ) -> Result<detached::Upload, Refusal> {
     let key = idempotency_key(&parts.headers)?;
-    let mut upload = store.upload(to, size.unwrap_or_default(), key.as_deref()).await?;
-    if let Some(size) = size {
-        upload.set_size(size)?;
-    }
-    Ok(upload)
+    Ok(store.upload(to, size.unwrap_or_default(), key.as_deref()).await?)
 }
 
 /// The next bytes of a request's body; `None` at its end.
@@ -151,12 +147,13 @@ async fn next_part(parts: &Parts, body: &mut Body) -> Result<Option<body::Bytes>
 async fn receive(
     ctx: &Context,
     store: &Store,
-    to: Destination,
+    mut upload: detached::Upload,
     parts: &Parts,
     mut body: Body,
 ) -> Result<Uploaded, Refusal> {
-    let size = body.size_hint().exact();
-    let mut upload = begin(store, to, size, parts).await?;
+    if let Some(size) = body.size_hint().exact() {
+        upload.set_size(size)?;
+    }
     while let Some(part) = next_part(parts, &mut body).await? {
         upload.write(&part).await?;
     }
@@ -174,7 +171,8 @@ async fn write(State(ctx): State<Context>, store: Store, request: Request) -> Se
     let op = |value| conditional(&parts, Arc::from(&*to.map), to.key.clone(), value);
     // Mistakes in the request must show before the body is read.
     let (terms, _) = (terms_of(&store, &parts)?, op(None)?);
-    let uploaded = receive(&ctx, &store, to.clone(), &parts, body).await?;
+    let upload = begin(&store, to.clone(), body.size_hint().exact(), &parts).await?;
+    let uploaded = receive(&ctx, &store, upload, &parts, body).await?;
     let put = op(Some(uploaded.reference.encode().as_bytes().into()))?;
     Ok(written(&store.call(terms.transaction(&store, vec![put])?).await?, None))
 }
@@ -193,7 +191,10 @@ async fn upload(
 ) -> Result<Json<Upload>, Refusal> {
     let (parts, body) = request.into_parts();
     let to = destination(query_of(&parts), UPLOAD)?;
-    Ok(Json(shown(receive(&ctx, &store, to, &parts, body).await?)))
+    let mut upload = begin(&store, to, body.size_hint().exact(), &parts).await?;
+    // Clients of release 0.5.0 send each value of a write here with the write's idempotency key, also two for one key.
+    upload.allow_further_value();
+    Ok(Json(shown(receive(&ctx, &store, upload, &parts, body).await?)))
 }
 
 /// One of several values to upload.

@@ -1,5 +1,6 @@
 //! Resumable uploads, ranges and the callers' shares, in a consortium of one node.
 
+mod compatibility;
 mod downloads;
 
 use std::net::SocketAddr;
@@ -263,7 +264,7 @@ async fn headers_that_the_node_cannot_obey_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_idempotency_key_has_the_same_bytes_on_every_path() {
+async fn an_idempotency_key_keeps_its_reference_and_refuses_other_bytes() {
     const REUSED: &str = "409 IdempotencyKeyReused";
     const PUT: &str = "PUT uploads?map=files&key=a";
     let (host, shop) = start(Limits::default()).await;
@@ -279,7 +280,7 @@ async fn an_idempotency_key_has_the_same_bytes_on_every_path() {
         shop.append(&upload, 0, bytes.clone()).await;
         assert_eq!(parsed(&shop.complete(&upload, by_pieces(&bytes)).await)["upload"], first);
         for other in [Vec::new(), vec![b'y'; size]] {
-            assert_eq!(outcome(&shop.send(PUT, &[key], other.clone()).await), REUSED);
+            assert_eq!(outcome(&shop.send(WRITE, &[key], other.clone()).await), REUSED);
             let upload = shop.create(&[key, DEFERRED]).await;
             shop.append(&upload, 0, other.clone()).await;
             assert_eq!(outcome(&shop.complete(&upload, by_pieces(&other)).await), REUSED);

@@ -81,6 +81,40 @@ async fn an_upload_waits_for_its_reader_and_its_key_outlasts_a_restart() {
 
 #[tokio::test]
 #[ignore = "slow"]
+async fn after_a_failed_upload_a_program_may_make_its_document_anew() {
+    let mut firms = Consortium::found(1, 2).await;
+    firms.admit("p2", "writer").await;
+    firms.net.kill("p2");
+    let failed = answer(request(&firms, "p1", Method::PUT, WRITE).body("made at 9:59.75")).await;
+    assert_eq!(failed["error"]["code"], "NotCopied", "{failed}");
+    firms.net.restart("p2").await;
+    firms.at("p2", &format!("kv put orders 1 ordered {PATIENT}"));
+    refuses_other_bytes(&firms, "p1", 0).await;
+    let written = answer(request(&firms, "p1", Method::PUT, WRITE).body("made at 10:00")).await;
+    assert_eq!(written["status"], "Committed", "{written}");
+    firms.gives("p1", "a", b"made at 10:00");
+    firms.net.stop().await;
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn the_token_of_another_member_begins_no_upload() {
+    let mut firms = Consortium::found(1, 2).await;
+    firms.admit("p2", "writer").await;
+    for (name, member, status) in [("alice", "Alice GmbH", 201), ("bob", "Bob Ltd", 403)] {
+        let line =
+            format!("token create --name {name} --role post --for-group trade --member '{member}'");
+        let token = firms.at("p1", &line);
+        let create = request(&firms, "p1", Method::POST, "resumable?map=files&key=a")
+            .header(tus::LENGTH, MIB)
+            .bearer_auth(field(&token, "token"));
+        assert_eq!(create.send().await.expect("an answer").status(), status, "{member}");
+    }
+    firms.net.stop().await;
+}
+
+#[tokio::test]
+#[ignore = "slow"]
 async fn the_requests_of_the_reference_work() {
     let firms = Consortium::found(3, 3).await;
     let printed = super::super::rules::run_page(&firms, "docs/reference/transfers.md");

@@ -1,6 +1,5 @@
 //! Recognises a repeated upload by its idempotency key. The same bytes get the same reference, and others are refused.
 
-use quorate_client::answers::detached::Completion;
 use quorate_crypto::hash::Hasher;
 use quorate_ledger::encoding::ids::TrxId;
 use quorate_ledger::governance::detached::{Blob, BlobId, Series};
@@ -19,6 +18,8 @@ pub struct Request {
     pub number: u64,
     /// Follows from the key as it was sent and the value's place, as in the records of release 0.5.0.
     as_sent: u64,
+    /// Whether other bytes under this number can be a further value of the same write.
+    pub may_be_further: bool,
 }
 
 impl Request {
@@ -32,6 +33,7 @@ impl Request {
             series,
             number: key.map_or(0, |key| number(TrxId::open_key_for(key).as_bytes(), rank)),
             as_sent: key.map_or(0, |key| number(key, place)),
+            may_be_further: false,
         }
     }
 
@@ -41,16 +43,26 @@ impl Request {
         numbers.flat_map(|number| store.requested(self.series, number)).collect()
     }
 
-    /// Refuses another size than that of earlier attempts, before the caller sends the bytes.
+    /// Refuses bytes that differ from a stored value, unless they can be a further one. A used source gives no bytes.
+    fn check_further(self, size: u64) -> Result<()> {
+        if self.may_be_further && size > 0 { Ok(()) } else { Err(DetachedError::KeyReused) }
+    }
+
+    /// Refuses a size that does not fit the earlier attempts, before the caller sends the bytes.
     pub fn check_size(self, handle: &Handle, size: u64) -> Result<()> {
-        let stored = self.stored(&handle.machine_now()?.store);
-        if self.number == 0 || stored.iter().any(|id| id.size == size) {
+        if self.number == 0 {
             return Ok(());
         }
-        if !stored.is_empty() {
-            return Err(DetachedError::KeyReused);
+        let stored = self.stored(&handle.machine_now()?.store);
+        let mut attempts = handle.callers.attempts.lock();
+        if stored.iter().all(|id| id.size != size) {
+            if !stored.is_empty() {
+                self.check_further(size)?;
+            }
+            attempts.check((self.series, self.number), size)?;
         }
-        handle.callers.attempts.lock().note((self.series, self.number), size, None)
+        attempts.stated((self.series, self.number), size);
+        Ok(())
     }
 
     /// The earlier upload that `blob` repeats. Its write must get the same reference, and so the same salt.
@@ -78,11 +90,13 @@ impl Request {
                 return Ok(Some(earlier));
             }
         }
+        let size = blob.manifest.size();
         if has_other_bytes {
-            return Err(DetachedError::KeyReused);
+            self.check_further(size)?;
         }
-        let Completion { size, pieces_sha256, .. } = Completion::of(&blob.manifest);
-        handle.callers.attempts.lock().note((self.series, self.number), size, pieces_sha256)?;
+        let mut attempts = handle.callers.attempts.lock();
+        attempts.check((self.series, self.number), size)?;
+        attempts.arrived((self.series, self.number), size);
         Ok(None)
     }
 

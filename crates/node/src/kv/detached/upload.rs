@@ -1,5 +1,6 @@
 //! Takes the bytes of a detached value from a caller.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
@@ -27,7 +28,6 @@ pub fn require_size(stated: u64, found: u64) -> Result<(), DetachedError> {
 pub struct Upload {
     uploader: Uploader,
     to: Destination,
-    key: Option<Vec<u8>>,
     request: Request,
     /// The name of the caller's share.
     share: String,
@@ -54,6 +54,12 @@ impl Upload {
     pub fn room(&self) -> Room {
         let (state, account) = (self.uploader.context.state(), &self.uploader.context.account);
         Room { usage: detached::usage(state, account), quota: detached::quota(state, account) }
+    }
+
+    /// Takes other bytes under a known idempotency key for a further value of the same write, unless they can be the rest
+    /// of a used source. The group still does only one write with that key.
+    pub fn allow_further_value(&mut self) {
+        self.request.may_be_further = true;
     }
 
     /// States the exact size. The upload then refuses further bytes, and does not end with fewer.
@@ -185,8 +191,8 @@ impl Upload {
         }
         // After a failed adoption the empty buffer must not pass for the value.
         require_size(self.received, self.piece.len() as u64)?;
-        let values = vec![(self.to.clone(), self.piece.clone())];
-        Ok(self.uploader.small(values, self.key.as_deref()).await?.remove(0))
+        let values = vec![(self.to.clone(), self.piece.clone(), self.request)];
+        Ok(self.uploader.small(values).await?.remove(0))
     }
 }
 
@@ -209,11 +215,9 @@ impl<C: Caller> Store<C> {
         if request.stored(&uploader.machine.store).is_empty() {
             uploader.context.check_quota(size)?;
         }
-        let key = key.map(<[u8]>::to_vec);
         Ok(Upload {
             uploader,
             to,
-            key,
             request,
             share: self.caller.share(),
             place: None,
@@ -243,6 +247,14 @@ impl<C: Caller> Store<C> {
         }
         let uploader = Uploader::of(with_blocks(&self.group)?).await?;
         uploader.admit(&self.caller, values.iter().map(|(to, _)| to))?;
-        uploader.small(values, key).await
+        let mut ranks = BTreeMap::<Series, usize>::new();
+        let mut numbered = Vec::new();
+        for (place, (to, bytes)) in values.into_iter().enumerate() {
+            let series = Series::new(&to.map, &to.key, uploader.context.account);
+            let rank = ranks.entry(series).or_default();
+            numbered.push((to, bytes, Request::new(series, key, place, *rank)));
+            *rank += 1;
+        }
+        uploader.small(numbered).await
     }
 }

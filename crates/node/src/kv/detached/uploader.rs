@@ -202,16 +202,14 @@ impl Uploader {
     /// Uploads values that are not [large](detached::is_large).
     pub async fn small(
         &self,
-        values: Vec<(Destination, Vec<u8>)>,
-        key: Option<&[u8]>,
+        values: Vec<(Destination, Vec<u8>, Request)>,
     ) -> Result<Vec<Uploaded>, Error> {
         let mut audiences = BTreeMap::new();
         let mut by_readers = BTreeMap::<_, Vec<_>>::new();
         let mut uploaded = Vec::new();
         let mut requests = Vec::new();
-        let mut ranks = BTreeMap::<Series, usize>::new();
         let mut size = 0;
-        for (place, (to, bytes)) in values.into_iter().enumerate() {
+        for (to, bytes, request) in values {
             if !audiences.contains_key(&to.readers) {
                 audiences.insert(
                     to.readers.clone(),
@@ -220,9 +218,6 @@ impl Uploader {
             }
             let audience = &audiences[&to.readers];
             let blob = self.blob(&to, audience, Manifest::of(rand::random(), &bytes), bytes);
-            let rank = ranks.entry(blob.series).or_default();
-            let request = Request::new(blob.series, key, place, *rank);
-            *rank += 1;
             requests.push(request);
             let earlier =
                 request.earlier(&self.group.detached, self.context.state(), &blob).await?;

@@ -89,7 +89,10 @@ async fn create(State(ctx): State<Context>, store: Store, parts: Parts, body: By
     }
     let size = tus::size(&parts.headers)?;
     let metadata = tus::metadata(&parts.headers)?;
-    let upload = begin(&store, destination(query_of(&parts), UPLOAD)?, size, &parts).await?;
+    let mut upload = begin(&store, destination(query_of(&parts), UPLOAD)?, size, &parts).await?;
+    if let Some(size) = size {
+        upload.set_size(size)?;
+    }
     let upload = Resumable::open(upload).await?;
     let id = Session::begin(&ctx, store, upload, metadata).id.clone();
     // A relative URL stays right behind a proxy that changes the scheme, the host or the beginning of the path.

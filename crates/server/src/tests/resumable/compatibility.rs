@@ -1,0 +1,41 @@
+//! The guards against wrong bytes let the correct requests of programs for release 0.5.0 pass.
+
+use serde_json::json;
+
+use super::{READ, WRITE, file, outcome, parsed, start};
+use crate::limits::Limits;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_write_can_have_several_values_for_a_key() {
+    const PUT: &str = "PUT uploads?map=files&key=a";
+    const REUSED: &str = "409 IdempotencyKeyReused";
+    let (host, shop) = start(Limits::default()).await;
+    let key = [("idempotency-key", "order-1")];
+    let mut ops = Vec::new();
+    for size in [9, 100_000, 3] {
+        let answer = shop.send(PUT, &key, file(size)).await;
+        assert_eq!(outcome(&answer), "200");
+        let first = parsed(&answer);
+        assert_eq!(parsed(&shop.send(PUT, &key, file(size)).await), first);
+        ops.push(json!({ "op": "put", "map": "files", "key": "a", "value": first["reference"] }));
+    }
+    assert_eq!(outcome(&shop.send(PUT, &key, ()).await), REUSED);
+    for (ops, expected) in [(&ops[..], "200"), (&ops[..1], REUSED)] {
+        let body = json!({ "ops": ops }).to_string();
+        assert_eq!(outcome(&shop.send("POST batch?wait=committed", &key, body).await), expected);
+    }
+    assert_eq!(shop.send(READ, &[], ()).await.into_body(), file(3));
+    host.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_put_may_state_that_it_has_the_whole_value() {
+    let (host, shop) = start(Limits::default()).await;
+    for line in [WRITE, "PUT kv/notes/a?wait=committed"] {
+        for (range, status) in [("bytes 0-3/4", 200), ("bytes 0-3/8", 400), ("bytes 0-7/8", 400)] {
+            let headers = [("content-length", "4"), ("content-range", range)];
+            assert_eq!(shop.send(line, &headers, "text").await.status(), status, "{line} {range}");
+        }
+    }
+    host.stop().await;
+}
