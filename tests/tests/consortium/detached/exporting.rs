@@ -74,7 +74,7 @@ async fn a_cut_export_resumes_with_its_block_and_within_a_file() {
     for (query, words) in [
         ("ticket=1&records=1", "cannot resume"),
         ("records=1", "need a ticket"),
-        ("ticket=x", "no number"),
+        ("ticket=4294967296", "too large"),
     ] {
         let path = format!("/api/v1/group/{}/export?{query}", firms.id);
         let refused = gateway.api().get::<Value>(&path).await.expect_err("nothing resumes");
