@@ -13,9 +13,10 @@ use quorate_ledger::governance::detached::{
 };
 use quorate_node::config::Secret;
 use quorate_node::keystore::Keystore;
-use quorate_p2p::{Delivery, Network, Settings};
+use quorate_p2p::{Delivery, Network, Settings, Transfer};
 use quorate_replica::detached::wire::{Refusal, Reply, Request, Row};
 use quorate_tests::prelude::*;
+use tokio::sync::watch;
 
 use super::super::firms::{Consortium, PATIENT, field};
 use super::{FOR_BOB, MIB, random};
@@ -248,5 +249,54 @@ async fn a_reader_asks_only_for_the_pieces_that_it_lacks_after_a_cut_and_a_kill(
         let rest = Some(Vec::from_iter(number + 1..3));
         wait_for("the stored piece", lacking, |pieces| *pieces == rest).await;
     }
+    firms.net.stop().await;
+}
+
+/// Gives the header of a value at once, and its only piece when the test sends that.
+async fn serve_late(
+    mut transfer: Transfer,
+    header: Vec<u8>,
+    mut piece: watch::Receiver<Vec<u8>>,
+) -> Option<()> {
+    loop {
+        let message = transfer.receive(MIB).await.ok()?;
+        let (_, request) = Request::decode(&message).expect("a request");
+        let answer = match request {
+            Request::Fetch(_) => header.clone(),
+            Request::Pieces(..) => piece.wait_for(|it| !it.is_empty()).await.ok()?.clone(),
+            _ => return None,
+        };
+        transfer.send(&answer).await.ok()?;
+    }
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_request_for_a_range_hears_that_the_node_is_still_fetching() {
+    let mut firms = Consortium::found(1, 2).await;
+    firms.admit("p2", "writer").await;
+    let bytes = random(MIB);
+    firms.attach("p1", "plan", &bytes, FOR_BOB);
+    let bob = Own::instead_of(&mut firms, "p2").await;
+    let header = bob.ask(&Request::Fetch(vec![bob.row(&firms, "plan")])).await.expect("a header");
+    let (give, piece) = watch::channel(Vec::new());
+    tokio::spawn(async move {
+        while let Some((_, transfer)) = bob.network.next_transfer().await {
+            tokio::spawn(serve_late(transfer, header.clone(), piece.clone()));
+        }
+    });
+    firms.net.kill("p1");
+    std::fs::remove_dir_all(firms.blob_dir("p1")).expect("Bob has the last copy");
+    firms.net.restart("p1").await;
+
+    let path = format!("/api/v1/group/{}/app/detached?map=files&key=plan", firms.id);
+    let url = format!("{}{path}", firms.net.url("p1"));
+    let range = || reqwest::Client::new().get(&url).header("range", "bytes=7-");
+    let refusal = async || answer_to(range()).await.1;
+    wait_for("the fetch", refusal, |it| it["error"]["code"] == "StillFetching").await;
+    give.send(bytes.clone()).expect("Bob's program runs");
+    let answer = range().send().await.expect("an answer");
+    assert_eq!(answer.status(), 206);
+    assert!(answer.bytes().await.expect("a body") == bytes[7..]);
     firms.net.stop().await;
 }
