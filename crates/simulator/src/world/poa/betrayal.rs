@@ -51,8 +51,9 @@ impl<C: ObservedCore> PoaWorld<C> {
                 break;
             }
             // A rush is too short to wait for the turn of any other leader than the next.
-            let among = if self.plan.rushes && roles.is_empty() { 1 } else { candidates.len() };
-            let chosen = candidates.swap_remove(self.rng.random_range(0..among));
+            let next = candidates.iter().position(|it| self.plan.rushes && self.leads_next(*it));
+            let any = self.rng.random_range(0..candidates.len());
+            let chosen = candidates.swap_remove(next.unwrap_or(any));
             let member = self.nodes[chosen].member.clone();
             self.tell(|| format!("n{chosen} betrays: {}", treason.name()));
             roles.insert(member.public(), treason);
@@ -78,6 +79,13 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
         traitor::cast(roles);
         self.record_no_traitor();
+    }
+
+    /// Whether a node leads regency 1 of the latest view of the first group.
+    fn leads_next(&self, node: usize) -> bool {
+        let view = self.play.groups[0].views.iter().max_by_key(|view| view.number);
+        let second = view.and_then(|view| view.producers.get(1));
+        second.is_some_and(|producer| producer.member == self.nodes[node].member.public())
     }
 
     /// Reads a traitor's view keys from a copy of its disk.

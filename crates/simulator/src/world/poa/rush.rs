@@ -21,19 +21,20 @@ const OVERLAP_MS: u64 = 500;
 const CROWD_EVERY: u32 = 16;
 
 impl<C: ObservedCore> PoaWorld<C> {
-    /// Starts a rush with the faults, and another one that a timed fault interrupts, if possible a crash.
-    pub(super) fn schedule_rushes(&mut self) {
+    /// Runs a rush among the traitors before the other faults begin, because these often leave a leader too few rounds
+    /// for OVL-3. Schedules its rest, and another rush that a timed fault interrupts, if possible a crash.
+    pub(super) fn rush_into_faults(&mut self) {
         if !self.plan.rushes {
             return;
         }
-        let length_ms = WARM_UP_MS + OVERLAP_MS;
-        self.distant_until = self.now + self.plan.faulty_ms * MS;
-        self.rush(0, length_ms);
-        // The owner leads first, and is never a traitor.
-        if !self.plan.traitors.is_empty() && self.clients.random_ratio(2, 3) {
-            self.in_ms(0, WorldEvent::Play(PoaEvent::Resign));
+        // A traitor is the next leader.
+        if !self.plan.traitors.is_empty() && self.clients.random_bool(0.5) {
+            self.resign_leaders();
         }
-        let later = self.plan.schedule.iter().filter(|it| it.at_ms >= length_ms + OVERLAP_MS);
+        self.run_into_rush();
+        self.distant_until = self.now + self.plan.faulty_ms * MS;
+        self.rush(0, WARM_UP_MS);
+        let later = self.plan.schedule.iter().filter(|it| it.at_ms >= 2 * WARM_UP_MS);
         let fault = later.min_by_key(|it| !matches!(it.misfortune, Fault::Crash(_)));
         if let Some(at_ms) = fault.map(|it| it.at_ms) {
             self.rush(at_ms - WARM_UP_MS, at_ms + OVERLAP_MS / 2);

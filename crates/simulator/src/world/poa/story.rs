@@ -103,6 +103,7 @@ impl<C: ObservedCore> PoaWorld<C> {
 
     pub(super) fn begin_faults(&mut self) {
         self.betray();
+        self.rush_into_faults();
         self.faulty = true;
         let gap = self.plan.faulty_ms / (self.plan.posts.max(1) as u64);
         for group in 0..self.play.groups.len() {
@@ -115,7 +116,6 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.schedule_blows();
         self.schedule_resignations();
         self.schedule_audits();
-        self.schedule_rushes();
     }
 
     pub(super) fn phases(&mut self) -> Option<u64> {
