@@ -155,6 +155,9 @@ pub struct Membership {
     pub text: String,
     /// The beginning of `text` if the publication names the table itself, so that attaching it changes nothing.
     pub direct: Option<String>,
+    /// `text` by the publication's oldest row for the table or a table above it, where `text` prefers the table's own.
+    /// An entry has this text if the table's own row is newer than the entry, or if release 0.5.0 has written it.
+    inherited: String,
 }
 
 impl Membership {
@@ -162,7 +165,9 @@ impl Membership {
     #[must_use]
     pub fn continues(&self, recorded: &str) -> bool {
         let begins = |direct: &String| format!("{recorded}.").starts_with(&format!("{direct}."));
-        recorded == self.text || self.direct.as_ref().is_some_and(begins)
+        recorded == self.text
+            || recorded == self.inherited
+            || self.direct.as_ref().is_some_and(begins)
     }
 }
 
@@ -228,17 +233,28 @@ impl Database {
                 and (puballtables or c.oid in (select prrelid from r) or relnamespace in (select pnnspid from s))), \
              below (o, is_top) as (select oid, true from named union select inhrelid, false from below \
                 join pg_inherits on inhparent = o join pg_class k on k.oid = inhrelid and k.relispartition) \
-             select c.oid, concat_ws('.', c.oid, p.oid, p.altered, (select min(oid) from s where pnnspid = c.relnamespace), \
-                (select min(oid) from pg_publication_rel where prpubid = p.oid and prrelid = any(line))), \
+             select c.oid, concat_ws('.', c.oid, p.oid, p.altered, (select min(oid) from s where pnnspid = c.relnamespace)), \
                 (select sum(xmin::text::int8)::text from pg_inherits where inhrelid = any(line)), \
-                not pubviaroot and c.oid in (select oid from named) \
+                not pubviaroot and c.oid in (select oid from named), \
+                (select min(oid)::text from pg_publication_rel where prpubid = p.oid and prrelid = c.oid), \
+                (select min(oid)::text from pg_publication_rel where prpubid = p.oid and prrelid = any(line)) \
              from p, pg_class c, {LINE} where c.oid in (select o from below) and relpersistence = 'p' \
                 and case when pubviaroot then c.oid not in (select o from below where not is_top) else relkind = 'r' end"
         );
         let membership = |row: &tokio_postgres::Row| {
-            let (start, attached): (String, Option<&str>) = (row.get(1), row.get(2));
-            let text = attached.map_or_else(|| start.clone(), |sum| format!("{start}.{sum}"));
-            (row.get(0), Membership { text, direct: row.get::<_, bool>(3).then_some(start) })
+            let text_by = |listing: Option<&str>, attached: Option<&str>| {
+                let parts = [Some(row.get::<_, &str>(1)), listing, attached];
+                Vec::from_iter(parts.into_iter().flatten()).join(".")
+            };
+            let attached: Option<&str> = row.get(2);
+            let oldest: Option<&str> = row.get(5);
+            let listing = row.get::<_, Option<&str>>(4).or(oldest);
+            let membership = Membership {
+                text: text_by(listing, attached),
+                direct: row.get::<_, bool>(3).then(|| text_by(listing, None)),
+                inherited: text_by(oldest, attached),
+            };
+            (row.get(0), membership)
         };
         Ok(self
             .query_after(BY_INDEX, &sql, &[(&publication, Type::TEXT)])

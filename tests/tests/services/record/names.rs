@@ -232,7 +232,7 @@ async fn a_name_between_two_renamings_publishes_no_other_table_and_the_audit_sti
             record.server.execute(sql);
             record.once("");
         }
-        record.server.execute("drop table if exists old; alter table salaries rename to old");
+        record.server.execute("set client_min_messages = warning; drop table if exists old; alter table salaries rename to old");
         let _source = record.keep_recording("");
         assert_eq!(record.report("--strict", 1)["unchecked"][0]["table"], "public.old", "{second}");
         assert!(!record.outline().contains('7'), "{second}");
