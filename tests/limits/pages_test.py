@@ -63,6 +63,7 @@ NOT_TRIED = [
     ("wire.md", "at most 16 groups a second", "it paces lookups; crates/p2p/src/swarm/lookups.rs tests it"),
     ("wire.md", "the titles of up to 64 parallel chains", NO_INPUT),
     ("wire.md", "every 1 to 30 s", NO_INPUT),
+    ("wire.md", "between 64 KiB and 16 MiB", OUTGOING),
     ("wire.md", "Frames up to 64 KiB", OUTGOING),
     ("wire.md", "one write of up to 256 KiB", OUTGOING),
     ("wire.md", "A packet over 1 MiB", OUTGOING),
