@@ -16,6 +16,7 @@ from .plot import Step, Story
 from .server import Server
 
 ALL = "publish = 'insert, update, delete, truncate'"
+UNLINKED = "lacks the values or salts"
 BROUGHT = "rows that have come with a partition"
 SETTINGS = "select string_agg(name || setting, ' ' order by name) from pg_settings where source = 'session'"
 IDENTITIES = "select relname, relreplident from pg_class where relname ~ '^t\\d' and relkind in ('r', 'p') order by 1"
@@ -32,6 +33,8 @@ class Play:
         self.script: list[str] = []
         self.victims: dict[int, int] = {}
         """The id of the row for each secret transaction."""
+        self.named: set[int] = set()
+        """The victims that an audit has named."""
         self.changes: dict[int, tuple[int, Step]] = {}
         """The number of events for each transaction."""
         self.anchor = ""
@@ -210,7 +213,7 @@ class Play:
         if publishes_late or sum(BROUGHT in it["text"] for it in findings) == self.filled_partitions:
             expected.append(BROUGHT)
         if self.setting.hashes and any(step.kind == "hand_over" for step in self.story.steps):
-            expected.append("lacks the values or salts")
+            expected.append(UNLINKED)
         return [it for it in findings if not any(words in it["text"] for words in expected)]
 
     def check(self) -> None:
@@ -232,6 +235,8 @@ class Play:
         rows, findings = [json.dumps(row) for row in report["rows"]], report["problems"] + report["unchecked"]
         if sum(BROUGHT in it["text"] for it in findings) < self.filled_partitions:
             raise Broken("a partition has brought rows unnoticed", findings)
+        # Only a value in the database links the hashes of two records. After its change the table is unchecked.
+        excused = self.named if any(UNLINKED in it["text"] for it in findings) else set()
         findings = self.unexpected(findings)
         if (
             not victims
@@ -239,7 +244,9 @@ class Play:
             and (rows or any(it.get("kind") != "gap" for it in findings) or not self.has_tried)
         ):
             raise Broken("the strict audit accuses honest data", f"{rows[:3]} {findings}")
-        if unnamed := [victim for victim in victims if not any(str(victim) in row for row in rows)]:
+        named = {victim for victim in victims if any(str(victim) in row for row in rows)}
+        self.named |= named
+        if unnamed := set(victims) - named - excused:
             raise Broken("a secret change is not named", f"{unnamed}: {rows[:3]} {findings}")
         # Through the root, a gap also casts doubt on the rows of dropped partitions.
         honest = [row for row in rows if not any(str(victim) in row for victim in victims)]
