@@ -92,7 +92,16 @@ impl Side {
     }
 
     fn layout(&self) -> usize {
-        self.history.layouts.at(self.last_seq())
+        let History { layouts, replaced_in, .. } = &*self.history;
+        let last = layouts.at(self.last_seq());
+        if !self.is_leaving {
+            return last;
+        }
+        // A migration takes no `seq`, so only its block tells that it came before the rows left.
+        let block = replaced_in.get(&self.seq).unwrap_or(&self.stamp.block);
+        (last..=layouts.at(self.seq))
+            .rfind(|it| layouts.0[*it].stamp.block < *block)
+            .unwrap_or(last)
     }
 
     fn table(&self) -> &Table {
@@ -182,10 +191,10 @@ impl Handovers {
         let Some(first) = entering.iter().min_by_key(|it| (it.seq, it.stamp.block)) else { return };
         for side in &entering {
             let history = &side.history;
-            // The copy of an empty partition takes no `seq`, so the blocks must tell as well.
-            let is_later = history.stays.first().is_some_and(|(_, stay)| {
-                stay.begin.earliest > first.seq || stay.begin.stamp.block > first.stamp.block
-            });
+            let is_later = history
+                .stays
+                .first()
+                .is_some_and(|(_, stay)| !stay.has_begun_by(first.seq, first.stamp.block));
             let rows = history.snapshot_from(0).map_or(0, |it| history.balance.surplus(it.0));
             if is_later && rows > 0 {
                 let history = Arc::clone(history);
@@ -230,8 +239,8 @@ impl Handovers {
             Some(end) => !end.is_detached || end.stamp.block >= last_block,
             None => true,
         });
-        let seq = new.iter().map(|it| it.seq).min()?;
-        let first = new.iter().filter(|it| it.stay.begin.earliest <= seq);
+        let (seq, copied_in) = new.iter().map(|it| (it.seq, it.stamp.block)).min()?;
+        let first = new.iter().filter(|it| it.stay.has_begun_by(seq, copied_in));
         let both = Vec::from_iter(old.iter().chain(first));
         if !both.iter().all(|it| it.is_whole()) {
             return None;

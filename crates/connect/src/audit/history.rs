@@ -63,6 +63,8 @@ pub struct History {
     pub gaps: BTreeSet<u64>,
     /// Each time at which another table has taken its name, by the `seq` of the gap.
     pub replacements: BTreeMap<u64, Replacement>,
+    /// The block of each replacement, by its `seq`.
+    pub replaced_in: BTreeMap<u64, u64>,
     /// The truncations that stand for the end of a table which has returned or got a successor.
     revoked: BTreeSet<u64>,
     /// By their first `seq`.
@@ -138,7 +140,10 @@ impl History {
         if last.state != entry.state {
             self.stamp = stamp;
         }
-        self.replacements.extend(entry.replaced.last().map(|it| (it.seq, it.clone())));
+        if let Some(replacement) = entry.replaced.last() {
+            self.replacements.insert(replacement.seq, replacement.clone());
+            self.replaced_in.entry(replacement.seq).or_insert(stamp.block);
+        }
     }
 
     fn begin_era(&mut self, start: u64, layout: usize, stamp: Stamp, next: &mut u32) {

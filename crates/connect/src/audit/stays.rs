@@ -28,6 +28,11 @@ pub struct Stay {
 }
 
 impl Stay {
+    /// Whether it may have begun by this `seq` and block. The copy of an empty table takes no `seq`, so both must tell.
+    pub const fn has_begun_by(&self, seq: u64, block: u64) -> bool {
+        self.begin.earliest <= seq && self.begin.stamp.block <= block
+    }
+
     /// The first `seq` after the stay.
     pub fn until(&self) -> u64 {
         self.end.map_or(u64::MAX, |it| it.seq)

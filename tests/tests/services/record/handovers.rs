@@ -235,3 +235,21 @@ async fn a_partitioned_table_is_rotated_until_its_successor_gets_one_of_its_rows
     record.server.execute("insert into t values (1, 1, 10), (2, 2, 1)");
     assert_eq!(named(&record.report("", 1)), "changed t 2/2, deleted t 3/2");
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn migrations_keep_their_order_without_an_event_between_them() {
+    let (record, _source) = recording(&plain("t", KEY), "--table t").await;
+    let conversion =
+        format!("{}; alter table t_new rename v to w; {REPLACE}", partitioned("t_new", KEY));
+    for sql in ["alter table t rename v to w", &conversion.replace('@', "t")] {
+        record.server.execute(sql);
+        record.report("--strict", 0);
+    }
+    record.server.execute(
+        "create table filled (like t including all); insert into filled values (7, 3, 70); \
+         alter table t attach partition filled for values in (3)",
+    );
+    let report = record.report("--strict", 1);
+    assert_eq!(report["unchecked"][0]["table"], "public.filled", "{report}");
+}

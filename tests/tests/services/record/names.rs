@@ -271,10 +271,12 @@ async fn a_rotation_is_a_migration_and_no_deletion() {
         [(TABLE, "--table t"), (TABLE, "--table t --hashes"), (keyless.as_str(), "--table t")]
     {
         let (record, _source) = recording(table, flags).await;
+        record.server.execute("alter table t rename v to u");
+        record.report("--strict", 0);
         record.server.execute(&format!("{}; insert into t values (4, 40)", rotation("first")));
         let report = record.report("--strict", 0);
         assert!(lists(&report, "public.t", "rotated"), "{report}");
-        for sql in rotation("second").split(';') {
+        for sql in format!("alter table t rename u to w; {}", rotation("second")).split(';') {
             record.server.execute(sql);
             record.report("--strict", 0);
         }

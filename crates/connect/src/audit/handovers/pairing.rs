@@ -172,7 +172,7 @@ impl<'a> Pairing<'a> {
         let side = &self.handovers.sides[index];
         let swap = self.handovers.all[side.handover].swap.as_ref().filter(|swap| {
             (way == Way::Left && !self.rotated.contains(&side.handover))
-                || (way == Way::Brought && side.stay.begin.earliest <= swap.seq)
+                || (way == Way::Brought && side.stay.has_begun_by(swap.seq, swap.stamp.block))
         });
         swap.map(|it| it.stamp).or_else(|| self.copied.get(&(index, way)).copied())
     }
