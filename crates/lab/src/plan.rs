@@ -23,7 +23,10 @@ pub async fn run(args: &PlanArgs) -> Result<Report> {
     let protocol = Protocol::from_name(&args.protocol).expect("clap accepts only protocols");
     let (costs, source) = costs(args).await?;
     // A leader overlaps its blocks only after it has measured some rounds.
-    let learning = if protocol == Protocol::Bft { DISTANT_ROUNDS as usize } else { 0 };
+    let learning = match protocol {
+        Protocol::Bft => DISTANT_ROUNDS as usize,
+        Protocol::Poa | Protocol::Cft | Protocol::Para => 0,
+    };
     let mut predictions = Vec::new();
     for demand in &loads {
         for nodes in &args.nodes {
