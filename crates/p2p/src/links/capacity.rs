@@ -135,6 +135,14 @@ impl Capacity {
         trip.mul_f64(0.9 * bytes as f64 / self.window() as f64)
     }
 
+    /// How much lost time a paced stream may make up at once, which causes at most the permitted queue. Otherwise a sender
+    /// that often waits for a processor would leave its window unused, and the estimate would fall in each round.
+    pub fn catch_up(&self) -> Duration {
+        self.permitted_queue(
+            self.last_round.as_ref().map_or(Duration::ZERO, |last| last.empty_trip),
+        )
+    }
+
     /// The queue that the streams cause now. A new stream cannot tell it from the delay of the empty link.
     pub fn queue(&self, now: Instant) -> Duration {
         let (queue, until) = self.last_queue;

@@ -15,7 +15,7 @@ use super::acks::{Ack, UNIT};
 use super::capacity::{Capacity, Sample};
 use crate::limits::MAX_TRANSFER_PART;
 
-/// A paced stream may write this much ahead of its time, and catch up as much, because timers count milliseconds.
+/// A paced stream may write this much ahead of its time, because timers count milliseconds.
 const PACING_SLACK: Duration = Duration::from_millis(2);
 /// A peer counts as silent after so many round trips without an acknowledgement.
 const SILENT_TRIPS: u32 = 4;
@@ -128,7 +128,7 @@ impl Window {
                 capacity.hold(&mut self.counted);
                 return Pace::SleepUntil(self.due);
             }
-            let earliest = now.checked_sub(PACING_SLACK).unwrap_or(now);
+            let earliest = now.checked_sub(capacity.catch_up()).unwrap_or(now);
             self.due = self.due.max(earliest) + capacity.spacing(room);
         }
         Pace::Write(room)

@@ -4,6 +4,9 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use super::*;
 
+/// The period of a busy machine's scheduler, in milliseconds.
+const TURN: u64 = 17;
+
 /// The speed of a link, and its delays in milliseconds.
 #[derive(Clone, Copy, Debug)]
 struct Shape {
@@ -14,11 +17,13 @@ struct Shape {
     jitter: u64,
     period: u64,
     seed: u64,
+    /// The sender has no processor for so much of each `TURN`.
+    stall: u64,
 }
 
 impl Shape {
     const fn steady(bytes_per_ms: u64, delay: u64) -> Self {
-        Self { bytes_per_ms, there: delay, back: delay, jitter: 0, period: 100, seed: 0 }
+        Self { bytes_per_ms, there: delay, back: delay, jitter: 0, period: 100, seed: 0, stall: 0 }
     }
 
     fn jitter_at(self, ms: u64, direction: &str) -> u64 {
@@ -111,12 +116,15 @@ impl Link {
         let mut queues = Vec::new();
         for _ in 0..length_ms {
             self.now_ms += 1;
+            queues.push((self.free_us / 1_000).saturating_sub(self.now_ms));
+            if self.now_ms % TURN < shape.stall {
+                continue;
+            }
             let now = self.now();
             while let Some(&(_, stream, ack)) = self.acks.front().filter(|it| it.0 <= self.now_ms) {
                 assert!(self.streams[stream].acknowledge(now, ack));
                 self.acks.pop_front();
             }
-            queues.push((self.free_us / 1_000).saturating_sub(self.now_ms));
             for stream in 0..self.streams.len() {
                 while self.write(shape, stream).is_some() {}
             }
@@ -165,6 +173,14 @@ fn a_transfer_takes_a_varying_delay_for_no_queue() {
         assert!(later.share >= 85, "{shape:?}: {later:?}");
         // A round trip of 100 ms grows by less than half.
         assert!(first.mean_queue.max(later.mean_queue) < 50, "{shape:?}: {first:?}, {later:?}");
+    }
+}
+
+#[test]
+fn a_sender_that_often_waits_for_a_processor_keeps_its_window() {
+    for stall in [4, 8, 12] {
+        let run = Link::of_transfers().settled(Shape { stall, ..Shape::steady(62_500, 50) });
+        assert!(run.share >= 90 && run.mean_queue <= 25, "{stall} ms: {run:?}");
     }
 }
 
