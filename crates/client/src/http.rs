@@ -320,6 +320,17 @@ impl Api {
         body: Vec<u8>,
         headers: &[(&str, &str)],
     ) -> Result<RawResponse, ApiError> {
+        self.call_with(method, path, body.into(), headers).await
+    }
+
+    /// As [`Self::call`], for a body that shares its memory.
+    pub(crate) async fn call_with(
+        &self,
+        method: reqwest::Method,
+        path: &str,
+        body: reqwest::Body,
+        headers: &[(&str, &str)],
+    ) -> Result<RawResponse, ApiError> {
         let is_read = method == reqwest::Method::GET;
         let mut request = self.http.request(method, format!("{}{path}", self.base)).body(body);
         for (name, value) in headers {

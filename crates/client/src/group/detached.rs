@@ -49,7 +49,7 @@ impl Group {
     }
 
     /// Uploads a value, and returns its reference. [`Write::put`](super::Write::put) of [`Reference::encode`] then
-    /// writes it, also with a condition or beside other writes. [`Uploader::upload`] explains `source` and `size`.
+    /// writes it, also with a condition or beside other writes. [`Uploader::upload`] says how the client reads a source.
     pub async fn upload(
         &self,
         to: Destination<'_>,

@@ -86,7 +86,8 @@ async fn feed(
         match source.part(sent, PIECE).await? {
             Part::Bytes(bytes) => {
                 sent += bytes.len() as u64;
-                room.send(Some(bytes.into()));
+                // The body still holds this part when the source makes the next one.
+                room.send(Some(Bytes::copy_from_slice(&bytes)));
             }
             Part::End(hashes) => {
                 room.send(None);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use quorate_ledger::governance::detached::{PieceHashes, Salt};
 use reqwest::Method;
 use tokio::runtime::Handle;
@@ -155,11 +156,11 @@ impl Session {
         }
     }
 
-    async fn append(&self, offset: u64, bytes: Vec<u8>) -> Result<(), ApiError> {
+    async fn append(&self, offset: u64, bytes: Bytes) -> Result<(), ApiError> {
         let offset = offset.to_string();
         let headers =
             [PROTOCOL, (tus::OFFSET, offset.as_str()), ("content-type", tus::CONTENT_TYPE)];
-        self.api.call(Method::PATCH, &self.path, bytes, &headers).await.map(drop)
+        self.api.call_with(Method::PATCH, &self.path, bytes.into(), &headers).await.map(drop)
     }
 
     async fn complete(

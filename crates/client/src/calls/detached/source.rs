@@ -2,8 +2,10 @@
 
 use std::fmt::Display;
 use std::io::{self, Read};
+use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use quorate_ledger::encoding::limits::MAX_SMALL_BLOB;
 use quorate_ledger::governance::detached::{MAX_DETACHED_VALUE, PIECE, PieceHashes, is_large};
 use tokio::sync::mpsc;
@@ -74,10 +76,19 @@ fn read_ahead(reader: impl Read + Send + 'static) -> mpsc::Receiver<Chunk> {
     received
 }
 
+/// Lets a request send bytes from the window of a source without a copy.
+struct SharedWindow(Arc<Vec<u8>>);
+
+impl AsRef<[u8]> for SharedWindow {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
 /// What a source has at an offset.
 pub(super) enum Part {
-    /// Empty while a slow source gives nothing.
-    Bytes(Vec<u8>),
+    /// Empty while a slow source gives nothing. Drop it before the next call, or the source must copy its whole window.
+    Bytes(Bytes),
     /// The value ends here, and has these hashes.
     End(PieceHashes),
 }
@@ -89,7 +100,7 @@ pub(super) struct Source {
     file: Option<FileReader>,
     size: Option<u64>,
     /// The bytes from the offset `start` on that the thread has given.
-    window: Vec<u8>,
+    window: Arc<Vec<u8>>,
     start: u64,
     /// Present when the thread has reached the end.
     hashes: Option<PieceHashes>,
@@ -111,7 +122,7 @@ impl Source {
             return Err(TransferError::TooLarge);
         }
         let chunks = file.clone().map_or_else(|| read_ahead(reader), read_ahead);
-        Ok(Self { chunks, file, size, window: Vec::new(), start: 0, hashes: None })
+        Ok(Self { chunks, file, size, window: Arc::default(), start: 0, hashes: None })
     }
 
     /// The value's size, if the client has known it from the beginning.
@@ -120,12 +131,12 @@ impl Source {
     }
 
     /// How many bytes the source has given.
-    pub const fn given(&self) -> u64 {
+    pub fn given(&self) -> u64 {
         self.start + self.window.len() as u64
     }
 
     /// Whether the source has ended without a byte, and neither a file nor a stated size confirms that the value is empty.
-    pub const fn may_be_used_up(&self) -> bool {
+    pub fn may_be_used_up(&self) -> bool {
         self.hashes.is_some() && self.given() == 0 && self.file.is_none() && self.size.is_none()
     }
 
@@ -135,24 +146,25 @@ impl Source {
             return Ok(None);
         }
         self.fill(MAX_SMALL_BLOB + 1).await?;
-        Ok(self.hashes.is_some().then(|| self.window.clone()))
+        Ok(self.hashes.is_some().then(|| Vec::clone(&self.window)))
     }
 
     /// Up to `most` bytes from `offset` on, which must not exceed [`Self::given`].
     pub async fn part(&mut self, offset: u64, most: usize) -> Result<Part, TransferError> {
         if self.file.is_some() || self.given() > MAX_KEPT_UPLOAD as u64 {
-            self.window.drain(..(offset - self.start) as usize);
+            Arc::make_mut(&mut self.window).drain(..(offset - self.start) as usize);
             self.start = offset;
         }
         // A window that grew by doubling would take twice the memory.
         let kept = if self.file.is_some() { 0 } else { MAX_KEPT_UPLOAD };
-        self.window
-            .reserve_exact((kept + MAX_UPLOAD_PART + CHUNK).saturating_sub(self.window.len()));
+        let lacking = (kept + MAX_UPLOAD_PART + CHUNK).saturating_sub(self.window.len());
+        Arc::make_mut(&mut self.window).reserve_exact(lacking);
         timeout(LINGER, self.fill(offset + most as u64)).await.unwrap_or(Ok(()))?;
-        let rest = &self.window[(offset - self.start) as usize..];
+        let window = Bytes::from_owner(SharedWindow(Arc::clone(&self.window)));
+        let rest = window.slice((offset - self.start) as usize..);
         Ok(match &self.hashes {
             Some(hashes) if rest.is_empty() => Part::End(hashes.clone()),
-            _ => Part::Bytes(rest[..rest.len().min(most)].to_vec()),
+            _ => Part::Bytes(rest.slice(..rest.len().min(most))),
         })
     }
 
@@ -160,7 +172,7 @@ impl Source {
     pub fn rewind(&mut self) -> bool {
         if let Some(file) = self.file.clone() {
             self.chunks = read_ahead(file);
-            self.window.clear();
+            self.window = Arc::default();
             self.start = 0;
             self.hashes = None;
         }
@@ -171,7 +183,7 @@ impl Source {
     async fn fill(&mut self, wanted: u64) -> Result<(), TransferError> {
         while self.hashes.is_none() && self.given() < wanted {
             match self.chunks.recv().await.ok_or_else(|| unreadable("its reader has panicked"))? {
-                Chunk::Bytes(bytes) => self.window.extend_from_slice(&bytes),
+                Chunk::Bytes(bytes) => Arc::make_mut(&mut self.window).extend_from_slice(&bytes),
                 Chunk::End(hashed) => self.hashes = Some(hashed?),
             }
             self.check_size()?;
@@ -229,6 +241,6 @@ mod tests {
         writer.write_all(b"first").expect("written");
         let mut source = Source::open(reader, None).expect("a stream");
         source.fill(5).await.expect("read");
-        assert!(matches!(source.part(0, PIECE).await, Ok(Part::Bytes(bytes)) if bytes == b"first"));
+        assert!(matches!(source.part(0, PIECE).await, Ok(Part::Bytes(bytes)) if bytes == "first"));
     }
 }

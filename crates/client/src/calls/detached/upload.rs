@@ -80,7 +80,7 @@ impl Uploader {
     }
 
     /// Sends the bytes of a source, and resumes after a broken connection. The call fails if the source has another
-    /// `size` than a stated one.
+    /// size than a stated one.
     ///
     /// The client reads a [`File`](std::fs::File), also in an `Arc` or a `BufReader`, from its position on, and on Unix does
     /// not move that position. It refuses a file that is at its end, or that changes meanwhile.
@@ -90,10 +90,10 @@ impl Uploader {
     pub async fn upload(
         &self,
         to: Destination<'_>,
-        source: impl Read + Send + 'static,
-        size: Option<u64>,
+        reader: impl Read + Send + 'static,
+        stated_size: Option<u64>,
     ) -> Result<Reference, TransferError> {
-        let mut source = Source::open(source, size)?;
+        let mut source = Source::open(reader, stated_size)?;
         let Some(bytes) = source.small().await? else {
             let (upload, hashes) = Box::pin(self.large(to, &mut source)).await?;
             return to.check(&upload, hashes);
