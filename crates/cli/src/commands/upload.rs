@@ -59,8 +59,7 @@ impl Upload<'_> {
         let kv = kv.with_api(kv.api().clone().patient_in_transfers());
         let uploader = match once {
             Once::None => kv.uploader(),
-            Once::Drawn(key) => kv.uploader().new_idempotency_key(key),
-            Once::Given(key) => kv.uploader().idempotency_key(key),
+            Once::Drawn(key) | Once::Given(key) => kv.uploader().new_idempotency_key(key),
         };
         let bar = TransferBar::default();
         let uploader = uploader.on_progress(move |progress| match progress {
@@ -92,6 +91,11 @@ async fn send_standard_input(
     let is_pipe = file
         .metadata()
         .is_ok_and(|found| found.file_type().is_fifo() || found.file_type().is_socket());
+    // An earlier run can have used up a pipe, but not a terminal or /dev/null.
+    let uploader = match once {
+        Once::Given(key) if is_pipe => uploader.idempotency_key(key),
+        _ => uploader,
+    };
     let error = match uploader.upload(to, Arc::clone(&file), size).await.map_err(CliError::from) {
         Err(error) if is_pipe => error,
         outcome => return outcome,

@@ -221,8 +221,8 @@ impl Policy {
     }
 }
 
-/// The node stores a body as it arrives. So it refuses the headers by which the body is only a part of the value, or an
-/// encoding of it.
+/// The node stores a body as it arrives. So it refuses the headers by which the body is only a part of the value, or is
+/// encoded only for its way. A `PUT` with `Content-Encoding` stores the encoded bytes, which its readers decode.
 fn require_plain_body(parts: &Parts) -> Result<(), Refusal> {
     const RESUME: &str =
         "send the whole value; POST /app/resumable begins an upload that can be resumed";
@@ -235,7 +235,9 @@ fn require_plain_body(parts: &Parts) -> Result<(), Refusal> {
             }
             "upload-offset" if parts.method == Method::PUT => (StatusCode::BAD_REQUEST, RESUME),
             // Some libraries name the character set here.
-            "content-encoding" if !is("identity") && !is("utf-8") => {
+            "content-encoding"
+                if parts.method == Method::PATCH && !is("identity") && !is("utf-8") =>
+            {
                 (StatusCode::UNSUPPORTED_MEDIA_TYPE, DECODE)
             }
             "transfer-encoding" if !is("chunked") => (StatusCode::BAD_REQUEST, DECODE),

@@ -191,9 +191,7 @@ async fn upload(
 ) -> Result<Json<Upload>, Refusal> {
     let (parts, body) = request.into_parts();
     let to = destination(query_of(&parts), UPLOAD)?;
-    let mut upload = begin(&store, to, body.size_hint().exact(), &parts).await?;
-    // Clients of release 0.5.0 send each value of a write here with the write's idempotency key, also two for one key.
-    upload.allow_further_value();
+    let upload = begin(&store, to, body.size_hint().exact(), &parts).await?;
     Ok(Json(shown(receive(&ctx, &store, upload, &parts, body).await?)))
 }
 

@@ -225,25 +225,20 @@ async fn only_the_stated_bytes_get_a_reference() {
 async fn headers_that_the_node_cannot_obey_are_refused() {
     let (host, shop) = start(Limits::default()).await;
     for line in [WRITE, "PUT uploads?map=files&key=a", "PUT kv/files/a", "PUT kv?map=files&key=a"] {
-        for (header, status) in [
-            (("content-range", "bytes 4-7/8"), 400),
-            ((tus::OFFSET, "4"), 400),
-            (("transfer-encoding", "gzip, chunked"), 400),
-            (("content-encoding", "gzip"), 415),
+        for header in [
+            ("content-range", "bytes 4-7/8"),
+            (tus::OFFSET, "4"),
+            ("transfer-encoding", "gzip, chunked"),
         ] {
             let answer = shop.send(line, &[header], "tail").await;
-            assert_eq!(
-                outcome(&answer),
-                format!("{status} InvalidHeaderValue"),
-                "{line} {header:?}"
-            );
+            assert_eq!(outcome(&answer), "400 InvalidHeaderValue", "{line} {header:?}");
         }
     }
     let upload = shop.create(&[DEFERRED]).await;
     let append = format!("PATCH {upload}");
     let overridden = format!("POST {upload}");
     let first = (tus::OFFSET, "0");
-    let cases: [(&str, Headers<'_>, u16); 12] = [
+    let cases: [(&str, Headers<'_>, u16); 13] = [
         (CREATE, &[DEFERRED], 412),
         (CREATE, &[TUS], 400),
         (CREATE, &[TUS, DEFERRED, (tus::LENGTH, "1")], 400),
@@ -254,6 +249,7 @@ async fn headers_that_the_node_cannot_obey_are_refused() {
         ("POST resumable?map=files&key=a&readers=Bob", &[TUS, DEFERRED], 400),
         ("POST resumable?map=files&key=a&only_writer=true", &[TUS, DEFERRED], 201),
         (&append, &[TUS, first], 415),
+        (&append, &[TUS, CHUNK, first, ("content-encoding", "gzip")], 415),
         (&append, &[TUS, CHUNK], 400),
         (&overridden, &[TUS, CHUNK, first, ("x-http-method-override", "PATCH")], 204),
     ];
@@ -264,7 +260,7 @@ async fn headers_that_the_node_cannot_obey_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_idempotency_key_keeps_its_reference_and_refuses_other_bytes() {
+async fn an_idempotency_key_keeps_its_reference_and_refuses_a_used_source() {
     const REUSED: &str = "409 IdempotencyKeyReused";
     const PUT: &str = "PUT uploads?map=files&key=a";
     let (host, shop) = start(Limits::default()).await;
@@ -279,19 +275,16 @@ async fn an_idempotency_key_keeps_its_reference_and_refuses_other_bytes() {
         let upload = shop.create(&[key, DEFERRED]).await;
         shop.append(&upload, 0, bytes.clone()).await;
         assert_eq!(parsed(&shop.complete(&upload, by_pieces(&bytes)).await)["upload"], first);
-        for other in [Vec::new(), vec![b'y'; size]] {
-            assert_eq!(outcome(&shop.send(WRITE, &[key], other.clone()).await), REUSED);
-            let upload = shop.create(&[key, DEFERRED]).await;
-            shop.append(&upload, 0, other.clone()).await;
-            assert_eq!(outcome(&shop.complete(&upload, by_pieces(&other)).await), REUSED);
-        }
+        assert_eq!(outcome(&shop.send(WRITE, &[key], ()).await), REUSED);
+        let upload = shop.create(&[key, DEFERRED]).await;
+        assert_eq!(outcome(&shop.complete(&upload, by_pieces(b"")).await), REUSED);
     }
     let key = [("idempotency-key", "small")];
     let among_others = |value: &str| {
         let other = json!({ "map": "files", "key": "b", "value": "other" });
         json!({ "values": [other, { "map": "files", "key": "a", "value": value }] }).to_string()
     };
-    assert_eq!(outcome(&shop.send("POST uploads", &key, among_others("yyy")).await), REUSED);
+    assert_eq!(outcome(&shop.send("POST uploads", &key, among_others("")).await), REUSED);
     let all = parsed(&shop.send("POST uploads", &key, among_others("xxx")).await);
     assert_eq!(all["uploads"][1], parsed(&shop.send(PUT, &key, "xxx").await));
     host.stop().await;

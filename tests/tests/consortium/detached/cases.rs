@@ -215,6 +215,8 @@ async fn a_repeated_command_does_not_store_the_rest_of_a_pipe() {
         let line = format!("kv put files empty - --detached {flags}");
         runner.command(&line, Stdio::piped()).await.expect("an empty value");
     }
+    let line = "kv put files empty - --detached --idempotency-key null";
+    runner.command(line, Stdio::null()).await.expect("no earlier run can have used up /dev/null");
 }
 
 #[tokio::test]

@@ -67,12 +67,12 @@ async fn an_upload_waits_for_its_reader_and_its_key_outlasts_a_restart() {
     refuses_other_bytes(&firms, "p1", 0).await;
     let files = files_in(&firms.blob_dir("p1"));
     assert!(!files.keys().any(|path| path.extension().is_some_and(|ending| ending == "new")));
-    refuses_other_bytes(&firms, "p1", bytes.len()).await;
     let again = send(&firms, &bytes).await;
     assert_eq!(complete(&firms, &again, &bytes).await["upload"], done["upload"]);
 
     let written = answer(request(&firms, "p1", Method::PUT, WRITE).body(bytes.clone())).await;
     assert_eq!(written["status"], "Committed", "{written}");
+    refuses_other_bytes(&firms, "p1", bytes.len()).await;
     firms.level(&[]).await;
     refuses_other_bytes(&firms, "p2", 0).await;
     firms.gives("p2", "a", &bytes);

@@ -58,7 +58,7 @@ impl Uploader {
     }
 
     /// Makes a repeated upload of the same bytes return the same reference, which a repeated write needs. The node
-    /// refuses other bytes under this key.
+    /// refuses what can be the rest of a used source, and the group does only one write with this key.
     ///
     /// The client then also refuses a stream without bytes unless its size is stated as 0, because an earlier attempt may
     /// have read that stream.
@@ -67,7 +67,7 @@ impl Uploader {
         Self { idempotency_key: Some(key.to_owned()), refuses_empty_streams: true, ..self }
     }
 
-    /// As [`Self::idempotency_key`], for a key that no earlier attempt can have used. A stream may then be empty.
+    /// As [`Self::idempotency_key`], if no earlier attempt can have read the source. A stream may then be empty.
     #[must_use]
     pub fn new_idempotency_key(self, key: &str) -> Self {
         Self { refuses_empty_streams: false, ..self.idempotency_key(key) }

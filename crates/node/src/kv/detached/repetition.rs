@@ -1,4 +1,7 @@
-//! Recognises a repeated upload by its idempotency key. The same bytes get the same reference, and others are refused.
+//! Recognises a repeated upload by its idempotency key. The same bytes get the same reference.
+//!
+//! Other bytes can be a further value of the same write, or a document that its program has made anew. So the node
+//! refuses only what can be the rest of a used source. The group does only one write with the key.
 
 use quorate_crypto::hash::Hasher;
 use quorate_ledger::encoding::ids::TrxId;
@@ -18,8 +21,6 @@ pub struct Request {
     pub number: u64,
     /// Follows from the key as it was sent and the value's place, as in the records of release 0.5.0.
     as_sent: u64,
-    /// Whether other bytes under this number can be a further value of the same write.
-    pub may_be_further: bool,
 }
 
 impl Request {
@@ -33,7 +34,6 @@ impl Request {
             series,
             number: key.map_or(0, |key| number(TrxId::open_key_for(key).as_bytes(), rank)),
             as_sent: key.map_or(0, |key| number(key, place)),
-            may_be_further: false,
         }
     }
 
@@ -41,11 +41,6 @@ impl Request {
     pub fn stored(self, store: &BlobStore) -> Vec<BlobId> {
         let numbers = [self.number, self.as_sent].into_iter().filter(|number| *number != 0);
         numbers.flat_map(|number| store.requested(self.series, number)).collect()
-    }
-
-    /// Refuses bytes that differ from a stored value, unless they can be a further one. A used source gives no bytes.
-    fn check_further(self, size: u64) -> Result<()> {
-        if self.may_be_further && size > 0 { Ok(()) } else { Err(DetachedError::KeyReused) }
     }
 
     /// Refuses a size that does not fit the earlier attempts, before the caller sends the bytes.
@@ -56,8 +51,8 @@ impl Request {
         let stored = self.stored(&handle.machine_now()?.store);
         let mut attempts = handle.callers.attempts.lock();
         if stored.iter().all(|id| id.size != size) {
-            if !stored.is_empty() {
-                self.check_further(size)?;
+            if size == 0 && !stored.is_empty() {
+                return Err(DetachedError::KeyReused);
             }
             attempts.check((self.series, self.number), size)?;
         }
@@ -91,8 +86,8 @@ impl Request {
             }
         }
         let size = blob.manifest.size();
-        if has_other_bytes {
-            self.check_further(size)?;
+        if size == 0 && has_other_bytes {
+            return Err(DetachedError::KeyReused);
         }
         let mut attempts = handle.callers.attempts.lock();
         attempts.check((self.series, self.number), size)?;

@@ -56,12 +56,6 @@ impl Upload {
         Room { usage: detached::usage(state, account), quota: detached::quota(state, account) }
     }
 
-    /// Takes other bytes under a known idempotency key for a further value of the same write, unless they can be the rest
-    /// of a used source. The group still does only one write with that key.
-    pub fn allow_further_value(&mut self) {
-        self.request.may_be_further = true;
-    }
-
     /// States the exact size. The upload then refuses further bytes, and does not end with fewer.
     pub fn set_size(&mut self, size: u64) -> Result<(), DetachedError> {
         if let Some(stated) = self.size {
@@ -198,7 +192,7 @@ impl Upload {
 
 impl<C: Caller> Store<C> {
     /// Begins the upload of a value that has at least so many bytes. With the same idempotency key and the same bytes
-    /// it gives the same reference again, and it refuses other bytes.
+    /// it gives the same reference again, and it refuses what can be the rest of a used source.
     pub async fn upload(
         &self,
         to: Destination,

@@ -39,3 +39,30 @@ async fn a_put_may_state_that_it_has_the_whole_value() {
     }
     host.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_program_may_make_its_document_anew_until_it_has_written_one() {
+    let (host, shop) = start(Limits::default()).await;
+    for (key, size) in [("small", 9), ("large", 100_000)] {
+        let key = [("idempotency-key", key)];
+        let unused = shop.send("PUT uploads?map=files&key=a", &key, file(size + 1)).await;
+        assert_eq!(outcome(&unused), "200");
+        assert_eq!(outcome(&shop.send(WRITE, &key, file(size)).await), "200");
+        for other in [file(size + 1), vec![b'y'; size]] {
+            assert_eq!(outcome(&shop.send(WRITE, &key, other).await), "409 IdempotencyKeyReused");
+        }
+        assert!(shop.send(READ, &[], ()).await.into_body() == file(size));
+    }
+    host.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_put_stores_compressed_bytes_as_they_are() {
+    const GZIP: &[u8] = &[31, 139, 8, 0, 0, 0, 0, 0, 0, 3, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+    let (host, shop) = start(Limits::default()).await;
+    for (write, read) in [(WRITE, READ), ("PUT kv/notes/a?wait=committed", "GET kv/notes/a")] {
+        assert_eq!(outcome(&shop.send(write, &[("content-encoding", "gzip")], GZIP).await), "200");
+        assert_eq!(shop.send(read, &[], ()).await.into_body(), GZIP);
+    }
+    host.stop().await;
+}
