@@ -49,6 +49,9 @@ pub struct Limits {
     /// Time after its last request for which a resumable upload keeps its bytes and its space. It covers the restart
     /// of a router or a proxy.
     pub upload: Duration,
+    /// The same once its caller has begun the upload anew, as a program does that was killed. A running client sends its
+    /// next request sooner.
+    pub repeated_upload: Duration,
 }
 
 impl Default for Limits {
@@ -67,6 +70,7 @@ impl Default for Limits {
             ping: Duration::from_secs(20),
             silent: Duration::from_secs(65),
             upload: Duration::from_secs(15 * 60),
+            repeated_upload: Duration::from_secs(10),
         }
     }
 }

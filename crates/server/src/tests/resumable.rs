@@ -310,6 +310,25 @@ async fn an_upload_is_encrypted_belongs_to_its_token_and_ends_with_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_repetition_frees_the_space_of_its_callers_abandoned_upload() {
+    let (host, shop) = start(Limits { repeated_upload: Duration::ZERO, ..Limits::default() }).await;
+    let other = shop.named(&host, "other").await;
+    let cases: [Headers<'_>; 2] =
+        [&[(tus::LENGTH, "3000000")], &[DEFERRED, ("idempotency-key", "scan")]];
+    for headers in cases {
+        let first = shop.create(headers).await;
+        other.create(headers).await;
+        shop.create(&[DEFERRED]).await;
+        assert_eq!(shop.append(&first, 0, file(2 * PIECE + 1)).await, "204");
+        assert_eq!(shop.spooled().len(), 1);
+        shop.create(headers).await;
+        shop.leaves_nothing().await;
+        assert_eq!(shop.append(&first, 2 * PIECE + 1, "more").await, "404 NoSuchUpload");
+    }
+    host.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_erasure_ends_the_open_uploads_of_its_key() {
     let (host, shop) = start(Limits::default()).await;
     assert_eq!(outcome(&shop.send(WRITE, &[], "secret").await), "200");

@@ -28,7 +28,7 @@ use crate::kv::{Caller, Code, Consistency, Error, Local, blocks, deadline};
 const LIFETIME: i64 = 3_600;
 
 /// The key for which a caller uploads a value, and who reads it.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Destination {
     /// The map.
     pub map: String,

@@ -17,13 +17,14 @@ use quorate_node::kv::detached::{DetachedError, Resumable};
 
 use super::{UPLOAD, begin, destination, next_part, query_of, shown};
 use crate::Context;
-use crate::http::context::uploads::Session;
+use crate::http::context::uploads::{Creation, Session};
 use crate::http::group::Store;
 use crate::http::input::in_path;
 use crate::http::policy::Term::Idempotency;
 use crate::http::refusal::Refusal;
 use crate::http::route::Kind::{Integer, OneOf, Text};
 use crate::http::route::{Endpoint, Field, endpoint, may, must};
+use crate::http::terms::idempotency_key;
 use crate::http::tus;
 use crate::kv::Served;
 use crate::kv::ops::json_of;
@@ -88,13 +89,19 @@ async fn create(State(ctx): State<Context>, store: Store, parts: Parts, body: By
             .hint("send the bytes with PATCH to the answer's `Location`"));
     }
     let size = tus::size(&parts.headers)?;
-    let metadata = tus::metadata(&parts.headers)?;
-    let mut upload = begin(&store, destination(query_of(&parts), UPLOAD)?, size, &parts).await?;
+    let creation = Creation {
+        metadata: tus::metadata(&parts.headers)?,
+        to: destination(query_of(&parts), UPLOAD)?,
+        size,
+        idempotency_key: idempotency_key(&parts.headers)?.as_deref().map(<[u8]>::to_vec),
+    };
+    Session::expire_repeated(&ctx, &store, &creation).await;
+    let mut upload = begin(&store, creation.to.clone(), size, &parts).await?;
     if let Some(size) = size {
         upload.set_size(size)?;
     }
     let upload = Resumable::open(upload).await?;
-    let id = Session::begin(&ctx, store, upload, metadata).id.clone();
+    let id = Session::begin(&ctx, store, upload, creation).id.clone();
     // A relative URL stays right behind a proxy that changes the scheme, the host or the beginning of the path.
     let folder = if parts.uri.path().ends_with('/') { "" } else { "resumable/" };
     let location = [(header::LOCATION, format!("{folder}{id}"))];
@@ -109,7 +116,7 @@ async fn status(
 ) -> Result<(HeaderMap, Json<OpenUpload>), Refusal> {
     let (offset, size) = session.upload.turn().await.position()?;
     let mut headers = tus::position(offset, size, ctx.connections.limits().upload);
-    if let Some(metadata) = &session.metadata {
+    if let Some(metadata) = &session.creation.metadata {
         headers.insert(tus::METADATA, metadata.clone());
     }
     Ok((headers, Json(OpenUpload { id: session.id.clone(), offset, size })))
