@@ -136,6 +136,10 @@ pub const FORWARD_AFTER_MS: u64 = 125;
 /// than the further turn.
 pub const DRAFTED_BYTES: usize = 2048;
 
+/// DFT-1: the pause between a producer's ACCEPT and its execution of the proposal, in milliseconds. On a machine without
+/// an idle core, the network's thread would otherwise send that ACCEPT only after the execution.
+pub const DRAFT_PAUSE_MS: u64 = 3;
+
 /// A leader is at fault when so many epochs in a row have made no block although trxs wait. A few
 /// such epochs prove nothing: a correct leader may propose a trx that the rules no longer allow.
 pub const BARREN_EPOCHS: u32 = 4;

@@ -2,7 +2,7 @@
 //!
 //! | line | rule |
 //! |---|---|
-//! | DFT-1 | After its ACCEPT for at least [`DRAFTED_BYTES`] has left, a producer builds the block in memory, once in each epoch. It records that draft and votes for it only if the epoch decides the same value on the same head. |
+//! | DFT-1 | [`DRAFT_PAUSE_MS`] after its ACCEPT for at least [`DRAFTED_BYTES`] has left, a producer builds the block in memory, once in each epoch. It records that draft and votes for it only if the epoch decides the same value on the same head. |
 
 use quorate_consensus::core::{Core, Decision, Time};
 use quorate_consensus::image::Image;
@@ -10,15 +10,17 @@ use quorate_ledger::encoding::ids::Epoch;
 
 use super::Ordering;
 use crate::blocks::block_maker::{Built, Head};
-use crate::limits::DRAFTED_BYTES;
+use crate::limits::{DRAFT_PAUSE_MS, DRAFTED_BYTES};
 
 /// The value that a producer has last accepted, and its block.
 #[derive(Default, Image)]
 pub(super) struct Drafting {
     /// The last epoch in which the producer has accepted a value.
     epoch: Option<Epoch>,
-    /// When to build the block of which value.
+    /// The value without a block, and the time of the next step for it.
     due: Option<(Time, Decision)>,
+    /// Whether the turn that recorded the ACCEPT has ended.
+    has_left: bool,
     pub(super) draft: Option<(Decision, Built)>,
 }
 
@@ -43,10 +45,16 @@ impl<C: Core> Ordering<C> {
             let accepted = producing.core.as_ref()?.accepted()?;
             let is_large = accepted.batches.values().any(|batch| batch.len() >= DRAFTED_BYTES);
             drafting.epoch = Some(epoch);
-            // The ACCEPT leaves at the end of this turn, and must not wait for the execution.
+            // The ACCEPT leaves after this turn's sync. Only a later turn knows when that was.
             drafting.due = is_large.then(|| (now.after(1), accepted));
         }
-        drafting.due.take_if(|(at, _)| *at <= now).map(|(_, accepted)| accepted)
+        let (_, accepted) = drafting.due.take_if(|(at, _)| *at <= now)?;
+        if drafting.has_left {
+            return Some(accepted);
+        }
+        drafting.has_left = true;
+        drafting.due = Some((now.after(DRAFT_PAUSE_MS), accepted));
+        None
     }
 
     /// Keeps the block that the caller has built for [`Self::due_draft`].
