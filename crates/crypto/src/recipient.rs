@@ -26,9 +26,30 @@ use crate::cipher::{self, SymmetricKey};
 use crate::hash::Hasher;
 use crate::hook::hook;
 pub use crate::limits::{MAX_RECIPIENTS, MAX_WORK_FACTOR};
+use crate::view::ends;
 
 const PUBLIC_PREFIX: Hrp = Hrp::parse_unchecked("age");
 const SECRET_PREFIX: Hrp = Hrp::parse_unchecked("AGE-SECRET-KEY-");
+
+/// All encodings of the points of small order on the curve and on its twist, without the top bit, which X25519
+/// ignores: 0, 1, the two of order 8, p - 1, and the non-canonical p and p + 1.
+const SMALL_ORDER: [[u8; 32]; 7] = [
+    [0; 32],
+    ends(1, 0, 0),
+    [
+        0xe0, 0xeb, 0x7a, 0x7c, 0x3b, 0x41, 0xb8, 0xae, 0x16, 0x56, 0xe3, 0xfa, 0xf1, 0x9f, 0xc4,
+        0x6a, 0xda, 0x09, 0x8d, 0xeb, 0x9c, 0x32, 0xb1, 0xfd, 0x86, 0x62, 0x05, 0x16, 0x5f, 0x49,
+        0xb8, 0x00,
+    ],
+    [
+        0x5f, 0x9c, 0x95, 0xbc, 0xa3, 0x50, 0x8c, 0x24, 0xb1, 0xd0, 0xb1, 0x55, 0x9c, 0x83, 0xef,
+        0x5b, 0x04, 0x44, 0x5c, 0xc4, 0x58, 0x1c, 0x8e, 0x86, 0xd8, 0x22, 0x4e, 0xdd, 0xd0, 0x9f,
+        0x11, 0x57,
+    ],
+    ends(0xec, 0xff, 0x7f),
+    ends(0xed, 0xff, 0x7f),
+    ends(0xee, 0xff, 0x7f),
+];
 
 /// What [`seal_to`] adds to the length of a plaintext.
 pub const SEAL_TO_OVERHEAD: usize = 32 + cipher::OVERHEAD;
@@ -130,8 +151,13 @@ impl EncryptPublicKey {
     /// # Errors
     /// For a point of small order: what is encrypted to it is readable by anybody.
     pub fn from_bytes(bytes: [u8; 32]) -> Result<Self, RecipientError> {
-        let probe = StaticSecret::from([1; 32]).diffie_hellman(&PublicKey::from(bytes));
-        if probe.was_contributory() { Ok(Self(bytes)) } else { Err(RecipientError::Key("public")) }
+        let mut point = bytes;
+        point[31] &= 0x7f;
+        if SMALL_ORDER.contains(&point) {
+            Err(RecipientError::Key("public"))
+        } else {
+            Ok(Self(bytes))
+        }
     }
 
     /// The X25519 point.

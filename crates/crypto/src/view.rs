@@ -46,7 +46,7 @@ const SMALL_ORDER: [[u8; 32]; 7] = [
 ];
 
 /// 32 bytes that are all alike between the first and the last.
-const fn ends(first: u8, middle: u8, last: u8) -> [u8; 32] {
+pub(crate) const fn ends(first: u8, middle: u8, last: u8) -> [u8; 32] {
     let mut bytes = [middle; 32];
     bytes[0] = first;
     bytes[31] = last;

@@ -35,6 +35,24 @@ fn public_key_text() {
 }
 
 #[test]
+fn a_public_key_is_refused_exactly_if_an_exchange_with_it_has_no_secret() {
+    let own = key(1);
+    let is_refused = |bytes: [u8; 32]| {
+        let has_no_secret = own.exchange(&EncryptPublicKey(bytes)).is_none();
+        assert_eq!(EncryptPublicKey::from_bytes(bytes).is_err(), has_no_secret, "{bytes:02x?}");
+        has_no_secret
+    };
+    for point in SMALL_ORDER {
+        assert!(is_refused(point));
+        for bit in 0..256 {
+            let mut neighbour = point;
+            neighbour[bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(is_refused(neighbour), bit == 255 || SMALL_ORDER.contains(&neighbour));
+        }
+    }
+}
+
+#[test]
 fn secret_key_text() {
     let key = key(1);
     let text = key.to_secret_text();
