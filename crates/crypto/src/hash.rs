@@ -4,9 +4,9 @@
 //! this project defines itself is hashed with [`Hasher`], which names its domain and writes the
 //! length of every field. [`sha256`] and [`sha256_concat`] are for formats defined elsewhere.
 //!
-//! AWS-LC hashes long inputs: on processors without instructions for SHA-256 it is nearly twice as fast
-//! as portable code. With these instructions, a call of it costs more than hashing a Merkle node, so the
-//! crate `sha2` hashes short inputs.
+//! On processors without instructions for SHA-256, AWS-LC is nearly twice as fast as portable code, and hashes
+//! all inputs. With these instructions, a call of it costs more than hashing a Merkle node, so the crate `sha2`
+//! hashes the short ones.
 
 mod many;
 
@@ -41,6 +41,14 @@ pub(crate) fn count(length: usize) {
     BLOCKS.set(BLOCKS.get() + (length as u64 + 9).div_ceil(64));
 }
 
+/// Whether the processor has instructions for SHA-256. Outside x86, nearly all processors of servers have them.
+fn has_instructions() -> bool {
+    #[cfg(target_arch = "x86_64")]
+    return is_x86_feature_detected!("sha");
+    #[cfg(not(target_arch = "x86_64"))]
+    true
+}
+
 /// A SHA-256 digest. Shown and serialised as 64 lowercase hex digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Digest(pub [u8; 32]);
@@ -67,7 +75,7 @@ impl AsRef<[u8]> for Digest {
 
 impl fmt::Display for Digest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&hex::encode(self.0))
+        with_hex(&self.0, |text| f.write_str(text))
     }
 }
 
@@ -92,6 +100,13 @@ pub(crate) fn from_hex<const N: usize>(text: &str) -> Result<[u8; N], HexError> 
     Ok(bytes)
 }
 
+/// Gives `read` the lowercase hex of the bytes, without an allocation.
+fn with_hex<T, const N: usize>(bytes: &[u8; N], read: impl FnOnce(&str) -> T) -> T {
+    let mut pairs = [[0_u8; 2]; N];
+    hex::encode_to_slice(bytes, pairs.as_flattened_mut()).expect("each byte has two digits");
+    read(str::from_utf8(pairs.as_flattened()).expect("hex digits are ASCII"))
+}
+
 /// Serde of a byte array as a lowercase hex string.
 pub(crate) mod hex_text {
     use super::{Deserialize, Deserializer, Serializer};
@@ -101,7 +116,7 @@ pub(crate) mod hex_text {
         bytes: &[u8; N],
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&hex::encode(bytes))
+        super::with_hex(bytes, |text| serializer.serialize_str(text))
     }
 
     /// Reads the hex string.
@@ -137,7 +152,7 @@ impl<'de> Deserialize<'de> for Digest {
 #[must_use]
 pub fn sha256(data: &[u8]) -> Digest {
     count(data.len());
-    if data.len() <= COPIED {
+    if data.len() <= COPIED && has_instructions() {
         return Digest(sha2::Sha256::digest(data).into());
     }
     digest::digest(&SHA256, data).into()

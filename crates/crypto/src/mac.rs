@@ -1,7 +1,7 @@
 //! HMAC-SHA-256: says that a text was written by whoever holds the key (access tokens), and derives keys and salts.
 //!
-//! Each write to a map derives a salt and a key from short messages. So this uses the crate `sha2`, as [`crate::hash`]
-//! does for short inputs.
+//! Each write to a map derives a salt and a key from short messages. So this uses the crate `sha2`, whose calls
+//! cost less than those of AWS-LC.
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
 

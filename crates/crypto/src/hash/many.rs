@@ -8,12 +8,14 @@ use std::ops::Range;
 use commonware_cryptography::{Hasher as _, Sha256};
 use commonware_parallel::Sequential;
 
-use super::{Digest, count, sha256_concat};
+use super::{Digest, count, has_instructions, sha256, sha256_concat};
 
-/// Longest message that waits for others, in bytes. Longer ones seldom have equal lengths, and AWS-LC is faster for one.
-const LONGEST_WAITING: usize = 512;
+/// Longest message that waits for others, in bytes. Longer ones seldom have equal lengths.
+const LONGEST_WAITING: usize = 2048;
 /// So many messages wait at most. Their bytes stay in the processor's cache.
 const MOST_WAITING: usize = 256;
+/// Fewer messages of one length are hashed faster one by one.
+const FEWEST_TOGETHER: usize = 3;
 
 #[inline]
 fn has_lanes() -> bool {
@@ -25,11 +27,7 @@ fn has_lanes() -> bool {
 
 /// Whether hashing so many messages together is faster even if that doubles their blocks.
 pub(crate) fn outruns_double(messages: usize) -> bool {
-    #[cfg(target_arch = "x86_64")]
-    if is_x86_feature_detected!("sha") {
-        return false;
-    }
-    messages >= 5 && has_lanes()
+    messages >= 5 && has_lanes() && !has_instructions()
 }
 
 /// The SHA-256 of each part of `data`. All but the last have `length` bytes.
@@ -37,7 +35,7 @@ pub(crate) fn outruns_double(messages: usize) -> bool {
 pub fn sha256_parts(data: &[u8], length: usize) -> Vec<Digest> {
     let parts = Vec::from_iter(data.chunks(length));
     if parts.len() < 5 || !has_lanes() {
-        return parts.into_iter().map(super::sha256).collect();
+        return parts.into_iter().map(sha256).collect();
     }
     parts.iter().for_each(|part| count(part.len()));
     Sha256::hash_many(&parts, &Sequential).into_iter().map(|digest| Digest(digest.0)).collect()
@@ -83,6 +81,11 @@ impl Messages {
         }
     }
 
+    /// Adds a message whose digest the caller has already.
+    pub fn push_digest(&mut self, digest: Digest) {
+        self.digests.push(digest);
+    }
+
     /// The digests of the messages since the last call, in their order. It keeps its memory for further ones.
     pub fn drain(&mut self) -> impl Iterator<Item = Digest> {
         self.hash_waiting();
@@ -96,17 +99,23 @@ impl Messages {
     }
 
     fn hash_waiting(&mut self) {
-        if self.waiting.is_empty() {
-            return;
-        }
-        // The library hashes neighbours of equal length together.
+        // The processor hashes only messages of equal length together.
         self.waiting.sort_unstable_by_key(|(_, range)| range.len());
-        let texts = self.waiting.iter().map(|(_, range)| &self.bytes[range.clone()]);
-        let digests = Sha256::hash_many(&Vec::from_iter(texts), &Sequential);
-        for ((index, range), digest) in self.waiting.drain(..).zip(digests) {
-            count(range.len());
-            self.digests[index] = Digest(digest.0);
+        for alike in self.waiting.chunk_by(|(_, one), (_, next)| one.len() == next.len()) {
+            if alike.len() < FEWEST_TOGETHER {
+                for (index, range) in alike {
+                    self.digests[*index] = sha256(&self.bytes[range.clone()]);
+                }
+                continue;
+            }
+            let texts = Vec::from_iter(alike.iter().map(|(_, range)| &self.bytes[range.clone()]));
+            for ((index, range), digest) in alike.iter().zip(Sha256::hash_many(&texts, &Sequential))
+            {
+                count(range.len());
+                self.digests[*index] = Digest(digest.0);
+            }
         }
+        self.waiting.clear();
         self.bytes.clear();
     }
 }
@@ -116,12 +125,12 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::hash::{hashed_blocks, sha256};
+    use crate::hash::hashed_blocks;
 
     proptest! {
         #[test]
         fn each_message_gets_the_digest_and_the_count_that_it_has_alone(
-            lengths in prop::collection::vec(prop_oneof![Just(80), 54..66_usize, 0..600_usize], 0..600),
+            lengths in prop::collection::vec(prop_oneof![Just(80), 54..66_usize, 0..600_usize, 2047..2050_usize], 0..600),
         ) {
             let text = |(index, length): (usize, &usize)| (index..index + length).map(|n| n as u8).collect();
             let texts: Vec<Vec<u8>> = lengths.iter().enumerate().map(text).collect();
