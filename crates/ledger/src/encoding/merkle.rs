@@ -38,20 +38,21 @@ impl MerkleTree {
         I: IntoIterator,
         I::Item: AsRef<[u8]>,
     {
-        let mut messages = Messages::default();
-        leaves.into_iter().for_each(|leaf| messages.push(&[LEAF, leaf.as_ref()]));
+        let leaves = leaves.into_iter();
+        let mut messages = Messages::with_capacity(leaves.size_hint().0, 128);
+        leaves.for_each(|leaf| messages.push(&[LEAF, leaf.as_ref()]));
         Self::from_leaf_hashes(messages.take_digests())
     }
 
     /// The tree over leaves hashed already with [`leaf_hash`].
     #[must_use]
     pub fn from_leaf_hashes(hashes: Vec<Digest>) -> Self {
-        let (mut levels, mut level, mut messages) = (Vec::new(), hashes, Messages::default());
+        let mut messages = Messages::with_capacity(hashes.len() / 2, NODE.len() + 2 * 32);
+        let (mut levels, mut level) = (Vec::new(), hashes);
         while level.len() > 1 {
             let (pairs, alone) = level.as_chunks();
             pairs.iter().for_each(|[left, right]| messages.push(&[NODE, &left.0, &right.0]));
-            let mut above = messages.take_digests();
-            above.extend(alone);
+            let above = messages.drain().chain(alone.iter().copied()).collect();
             levels.push(std::mem::replace(&mut level, above));
         }
         if !level.is_empty() {
@@ -116,6 +117,17 @@ pub fn verify_hash(
 /// The root to which a path leads from a hashed leaf; `None` if the path does not fit that place.
 #[must_use]
 pub fn root_from(leaf: Digest, index: usize, count: usize, path: &[Digest]) -> Option<Digest> {
+    root_from_by(leaf, index, count, path, node_hash)
+}
+
+/// [`root_from`] for a caller that may know some nodes. `parent` must return what [`node_hash`] does.
+pub(crate) fn root_from_by(
+    leaf: Digest,
+    index: usize,
+    count: usize,
+    path: &[Digest],
+    mut parent: impl FnMut(&Digest, &Digest) -> Digest,
+) -> Option<Digest> {
     if index >= count {
         return None;
     }
@@ -125,11 +137,7 @@ pub fn root_from(leaf: Digest, index: usize, count: usize, path: &[Digest]) -> O
         // The last node of an odd level has no sibling and goes up unchanged.
         if position != last || position & 1 == 1 {
             let sibling = siblings.next()?;
-            hash = if position & 1 == 1 {
-                node_hash(sibling, &hash)
-            } else {
-                node_hash(&hash, sibling)
-            };
+            hash = if position & 1 == 1 { parent(sibling, &hash) } else { parent(&hash, sibling) };
         }
         position >>= 1;
         last >>= 1;

@@ -10,18 +10,26 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-use quorate_crypto::hash::{Digest, Hasher, sha256_concat};
+use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::{self, MemberKey};
+use smallvec::SmallVec;
 
 use super::SIGNATURE;
 use crate::encoding::limits::{MAX_SIGNED_BATCH, MAX_VERIFIED_BATCHES};
 use crate::encoding::merkle::{self, MerkleTree};
 use crate::encoding::proto::Trx;
 
+/// The inner nodes on a path, from the leaf upwards: the children of each, and its hash.
+type Nodes = SmallVec<[([Digest; 2], Digest); LONGEST_PATH]>;
+
+const LONGEST_PATH: usize = MAX_SIGNED_BATCH.ilog2() as usize;
+
 thread_local! {
-    /// Hashes over root, count, signature and sender of the shared signatures that this thread has found valid.
+    /// The path that this thread has followed last. Trxs mostly arrive in their order, and neighbours share most nodes.
+    static LAST_PATH: RefCell<Nodes> = const { RefCell::new(SmallVec::new_const()) };
+    /// Root, count, signature and sender of the shared signatures that this thread has found valid.
     /// The set changes no result, only the time that it takes.
-    static VERIFIED: RefCell<BTreeSet<Digest>> = const { RefCell::new(BTreeSet::new()) };
+    static VERIFIED: RefCell<BTreeSet<Vec<u8>>> = const { RefCell::new(BTreeSet::new()) };
 }
 
 /// What the sender signs. It covers the count, so that each trx has only one valid index and path.
@@ -48,6 +56,20 @@ pub fn sign(key: &MemberKey, trxs: &mut [Trx]) {
     }
 }
 
+/// [`merkle::root_from`], which hashes only the nodes that the last path lacks.
+fn root_from(leaf: Digest, index: u8, count: u8, path: &[Digest]) -> Option<Digest> {
+    let (last, mut nodes) = (LAST_PATH.take(), Nodes::new());
+    let root = merkle::root_from_by(leaf, index.into(), count.into(), path, |left, right| {
+        let children = [*left, *right];
+        let known = last.get(nodes.len()).filter(|(known, _)| *known == children);
+        let hash = known.map_or_else(|| merkle::node_hash(left, right), |(_, hash)| *hash);
+        nodes.push((children, hash));
+        hash
+    });
+    LAST_PATH.set(nodes);
+    root
+}
+
 /// Whether the trx is among those under a signature of its sender.
 pub(crate) fn verify(trx: &Trx) -> bool {
     let Some((signature, &[index, count @ 2..=MAX_SIGNED_BATCH, ref path @ ..])) =
@@ -56,12 +78,12 @@ pub(crate) fn verify(trx: &Trx) -> bool {
         return false;
     };
     let (path, []) = path.as_chunks() else { return false };
-    let path: Vec<Digest> = path.iter().copied().map(Digest).collect();
+    let path: SmallVec<[Digest; LONGEST_PATH]> = path.iter().copied().map(Digest).collect();
     let leaf = merkle::leaf_hash(&trx.digest().0);
-    let Some(root) = merkle::root_from(leaf, index.into(), count.into(), &path) else {
+    let Some(root) = root_from(leaf, index, count, &path) else {
         return false;
     };
-    let name = sha256_concat(&[&root.0, &[count], signature, trx.sender_pubkey.as_bytes()]);
+    let name = [&root.0[..], &[count], signature, trx.sender_pubkey.as_bytes()].concat();
     VERIFIED.with_borrow_mut(|verified| {
         if verified.contains(&name) {
             return true;
@@ -77,6 +99,7 @@ pub(crate) fn verify(trx: &Trx) -> bool {
 #[cfg(test)]
 mod tests {
     use prost::Message as _;
+    use quorate_crypto::hash::hashed_blocks;
 
     use super::*;
     use crate::chain::trx::{self, TrxType};
@@ -108,6 +131,19 @@ mod tests {
             assert_eq!(signatures.len(), usize::from(count.div_ceil(MAX_SIGNED_BATCH)));
         }
         assert!(!signed(1, 1, 1)[0].shares_signature());
+    }
+
+    #[test]
+    fn paths_in_their_order_hash_each_node_once() {
+        let leaves = Vec::from_iter((0..MAX_SIGNED_BATCH).map(|number| Digest([number; 32])));
+        let tree = MerkleTree::from_leaf_hashes(leaves.clone());
+        let before = hashed_blocks();
+        for (index, leaf) in (0..MAX_SIGNED_BATCH).zip(leaves) {
+            let path = tree.proof(index.into()).expect("it is a leaf");
+            assert_eq!(root_from(leaf, index, MAX_SIGNED_BATCH, &path), Some(tree.root()));
+        }
+        // A node takes two blocks.
+        assert_eq!(hashed_blocks() - before, 2 * u64::from(MAX_SIGNED_BATCH - 1));
     }
 
     #[test]
