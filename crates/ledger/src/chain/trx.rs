@@ -10,7 +10,7 @@ pub mod shared_signature;
 
 use prost::Message as _;
 use quorate_crypto::cipher::{self, SymmetricKey};
-use quorate_crypto::hash::{Digest, sha256};
+use quorate_crypto::hash::{Digest, Messages, sha256};
 use quorate_crypto::member::{
     self, MemberKey, MemberPublicKey, MemberSignature, recover_eth_address,
 };
@@ -157,12 +157,26 @@ impl Trx {
     /// What the sender signs. That of an envelope covers the items only by their root.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        if let Some(digest) = self.batch_digest() {
-            return digest;
+        self.batch_digest().unwrap_or_else(|| sha256(&self.signed_bytes()))
+    }
+
+    /// The [digest](Self::digest) of each of many trxs.
+    pub(crate) fn digests(trxs: &[Self]) -> Vec<Digest> {
+        let mut messages = Messages::with_capacity(trxs.len(), 512);
+        for trx in trxs {
+            match trx.batch_digest() {
+                Some(digest) => messages.push_digest(digest),
+                None => messages.push(&[&trx.signed_bytes()]),
+            }
         }
+        messages.take_digests()
+    }
+
+    /// The encoding of a single trx without the fields that its sender does not sign.
+    fn signed_bytes(&self) -> Vec<u8> {
         let signed =
             Self { resend_count: 0, sender_sign: Vec::new(), storage_type: 0, ..self.clone() };
-        sha256(&signed.encode_to_vec())
+        signed.encode_to_vec()
     }
 
     /// Whether it has a [shared signature](crate::chain::trx::shared_signature), which only blocks of format 4 and later take.

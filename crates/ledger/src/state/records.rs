@@ -5,7 +5,8 @@ use std::sync::Arc;
 use quorate_crypto::hash::Digest;
 use uuid::Uuid;
 
-use super::entry::{Discloser, Kind, ShownEntry};
+use super::entry::{Discloser, Entry, Kind, ShownEntry};
+use super::hashes::key_hashes;
 use super::{Posting, Rows, SYSTEM, State, WriteSet, require_ascending};
 use crate::chain::map_write::Version;
 use crate::encoding::codec::{
@@ -79,6 +80,13 @@ impl RecordedWrite {
     pub(crate) fn stays(&self) -> bool {
         self.shown.entry.kind() != Kind::Tombstone || !self.shown.map.starts_with(SYSTEM)
     }
+}
+
+/// [`WriteRecord::is_of`] for many writes, which it hashes together.
+fn are_of_their_entries(writes: &[RecordedWrite]) -> bool {
+    let keys = key_hashes(writes.iter().map(|it| (&it.shown.map[..], &it.shown.key[..])));
+    let entries = Entry::hashes(writes.iter().map(|it| &it.shown.entry));
+    writes.iter().map(|it| (it.record.key, it.record.entry)).eq(keys.into_iter().zip(entries))
 }
 
 /// What a [`WriteSet`] has beside its values from format 5 on.
@@ -184,13 +192,14 @@ impl WriteSet {
     /// Each record must be that of its entry, so that the root covers all that a reader gets but the disclosed keys.
     pub(super) fn read_records(reader: &mut Reader<'_>) -> Result<Self, CodecError> {
         let list = reader.list("write records", MAX_WRITE_RECORDS, |reader| {
-            let (record, shown) = (WriteRecord::read(reader)?, ShownEntry::read(reader)?);
-            if record.is_of(&shown) {
-                Ok(RecordedWrite { record, shown })
-            } else {
-                Err(CodecError::Invalid("entry of a write record"))
-            }
+            Ok(RecordedWrite {
+                record: WriteRecord::read(reader)?,
+                shown: ShownEntry::read(reader)?,
+            })
         })?;
+        if !are_of_their_entries(&list) {
+            return Err(CodecError::Invalid("entry of a write record"));
+        }
         for pair in list.windows(2) {
             require_ascending("order of write records", Some(&pair[0].order()), &pair[1].order())?;
         }

@@ -3,7 +3,7 @@
 use prost::Message as _;
 use quorate_crypto::hash::Digest;
 
-use super::leaf::{BATCH, SINGLE, batch_hash, single_hash};
+use super::leaf::{BATCH, Leaves, SINGLE};
 use super::{Block, BlockSecret, MAX_CONTENT, MAX_ITEMS, MAX_TRXS, Run, Salting, with_places};
 use crate::chain::header::{BlockHeader, Commitments, Roots};
 use crate::chain::result::TrxResult;
@@ -69,14 +69,15 @@ pub(super) fn leaf_tree<B: AsRef<[u8]>>(
     encoded: impl Fn(usize) -> B,
     contents: &[Digest],
 ) -> MerkleTree {
-    let leaves =
-        with_places(trxs).zip(contents).enumerate().map(|(at, ((place, trx), content))| match trx
-            .is_envelope()
-        {
-            true => batch_hash(place, &trx.data),
-            false => single_hash(place, encoded(at).as_ref(), content),
-        });
-    MerkleTree::from_leaf_hashes(leaves.collect())
+    let mut leaves = Leaves::with_capacity(trxs.len());
+    for (at, ((place, trx), content)) in with_places(trxs).zip(contents).enumerate() {
+        if trx.is_envelope() {
+            leaves.push_batch(place, &trx.data);
+        } else {
+            leaves.push_single(place, encoded(at).as_ref(), content);
+        }
+    }
+    leaves.into_tree()
 }
 
 impl Block {
@@ -193,12 +194,14 @@ impl Block {
         reader: &mut Reader<'_>,
     ) -> Result<Self, CodecError> {
         let body = RawBody::read(header.group, reader)?;
-        let leaves = body.trxs.iter().zip(&body.salting.contents);
-        let leaves = leaves.map(|((place, trx), content)| match trx {
-            RawTrx::Single(bytes) => single_hash(*place, bytes, content),
-            RawTrx::Batch(batch) => batch_hash(*place, batch.as_bytes()),
-        });
-        let root = MerkleTree::from_leaf_hashes(leaves.collect()).root();
+        let mut leaves = Leaves::with_capacity(body.trxs.len());
+        for ((place, trx), content) in body.trxs.iter().zip(&body.salting.contents) {
+            match trx {
+                RawTrx::Single(bytes) => leaves.push_single(*place, bytes, content),
+                RawTrx::Batch(batch) => leaves.push_batch(*place, batch.as_bytes()),
+            }
+        }
+        let root = leaves.into_tree().root();
         let fits = |(_, trx): &(u32, RawTrx<'_>)| match trx {
             RawTrx::Single(_) => true,
             RawTrx::Batch(batch) => batch.items_fit(),

@@ -1,6 +1,6 @@
 //! The leaves under the transaction root of format 5, and the way from an item to its leaf.
 
-use quorate_crypto::hash::{Digest, sha256_concat};
+use quorate_crypto::hash::{Digest, Messages};
 use quorate_crypto::member::MemberSignature;
 
 use crate::chain::history::{read_path, write_path};
@@ -9,6 +9,7 @@ use crate::chain::trx::batch::{BatchHead, BatchItem, SIGNED_HEAD};
 use crate::encoding::codec::{Canonical, CodecError, Reader, Writer};
 use crate::encoding::ids::GroupId;
 use crate::encoding::limits::MAX_TRX_DATA;
+use crate::encoding::merkle::MerkleTree;
 use crate::encoding::proto::Trx;
 
 /// The tag of a single transaction.
@@ -151,13 +152,27 @@ impl ItemLeaf {
     }
 }
 
-/// The hash of the leaf of an encoded single trx, which it does not copy.
-pub(super) fn single_hash(place: u32, trx: &[u8], content: &Digest) -> Digest {
-    let length = (trx.len() as u32).to_be_bytes();
-    sha256_concat(&[&[0, SINGLE], &place.to_be_bytes(), &length, trx, &content.0])
-}
+/// Collects the leaves of a block, to hash them together.
+pub(super) struct Leaves(Messages);
 
-/// The hash of the leaf of the batch with these bytes. It reads no item.
-pub(super) fn batch_hash(place: u32, batch: &[u8]) -> Digest {
-    sha256_concat(&[&[0, BATCH], &place.to_be_bytes(), batch.get(..SIGNED_HEAD).unwrap_or(batch)])
+impl Leaves {
+    pub(super) fn with_capacity(count: usize) -> Self {
+        Self(Messages::with_capacity(count, 512))
+    }
+
+    /// Adds the leaf of an encoded single trx.
+    pub(super) fn push_single(&mut self, place: u32, trx: &[u8], content: &Digest) {
+        let length = (trx.len() as u32).to_be_bytes();
+        self.0.push(&[&[0, SINGLE], &place.to_be_bytes(), &length, trx, &content.0]);
+    }
+
+    /// Adds the leaf of the batch with these bytes. It reads no item.
+    pub(super) fn push_batch(&mut self, place: u32, batch: &[u8]) {
+        let head = batch.get(..SIGNED_HEAD).unwrap_or(batch);
+        self.0.push(&[&[0, BATCH], &place.to_be_bytes(), head]);
+    }
+
+    pub(super) fn into_tree(mut self) -> MerkleTree {
+        MerkleTree::from_leaf_hashes(self.0.take_digests())
+    }
 }

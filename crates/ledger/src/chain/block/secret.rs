@@ -3,7 +3,7 @@
 use std::fmt;
 
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_crypto::hash::{Digest, sha256, sha256_concat};
+use quorate_crypto::hash::{Digest, Messages, sha256, sha256_concat};
 use quorate_crypto::mac::MacKey;
 
 use super::with_places;
@@ -54,7 +54,7 @@ impl BlockSecret {
     /// The salt of the content of the trx at a place.
     #[must_use]
     pub fn content_salt(&self, place: u32) -> Salt {
-        self.key().salt("content", &[&place.to_be_bytes()])
+        salt_at(&self.key(), place)
     }
 
     /// `content` of the trx at a place, whose `Data` has this plaintext.
@@ -68,6 +68,10 @@ impl fmt::Debug for BlockSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("BlockSecret(..)")
     }
+}
+
+fn salt_at(key: &MacKey, place: u32) -> Salt {
+    key.salt("content", &[&place.to_be_bytes()])
 }
 
 /// `content` of a trx, from what a proof discloses.
@@ -99,16 +103,17 @@ impl Salting {
         trxs: &[Trx],
     ) -> Self {
         let group_key = sealing_key(keys);
-        let secret =
-            BlockSecret::derive(group_key, previous, timestamp, trxs.iter().map(Trx::digest));
-        let salts = secret.for_contents(keys);
-        let content = |(place, trx): (u32, &Trx)| {
+        let secret = BlockSecret::derive(group_key, previous, timestamp, Trx::digests(trxs));
+        let salts = secret.for_contents(keys).key();
+        let mut contents = Messages::with_capacity(trxs.len(), 256);
+        for (place, trx) in with_places(trxs) {
             let is_age_file = is_private && trx.trx_type() == Some(TrxType::Post);
-            let plaintext = (!is_age_file && !trx.is_envelope())
-                .then(|| decrypt_payload(group_key, &trx.data).ok())??;
-            Some(salts.content(place, &plaintext))
-        };
-        let contents = with_places(trxs).map(content).map(Option::unwrap_or_default).collect();
-        Self { secret, contents }
+            let has_content = !is_age_file && !trx.is_envelope();
+            match has_content.then(|| decrypt_payload(group_key, &trx.data)) {
+                Some(Ok(plaintext)) => contents.push(&[&salt_at(&salts, place), &plaintext]),
+                _ => contents.push_digest(Digest::default()),
+            }
+        }
+        Self { secret, contents: contents.take_digests() }
     }
 }
