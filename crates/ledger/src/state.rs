@@ -386,18 +386,16 @@ impl WriteSet {
 
     fn insert(&mut self, map: &str, key: &[u8], value: Option<Value>) -> Result<(), WriteError> {
         check_write(map, key, value.as_deref().unwrap_or_default())?;
-        let known = self.get(map, key).is_some();
-        if !known && self.writes == MAX_WRITES {
+        if self.writes == MAX_WRITES && self.get(map, key).is_none() {
             let (length, limit) = (self.writes + 1, MAX_WRITES);
             return Err(WriteError { what: "write set", length, limit });
         }
-        self.writes += usize::from(!known);
         if let Some(rows) = self.maps.get_mut(map) {
-            rows.insert(key.into(), value);
+            self.writes += usize::from(rows.insert(key.into(), value).is_none());
         } else {
             let mut rows = Rows::new();
             rows.insert(key.into(), value);
-            self.maps.insert(map.into(), rows);
+            self.add_map(map, rows);
         }
         Ok(())
     }

@@ -204,7 +204,9 @@ pub enum MapWriteError {
 
 /// Reads and checks a MAP_WRITE payload. Which maps a member may write is for the executor to say.
 pub fn read_map_writes(payload: &[u8]) -> Result<MapWriteBatch, MapWriteError> {
-    let batch = MapWriteBatch::decode(payload).map_err(|_| MapWriteError::Malformed)?;
+    // Most payloads have one write, and an empty list would grow to four.
+    let mut batch = MapWriteBatch { entries: Vec::with_capacity(1) };
+    batch.merge(payload).map_err(|_| MapWriteError::Malformed)?;
     check_map_writes(&batch)?;
     Ok(batch)
 }
