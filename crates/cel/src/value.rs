@@ -191,7 +191,8 @@ impl Value {
 
     /// One unit, and those of its text or its elements.
     pub(crate) fn size(&self) -> u64 {
-        match &*self.plain() {
+        match self {
+            Self::Spelled(value, _) => value.size(),
             Self::String(text) => 1 + budget::of_bytes(text.len()),
             Self::Bytes(bytes) => 1 + budget::of_bytes(bytes.len()),
             Self::Decimal(number) => DECIMAL + budget::of_bytes(number.digits().len()),
@@ -233,6 +234,10 @@ impl Value {
     }
 
     fn key_order(&self, other: &Self) -> Ordering {
+        // All keys in JSON are plain strings, and each object is sorted when it is read.
+        if let (Self::String(one), Self::String(other)) = (self, other) {
+            return one.cmp(other);
+        }
         self.kind()
             .cmp(&other.kind())
             .then_with(|| self.order(other).ok().flatten().unwrap_or(Ordering::Equal))
@@ -253,6 +258,7 @@ impl Value {
     pub(crate) fn equals(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Null, Self::Null) => true,
+            (Self::String(one), Self::String(other)) => one == other,
             (Self::Bytes(one), Self::Bytes(other)) => one == other,
             (Self::Type(one), Self::Type(other)) => one == other,
             (Self::List(one), Self::List(other)) if mutated!(CelLastElementUncompared) => one
