@@ -314,11 +314,13 @@ pub fn admit_payload(
     batches::verdict(view.format, admitted.parts().iter().map(admit))
 }
 
-/// Judges the [parts](Admitted::parts) of one trx in their order. The items of a batch have one sender, and none
-/// changes its rights. So once it may write a key, only the keys and values of further items need a look.
+/// Judges the [parts](Admitted::parts) of one trx in their order, or consecutive map writes of one sender. None of
+/// these changes the sender's rights. So once it may write a key, only the keys and values of further items need a look.
 #[derive(Default)]
 struct PartJudge {
     may_write: bool,
+    /// Whether the state has rules about writers. It is known once the sender may write.
+    has_writers: bool,
 }
 
 impl PartJudge {
@@ -334,11 +336,12 @@ impl PartJudge {
         };
         let targets = || access::Target::all("", &batch.entries);
         if !self.may_write
-            || writers::permit(state, &part.sender, targets()).is_err()
+            || (self.has_writers && writers::permit(state, &part.sender, targets()).is_err())
             || entries::admit(ground, view, batch).is_err()
         {
             admit_payload_in(state, ground, view, timestamp, part)?;
             self.may_write |= targets().next().is_some();
+            self.has_writers = writers::has_rules(state);
         }
         Ok(())
     }

@@ -19,6 +19,7 @@ use quorate_ledger::encoding::codec::{Canonical, VERSION_WITH_HISTORY};
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, MapWriteOp, Trx};
 use quorate_ledger::governance::billing::{Meter, Recorder};
+use quorate_ledger::governance::detached::Reference;
 use quorate_ledger::governance::maps::{RULES, rule_key};
 use quorate_ledger::state::entry::{CHARTER, GROUP, OWNERS};
 use quorate_ledger::state::index::{self, Counted};
@@ -142,7 +143,8 @@ impl<'a> Entering<'a> {
         StateView::opening(self.base(), self.ground.keys)
     }
 
-    /// Reads the keys that these trxs name. It opens the values of the maps that have a rule or an index.
+    /// Reads the keys that these trxs name. It opens the values of the maps that have a rule or an index, and
+    /// those that the executor compares with a new reference to a detached value.
     pub(super) fn read_ahead(&self, trxs: &[&Admitted]) -> ReadAhead {
         let (base, mut last) = (self.base(), ("", false));
         let has_row = |system: &str, map: &str| {
@@ -153,14 +155,14 @@ impl<'a> Entering<'a> {
             Payload::Maps(batch) => &batch.entries[..],
             _ => &[],
         });
-        let wanted = writes.map(|MapWrite { map, key, .. }| {
+        let wanted = writes.map(|MapWrite { map, key, value, .. }| {
             if last.0 != map {
                 last = (
                     map,
                     has_row(RULES, map) || has_row(RULES, "*") || has_row(index::INDEXES, map),
                 );
             }
-            (map.as_str(), key.as_slice(), last.1)
+            (map.as_str(), key.as_slice(), last.1 || Reference::is_claimed_by(value))
         });
         ReadAhead::of(base, self.ground.keys, wanted)
     }

@@ -74,8 +74,20 @@ pub fn execute<'a>(
     let meter = entering.as_ref().map(Entering::meter);
     let (results, ends) = (Vec::new(), Vec::new());
     let (detaching, plan, change) = (Detaching::of(ground, position), None, None);
-    let mut run =
-        Execution { ground, position, state, block, meter, detaching, plan, results, ends, change };
+    let mut run = Execution {
+        ground,
+        position,
+        state,
+        block,
+        meter,
+        detaching,
+        plan,
+        results,
+        ends,
+        change,
+        writer: None,
+        judges: Default::default(),
+    };
     let mut postponed = Vec::new();
     for (index, (trx, admitted)) in trxs.iter().zip(admitted).enumerate() {
         if run.block.rules.as_mut().is_some_and(|rules| rules.postpones(admitted)) {
@@ -126,16 +138,31 @@ struct Execution<'a, 't> {
     ends: Vec<usize>,
     /// The result that ends the view.
     change: Option<&'t ChangeConsensusResultBundle>,
+    /// The sender of the last trx, if that has only written to maps.
+    writer: Option<&'t Sender>,
+    /// They judge the present sender at the block's parent, and at its place.
+    judges: [PartJudge; 2],
 }
 
 impl<'t> Execution<'_, 't> {
+    /// Map writes change no rights, names or rules. So consecutive ones of one sender share these lookups, as the items of
+    /// a batch do.
+    fn begin_trx(&mut self, Admitted { sender, payload, .. }: &'t Admitted) {
+        let is_like_item = self.position.view.format.takes_batches()
+            && matches!(payload, Payload::Maps(_) | Payload::Writes(_));
+        if !is_like_item || self.writer != Some(sender) {
+            self.judges = Default::default();
+            self.block.rules.iter().for_each(BlockRules::forget_lookups);
+        }
+        self.writer = is_like_item.then_some(sender);
+        self.detaching.iter_mut().for_each(Detaching::begin_trx);
+    }
+
     /// Executes a trx, and gives each of its places a result.
     fn trx(&mut self, trx: &Trx, admitted: &'t Admitted) {
         let charged = |run: &Self| run.block.rules.as_ref().map_or(0, BlockRules::charged);
         let (parts, before) = (admitted.parts(), charged(self));
-        let mut judges = Default::default();
-        self.block.rules.iter().for_each(BlockRules::begin_trx);
-        self.detaching.iter_mut().for_each(Detaching::begin_trx);
+        self.begin_trx(admitted);
         for (index, part) in parts.iter().enumerate() {
             let units = values::item_budget((index, parts.len()), charged(self) - before);
             let result = match self.results.last() {
@@ -146,7 +173,8 @@ impl<'t> Execution<'_, 't> {
                 {
                     *last
                 }
-                _ => match refusal(self.ground, &self.state, self.position, part, &mut judges) {
+                _ => match refusal(self.ground, &self.state, self.position, part, &mut self.judges)
+                {
                     Some(reason) => TrxResult::Refused { reason },
                     None => self.item(trx, part, units),
                 },

@@ -71,7 +71,7 @@ pub(super) fn item_budget((index, items): (usize, usize), spent: u64) -> u64 {
 #[derive(Clone, Debug)]
 pub(super) struct BlockRules {
     judge: Rc<RefCell<Judge>>,
-    /// The signer of the present trx, once a rule has seen it. No item of a batch changes its name or role.
+    /// The signer of the present trx, once a rule has seen it. No map write changes its name or role.
     signer: Rc<RefCell<Option<Signer>>>,
     edition: Edition,
     private: bool,
@@ -102,8 +102,8 @@ impl BlockRules {
         })
     }
 
-    /// Call it before each trx.
-    pub(super) fn begin_trx(&self) {
+    /// Call it before each trx whose signer or rules may differ from those of the last.
+    pub(super) fn forget_lookups(&self) {
         self.signer.take();
         self.judge.borrow_mut().begin_trx();
     }

@@ -145,7 +145,7 @@ pub fn permit<'a>(
     sender: &Sender,
     targets: impl Iterator<Item = Target<'a>>,
 ) -> Result<(), Excluded> {
-    if !state.has_rows(RULES) {
+    if !has_rules(state) {
         return Ok(());
     }
     let mut checked = BTreeSet::new();
@@ -158,6 +158,11 @@ pub fn permit<'a>(
         }
     }
     Ok(())
+}
+
+/// Whether [`permit`] can refuse any write.
+pub(super) fn has_rules(state: &dyn Maps) -> bool {
+    state.has_rows(RULES)
 }
 
 /// Refuses an item that no state allows.
