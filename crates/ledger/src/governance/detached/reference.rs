@@ -1,7 +1,11 @@
 //! What the key of a detached value has on the ledger.
 
+use std::fmt;
+
 use quorate_crypto::hash::Digest;
-use serde::{Deserialize, Serialize};
+use serde::de::value::SeqAccessDeserializer;
+use serde::de::{self, SeqAccess, Unexpected, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::encoding::limits::{MAX_DETACHED_VALUE, MAX_GROUP_MEMBERS};
 
@@ -9,7 +13,7 @@ use crate::encoding::limits::{MAX_DETACHED_VALUE, MAX_GROUP_MEMBERS};
 pub const ERASED: &[u8] = br#"{"quorate.erased":true}"#;
 
 /// The members whose nodes get the bytes.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Readers {
     /// All members, also later ones. It is no empty list, which a rule about each reader would accept.
@@ -17,6 +21,35 @@ pub enum Readers {
     /// Names in the order of their bytes, with that of the writer.
     #[serde(untagged)]
     Named(Vec<String>),
+}
+
+// For each list, the derived code would copy it and format the error that it is not "all".
+impl<'de> Deserialize<'de> for Readers {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(ReadersVisitor)
+    }
+}
+
+struct ReadersVisitor;
+
+impl<'de> Visitor<'de> for ReadersVisitor {
+    type Value = Readers;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(r#""all" or a list of names"#)
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Readers, E> {
+        if text == "all" {
+            Ok(Readers::All)
+        } else {
+            Err(E::invalid_value(Unexpected::Str(text), &self))
+        }
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, names: A) -> Result<Readers, A::Error> {
+        Vec::deserialize(SeqAccessDeserializer::new(names)).map(Readers::Named)
+    }
 }
 
 /// The value that stands for detached bytes. It is JSON, so rules, lists, sinks and earlier clients can read it.
