@@ -137,6 +137,33 @@ fn a_rule_holds_from_its_place_on_and_blocks_neither_its_removal_nor_a_barrier()
 }
 
 #[test]
+fn a_write_inherits_neither_the_name_nor_the_rights_of_the_sender_before_it() {
+    let mut firms = Firms::new(Encryption::Public);
+    let not_b = rule("*", "", Some("sender.name != 'Firm b'"));
+    assert_eq!(firms.decide(vec![not_b], &[0, 1]), Ok(Status::Done));
+    let world = &mut firms.world;
+    // Member 1 is that firm, and member 4 is a reader.
+    let trxs = [0, 0, 1, 1, 0, 4, 4, 0]
+        .map(|sender| world.trx(&member(sender), TrxType::MapWrite, &put()));
+    let admitted = trxs.each_ref().map(|trx| world.admit(trx).expect("a good trx"));
+    let (block, previous) = (PARENT.id.next(), PARENT.hash);
+    let position = Position { view: &world.view, block, epoch: EPOCH, timestamp: NOW, previous };
+    let executed = execute(&world.ground(), &position, &trxs, admitted.iter());
+    let done = Vec::from_iter(executed.results.iter().map(|result| *result == TrxResult::Done));
+    assert_eq!(done, [true, true, false, false, true, false, false, true]);
+}
+
+#[test]
+fn a_changed_rule_holds_for_the_next_write_of_the_same_sender() {
+    let mut firms = Firms::new(Encryption::Public);
+    assert_eq!(firms.decide(vec![rule("*", "", Some("true"))], &[0, 1]), Ok(Status::Done));
+    let draft = firms.draft(0, vec![rule("*", "", Some("false"))]);
+    let change = (TrxType::Govern, agreed(&draft, &[0, 1]).to_bytes());
+    let put = (TrxType::MapWrite, put());
+    assert_eq!(firms.block(0, &[put.clone(), change, put]), [DONE, DONE, is_false(0, ALL)]);
+}
+
+#[test]
 fn no_rule_is_set_that_could_not_be_enforced() {
     let mut firms = Firms::ruled(
         Encryption::Private,
