@@ -84,6 +84,10 @@ pub const MAX_AWAITED_TRXS: usize = 65_536;
 /// Most blocks of a group whose writes stay decoded. Callers ask for the newest ones.
 pub const MAX_DECODED_WRITES: usize = 4;
 
+/// Largest size of the new blocks that wait in memory for the tasks that follow a group's head, in bytes. A task that is
+/// further behind reads the ledger.
+pub const MAX_FEED_BYTES: usize = 16 * 1024 * 1024;
+
 /// Largest number of leaders that a node remembers.
 pub const MAX_LEADERS: usize = 100;
 

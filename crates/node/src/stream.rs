@@ -38,6 +38,7 @@ use quorate_replica::kv;
 use quorate_replica::limits::MAX_STREAMED_BLOCKS;
 use quorate_replica::parallel::block::Block as ChainBlock;
 
+use crate::groups::blocks::FedBlock;
 use crate::groups::cft::{CftGroup, Ledger};
 use crate::groups::parallel::{Finality, Follower};
 use crate::groups::{AskError, Hosted};
@@ -112,12 +113,12 @@ pub enum FinalEntry {
     /// A block of a group whose producers make blocks.
     Block {
         /// The block.
-        block: Box<Block>,
+        block: Arc<Block>,
         /// What the block has written. `None` if this node does not know it: it has executed the block with
         /// an earlier release, or has begun with the state after it.
-        writes: Option<BlockWrites>,
-        /// The block in the form in which it is stored.
-        stored: Stored,
+        writes: Option<Arc<BlockWrites>>,
+        /// Its encoded certificate.
+        certificate: Arc<[u8]>,
     },
     /// A block of a parallel chain.
     Derived {
@@ -135,6 +136,12 @@ pub enum FinalEntry {
         /// What the keys of its writes had before. Empty if the member no longer has that in memory.
         before: Vec<Before>,
     },
+}
+
+impl From<FedBlock> for FinalEntry {
+    fn from(FedBlock { block, certificate, writes }: FedBlock) -> Self {
+        Self::Block { block, writes: Some(writes), certificate: certificate.to_bytes().into() }
+    }
 }
 
 impl FinalEntry {
@@ -190,7 +197,7 @@ impl FinalEntry {
     ) -> Vec<Change> {
         let (time, writes) = match self {
             Self::Block { writes: None, .. } => return Vec::new(),
-            Self::Block { block, writes: Some(writes), .. } => (block.header.timestamp, writes),
+            Self::Block { block, writes: Some(writes), .. } => (block.header.timestamp, &**writes),
             Self::Derived { block, writes } => (block.timestamp, writes),
             Self::Transaction { transaction, before, .. } => {
                 return changes::of_transaction(transaction, before, some, filter, from);
@@ -307,7 +314,11 @@ fn decode_block(group: &GroupDescriptor, stored: Stored) -> Result<FinalEntry, A
         };
         BlockWrites::new(all.writes, log, |_, _| Before::Unknown)
     });
-    Ok(FinalEntry::Block { block: Box::new(block), writes, stored })
+    Ok(FinalEntry::Block {
+        block: Arc::new(block),
+        writes: writes.map(Arc::new),
+        certificate: stored.certificate,
+    })
 }
 
 fn decode_transaction<E>(

@@ -575,6 +575,10 @@ pub const MAX_STREAMED_BLOCKS: usize = 64;
 /// Such a read takes no further block once it has so many bytes.
 pub const STREAMED_BYTES: usize = 1024 * 1024;
 
+/// Largest size of the writes in the notice of a final block, in bytes. It is far below the size from which the stored
+/// record leaves out authors and replaced values, so notice and record say the same.
+pub const MAX_NOTICED_WRITES: usize = 16 * 1024 * 1024;
+
 /// Most blocks that a proof about the past reads between two turns. The path of each can take a thousand hashes.
 pub const MAX_PAST_BLOCKS_AT_ONCE: usize = 16;
 

@@ -18,13 +18,16 @@ use quorate_ledger::chain::block::Block;
 use quorate_ledger::chain::consensus_change::Contract;
 use quorate_ledger::chain::genesis::GenesisBlock;
 use quorate_ledger::chain::group::{Encryption, GroupDescriptor};
+use quorate_ledger::chain::stored;
 use quorate_ledger::chain::trx::TrxType;
 use quorate_ledger::chain::view::{Protocol, View};
+use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::{GroupId, TrxId};
 use quorate_ledger::encoding::proto::{ActionType, AnnounceType};
 use quorate_ledger::encoding::revision::Revision;
 use quorate_ledger::governance::audience::{Audience, Credential};
+use quorate_ledger::state::write_log::BlockWrites;
 pub use quorate_testbed::env;
 pub use quorate_testbed::journal::MemoryJournal;
 use quorate_testbed::network::{Flight, Network, Next};
@@ -34,6 +37,7 @@ use rand_core::{Rng as _, SeedableRng as _};
 use crate::api::{Address, PeerRef, Ticket};
 use crate::blocks::api::{Command, CommandError, GroupConfig, Input, Notice, Output, Reply};
 use crate::blocks::query::BlockLedger;
+use crate::blocks::query::ledger::Stored;
 use crate::blocks::query::search::SearchCriteria;
 use crate::blocks::wire::{CommitteeMessage, Inbound, VerifyContext, verify};
 use crate::blocks::{BlockDriver, OpenError, TurnOutput};
@@ -529,6 +533,17 @@ impl Net {
     }
 }
 
+/// Checks that a reader of the ledger gets the block and the writes that a notice has had.
+fn assert_as_stored(read: &Stored, block: &Block, writes: &BlockWrites) {
+    assert_eq!(*read.block, *block.to_bytes());
+    assert_eq!(stored::block(&read.block).expect("a block"), *block);
+    let bytes = read.writes.as_deref().expect("the ledger has the writes");
+    assert_eq!(*bytes, *writes.to_bytes());
+    let decoded = BlockWrites::from_bytes(bytes).expect("writes");
+    assert!(decoded.writes.iter().eq(writes.writes.iter()));
+    assert_eq!(decoded.keys, writes.keys);
+}
+
 impl Node {
     pub fn driver(&self) -> &TestDriver {
         self.driver.as_ref().expect("runs")
@@ -571,7 +586,13 @@ impl Node {
 
     fn notice(&mut self, notice: Notice) {
         match notice {
-            Notice::Committed { block, certificate } => {
+            Notice::Committed { block, certificate, writes } => {
+                if let (Some(driver), Some(writes)) = (&self.driver, writes)
+                    && let Ok(Some(stored)) = driver.ledger().stored_block(block.header.id)
+                {
+                    assert_eq!(*stored.certificate, *certificate.to_bytes());
+                    assert_as_stored(&stored, &block, &writes);
+                }
                 assert_eq!(block.hash(), certificate.hash);
                 let next = self
                     .committed

@@ -9,6 +9,7 @@ use quorate_ledger::state::{Key, MapName, Value, WriteSet};
 use quorate_p2p::budget::{ByteBudget, Purpose, Share};
 
 use super::FinalEntry;
+use crate::groups::blocks::decoded_size;
 
 /// About how many bytes of memory an entry takes beside its contents.
 const PER_ENTRY: usize = 1024;
@@ -28,13 +29,11 @@ pub struct SharedEntry {
     share: Share,
 }
 
-/// About how many bytes of memory an entry takes. Most of it exists both encoded and decoded.
+/// About how many bytes of memory an entry takes. A transaction exists both encoded and decoded.
 fn size_of_entry(entry: &FinalEntry) -> usize {
     let writes = entry.writes().into_iter().flat_map(WriteSet::iter);
     let contents = match entry {
-        FinalEntry::Block { stored, .. } => {
-            2 * (stored.block.len() + stored.writes.as_ref().map_or(0, |writes| writes.len()))
-        }
+        FinalEntry::Block { block, writes, .. } => decoded_size(block, writes.as_deref()),
         FinalEntry::Derived { .. } => {
             writes.map(|(_, key, value)| 3 * (key.len() + value.map_or(0, |v| v.len()))).sum()
         }

@@ -1,8 +1,8 @@
 //! The one reader of a ledger's new entries.
 //!
-//! A [`Tail`] exists while a stream follows its ledger. Its task reads and decodes each new entry once, wakes the
-//! streams whose [topics](super::topics) want it, and keeps it for them for a short time. It never waits for a
-//! stream: one that comes too late reads the ledger itself.
+//! A [`Tail`] exists while a stream follows its ledger. Its task takes each new entry once: a block from its group's
+//! feed if that has it, and any other from the ledger. It wakes the streams whose [topics](super::topics) want it, and
+//! keeps it for them for a short time. It never waits for a stream: one that comes too late reads the ledger itself.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use quorate_client::stream::Filter;
 use quorate_crypto::hash::Digest;
-use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::ids::{BlockId, GroupId};
 use quorate_p2p::budget::{ByteBudget, Purpose};
 use quorate_replica::limits::STREAMED_BYTES;
 use tokio::sync::{broadcast, watch};
@@ -20,8 +20,8 @@ use tokio::time::timeout;
 
 use super::shared::SharedEntry;
 use super::topics::{TopicId, Topics};
-use super::{StreamedLedger, read};
-use crate::groups::blocks::Committed;
+use super::{FinalEntry, StreamedLedger, read};
+use crate::groups::blocks::{BlockFeed, Committed};
 use crate::groups::parallel::Finality;
 use crate::groups::{AskError, Hosted};
 use crate::limits::{MAX_TAIL_AGE, MAX_TAIL_BYTES};
@@ -38,9 +38,28 @@ pub(super) async fn read_shared(
     next: u64,
     budget: &ByteBudget,
 ) -> Result<Entries, AskError> {
-    let entries = read(ledger, next).await?;
+    Ok(share(read(ledger, next).await?, budget))
+}
+
+/// As [`read_shared`], for a tail.
+async fn read_new(
+    ledger: &StreamedLedger,
+    feed: Option<&BlockFeed>,
+    next: u64,
+    budget: &ByteBudget,
+) -> Result<Entries, AskError> {
+    if let Some(feed) = feed
+        && let Some(block) = feed.take(BlockId(next)).await
+    {
+        metrics::counter!("quorate_stream_blocks_from_memory_total").increment(1);
+        return Ok(share([FinalEntry::from(block)].into(), budget));
+    }
+    read_shared(ledger, next, budget).await
+}
+
+fn share(entries: VecDeque<FinalEntry>, budget: &ByteBudget) -> Entries {
     metrics::counter!("quorate_stream_entries_read_total").increment(entries.len() as u64);
-    Ok(entries.into_iter().map(|entry| SharedEntry::new(entry, budget)).collect())
+    entries.into_iter().map(|entry| SharedEntry::new(entry, budget)).collect()
 }
 
 /// The tails of a node's ledgers.
@@ -76,8 +95,8 @@ impl Tails {
 
     fn start(&self, ledger: &StreamedLedger) -> Tail {
         let growth = match ledger {
-            StreamedLedger::Group(group @ Hosted::Group(_)) => {
-                CommitSignal::Blocks(group.id(), self.blocks.subscribe())
+            StreamedLedger::Group(Hosted::Group(group)) => {
+                CommitSignal::Blocks(group.id(), self.blocks.subscribe(), BlockFeed::open(group))
             }
             StreamedLedger::Group(Hosted::Cft(cft)) => CommitSignal::Log(cft.commits()),
             StreamedLedger::Chain(chain) => CommitSignal::Chain(chain.finality_changes()),
@@ -90,20 +109,32 @@ impl Tails {
 
 /// Tells when a ledger has more final entries.
 enum CommitSignal {
-    Blocks(GroupId, broadcast::Receiver<Committed>),
+    Blocks(GroupId, broadcast::Receiver<Committed>, BlockFeed),
     Log(watch::Receiver<u64>),
     Chain(watch::Receiver<Finality>),
 }
 
 impl CommitSignal {
-    /// Waits for more entries. Returns `false` if the group is closed.
-    async fn wait(&mut self) -> bool {
+    const fn feed(&self) -> Option<&BlockFeed> {
+        if let Self::Blocks(.., feed) = self { Some(feed) } else { None }
+    }
+
+    /// Notes that the tail has the entries up to `last`, and returns whether the ledger may have more. A needless read
+    /// of blocks would wait for a turn of the group, and then decode what that turn has put into the feed.
+    fn move_past(&self, last: u64) -> bool {
+        let Some(feed) = self.feed() else { return true };
+        feed.pass(BlockId(last));
+        feed.has_after(BlockId(last))
+    }
+
+    /// Waits until the ledger may have entry `next`. Returns `false` if the group is closed.
+    async fn wait(&mut self, next: u64) -> bool {
         match self {
             Self::Log(committed) => committed.changed().await.is_ok(),
             Self::Chain(finality) => finality.changed().await.is_ok(),
-            Self::Blocks(group, blocks) => loop {
+            Self::Blocks(group, blocks, _) => loop {
                 match blocks.recv().await {
-                    Ok(committed) if committed.group != *group => {}
+                    Ok(new) if new.group != *group || new.block.header.id.0 < next => {}
                     Ok(_) | Err(broadcast::error::RecvError::Lagged(_)) => return true,
                     Err(broadcast::error::RecvError::Closed) => return false,
                 }
@@ -188,17 +219,23 @@ async fn follow(
 ) {
     let mut newest = 0;
     let ended = 'reading: loop {
-        let next = window.lock().end;
-        let Ok(entries) = read_shared(&ledger, next, &budget).await else { break Ended::Failed };
+        let mut next = window.lock().end;
+        let Ok(entries) = read_new(&ledger, growth.feed(), next, &budget).await else {
+            break Ended::Failed;
+        };
         if !entries.is_empty() {
             newest = next;
             let mut window = window.lock();
             window.add(entries);
             window.trim(newest, &budget);
-            continue;
+            next = window.end;
+            drop(window);
+            if growth.move_past(next - 1) {
+                continue;
+            }
         }
         loop {
-            match timeout(TRIM, growth.wait()).await {
+            match timeout(TRIM, growth.wait(next)).await {
                 Ok(true) => break,
                 Ok(false) => break 'reading Ended::Closed,
                 Err(_) => window.lock().trim(newest, &budget),

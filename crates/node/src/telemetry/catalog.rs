@@ -90,6 +90,7 @@ pub const METRICS: &[(&str, &str)] = &[
     ("quorate_api_certificate_expiry_timestamp_seconds", "When the certificate that the API shows ends."),
     ("quorate_api_transfers_cut_total", "Requests and answers that were late, or for which the node had no room."),
     ("quorate_buffered_bytes", "Bytes of the node's budget that are in use for this purpose."),
+    ("quorate_stream_blocks_from_memory_total", "New blocks that streams and watches got without a read of the ledger files."),
     ("quorate_stream_entries_read_total", "Blocks and cft transactions read for streams and watches."),
     ("quorate_source_up", "1 while the source has its slot and writes to the ledger."),
     ("quorate_source_lag_seconds", "Age of the oldest transaction that the source has read and that is not final; while it is down, time since then."),

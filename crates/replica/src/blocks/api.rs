@@ -22,6 +22,7 @@ use quorate_ledger::encoding::ids::{BlockId, Epoch, TrxId, ViewNumber};
 use quorate_ledger::encoding::proto;
 use quorate_ledger::encoding::revision::{LaterRevision, Revision};
 use quorate_ledger::governance::audience::{Audience, Credential};
+use quorate_ledger::state::write_log::BlockWrites;
 
 use crate::api::{Address, PeerRef, Ticket, WaitingFor};
 use crate::blocks::KeySource;
@@ -426,6 +427,8 @@ pub enum Notice {
         block: Arc<Block>,
         /// Its certificate.
         certificate: Arc<Certificate>,
+        /// What it has written, as the ledger stores it. `None` if that is large, or was recorded before a restart.
+        writes: Option<Arc<BlockWrites>>,
     },
     /// This node has dropped a trx of its clients.
     Dropped(Arc<Dropped>),

@@ -25,6 +25,7 @@ use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::{BlockId, Epoch, GroupId, ViewNumber};
 use quorate_ledger::encoding::merkle::MerkleTree;
+use quorate_ledger::state::write_log::{Author, KeyChange};
 use quorate_ledger::state::{StateTree, WriteSet};
 
 use crate::executor::{Parent, Planned};
@@ -86,6 +87,9 @@ pub struct Pending {
     pub tree: Option<StateTree>,
     /// The record of what the block writes, while the block is in a note and not in the ledger files (TKO-4).
     pub unfiled: Option<Arc<[u8]>>,
+    /// What that record has beside [`Self::writes`], if the notice of the block is to have it.
+    #[unsaved]
+    pub(crate) changes: Option<(Vec<Author>, Vec<KeyChange>)>,
 }
 
 impl Pending {
@@ -101,7 +105,7 @@ impl Pending {
         let hash = block.hash();
         let parent = (block.header.id, hash);
         let next_view = next_view.map(|view| View { parent, ..view });
-        Self { encoded: None, block, hash, writes, next_view, tree, unfiled: None }
+        Self { encoded: None, block, hash, writes, next_view, tree, unfiled: None, changes: None }
     }
 
     /// Its id.

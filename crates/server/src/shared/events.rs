@@ -491,16 +491,17 @@ impl StreamState {
 
     async fn block_end(&self, entry: &FinalEntry) -> Result<BlockEnd, ReaderGone> {
         Ok(match entry {
-            FinalEntry::Block { block, stored, writes } => {
+            FinalEntry::Block { block, certificate, writes } => {
+                let writes_unknown = writes.is_none();
                 let writes = match writes {
                     Some(all) if self.proof => Some(self.encode(&all.writes).await?),
                     _ => None,
                 };
                 BlockEnd {
                     time: Some(block.header.timestamp.to_string()),
-                    writes_unknown: stored.writes.is_none(),
-                    block: self.proof.then(|| STANDARD.encode(&stored.block)),
-                    certificate: self.proof.then(|| STANDARD.encode(&stored.certificate)),
+                    writes_unknown,
+                    block: self.proof.then(|| STANDARD.encode(block.to_bytes())),
+                    certificate: self.proof.then(|| STANDARD.encode(certificate)),
                     writes: self.proof.then_some(writes),
                     ..BlockEnd::of(block)
                 }

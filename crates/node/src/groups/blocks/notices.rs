@@ -1,10 +1,12 @@
 //! Passes the notices of a replica on to watchers, metrics and the log.
 
+use std::sync::Arc;
+
 use quorate_ledger::encoding::proto::ChangeConsensusResultBundle;
 use quorate_replica::blocks::api::Notice;
 use quorate_replica::blocks::change::answers::answers;
 
-use super::BlockWorker;
+use super::{BlockWorker, FedBlock};
 
 impl BlockWorker {
     /// The participants that did not answer a consensus change in the ledger.
@@ -20,7 +22,7 @@ impl BlockWorker {
     pub(super) fn notice(&mut self, notice: Notice) {
         let label = || self.label.clone();
         match notice {
-            Notice::Committed { block, certificate } => {
+            Notice::Committed { block, certificate, writes } => {
                 metrics::counter!("quorate_blocks_total", "group" => label()).increment(1);
                 metrics::counter!("quorate_trxs_total", "group" => label())
                     .increment(block.item_count() as u64);
@@ -28,6 +30,10 @@ impl BlockWorker {
                 metrics::histogram!("quorate_commit_delay_seconds", "group" => label())
                     .record(behind.max(0.0) / 1e3);
                 self.port.waiters.ordered(&block);
+                if let Some(writes) = writes {
+                    let (block, certificate) = (Arc::clone(&block), Arc::clone(&certificate));
+                    self.feed(&FedBlock { block, certificate, writes });
+                }
                 self.tell(block, certificate);
             }
             Notice::Checked(leaves) => self.port.recent().extend(leaves),

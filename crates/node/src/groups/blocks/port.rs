@@ -22,6 +22,7 @@ use quorate_replica::blocks::author::Author;
 use quorate_replica::blocks::wire::{VerifiedLookup, VerifyContext};
 use quorate_replica::executor::CheckedTrx;
 
+use super::feed::Feeds;
 use super::pulse::Pulse;
 use super::recent::Recent;
 use super::seen::Remembered;
@@ -70,6 +71,7 @@ pub struct Port {
     pub(super) leaders: Mutex<VecDeque<LeaderTerm>>,
     pub(super) pulse: Pulse,
     pub(super) waiters: Arc<waiters::Waiters>,
+    pub(super) feeds: Feeds,
     pub(super) decoded: writes::DecodedWrites,
     pub(crate) sightings: Sightings,
     pub(crate) door: door::Door,
@@ -100,6 +102,7 @@ impl Port {
             leaders: Mutex::default(),
             pulse: Pulse::new(group),
             waiters: Arc::default(),
+            feeds: Feeds::default(),
             decoded: writes::DecodedWrites::default(),
             sightings: Sightings::default(),
             door: door::Door::new(descriptor.cipher_key.clone()),

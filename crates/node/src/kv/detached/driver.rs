@@ -14,7 +14,7 @@ use super::context::Context;
 use super::tasks;
 use super::transfer::Failure;
 use crate::detached::{DetachedError, Machine, Result, blocking};
-use crate::groups::blocks::Group;
+use crate::groups::blocks::{BlockFeed, Group};
 
 /// The shortest time between two states that the keeper gets, and between two reports. Many blocks then share one.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -64,12 +64,17 @@ fn note_failure(group: &Group, error: &DetachedError) {
     }
 }
 
-async fn follow_ledger(group: &Group, outlets: Outlets) {
+async fn follow_ledger(group: &Arc<Group>, outlets: Outlets) {
     let mut refreshes = group.detached.refreshes.subscribe();
+    let mut feed = None;
     loop {
         let refresh = *refreshes.borrow_and_update();
         let head = group.live().status.head;
-        let followed = follow(group, &outlets).await.inspect_err(|it| note_failure(group, it));
+        let followed = follow(group, &mut feed, &outlets).await;
+        if let Err(error) = &followed {
+            note_failure(group, error);
+            feed = None;
+        }
         group.detached.refreshed(refresh);
         let next = async {
             sleep(if followed.is_ok() { PAUSE } else { LONG_PAUSE }).await;
@@ -84,18 +89,26 @@ async fn follow_ledger(group: &Group, outlets: Outlets) {
     }
 }
 
-/// Gives the node's latest state to the keeper, or starts the keeper with it.
-async fn follow(group: &Group, outlets: &Outlets) -> Result<()> {
+/// Gives the node's latest state to the keeper, or starts the keeper with it. It opens the feed when the keeper first
+/// needs a block, so a group without detached values has none.
+async fn follow(group: &Arc<Group>, feed: &mut Option<BlockFeed>, outlets: &Outlets) -> Result<()> {
     let ledger = Context::of_holder(group)?.ledger();
     let Some(machine) = group.detached.running.get() else {
         return start(group, ledger, outlets.clone()).await;
     };
     let mut changes = Changes::default();
     let blocks = machine.ask(|keeper, _| keeper.blocks_to_read(&ledger)).await;
-    for block in blocks {
+    for id in blocks.map(BlockId) {
+        let writes = match feed.get_or_insert_with(|| BlockFeed::open(group)).take(id).await {
+            Some(block) => Some(block.writes),
+            None => group.writes_of(id).await.ok().flatten(),
+        };
         // The keeper notices a gap, and then reads the whole state.
-        let Ok(Some(block)) = group.writes_of(BlockId(block)).await else { break };
-        changes.add(&block.writes);
+        let Some(all) = writes else { break };
+        changes.add(&all.writes);
+    }
+    if let Some(feed) = feed {
+        feed.pass(ledger.head);
     }
     machine.call(move |keeper, env| keeper.follow(env, ledger, &changes)).await
 }

@@ -49,7 +49,7 @@ use crate::blocks::block_maker::{Head, Pending};
 use crate::blocks::history::{Edge, Memo};
 use crate::blocks::receipts::ReceiptBlocks;
 use crate::executor::order::Accounts;
-use crate::limits::{SNAPSHOT_BACKLOG, SNAPSHOT_BLOCKS};
+use crate::limits::{MAX_NOTICED_WRITES, SNAPSHOT_BACKLOG, SNAPSHOT_BLOCKS};
 use before::LedgerPrefix;
 use lineage::{Origin, edge_note};
 
@@ -266,6 +266,10 @@ impl Chain {
     pub(crate) fn record_of(&self, pending: &mut Pending, log: WriteLog) -> Arc<[u8]> {
         let changes = self.changes(std::mem::take(&mut pending.writes), log);
         let record = changes.to_record(|| SentValues::of(&pending.block, &self.keys));
+        // The first set of format 5 holds a whole state.
+        let is_small = record.len() + changes.expected_bytes() <= MAX_NOTICED_WRITES
+            && changes.writes.converted().is_none();
+        pending.changes = is_small.then_some((changes.authors, changes.keys));
         pending.writes = changes.writes;
         record
     }

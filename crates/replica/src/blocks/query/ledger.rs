@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use quorate_consensus::core::Core;
 use quorate_consensus::core::Journal;
-use quorate_ledger::chain::block::Block;
-use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::chain::stored;
 use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::state::write_log::{BlockWrites, LostValues, SentValues};
 
@@ -42,7 +41,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         let sent = || {
             let block =
                 self.journal.block(id).map_err(storage)?.ok_or(QueryError::NotFound("block"))?;
-            Ok(SentValues::of(&Block::from_bytes(&block).map_err(storage)?, self.key_ring()?))
+            Ok(SentValues::of(&stored::block(&block).map_err(storage)?, self.key_ring()?))
         };
         match BlockWrites::expand(record, sent) {
             // Pruning removes whole files, so some records outlive their blocks.

@@ -14,6 +14,7 @@ use quorate_ledger::chain::certificate::Certificate;
 use quorate_ledger::chain::view::View;
 use quorate_ledger::encoding::ids::{BlockId, Epoch, ViewNumber};
 use quorate_ledger::mutants::{Mutant, mutated};
+use quorate_ledger::state::write_log::BlockWrites;
 
 use super::Replica;
 use crate::blocks::api::{Decided, Notice, Output};
@@ -197,14 +198,20 @@ impl<C: Core> Replica<C> {
         out: &mut Out,
     ) {
         let head = self.local.ledger.certify(&self.local.config, &pending, &certificate, out);
-        let Pending { block, writes, next_view, .. } = pending;
+        let Pending { block, writes, next_view, changes, .. } = pending;
         self.joining.carry_audience(&self.local, &writes, next_view.is_some());
         self.fetching.sync.progress(env.now, head.id);
         self.pool.remove_ordered(env.now, &block, out);
         self.succession.note_block(&block, out);
         self.follow_keys(env, out);
-        let certificate = Arc::new(certificate);
-        out.output(Output::Notice(Notice::Committed { block: Arc::clone(&block), certificate }));
+        let has_changes = changes.is_some();
+        let (authors, keys) = changes.unwrap_or_default();
+        let written = Arc::new(BlockWrites { writes, authors, keys });
+        out.output(Output::Notice(Notice::Committed {
+            block: Arc::clone(&block),
+            certificate: Arc::new(certificate),
+            writes: has_changes.then(|| Arc::clone(&written)),
+        }));
         if next_view.is_some() {
             self.end_view(env, block.header.view, &block, out);
         } else {
@@ -214,7 +221,7 @@ impl<C: Core> Replica<C> {
             self.ordering.follow_head(env.now, &head, out);
         }
         let judge = self.changing.judge(&self.local);
-        for early in self.pool.sweep_after_block(&judge, &block.trxs, &writes) {
+        for early in self.pool.sweep_after_block(&judge, &block.trxs, &written.writes) {
             self.offer(early);
         }
     }

@@ -159,7 +159,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                     self.verify(place, false);
                 }
             }
-            Notice::Committed { block, certificate } => {
+            Notice::Committed { block, certificate, .. } => {
                 if !traitor {
                     self.committed(place, &block, &certificate);
                 }

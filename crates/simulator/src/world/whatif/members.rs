@@ -327,7 +327,7 @@ impl TimedWorld {
                 self.check(result);
                 self.seat_mut(at(node)).record.views = views;
             }
-            Notice::Committed { block, certificate } => {
+            Notice::Committed { block, certificate, .. } => {
                 if !self.play.ledger.knows(block.header.id) {
                     self.play.blocks.push((self.now, block.item_count(), block.to_bytes().len()));
                 }
