@@ -141,7 +141,8 @@ impl Pace {
         let Rate { wait_ms, block_ms } = self.rate(now)?;
         // If less than two blocks' worth of trxs waited, the next proposals would not fill a block.
         let longest = BACKLOG_MS.max(2 * block_ms);
-        (wait_ms >= longest).then(|| (wait_ms - longest).max(block_ms))
+        // One late block with few own trxs makes the rate far too low, and the next blocks correct it.
+        (wait_ms >= longest).then(|| (wait_ms - longest).min(BACKLOG_MS).max(block_ms))
     }
 
     /// Whether a backlog is the only reason why an own trx with this arrival still waits: there is
@@ -196,6 +197,18 @@ mod tests {
         // Four blocks, of which one has just been made.
         assert!(left[10..].iter().all(|kib| (550..=650).contains(kib)), "{left:?}");
         assert!(pace.full(now).is_none(), "there is room after a block");
+    }
+
+    #[test]
+    fn one_late_and_small_block_sends_no_client_away_for_long() {
+        let (mut pace, now) = (Pace::default(), START.after(1_500));
+        let came = pace.arrival(START);
+        pace.add(came, 1_000 * KIB);
+        pace.note_block(START);
+        pace.remove(came, 50 * KIB);
+        pace.ordered(came, 50 * KIB);
+        pace.note_block(now);
+        assert_eq!(pace.full(now), Some(BACKLOG_MS));
     }
 
     #[test]
