@@ -153,6 +153,8 @@ pub struct Leadership {
     pub leader: NodeIndex,
     /// How many leaders the view has had before this one.
     pub regency: u64,
+    /// Whether the leader has taken over. One that is down gets its turn too, and never does.
+    pub is_open: bool,
     /// How often changes of the leader have doubled this member's timeout; 0 in a healthy group.
     pub backoff: u32,
 }

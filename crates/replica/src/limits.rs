@@ -132,6 +132,13 @@ pub const MAX_WATCHED_TRXS: usize = 256;
 /// [`MAX_GATHERING_MS`], and leaves the leader three quarters of the shortest timeout.
 pub const FORWARD_AFTER_MS: u64 = 125;
 
+/// JDG-9: the bytes of trxs that a follower forwards at once; a longer trx travels alone. A leader that is only busy
+/// has them already, so they must cost little.
+pub const FORWARDED_BYTES: usize = 16 * 1024;
+
+/// JDG-10: for how many milliseconds blocks may pass a trx over. The follower can forward it twice in that time.
+pub const PASSED_OVER_MS: u64 = 2 * RESEND_MS;
+
 /// DFT-1: the smallest proposal that a producer executes before its decision, in bytes. A smaller one takes less time
 /// than the further turn.
 pub const DRAFTED_BYTES: usize = 2048;

@@ -124,6 +124,8 @@ pub struct Net {
     pub muted: BTreeSet<usize>,
     /// Pairs of sender and receiver between which votes and certified blocks are lost.
     pub lost_votes: BTreeSet<(usize, usize)>,
+    /// Pairs of sender and receiver between which bundles of trxs are lost.
+    pub lost_trxs: BTreeSet<(usize, usize)>,
     /// The newest block format that the owner allows in a consensus change.
     pub format: Option<Format>,
     /// The last block that the owner leaves blank in an upgrade.
@@ -172,6 +174,7 @@ impl Net {
             tickets: 0,
             muted: BTreeSet::new(),
             lost_votes: BTreeSet::new(),
+            lost_trxs: BTreeSet::new(),
             format: None,
             blanked: 0,
             encryption,
@@ -424,6 +427,7 @@ impl Net {
                 blocks.iter_mut().for_each(|block| block.check(&context, status.head));
             }
             match &mut inbound {
+                Inbound::Trxs { .. } if self.lost_trxs.contains(&(from, to)) => return,
                 _ if !self.lost_votes.contains(&(from, to)) => {}
                 Inbound::Blocks(_) => return,
                 Inbound::Committee(frame) => {

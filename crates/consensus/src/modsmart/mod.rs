@@ -500,7 +500,8 @@ impl<G: KeyGeneration> Core for ModSmart<G> {
     fn leadership(&self) -> Option<Leadership> {
         let regency = self.reign.regency;
         let leader = regency.leader(self.place.committee);
-        Some(Leadership { leader, regency: regency.0, backoff: self.pacemaker.backoff() })
+        let is_open = self.reign.opening.is_some();
+        Some(Leadership { leader, regency: regency.0, is_open, backoff: self.pacemaker.backoff() })
     }
 
     fn prospect<'a>(&self, message: &'a ModSmartMessage) -> Prospect<'a> {

@@ -41,6 +41,7 @@ use crate::limits::{BUSY_POOL, EARLY_BYTES, GOSSIP_PAUSE_MS, MAX_BUNDLE_TRXS, RE
 pub(crate) use dropping::Scope;
 pub(crate) use intake::{is_ordered, pool_full};
 pub(crate) use judge::Judge;
+pub(crate) use outbox::send_trxs;
 pub(crate) use resealing::under_key_in_force;
 
 /// Note of [`Topic::Group`] with [`Mempool::floor`].

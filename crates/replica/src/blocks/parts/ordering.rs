@@ -12,6 +12,7 @@ mod drafting;
 mod gathering;
 mod judging;
 mod naming;
+mod omission;
 mod overlap;
 mod producer;
 mod proposing;

@@ -217,7 +217,7 @@ impl<C: Core> Replica<C> {
         } else {
             self.settle_results(env, &block, out);
             self.ordering.note_answered(env.now, block.item_count(), &self.pool);
-            self.ordering.measure_leader(env.now, &block, &self.pool);
+            self.ordering.measure_leader(&self.local, env.now, &block, &self.pool);
             self.ordering.follow_head(env.now, &head, out);
         }
         let judge = self.changing.judge(&self.local);

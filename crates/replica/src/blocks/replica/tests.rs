@@ -15,6 +15,7 @@ mod history;
 mod intervals;
 mod joining;
 mod late;
+mod leaders;
 mod leaps;
 mod names;
 mod overlap;

@@ -224,6 +224,7 @@ impl<C: Core> Replica<C> {
     /// A peer has connected. This node tells the peer its head and asks for what it lacks.
     fn connected(&mut self, peer: &PeerRef, out: &mut Out) {
         self.pool.hurry(self.local.now);
+        self.ordering.hurry_forwarding(self.local.now);
         self.fetching.met(&self.local, peer, out);
         serving::send_head(&self.local, self.ordering.epoch(), peer, out);
         self.joining.request_join_at(&self.local, peer, out);
@@ -331,9 +332,7 @@ impl<C: Core> Replica<C> {
         // The core suspects its leader only while trxs wait.
         self.ordering.tell_backlog(env, self.backlog(), out);
         // A follower whose STOP replaces a slow leader may lead next.
-        if let Some(chain) = self.local.chain() {
-            self.ordering.judge_leader(env, &chain.head, &self.pool, out);
-        }
+        self.ordering.judge_leader(&self.local, env, &self.pool, out);
         // The batch comes after the backlog, which can change whether the core wants one.
         self.propose(env, out);
         // A sole producer decides its own proposal at once.

@@ -19,6 +19,8 @@ const FOLLOWER: usize = 2;
 const DETOUR_MS: u64 = 15;
 /// The mean time between two posts.
 const GAP_MS: u64 = 50;
+/// The posts with which a dishonest follower begins. One in each block would take longer than a verdict.
+const BURST_POSTS: usize = 120;
 /// How long the latency is measured.
 const MEASURED_MS: u64 = 4_000;
 /// The time in which the followers must have replaced a slow leader.
@@ -78,6 +80,10 @@ impl<C: ObservedCore> PoaWorld<C> {
                 self.pass(1_000);
                 self.post_load(FOLLOWER);
                 self.pass(3_000);
+                for _ in 0..BURST_POSTS {
+                    self.post_load(FOLLOWER);
+                    self.pass(10);
+                }
                 self.check_leader_stays();
             }
             LeaderTrial::Stop => self.check_handover(),

@@ -87,7 +87,7 @@ fn some_producers(local: &Local, env: &mut Env) -> Vec<Address> {
 }
 
 /// Sends trxs to each of these addresses, in bundles.
-fn send_trxs(local: &Local, trxs: Vec<CheckedTrx>, to: &[Address], out: &mut Out) {
+pub(crate) fn send_trxs(local: &Local, trxs: Vec<CheckedTrx>, to: &[Address], out: &mut Out) {
     let capacity = Capacity { items: MAX_BUNDLE_TRXS, bytes: BUNDLE_BYTES };
     let kinds: (Vec<_>, Vec<_>) = trxs.into_iter().partition(|trx| trx.kind == TrxType::Govern);
     let split = |trxs| capacity.split(trxs, |trx: &CheckedTrx| trx.bytes.len());

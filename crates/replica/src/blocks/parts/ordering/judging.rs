@@ -3,13 +3,13 @@
 //! The timeout cannot do that, because it learns from the leader. The votes for a block do not depend on the leader,
 //! because the fastest `n - f` producers set their pace. With `f = 0` they do, and another leader would gain nothing, so
 //! these rules need `f > 0`. [`super::tenure`] has JDG-3 to JDG-7, which lead from the measurements to a verdict.
+//! [`super::omission`] has JDG-9 and JDG-10, about trxs that the leader does not propose.
 //!
 //! | line | rule |
 //! |---|---|
 //! | JDG-1 | A follower notes when trxs enter its pool, for a sample of [`WATCHED_BYTES_PER_MS`]. It leaves out the leader's trxs, and those above [`MAX_WATCHED_BYTES`]. An own trx counts from the time at which it has reached the others. It drops the sample while its links to `f + 1` producers are late: votes overtake trxs there, so every leader would look slow. |
 //! | JDG-2 | The leader's *share* of a block is the longer of two waits that end with the proposal. The first begins when a trx waits, the block before is certified, and the leader's wait for callers (RHY-4) is over. The second begins with the oldest trx that the block leaves out, unless the block is half full. Under a correct leader neither exceeds a round trip and a sync, however the epochs overlap. |
 //! | JDG-8 | While the leader is slow, the follower says STOP in each epoch (DIS-1). |
-//! | JDG-9 | A follower forwards its oldest trx to the leader, once, if it is another node's and blocks overtake it or no proposal comes for [`FORWARD_AFTER_MS`]. Otherwise a member could depose any leader by giving trxs only to the followers (PCM-1, PCM-5). |
 //!
 //! A leader that serves only `n - f - 1` followers and delays its own votes slows the votes themselves. These followers
 //! cannot tell it from a slow follower, so only the timeout bounds that delay.
@@ -30,19 +30,21 @@ use quorate_ledger::encoding::proto::Trx;
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::Ordering;
+use super::omission::{Omission, Waiting};
 use super::producer::Producing;
 use super::tenure::{Tenure, Timing};
 use crate::api::Address;
 use crate::blocks::api::{CommandError, Reply, SlowLeader};
-use crate::blocks::block_maker::Head;
 use crate::blocks::flow::Flow;
-use crate::blocks::parts::{Out, earliest, send};
+use crate::blocks::parts::local::Local;
+use crate::blocks::parts::mempool::send_trxs;
+use crate::blocks::parts::{Out, earliest};
 use crate::blocks::pool::Pool;
-use crate::blocks::wire;
 use crate::executor::CheckedTrx;
+use crate::executor::order::Accounts;
 use crate::limits::{
-    FORWARD_AFTER_MS, GATHERED_ITEMS, GOSSIP_PAUSE_MS, MAX_GATHERING_MS, MAX_WATCHED_BYTES,
-    MAX_WATCHED_TRXS, WATCHED_BYTES_PER_MS, WINDOW_BYTES, WINDOW_TRXS,
+    GATHERED_ITEMS, GOSSIP_PAUSE_MS, MAX_GATHERING_MS, MAX_WATCHED_BYTES, MAX_WATCHED_TRXS,
+    WATCHED_BYTES_PER_MS, WINDOW_BYTES, WINDOW_TRXS,
 };
 
 /// The rounds of votes between a proposal and its certificate: WRITE, ACCEPT, and the votes for the block.
@@ -62,12 +64,20 @@ struct Observed {
     free_at: Time,
     /// The time of a round of votes for the last block, in milliseconds.
     round_ms: u64,
-    /// JDG-9: the last trx that the follower has forwarded, and when it forwards the next.
-    forwarded: Option<TrxId>,
-    forward_at: Option<Time>,
+    /// JDG-5: whether the follower forwards its samples.
+    forwards: bool,
+    omission: Omission,
 }
 
 impl Observed {
+    /// JDG-5: when forwarding begins, drops the earlier samples, which the leader may lack.
+    fn set_forwarding(&mut self, forwards: bool) {
+        if forwards && !self.forwards {
+            self.watched.clear();
+        }
+        self.forwards = forwards;
+    }
+
     /// JDG-1: samples one of the trxs that have entered the pool in this turn.
     fn sample<'a>(
         &mut self,
@@ -147,7 +157,7 @@ pub(super) struct Judging {
 
 impl Judging {
     pub(super) fn wake(&self) -> Option<Time> {
-        earliest([self.observed.forward_at, self.tenure.question_due()])
+        earliest([self.observed.omission.wake(), self.tenure.question_due()])
     }
 
     pub(super) fn footprint(&self, into: &mut Footprint) {
@@ -179,34 +189,6 @@ impl<C: Core> Producing<C> {
         let led = self.core.as_ref()?.leadership()?;
         (led.leader != self.me && self.committee.faulty() > 0).then_some(led)
     }
-
-    /// JDG-9: the trx to forward now. `epoch` follows the head, whose time is `head_ns`.
-    fn take_stuck<'a>(
-        &mut self,
-        now: Time,
-        epoch: Epoch,
-        head_ns: i64,
-        pool: &'a Pool,
-        flow: &Flow,
-    ) -> Option<&'a CheckedTrx> {
-        let progress_at = self.since_progress();
-        let patience_ms = FORWARD_AFTER_MS + ROUNDS * self.lag_ms();
-        let observed = &mut self.judging.observed;
-        observed.forward_at = None;
-        let trx = pool.unexpired(head_ns).next()?;
-        let is_stuck = pool.is_overtaken() || !observed.proposals.contains_key(&epoch);
-        if !is_stuck || pool.is_own(&trx.id) || observed.forwarded == Some(trx.id) {
-            return None;
-        }
-        let due = if pool.is_overtaken() { now } else { progress_at.after(patience_ms) };
-        let due = due.max(flow.leader_until(progress_at));
-        if now < due {
-            observed.forward_at = Some(due);
-            return None;
-        }
-        observed.forwarded = Some(trx.id);
-        Some(trx)
-    }
 }
 
 impl<C: Core> Ordering<C> {
@@ -222,11 +204,26 @@ impl<C: Core> Ordering<C> {
         }
     }
 
-    /// JDG-2: measures a certified block whose trxs have left the pool.
-    pub(crate) fn measure_leader(&mut self, now: Time, block: &Block, pool: &Pool) {
-        if let Some(producing) = &mut self.producing
-            && let Some(mut timing) = producing.judging.observed.measure(now, block, pool)
+    /// JDG-9: notes that a peer has connected, which may be the leader.
+    pub(crate) fn hurry_forwarding(&mut self, now: Time) {
+        if let Some(producing) = &mut self.producing {
+            producing.judging.observed.omission.hurry(now);
+        }
+    }
+
+    /// JDG-2, JDG-10: measures a certified block whose trxs have left the pool.
+    pub(crate) fn measure_leader(&mut self, local: &Local, now: Time, block: &Block, pool: &Pool) {
+        let Some(producing) = &mut self.producing else { return };
+        let Judging { regency, observed, .. } = &mut producing.judging;
+        // A block that this node has only fetched may be older than all trxs in its pool.
+        if observed.proposals.contains_key(&block.header.epoch)
+            && let Some((_, leader)) = *regency
+            && let Some(chain) = local.chain()
         {
+            let mut accounts = Accounts::new(&chain.state);
+            observed.omission.note_block(now, block, leader, pool, &mut accounts);
+        }
+        if let Some(mut timing) = observed.measure(now, block, pool) {
             // LAG-1: the load that delays packets on this node also delays them on the leader's.
             timing.share_ms = timing.share_ms.saturating_sub(ROUNDS * producing.lag_ms());
             producing.judging.tenure.note_block(now, timing);
@@ -234,7 +231,14 @@ impl<C: Core> Ordering<C> {
     }
 
     /// Does what these rules ask of a follower after the inputs of a turn.
-    pub(crate) fn judge_leader(&mut self, env: &mut Env, head: &Head, pool: &Pool, out: &mut Out) {
+    pub(crate) fn judge_leader(
+        &mut self,
+        local: &Local,
+        env: &mut Env,
+        pool: &Pool,
+        out: &mut Out,
+    ) {
+        let Some(head) = local.chain().map(|chain| &chain.head) else { return };
         let now = env.now;
         let Some(producing) = &mut self.producing else { return };
         let regency = producing
@@ -243,20 +247,28 @@ impl<C: Core> Ordering<C> {
         producing.judging.follow(now, regency);
         let Some((_, leader)) = regency else { return };
 
-        let stuck = producing.take_stuck(now, self.next_epoch, head.timestamp, pool, &self.flow);
+        let waiting = Waiting {
+            now,
+            progress_at: producing.since_progress(),
+            grace_ms: ROUNDS * producing.lag_ms(),
+            has_proposal: producing.judging.observed.proposals.contains_key(&self.next_epoch),
+        };
         let Judging { observed, tenure, .. } = &mut producing.judging;
+        observed.set_forwarding(tenure.forwards());
+        let stuck = observed.omission.take_stuck(waiting, head.timestamp, pool, &self.flow);
         let sampled = observed.sample(now, pool, &self.flow, leader).filter(|_| tenure.forwards());
-        for trx in stuck.into_iter().chain(sampled).filter(|_| !mutated(Mutant::TrxsNotForwarded)) {
-            let packet = wire::encode_checked(&self.group, std::slice::from_ref(trx));
-            send(Address::Member(leader), packet, out);
+        if !mutated(Mutant::TrxsNotForwarded) {
+            let trxs = stuck.into_iter().flatten().chain(sampled.cloned()).collect();
+            send_trxs(local, trxs, &[Address::Member(leader)], out);
         }
 
-        let is_slow = tenure.verdict().is_some() && !mutated(Mutant::SlowLeaderKept);
+        let must_go =
+            tenure.verdict().is_some() || observed.omission.is_lasting(waiting, pool, &self.flow);
         if tenure.take_question(now) {
             out.trace(Trace::new("JDG-4", || "doubts the leader".to_owned()));
             self.ask_round_trips(now, head);
         }
-        if is_slow {
+        if must_go && !mutated(Mutant::SlowLeaderKept) {
             self.step_core(env, Event::Dismiss, out);
         }
     }

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | JDG-3 | A *window* has at least [`WINDOW_BLOCKS`] measured blocks and lasts at least [`WINDOW_MS`]. Each block weighs as much as it has taken, so quick blocks hide no pauses. The worst block is forgiven [`STALL_MS`]. The follower doubts the leader if its mean share exceeds both the mean time of the votes and [`LEAST_SHARE_MS`]. |
 //! | JDG-4 | It then asks all producers for their statuses. The window is *slow* if the share also exceeds one and a half round trips to `n - f - 1` of them. So a distant follower does not blame the leader for its own distance. |
-//! | JDG-5 | The first slow window only makes the follower forward the trxs that it measures, until [`FORWARDING_WINDOWS`] windows in a row were not slow. So a member that keeps trxs from the leader cannot make it look slow. |
+//! | JDG-5 | The first slow window only makes the follower drop its samples and forward each new one, until [`FORWARDING_WINDOWS`] windows in a row were not slow. So a member that keeps trxs from the leader cannot make it look slow. |
 //! | JDG-6 | Each further slow window costs the leader [`SLOW_POINTS`] points, and any other window returns one. A leader with [`POINTS`] points is slow. |
 //! | JDG-7 | Each leader that is replaced with more than half of these points doubles them for its successors, [`DOUBLINGS`] times at most. [`CALM_WINDOWS`] windows in a row that were not slow undo one doubling. So changes become rare where every leader looks slow. |
 

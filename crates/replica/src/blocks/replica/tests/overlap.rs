@@ -24,7 +24,7 @@ impl Net {
     }
 
     /// The nodes of the producers, beginning with the leader.
-    fn leader_first(&self) -> Vec<usize> {
+    pub(super) fn leader_first(&self) -> Vec<usize> {
         let led = self.nodes[0].driver().status().leadership.expect("a leader");
         let leader = self.nodes[0].chain().view().producers[led.leader.get()].member;
         let mut nodes = Vec::from_iter(0..self.nodes.len());

@@ -1,0 +1,164 @@
+//! What a follower does about trxs that its leader does not propose.
+//!
+//! | line | rule |
+//! |---|---|
+//! | JDG-9 | A trx is *stuck* if blocks overtake it or pass it over, or if it is the oldest and no proposal comes for [`FORWARD_AFTER_MS`]. Unless it is an own one, the follower forwards it to the leader, with those behind it up to [`FORWARDED_BYTES`]. It repeats that with the pauses of an own trx. Otherwise a member could depose any leader by giving trxs only to the followers (PCM-1, PCM-5). |
+//! | JDG-10 | A follower tracks its oldest trx that is not of the leader's account. A block *passes it over* if the follower has got the block's proposal, and the block has nothing of that trx's account. After [`OVERTAKEN_BLOCKS`] such blocks in a row and [`PASSED_OVER_MS`], the follower says STOP in each epoch (DIS-1). FLW-3 applies. |
+//!
+//! JDG-10 catches a leader that fills its blocks with trxs that it does not gossip: these overtake nothing in a
+//! follower's pool (PCM-5), and JDG-2 excuses a full block. A correct leader passes under any backlog, because the
+//! accounts take turns in its proposals (SHR-1).
+
+use quorate_consensus::core::Time;
+use quorate_consensus::image::Image;
+use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::trx::Sender;
+use quorate_ledger::encoding::ids::{Address, TrxId};
+
+use crate::blocks::flow::Flow;
+use crate::blocks::pool::Pool;
+use crate::executor::CheckedTrx;
+use crate::executor::order::Accounts;
+use crate::limits::{
+    FORWARD_AFTER_MS, FORWARDED_BYTES, MAX_BUNDLE_TRXS, OVERTAKEN_BLOCKS, PASSED_OVER_MS,
+    RESEND_MAX_MS, RESEND_MS,
+};
+use crate::packing::Capacity;
+
+/// JDG-10: the tracked trx.
+#[derive(Clone, Copy, Image)]
+struct Tracked {
+    id: TrxId,
+    since: Time,
+    /// How many blocks have passed it over since then, and when the last one has.
+    blocks: u32,
+    passed_at: Time,
+}
+
+/// JDG-9: the last stuck trx that the follower has forwarded.
+#[derive(Clone, Copy, Image)]
+struct Forwarded {
+    id: TrxId,
+    again_at: Time,
+    /// The pause after that repetition.
+    pause_ms: u64,
+}
+
+/// How a follower waits for its leader in one turn.
+#[derive(Clone, Copy)]
+pub(super) struct Waiting {
+    pub now: Time,
+    pub progress_at: Time,
+    /// LAG-1: the milliseconds that the load of this node explains.
+    pub grace_ms: u64,
+    /// Whether the core has got the proposal of the epoch after the head.
+    pub has_proposal: bool,
+}
+
+/// What a follower keeps for these rules in one regency.
+#[derive(Default, Image)]
+pub(super) struct Omission {
+    tracked: Option<Tracked>,
+    forwarded: Option<Forwarded>,
+    forward_at: Option<Time>,
+}
+
+impl Omission {
+    pub(super) const fn wake(&self) -> Option<Time> {
+        self.forward_at
+    }
+
+    /// JDG-10: takes a certified block that `leader` has proposed, and whose trxs have left the pool.
+    pub(super) fn note_block(
+        &mut self,
+        now: Time,
+        block: &Block,
+        leader: MemberPublicKey,
+        pool: &Pool,
+        accounts: &mut Accounts<'_>,
+    ) {
+        let leaders_account = accounts.of(&Sender::Key(leader));
+        let oldest = pool
+            .unexpired(block.header.timestamp)
+            .map(|trx| (trx.id, accounts.of(&trx.sender)))
+            .find(|(_, account)| *account != leaders_account);
+        let before = self.tracked;
+        self.tracked = oldest.map(|(id, account)| {
+            let passed_over = before.filter(|it| it.id == id && !serves(block, account, accounts));
+            match passed_over {
+                Some(it) => Tracked { blocks: it.blocks.saturating_add(1), passed_at: now, ..it },
+                None => Tracked { id, since: now, blocks: 0, passed_at: now },
+            }
+        });
+    }
+
+    /// JDG-10: whether the leader keeps passing a trx over.
+    pub(super) fn is_lasting(&self, waiting: Waiting, pool: &Pool, flow: &Flow) -> bool {
+        self.tracked.is_some_and(|Tracked { id, since, blocks, passed_at }| {
+            let due = since.after(PASSED_OVER_MS + waiting.grace_ms).max(flow.leader_until(since));
+            blocks >= OVERTAKEN_BLOCKS && passed_at >= due && pool.get(&id).is_some()
+        })
+    }
+
+    /// JDG-9: another node's trx that is stuck, and from when on it is.
+    fn stuck(&self, waiting: Waiting, head_ns: i64, pool: &Pool) -> Option<(TrxId, Time)> {
+        let is_gossiped = |id: &TrxId| pool.get(id).is_some() && !pool.is_own(id);
+        // The ways of gossip explain one block.
+        if let Some(tracked) = self.tracked.filter(|it| it.blocks > 1 && is_gossiped(&it.id)) {
+            return Some((tracked.id, waiting.now));
+        }
+        let oldest = pool.unexpired(head_ns).next().map(|trx| trx.id).filter(is_gossiped)?;
+        if pool.is_overtaken() {
+            return Some((oldest, waiting.now));
+        }
+        let due = waiting.progress_at.after(FORWARD_AFTER_MS + waiting.grace_ms);
+        (!waiting.has_proposal).then_some((oldest, due))
+    }
+
+    /// JDG-9: the trxs to forward now. `head_ns` is the time of the last block.
+    pub(super) fn take_stuck(
+        &mut self,
+        waiting: Waiting,
+        head_ns: i64,
+        pool: &Pool,
+        flow: &Flow,
+    ) -> Option<Vec<CheckedTrx>> {
+        let Waiting { now, progress_at, .. } = waiting;
+        self.forward_at = None;
+        let (id, stuck_at) = self.stuck(waiting, head_ns, pool)?;
+        let before = self.forwarded.filter(|it| it.id == id);
+        // FLW-4: a late link explains why the first copy has had no effect.
+        let again_at = before.map_or(now, |it| it.again_at.max(flow.status_until(progress_at)));
+        let due = stuck_at.max(again_at).max(flow.leader_until(progress_at));
+        if now < due {
+            self.forward_at = Some(due);
+            return None;
+        }
+        let pause_ms = before.map_or(RESEND_MS, |it| it.pause_ms);
+        let again_at = now.after(pause_ms);
+        let pause_ms = (2 * pause_ms).min(RESEND_MAX_MS);
+        self.forwarded = Some(Forwarded { id, again_at, pause_ms });
+        self.forward_at = Some(again_at);
+
+        let from_stuck = pool.unexpired(head_ns).skip_while(|trx| trx.id != id);
+        let gossiped = from_stuck.filter(|trx| !pool.is_own(&trx.id)).cloned();
+        let capacity = Capacity { items: MAX_BUNDLE_TRXS, bytes: FORWARDED_BYTES };
+        capacity.split(gossiped, |trx: &CheckedTrx| trx.bytes.len()).next()
+    }
+
+    /// JDG-9: returns to the shortest pause.
+    pub(super) fn hurry(&mut self, now: Time) {
+        if let Some(forwarded) = &mut self.forwarded {
+            forwarded.again_at = forwarded.again_at.min(now.after(RESEND_MS));
+            forwarded.pause_ms = RESEND_MS;
+        }
+    }
+}
+
+/// Whether a block has a trx of this account.
+fn serves(block: &Block, account: Address, accounts: &mut Accounts<'_>) -> bool {
+    // A key is costly to parse, and the trxs of one sender mostly stand together.
+    let runs = block.trxs.chunk_by(|a, b| a.sender_pubkey == b.sender_pubkey);
+    runs.filter_map(|run| run.first()?.sender()).any(|sender| accounts.of(&sender) == account)
+}
