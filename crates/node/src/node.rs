@@ -473,7 +473,7 @@ impl Node {
     /// Stops the node: hands over where it leads, closes the groups, and tells peers that it leaves.
     pub async fn shutdown(&self) {
         self.announce_stop().await;
-        resigning::resign_all(&self.groups(), self.network()).await;
+        resigning::resign_all(&self.groups(), self.health()).await;
         self.close().await;
         tracing::info!("node stopped");
     }

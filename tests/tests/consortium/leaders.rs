@@ -43,6 +43,39 @@ async fn the_leader_of_a_consortium_hands_over_on_command_and_when_it_stops() {
     firms.at(follower, &format!("kv put debts alice 900 {PATIENT}"));
 }
 
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_nomination_names_no_stopped_node_and_needs_a_quorum() {
+    let mut firms = Consortium::found(4, 4).await;
+    for node in PARTNERS {
+        firms.ordered_by(node, &PARTNERS).await;
+    }
+    firms.at("p1", &format!("kv put debts alice 1000 {PATIENT}"));
+    firms.level(&[]).await;
+    let mut key = firms.at("p1", "group status trade")["leader"].clone();
+    let (mut leader, stopped) = node_and_other(&firms, &key).await;
+    let mut keys = Vec::new();
+    for node in PARTNERS {
+        keys.push((node, firms.key(node).await));
+    }
+    firms.net.stop_node(stopped).await;
+
+    // One of three handovers gives the stopped node its turn.
+    for _ in 0..3 {
+        key = firms.at(leader, "member nominate")["leader"].clone();
+        leader = keys.iter().find(|(_, own)| key == *own).expect("a partner leads").0;
+        assert_ne!(leader, stopped);
+        let leads = |status: &Value| status["leader"] == key;
+        status_when(&firms.net.api(leader), &firms.id, "it knows that it leads", leads).await;
+    }
+
+    let second = PARTNERS.into_iter().find(|node| ![leader, stopped].contains(node));
+    firms.net.stop_node(second.expect("a follower")).await;
+    let has_one_peer = |status: &Value| status["peers"] == 1;
+    status_when(&firms.net.api(leader), &firms.id, "two are away", has_one_peer).await;
+    assert!(firms.refused(leader, "member nominate").contains("too few producers"));
+}
+
 /// The election timeout is longer than the test waits.
 #[tokio::test]
 #[ignore = "slow"]

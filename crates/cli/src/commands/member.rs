@@ -10,7 +10,7 @@ use quorate_client::{Api, ApiError, KvApi};
 use serde::Serialize;
 
 use super::proposal::{self, Outcome};
-use super::{peer, standing};
+use super::{names, peer, standing};
 use crate::args::{ChangeFlags, Format, MemberCommand, OwnerFlags};
 use crate::error::{CliError, ErrorKind, Result};
 use crate::input;
@@ -319,35 +319,71 @@ async fn abort(kv: &KvApi) -> Result<Report> {
 }
 
 async fn nominate(kv: &KvApi, group: Option<&str>, limit: Duration) -> Result<Report> {
-    let before = leader_id(kv, group).await?;
-    kv.nominate().await.map_err(|e| explain(e, &[]))?;
+    let before = leader(kv, group).await?;
+    kv.nominate().await.map_err(|error| explain_nomination(error, before.as_ref()))?;
+    let is_bft = before.as_ref().is_some_and(|leader| leader.is_bft);
+    let before = before.map(|leader| leader.id);
     let bar = spinner("waiting for another leader");
-    let after = until("another leader", limit, || async {
-        match leader_id(kv, group).await {
-            Ok(Some(id)) if Some(&id) != before.as_ref() => Polled::Done(id),
-            Ok(Some(_)) => Polled::NotYet("the same one leads".to_owned()),
+    let after = until("the change of the leader", limit, || async {
+        match leader(kv, group).await {
+            Ok(Some(now)) if Some(&now.id) == before.as_ref() => {
+                Polled::NotYet(format!("{} still leads", now.name))
+            }
+            Ok(Some(now)) if now.is_pending => {
+                Polled::NotYet(format!("{} has yet to take over", now.name))
+            }
+            Ok(Some(now)) => Polled::Done(now),
             Ok(None) => Polled::NotYet("nobody is known to lead".to_owned()),
             Err(error) => Polled::NotYet(error.to_string()),
         }
     })
     .await;
     bar.finish_and_clear();
-    let after = after.map_err(|late| {
-        CliError::from(late).hint(
-            "the others must be caught up to take over: `quorate group status` shows who can vote, \
-             and in a cft group `quorate member list` shows who is behind",
-        )
-    })?;
-    let human = format!("node {after} leads now");
-    Ok(Report::of(&MemberResult::Nominated { before, leader: after }, human))
+    let hint = if is_bft {
+        "the resignation stands, so the lead moves as soon as enough producers follow it: those of \
+         release 0.5.0 do at the next write, and `quorate group status` shows who can vote"
+    } else {
+        "the others must be caught up to take over: `quorate member list` shows who is behind"
+    };
+    let after = after.map_err(|late| CliError::from(late).hint(hint))?;
+    let human = format!("node {} leads now", after.name);
+    Ok(Report::of(&MemberResult::Nominated { before, leader: after.id }, human))
 }
 
-/// The leader's node id in a `cft` group, and its member key in a `bft` group.
-async fn leader_id(kv: &KvApi, group: Option<&str>) -> Result<Option<String>> {
-    if let Some(group) = group {
-        return Ok(kv.api().status(group).await?.answer.leader);
+fn explain_nomination(error: ApiError, leader: Option<&Leader>) -> CliError {
+    match (&error, leader.filter(|leader| leader.is_bft)) {
+        (ApiError::Refused { code, .. }, Some(_)) if code == "wrong_protocol" => CliError {
+            message: "this node's release cannot hand over the lead of a bft group".to_owned(),
+            ..CliError::from(error).hint("update the node")
+        },
+        (ApiError::Refused { status: 400, .. }, Some(leader)) => CliError::from(error)
+            .hint(format!("{} leads, and only its node can hand over", leader.name)),
+        _ => explain(error, &[]),
     }
-    Ok(kv.members().await?.leader().map(|leader| leader.node_id.clone()))
+}
+
+/// A group's leader, as one node knows it.
+struct Leader {
+    /// Its node id in a `cft` group, and its member key in a `bft` group.
+    id: String,
+    name: String,
+    is_bft: bool,
+    /// Whether it has yet to take over.
+    is_pending: bool,
+}
+
+async fn leader(kv: &KvApi, group: Option<&str>) -> Result<Option<Leader>> {
+    let Some(group) = group else {
+        let id = kv.members().await?.leader().map(|leader| leader.node_id.clone());
+        return Ok(id.map(|id| Leader { name: inline(&id), id, is_bft: false, is_pending: false }));
+    };
+    let status = kv.api().status(group).await?.answer;
+    Ok(status.leader.as_ref().map(|id| Leader {
+        id: id.clone(),
+        name: names::in_text(&status.names, &inline(id)),
+        is_bft: status.blocks().is_some(),
+        is_pending: status.blocks().is_some_and(|blocks| blocks.leader_pending),
+    }))
 }
 
 /// Asks for confirmation on the terminal, and fails unless the user gives it.

@@ -213,6 +213,7 @@ pub fn status(status: &GroupStatus, health: &Health, absent: &[KnownMember]) -> 
     // Only `bft` needs this line: the role of a `cft` node already names the leader.
     if let Some((leader, blocks)) = status.leader.as_ref().zip(status.blocks()) {
         lines += &format!("\nleader: {leader}, regency {}", or_blank(blocks.regency));
+        lines.extend(blocks.leader_pending.then_some("; it has yet to take over"));
         lines.extend(blocks.slow_leader.as_ref().map(slow_leader));
     }
     // A finding already reports a failed admission, and so does that of a join.

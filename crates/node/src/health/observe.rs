@@ -74,6 +74,16 @@ impl Observer {
         observe(self, group).facts.voters
     }
 
+    /// By how many this node and the voters connected to it exceed a quorum; `None` if they are too few. The voters'
+    /// reports do not count, because they can be a second old.
+    pub fn spare_connected(&self, group: &Hosted) -> Option<usize> {
+        let Facts { kind, voters, .. } = observe(self, group).facts;
+        let connected = voters
+            .iter()
+            .filter(|it| !matches!(it.absence, Some(Absence::Unreachable | Absence::NotOpen)));
+        connected.count().checked_sub(kind.needed(voters.len().max(1)))
+    }
+
     /// Updates what this node tells its peers about its own part in a group.
     pub(crate) fn report(&self, group: &Hosted) {
         self.network.report(group.id(), observe(self, group).report);

@@ -436,8 +436,19 @@ pub async fn nominate(
     State(context): State<Context>,
     path: RawPathParams,
 ) -> Result<(StatusCode, Json<Nomination>), Refusal> {
-    match hosted(&context, in_path(&path, "gid"))? {
+    let group = hosted(&context, in_path(&path, "gid"))?;
+    let lacks_quorum = context.node.health().spare_connected(&group).is_none();
+    match group {
         Hosted::Cft(cft) => drop(cft.command(Command::Nominate).await?),
+        // A leader cannot take its resignation back.
+        Hosted::Group(group) if lacks_quorum && group.live().status.leadership.is_some() => {
+            return Err(Refusal::new(
+                StatusCode::CONFLICT,
+                "NoQuorum",
+                "too few producers are connected to change the leader; nothing was done",
+                "start the producers that `quorate group status` names as missing",
+            ));
+        }
         Hosted::Group(group) => group.resign().await?,
     }
     Ok((StatusCode::ACCEPTED, Json(Nomination { nominated: true })))

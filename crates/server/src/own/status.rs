@@ -51,6 +51,7 @@ pub async fn status(
                 revision: status.revision.map(|revision| revision.0),
                 stopped: status.stopped(),
                 regency: status.leadership.map(|leadership| leadership.regency),
+                leader_pending: status.leadership.is_some_and(|leadership| !leadership.is_open),
                 slow_leader: status.slow_leader.map(slow_leader),
                 first: status.first.0,
                 lacks_ids: status.lacks_ids,

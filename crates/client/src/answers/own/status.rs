@@ -91,6 +91,9 @@ pub struct BlocksStatus {
     pub stopped: Option<String>,
     /// How many leaders the view has had before the present one.
     pub regency: Option<u64>,
+    /// Whether this producer still waits for the leader of that regency to take over.
+    #[serde(default)]
+    pub leader_pending: bool,
     /// The leader if this producer finds it slow, or else the last such leader since the view and the node began.
     #[serde(default)]
     pub slow_leader: Option<SlowLeader>,

@@ -191,8 +191,9 @@ impl BlockWorker {
             tracing::debug!(group = %self.group, %head, %epoch, behind, "head");
         }
         log_stall(self.group, before.stalled.as_deref(), stalled.as_deref());
+        let earlier = before.status.leadership.map(|led| (before.status.view, led.regency));
         if let Some(led) = status.leadership
-            && (before.status.leadership, before.status.view) != (status.leadership, status.view)
+            && earlier != Some((status.view, led.regency))
         {
             let (leader, regency) = (led.leader, led.regency);
             let producer = self.driver.replica().view().and_then(|view| view.producer(leader));
