@@ -15,6 +15,7 @@ mod remains;
 mod restarts;
 mod space;
 mod upkeep;
+mod watching;
 mod writing;
 
 use std::collections::BTreeMap;
