@@ -116,7 +116,7 @@ impl ValueOpener {
         let (deleted, map) = (value.is_none(), map.to_owned());
         let Shown { text: value, base64: value_base64, unreadable } =
             value.map(|value| self.show(&map, key, value)).unwrap_or_default();
-        let Shown { text: key, base64: key_base64, .. } = Shown::of(key);
+        let Shown { text: key, base64: key_base64, .. } = Shown::of(key.to_vec());
         Write { map, key, key_base64, value, value_base64, deleted, unreadable, ..Write::default() }
     }
 
@@ -127,7 +127,7 @@ impl ValueOpener {
         };
         let closed =
             || Shown { text: None, base64: Some(STANDARD.encode(stored)), unreadable: true };
-        plain.map_or_else(closed, |plain| Shown::of(&plain))
+        plain.map_or_else(closed, |plain| Shown::of(plain.into_owned()))
     }
 }
 
@@ -140,10 +140,12 @@ struct Shown {
 }
 
 impl Shown {
-    fn of(bytes: &[u8]) -> Self {
-        match std::str::from_utf8(bytes) {
-            Ok(text) => Self { text: Some(text.to_owned()), ..Self::default() },
-            Err(_) => Self { base64: Some(STANDARD.encode(bytes)), ..Self::default() },
+    fn of(bytes: Vec<u8>) -> Self {
+        match String::from_utf8(bytes) {
+            Ok(text) => Self { text: Some(text), ..Self::default() },
+            Err(error) => {
+                Self { base64: Some(STANDARD.encode(error.as_bytes())), ..Self::default() }
+            }
         }
     }
 }
