@@ -248,6 +248,9 @@ pub const MAX_EXAMINED_BYTES: usize = 4 << 20;
 /// Most states that a group keeps for the further pages of lists. They share all rows that no block has replaced.
 pub const MAX_PINNED_STATES: usize = 16;
 
+/// Most heads in a row that a group publishes for proofs while no caller asks for one. Each makes the next block slower.
+pub const MAX_UNUSED_HEADS: u32 = 4;
+
 /// Exports that a node makes at once. Each takes a thread, and keeps the rows that later blocks replace.
 pub const MAX_EXPORTS: usize = 2;
 

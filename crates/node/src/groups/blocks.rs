@@ -17,6 +17,7 @@ mod permissions;
 mod pins;
 mod port;
 mod proposing;
+mod published;
 mod pulse;
 mod recent;
 mod seed_anchor;

@@ -88,7 +88,9 @@ pub async fn call(
             catch_up(group, caller, None, session, deadline).await?;
             let (key, until) = (idempotency.as_ref(), (wait, deadline));
             loop {
-                let answer = write(group, caller, (&ops, may_share), key, until, permit).await;
+                // The box keeps this large future out of each read.
+                let answer =
+                    Box::pin(write(group, caller, (&ops, may_share), key, until, permit)).await;
                 if !waits_for_room(answer.as_ref().err(), until).await {
                     return answer;
                 }
@@ -144,7 +146,7 @@ pub async fn catch_up(
     } else {
         may_order?;
     }
-    barrier(group, deadline).await
+    Box::pin(barrier(group, deadline)).await
 }
 
 /// Whether a caller may make this node's member send a [`barrier`].
@@ -212,7 +214,7 @@ async fn write(
     let mut sealed = values::seal(group, &plain).await?;
     // The expected value may be in a block that this node lacks.
     if sealed.must_fail && wait != Wait::Response && permitted.is_ok() {
-        barrier(group, deadline).await?;
+        Box::pin(barrier(group, deadline)).await?;
         sealed = values::seal(group, &plain).await?;
     }
     if may_share

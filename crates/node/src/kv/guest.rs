@@ -87,8 +87,10 @@ impl Guest {
             return Ok(None);
         };
         match group {
-            Hosted::Group(group) => Self::of_blocks(group, holder).await.map(Some),
-            Hosted::Cft(service) => Self::of_service(service, holder, caller).await.map(Some),
+            Hosted::Group(group) => Box::pin(Self::of_blocks(group, holder)).await.map(Some),
+            Hosted::Cft(service) => {
+                Box::pin(Self::of_service(service, holder, caller)).await.map(Some)
+            }
         }
     }
 

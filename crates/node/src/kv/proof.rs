@@ -72,9 +72,9 @@ impl<C: Caller> Store<C> {
         let group = match &self.group {
             Hosted::Group(group) => group,
             Hosted::Cft(cft) => {
-                let at = self.call(terms.read(ops)).await?.at;
+                let at = Box::pin(self.call(terms.read(ops))).await?.at;
                 let Position::Entry(seen) = at else { return Err(unexpected(&at).into()) };
-                return prove_write(cft, seen, map, key).await;
+                return Box::pin(prove_write(cft, seen, map, key)).await;
             }
         };
         check_ops(&ops, true, None)?;
@@ -83,7 +83,7 @@ impl<C: Caller> Store<C> {
         let question = Question { anchor: known.anchor, ..Question::about(subject) };
         let mut proven = prover::prove(group, question.clone()).await;
         if let Err(Unproved::Ledger(ProveError::OldFormat(_))) = proven {
-            match self.prove_with_views(group, map, &key, &terms, known.views).await? {
+            match Box::pin(self.prove_with_views(group, map, &key, &terms, known.views)).await? {
                 Some(proved) => return Ok(proved),
                 None => proven = prover::prove(group, question).await,
             }

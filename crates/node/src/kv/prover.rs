@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use quorate_ledger::chain::heads::Heads;
 use quorate_replica::blocks::api::CommandError;
+use quorate_replica::blocks::query::prover::Draft;
 pub use quorate_replica::blocks::query::prover::{Listing, ProveError, Proven, Question, Subject};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -45,15 +46,28 @@ pub enum Unproved {
 
 /// Answers a question about a group's ledger.
 pub async fn prove(group: &Arc<Group>, question: Question) -> Result<Proven, Unproved> {
-    let draft = |question: Question| group.read(move |ledger| Ok(ledger.draft_proof(question)));
-    let mut draft = match draft(question.clone()).await? {
+    // The boxes keep the large futures of the rare cases out of each proof of a value.
+    let slow = match group.draft_proof(&question).await? {
+        Ok(draft) if draft.is_quick() && !draft.lacks_links() => return Ok(draft.finish()?),
+        first => Box::pin(prove_in_steps(group, &question, first)),
+    };
+    slow.await
+}
+
+/// Goes on after the first attempt to draft a proof.
+async fn prove_in_steps(
+    group: &Arc<Group>,
+    question: &Question,
+    first: Result<Draft, ProveError>,
+) -> Result<Proven, Unproved> {
+    let mut draft = match first {
         Err(ProveError::NoHeader) => {
-            blocks::reach_a_provable_head(group, deadline(None)).await?;
-            draft(question).await??
+            Box::pin(blocks::reach_a_provable_head(group, deadline(None))).await?;
+            group.draft_proof(question).await??
         }
         Err(ProveError::Behind { anchor, .. }) => {
             group.reaches(anchor, Instant::now() + CATCH_UP).await;
-            draft(question).await??
+            group.draft_proof(question).await??
         }
         draft => draft?,
     };
@@ -62,7 +76,7 @@ pub async fn prove(group: &Arc<Group>, question: Question) -> Result<Proven, Unp
         draft = group.read(move |ledger| Ok(ledger.add_links(draft))).await??;
     }
     if draft.is_past() {
-        draft = past::gather(group, draft).await?;
+        draft = Box::pin(past::gather(group, draft)).await?;
     }
     let finished = tokio::task::spawn_blocking(move || (draft.finish(), permit)).await;
     let mut proven = finished.map_err(|_| AskError::Stopped)?.0?;
@@ -77,7 +91,7 @@ pub async fn prove_for(
     nonce: Option<[u8; 32]>,
 ) -> Result<(Proven, Option<Heads>), Unproved> {
     match nonce {
-        Some(nonce) => prove_fresh(group, question, nonce).await,
+        Some(nonce) => Box::pin(prove_fresh(group, question, nonce)).await,
         None => Ok((prove(group, question).await?, None)),
     }
 }

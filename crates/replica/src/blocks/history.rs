@@ -26,7 +26,7 @@ use quorate_ledger::encoding::merkle::{MerkleTree, leaf_hash};
 pub use self::earlier::{EarlierHashes, NoHashes};
 pub use self::edge::Edge;
 pub use self::path::{leaf_in, path_tiles};
-pub use self::tree::{Memo, Tree};
+pub use self::tree::{Memo, StoredTiles, Tree};
 
 /// How many levels of the tree one tile spans.
 const HEIGHT: u32 = 8;

@@ -2,6 +2,7 @@
 
 mod effects;
 mod owners;
+mod proofs;
 
 use axum::body::Body;
 use axum::http::Request;

@@ -230,6 +230,7 @@ impl Group {
             block_users: block_users.clone(),
             group,
             label: group.to_string(),
+            published: super::published::OwnedHead::default(),
             driver,
             timer,
             port: Arc::clone(&port),

@@ -34,7 +34,11 @@ impl Pins {
             return;
         }
         all.sort_by_key(|(_, until, _)| std::cmp::Reverse(*until));
-        all.truncate(MAX_PINNED_STATES - 1);
+        if all.len() >= MAX_PINNED_STATES {
+            // Freeing what later blocks have replaced takes milliseconds, for which all requests would wait.
+            let oldest = all.pop();
+            tokio::task::spawn_blocking(move || drop(oldest));
+        }
         all.push((pinned, now + PATIENCE, now + LONGEST));
         let all = Arc::downgrade(&self.0);
         tokio::spawn(async move {

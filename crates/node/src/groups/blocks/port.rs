@@ -23,6 +23,7 @@ use quorate_replica::blocks::wire::{VerifiedLookup, VerifyContext};
 use quorate_replica::executor::CheckedTrx;
 
 use super::feed::Feeds;
+use super::published::Published;
 use super::pulse::Pulse;
 use super::recent::Recent;
 use super::seen::Remembered;
@@ -55,6 +56,7 @@ pub struct Port {
     pub(super) author: Arc<Author>,
     pub(super) context: ArcSwap<VerifyContext>,
     pub(super) permissions: ArcSwapOption<Permissions>,
+    pub(super) published: Published,
     pub(super) unreached: ArcSwapOption<UnreachedAnchor>,
     pub(super) remembered: Remembered,
     /// See [`Port::behind`]. May be stale. A stale value costs time, never correctness.
@@ -92,6 +94,7 @@ impl Port {
             author,
             context: ArcSwap::from_pointee(context),
             permissions: ArcSwapOption::empty(),
+            published: Published::default(),
             unreached: ArcSwapOption::empty(),
             remembered: Remembered::default(),
             behind: AtomicU64::new(NOT_BEHIND),

@@ -16,6 +16,7 @@ use super::all_blocks::BlockUsers;
 use super::generations::GenerationStore;
 use super::keeper::{self, ProducerKeyStore};
 use super::port::NOT_BEHIND;
+use super::published::OwnedHead;
 use super::seen::SeenWriter;
 use super::telling::Untold;
 use super::{CommandAnswer, Committed, GroupDriver, Lag, Live, Message, Port, limit};
@@ -30,6 +31,7 @@ const CHORES_MS: u64 = 500;
 pub(super) struct BlockWorker {
     pub(super) group: GroupId,
     pub(super) label: String,
+    pub(super) published: OwnedHead,
     pub(super) driver: GroupDriver,
     pub(super) timer: Timer,
     pub(super) port: Arc<Port>,
@@ -124,6 +126,7 @@ impl BlockWorker {
         self.publish_audience(false);
         self.compare_with_anchor();
         self.remember();
+        self.renew_published_head();
         for trace in &turn.trace {
             tracing::trace!(group = %self.group, line = trace.line, "{}", trace.text);
         }

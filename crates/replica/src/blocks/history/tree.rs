@@ -1,8 +1,7 @@
 //! Reads the whole tree: its edge from memory, and the full tiles from the journal.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_consensus::core::{Journal, TileId};
 use quorate_crypto::hash::Digest;
@@ -13,18 +12,35 @@ use quorate_ledger::encoding::ids::BlockId;
 use super::{Edge, HEIGHT, Tile, WIDTH, full_tiles};
 use crate::limits::{MAX_KNOWN_SUBTREES, MAX_KNOWN_TILES};
 
-/// What earlier questions have read and computed. Full tiles and complete subtrees never change.
+/// Where the full tiles lie.
+pub trait StoredTiles {
+    /// The bytes of a tile; `None` if they are missing or unreadable.
+    fn stored_tile(&self, id: TileId) -> Option<Arc<[u8]>>;
+}
+
+impl<J: Journal> StoredTiles for J {
+    fn stored_tile(&self, id: TileId) -> Option<Arc<[u8]>> {
+        self.tile(id).ok()?
+    }
+}
+
+/// What earlier questions have read and computed, on any thread. Full tiles and complete subtrees never change.
 #[derive(Default)]
 pub struct Memo {
     /// The full tiles that were read and checked.
-    tiles: RefCell<BTreeMap<TileId, Arc<Tile>>>,
+    tiles: Mutex<BTreeMap<TileId, Arc<Tile>>>,
     /// The roots of subtrees, by level and index.
-    roots: RefCell<BTreeMap<(u32, u64), Digest>>,
+    roots: Mutex<BTreeMap<(u32, u64), Digest>>,
+}
+
+/// Each entry is right on its own, so a panic of another thread spoils none.
+fn lock<T>(map: &Mutex<T>) -> MutexGuard<'_, T> {
+    map.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Adds an entry. A map that has `most` entries begins anew.
-fn keep<K: Ord, V>(map: &RefCell<BTreeMap<K, V>>, most: usize, key: K, value: V) {
-    let mut map = map.borrow_mut();
+fn keep<K: Ord, V>(map: &Mutex<BTreeMap<K, V>>, most: usize, key: K, value: V) {
+    let mut map = lock(map);
     if map.len() >= most {
         map.clear();
     }
@@ -34,16 +50,16 @@ fn keep<K: Ord, V>(map: &RefCell<BTreeMap<K, V>>, most: usize, key: K, value: V)
 /// The tree over the hashes of a ledger's blocks, for one question. A path reads one or two tiles of each level.
 ///
 /// A tile that the journal lacks, cannot read, or has in another form than the edge demands counts as missing.
-pub struct Tree<'a, J> {
+pub struct Tree<'a> {
     edge: &'a Edge,
-    journal: &'a J,
+    journal: &'a dyn StoredTiles,
     own: Memo,
     shared: Option<&'a Memo>,
 }
 
-impl<'a, J: Journal> Tree<'a, J> {
+impl<'a> Tree<'a> {
     /// The tree that ends with this edge.
-    pub fn new(edge: &'a Edge, journal: &'a J) -> Self {
+    pub fn new(edge: &'a Edge, journal: &'a impl StoredTiles) -> Self {
         Self { edge, journal, own: Memo::default(), shared: None }
     }
 
@@ -63,10 +79,10 @@ impl<'a, J: Journal> Tree<'a, J> {
         if id.index >= full {
             return self.edge.tile(id.level).filter(|_| id.index == full).cloned();
         }
-        if let Some(tile) = self.memo().tiles.borrow().get(&id) {
+        if let Some(tile) = lock(&self.memo().tiles).get(&id) {
             return Some(Arc::clone(tile));
         }
-        let tile = Tile::read(&mut Reader::new(&self.journal.tile(id).ok()??)).ok();
+        let tile = Tile::read(&mut Reader::new(&self.journal.stored_tile(id)?)).ok();
         let tile = Arc::new(tile.filter(|tile| self.has_root_of(id, tile))?);
         keep(&self.memo().tiles, MAX_KNOWN_TILES, id, Arc::clone(&tile));
         Some(tile)
@@ -111,7 +127,7 @@ impl<'a, J: Journal> Tree<'a, J> {
     }
 }
 
-impl<J: Journal> Subtrees for Tree<'_, J> {
+impl Subtrees for Tree<'_> {
     fn size(&self) -> u64 {
         self.edge.size()
     }
@@ -119,7 +135,7 @@ impl<J: Journal> Subtrees for Tree<'_, J> {
     fn subtree(&self, level: u32, index: u64) -> Option<Digest> {
         let (name, roots) = ((level, index), &self.memo().roots);
         let is_complete = self.size().checked_shr(level).is_some_and(|all| index < all);
-        if let Some(root) = roots.borrow().get(&name).filter(|_| is_complete) {
+        if let Some(root) = lock(roots).get(&name).filter(|_| is_complete) {
             return Some(*root);
         }
         let (level, count) = (u8::try_from(level / HEIGHT).ok()?, 1 << (level % HEIGHT));

@@ -296,6 +296,9 @@ pub(crate) struct Downloaded {
     pub(crate) links: BTreeMap<ViewNumber, Arc<[u8]>>,
 }
 
+/// The links that make views, as proofs have them.
+pub(crate) type KnownLinks = Arc<BTreeMap<ViewNumber, link::Link>>;
+
 /// The chain before the present turn.
 #[derive(Default)]
 enum ChainBefore {
@@ -348,10 +351,10 @@ pub(crate) struct Ledger {
     files: Option<Arc<dyn StateFiles>>,
     /// The links that proofs have needed. Each has cost the reading of a block.
     #[unsaved]
-    summary_links: RefCell<BTreeMap<ViewNumber, link::Link>>,
+    summary_links: RefCell<KnownLinks>,
     /// What proofs have needed of the history.
     #[unsaved]
-    pub(crate) memo: Memo,
+    pub(crate) memo: Arc<Memo>,
     #[unsaved]
     pub(crate) receipt_blocks: ReceiptBlocks,
 }
@@ -476,8 +479,13 @@ impl Ledger {
             return Ok(link.clone());
         }
         let link = read()?;
-        self.summary_links.borrow_mut().insert(view, link.clone());
+        Arc::make_mut(&mut *self.summary_links.borrow_mut()).insert(view, link.clone());
         Ok(link)
+    }
+
+    /// The links that [`Self::summary_link`] has read so far.
+    pub(crate) fn known_links(&self) -> KnownLinks {
+        Arc::clone(&self.summary_links.borrow())
     }
 
     /// Whether the journal has this block and its certificate, so that other nodes can fetch them.

@@ -12,6 +12,7 @@ use quorate_ledger::chain::summary::Summary;
 use quorate_ledger::chain::view::View;
 use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
 
+use super::prover::Source;
 use super::{BlockLedger, block_bytes, certificate, storage};
 use crate::api::QueryError;
 use crate::blocks::parts::ledger::Chain;
@@ -74,29 +75,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
 
     /// Compares an anchor with the ledger.
     pub fn passage(&self, anchor: &Anchor) -> Result<Passage, QueryError> {
-        let chain = self.chain()?;
-        if anchor.group != chain.view().group || anchor.kind == AnchorKind::Service {
-            return Ok(Passage::Other);
-        }
-        if anchor.head > chain.head.id {
-            return Ok(Passage::Ahead);
-        }
-        let mut own =
-            chain.anchor_at(anchor.head, self.hash_of(anchor.head)?.unwrap_or(anchor.head_hash));
-        // Before format 3 a header does not show that it ends its view, so a client may still name that view.
-        if anchor.kind == AnchorKind::WholeView
-            && chain.view_after(anchor.head).parent.0 == anchor.head
-            && anchor.view.next() == own.view
-            && let Some(ended) = chain.numbered(anchor.view)
-        {
-            own = Anchor {
-                kind: anchor.kind,
-                view: ended.number,
-                view_digest: ended.digest(),
-                ..own
-            };
-        }
-        Ok(if own == *anchor { Passage::Passed } else { Passage::Other })
+        self.source()?.passage(anchor)
     }
 
     /// The head, if the view's format has proofs, and they need one more block: the head has an older format, or is a
@@ -124,19 +103,47 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
             None => Block::peek(&block_bytes(self.journal, self.head()?, id)?).map_err(storage),
         }
     }
+}
+
+impl Source<'_> {
+    pub(super) fn passage(&self, anchor: &Anchor) -> Result<Passage, QueryError> {
+        let chain = self.chain;
+        if anchor.group != chain.view().group || anchor.kind == AnchorKind::Service {
+            return Ok(Passage::Other);
+        }
+        if anchor.head > chain.head.id {
+            return Ok(Passage::Ahead);
+        }
+        let mut own =
+            chain.anchor_at(anchor.head, self.hash_of(anchor.head)?.unwrap_or(anchor.head_hash));
+        // Before format 3 a header does not show that it ends its view, so a client may still name that view.
+        if anchor.kind == AnchorKind::WholeView
+            && chain.view_after(anchor.head).parent.0 == anchor.head
+            && anchor.view.next() == own.view
+            && let Some(ended) = chain.numbered(anchor.view)
+        {
+            own = Anchor {
+                kind: anchor.kind,
+                view: ended.number,
+                view_digest: ended.digest(),
+                ..own
+            };
+        }
+        Ok(if own == *anchor { Passage::Passed } else { Passage::Other })
+    }
 
     /// The hash of a block up to the head; `None` if this node has neither that hash nor the block.
     fn hash_of(&self, id: BlockId) -> Result<Option<Digest>, QueryError> {
-        let chain = self.chain()?;
+        let chain = self.chain;
         let (parent, parent_hash) = chain.view_after(id).parent;
         if id == chain.head.id || id == parent {
             return Ok(Some(if id == parent { parent_hash } else { chain.head.hash }));
         }
-        let leaf = self.history()?.and_then(|history| history.leaf(id));
+        let leaf = self.history.as_ref().and_then(|history| history.leaf(id));
         if let Some(hash) = leaf.filter(|leaf| *leaf != Digest::default()) {
             return Ok(Some(hash));
         }
-        match self.bare_header(id) {
+        match self.header(id) {
             Err(QueryError::NotFound(_)) => Ok(None),
             header => Ok(Some(header?.hash())),
         }

@@ -10,16 +10,15 @@ use quorate_ledger::proofs::link::Link;
 use super::BlockLedger;
 use super::view_link;
 use crate::api::QueryError;
-use crate::blocks::history::Tree;
+use crate::blocks::history::{Memo, StoredTiles, Tree};
+use crate::blocks::parts::ledger::Chain;
 use crate::executor;
 
 impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
     /// The tree over the hashes of all blocks up to the head. `None` before format 5, and until this node has
     /// computed or fetched the tree's edge.
-    pub fn history(&self) -> Result<Option<Tree<'a, J>>, QueryError> {
-        let chain = self.chain()?;
-        let edge = chain.edge.as_ref().filter(|_| chain.origin.is_some());
-        Ok(edge.map(|edge| Tree::new(edge, self.journal).with(&self.replica.local().ledger.memo)))
+    pub fn history(&self) -> Result<Option<Tree<'a>>, QueryError> {
+        Ok(self.chain()?.history(self.journal, &self.replica.local().ledger.memo))
     }
 
     /// The link that makes a view, as proofs have it. Only the first call for a view reads its block.
@@ -38,8 +37,22 @@ impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
 
     /// The group's charter. An upgraded group has one from its first block of format 5 on.
     pub fn charter(&self) -> Result<Charter, QueryError> {
-        let chain = self.chain()?;
-        let charter = chain.documents.charter.clone().or_else(|| executor::charter(&chain.state));
+        self.chain()?.charter()
+    }
+}
+
+impl Chain {
+    pub(super) fn history<'a>(
+        &'a self,
+        tiles: &'a impl StoredTiles,
+        memo: &'a Memo,
+    ) -> Option<Tree<'a>> {
+        let edge = self.edge.as_ref().filter(|_| self.origin.is_some())?;
+        Some(Tree::new(edge, tiles).with(memo))
+    }
+
+    pub(super) fn charter(&self) -> Result<Charter, QueryError> {
+        let charter = self.documents.charter.clone().or_else(|| executor::charter(&self.state));
         charter.ok_or(QueryError::NotFound("charter"))
     }
 }

@@ -5,6 +5,7 @@
 //! | step | runs on | work |
 //! |---|---|---|
 //! | [`BlockLedger::draft_proof`] | the group's thread | two paths of the history, and at most one block from the disk |
+//! | or in its place [`HeadCopy::draft_proof`] | any thread | the same, if it needs nothing from the journal |
 //! | [`BlockLedger::add_links`], as often as needed | the group's thread | a bounded number of the links after the anchor |
 //! | for the past: [`Draft::plan`]; [`BlockLedger::add_blocks`] and [`Draft::decode`], as often as needed | the second on the group's thread | a few blocks, of about a megabyte together |
 //! | [`Draft::finish`] | any thread | decodes the block, cuts the state tree, derives the keys that the proof discloses |
@@ -16,6 +17,7 @@ mod claim;
 mod listing;
 mod parties;
 mod past;
+mod source;
 
 use std::fmt::Display;
 use std::num::NonZeroUsize;
@@ -35,6 +37,8 @@ use self::basis::Route;
 use self::claim::{Keys, Material};
 pub use self::listing::{Listing, Pinned};
 pub use self::parties::Present;
+pub use self::source::HeadCopy;
+pub(super) use self::source::Source;
 use super::BlockLedger;
 use super::anchors::Passage;
 use crate::api::QueryError;
@@ -214,7 +218,7 @@ fn no_index(indexed: Option<&Indexed>) -> String {
 
 /// A proof that is being made.
 pub struct Draft {
-    route: Route,
+    route: Box<Route>,
     material: Material,
     keys: Keys,
     present: Option<Present>,
@@ -237,6 +241,12 @@ impl Draft {
             || matches!(&self.material, Material::Past { gatherer, .. } if is_map(gatherer.goal()))
     }
 
+    /// Whether [`Self::finish`] takes less time than waking another thread for it.
+    #[must_use]
+    pub fn is_quick(&self) -> bool {
+        self.material.is_quick(&self.keys)
+    }
+
     /// Whether it is about the past, and so needs [`Self::plan`].
     #[must_use]
     pub const fn is_past(&self) -> bool {
@@ -249,7 +259,7 @@ impl Draft {
     /// If it [lacks links](Self::lacks_links).
     pub fn finish(self) -> Result<Proven, ProveError> {
         assert!(!self.lacks_links(), "the caller has added all links");
-        let Route { basis, more, view, .. } = self.route;
+        let Route { basis, more, view, .. } = *self.route;
         let (claim, state, query, pinned) = match self.material {
             Material::Listing(planned) => {
                 let (claim, query, pinned) = planned.finish(&self.keys.discloser())?;
@@ -288,7 +298,18 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
 
     /// Begins a proof. It adds the first links, so most drafts lack none.
     pub fn draft_proof(&self, question: Question) -> Result<Draft, ProveError> {
-        let chain = self.chain()?;
+        self.source()?.draft(&question)
+    }
+
+    /// Adds some of the links that a draft lacks.
+    pub fn add_links(&self, draft: Draft) -> Result<Draft, ProveError> {
+        self.source()?.add_links(draft)
+    }
+}
+
+impl Source<'_> {
+    fn draft(&self, question: &Question) -> Result<Draft, ProveError> {
+        let chain = self.chain;
         if !chain.view().format.proves_history() {
             return Err(ProveError::OldFormat(chain.view().format));
         }
@@ -301,13 +322,13 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
                 Passage::Other => return Err(ProveError::OtherHistory),
             }
         }
-        if self.unprovable_head()?.is_some() {
+        if !self.records.has_provable_head()? {
             return Err(ProveError::NoHeader);
         }
-        let (header, material) = self.material(&question)?;
-        let route = self.route(&question, header)?;
+        let (header, material) = self.material(question)?;
+        let route = Box::new(self.route(question, header)?);
         let material = if route.more { Material::Block } else { material };
-        let keys = Keys::of(&self.replica.local().config, self.key_ring()?.clone());
+        let keys = self.records.keys()?;
         let is_present = question.with_parties && route.basis.header().id == chain.head.id;
         let present = is_present.then(|| self.present(&keys)).transpose()?;
         self.add_links(Draft { route, material, keys, present })

@@ -13,7 +13,7 @@ use super::prover::ProveError;
 use crate::blocks::history::Tree;
 
 impl<'a, C: Core, J: Journal<Error: Display>> BlockLedger<'a, C, J> {
-    fn log(&self) -> Result<Tree<'a, J>, ProveError> {
+    fn log(&self) -> Result<Tree<'a>, ProveError> {
         match self.view()?.format {
             format if format.proves_history() => self.history()?.ok_or(ProveError::NoHashes),
             format => Err(ProveError::OldFormat(format)),

@@ -1,8 +1,5 @@
 //! Finds the shortest way from a verifier's anchor to a block.
 
-use std::fmt::Display;
-
-use quorate_consensus::core::{Core, Journal};
 use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::anchor::{Anchor, AnchorKind};
 use quorate_ledger::chain::certificate::BareCertificate;
@@ -14,8 +11,7 @@ use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
 use quorate_ledger::proofs::anchored::{Basis, Earlier, Start, Tie};
 use quorate_ledger::proofs::link::Link;
 
-use super::super::{BlockLedger, certificate};
-use super::{Draft, ProveError, Question};
+use super::{Draft, ProveError, Question, Source};
 use crate::api::QueryError;
 use crate::limits::{MAX_LINKS_AT_ONCE, MAX_PROVED_BYTES};
 
@@ -38,15 +34,15 @@ impl Route {
     }
 }
 
-impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
+impl Source<'_> {
     /// Adds some of the links that a draft lacks.
-    pub fn add_links(&self, mut draft: Draft) -> Result<Draft, ProveError> {
-        let route = &mut draft.route;
+    pub(super) fn add_links(&self, mut draft: Draft) -> Result<Draft, ProveError> {
+        let route = &mut *draft.route;
         let count = route.missing_links().min(MAX_LINKS_AT_ONCE);
         if let Basis::Certified { links, .. } = &mut route.basis {
             for _ in 0..count {
                 route.reached = route.reached.next();
-                let link = self.summary_link(route.reached)?;
+                let link = self.records.link(route.reached)?;
                 route.bytes += link.to_bytes().len();
                 if route.bytes > MAX_PROVED_BYTES {
                     return Err(ProveError::ManyLinks);
@@ -63,7 +59,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         question: &Question,
         claimed: BlockHeader,
     ) -> Result<Route, ProveError> {
-        let chain = self.chain()?;
+        let chain = self.chain;
         let anchor = question.anchor.as_ref();
         let first = anchor.map_or(ViewNumber(0), |anchor| anchor.view);
         if let Some(anchor) = anchor
@@ -83,10 +79,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         let more = step.is_some();
         let (header, certificate) = match step {
             Some(step) => step,
-            None => {
-                let head = chain.head.id;
-                (self.bare_header(head)?, certificate(self.journal, head)?.bare())
-            }
+            None => (self.header(chain.head.id)?, self.records.head_certificate()?),
         };
         let earlier = (!more && claimed.id < header.id).then(|| self.earlier(claimed, header.id));
         let tie = anchor.filter(|anchor| anchor.head < header.id).map(|at| self.tie(at, header.id));
@@ -109,12 +102,12 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         first: ViewNumber,
         links: usize,
     ) -> Result<Option<(BlockHeader, BareCertificate)>, QueryError> {
-        let views = &self.chain()?.views;
+        let views = &self.chain.views;
         let with_history = views.partition_point(|view| !view.format.proves_history()) as u64;
         let least = first.0.saturating_add(links as u64).max(with_history + 1);
         for number in least..views.len() as u64 - 1 {
             if let Link::Summary { header, certificate, .. } =
-                self.summary_link(ViewNumber(number))?
+                self.records.link(ViewNumber(number))?
                 && certificate.takeover.is_none()
             {
                 return Ok(Some((*header, certificate)));
@@ -124,13 +117,13 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     }
 
     fn start(&self, anchor: Option<&Anchor>) -> Result<Start, QueryError> {
-        let chain = self.chain()?;
+        let chain = self.chain;
         let view = chain.numbered(anchor.map_or(ViewNumber(0), |anchor| anchor.view));
         let view = view.ok_or(QueryError::NotFound("view"))?;
         Ok(match (anchor, view.format.proves_history()) {
             (Some(_), true) => Start::Summary(Summary::of(view)),
             (Some(_), false) => Start::View(Box::new((**view).clone())),
-            (None, true) => Start::Charter(Box::new(self.charter()?), Summary::of(view)),
+            (None, true) => Start::Charter(Box::new(chain.charter()?), Summary::of(view)),
             (None, false) => Start::Genesis(Box::new(chain.documents.link())),
         })
     }
@@ -148,10 +141,10 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         if anchor.kind != AnchorKind::History {
             return Ok(Digest::default());
         }
-        let head = self.chain()?.header.as_ref().filter(|head| head.id == anchor.head);
+        let head = self.chain.header.as_ref().filter(|head| head.id == anchor.head);
         let digest = match head {
             Some(head) => head.digest(),
-            None => self.history()?.and_then(|history| history.header_digest(anchor.head)),
+            None => self.history.as_ref().and_then(|history| history.header_digest(anchor.head)),
         };
         digest.ok_or(ProveError::NoHashes)
     }
@@ -171,7 +164,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         (id, hash): (BlockId, Digest),
         later: BlockId,
     ) -> Result<Option<Vec<Digest>>, ProveError> {
-        let history = self.history()?.ok_or(ProveError::NoHashes)?;
+        let history = self.history.as_ref().ok_or(ProveError::NoHashes)?;
         if history.leaf(id).ok_or(ProveError::NoHashes)? != hash {
             return Ok(None);
         }

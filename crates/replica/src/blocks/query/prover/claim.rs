@@ -22,7 +22,7 @@ use quorate_ledger::state::{SYSTEM, State, StateTree, sealed};
 use super::super::{BlockLedger, Location, block_bytes, certificate, storage};
 use super::listing::Planned;
 use super::past::Stored;
-use super::{Pinned, ProveError, Question, Subject};
+use super::{Pinned, ProveError, Question, Source, Subject};
 use crate::api::QueryError;
 use crate::blocks::api::GroupConfig;
 use crate::blocks::receipts::ReceiptBlock;
@@ -40,6 +40,7 @@ pub(super) enum Material {
 }
 
 /// The keys with which this node's member reads.
+#[derive(Clone)]
 pub(super) struct Keys {
     group: KeyRing,
     /// Only in a private group.
@@ -88,13 +89,13 @@ impl Keys {
     }
 }
 
-impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
+impl Source<'_> {
     /// The header of the block that a claim is about, and what the claim is made from.
     pub(super) fn material(
         &self,
         Question { subject, pinned, .. }: &Question,
     ) -> Result<(BlockHeader, Material), ProveError> {
-        let chain = self.chain()?;
+        let chain = self.chain;
         let head = chain.head.id;
         let present = || {
             let tree = chain.proving_tree().ok_or(ProveError::NoHeader)?;
@@ -108,7 +109,7 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
                 ));
             }
             Subject::Block(id) => (id, Material::Block),
-            Subject::Trx(id) => return self.material_of_trx(id),
+            Subject::Trx(id) => return self.records.item(id),
             Subject::Values(keys) => {
                 keys.iter().try_for_each(|(map, key)| check_place(map, key))?;
                 let (state, tree) = present()?;
@@ -125,8 +126,9 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
             Subject::Listing(listing) => {
                 check_place(&listing.map, &[])?;
                 let pinned =
-                    pinned.clone().or_else(|| self.pinned()).ok_or(ProveError::NoHeader)?;
-                (pinned.block, Material::Listing(Box::new(Planned::new(listing, pinned)?)))
+                    pinned.clone().or_else(|| Pinned::of(chain)).ok_or(ProveError::NoHeader)?;
+                let header = BlockHeader::clone(&pinned.header);
+                return Ok((header, Material::Listing(Box::new(Planned::new(listing, pinned)?))));
             }
             Subject::Past { map, goal } => (head, self.material_of_past(map, goal)?),
             Subject::Write { map, key, version } => {
@@ -135,27 +137,24 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
                 if id == BlockId(0) || id > head {
                     return Err(ProveError::NoWrite(version));
                 }
-                let header = self.bare_header(id).map_err(lacking(id))?;
-                let writes = self.writes_of(id)?;
+                let header = self.header(id).map_err(lacking(id))?;
+                let writes = self.records.writes(id)?;
                 let writes = writes.ok_or(ProveError::NoWrite(version))?;
                 return Ok((header, Material::Write { map, key, version, writes }));
             }
         };
-        Ok((self.bare_header(id).map_err(lacking(id))?, material))
+        Ok((self.header(id).map_err(lacking(id))?, material))
     }
+}
 
+impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     /// The state after the head with its tree, if it has one.
     #[must_use]
     pub fn pinned(&self) -> Option<Pinned> {
-        let chain = self.chain().ok()?;
-        Some(Pinned {
-            block: chain.head.id,
-            state: chain.state.clone(),
-            tree: chain.proving_tree()?,
-        })
+        Pinned::of(self.chain().ok()?)
     }
 
-    fn material_of_trx(&self, id: TrxId) -> Result<(BlockHeader, Material), ProveError> {
+    pub(super) fn material_of_trx(&self, id: TrxId) -> Result<(BlockHeader, Material), ProveError> {
         let at = match self.locate(id) {
             Err(QueryError::NotFound(_)) => return Err(ProveError::NoTrx),
             found => found?,
@@ -195,6 +194,12 @@ fn check_size(keys: usize, mut sizes: impl Iterator<Item = usize>) -> Result<(),
 }
 
 impl Material {
+    /// Whether the claim is one value of a state in memory. In a private group a value takes a key exchange.
+    pub(super) fn is_quick(&self, secrets: &Keys) -> bool {
+        secrets.own.is_none()
+            && matches!(self, Self::Values { keys, state, .. } if keys.len() == 1 && !state.may_wait())
+    }
+
     /// The claim, and the state if it is about values.
     pub(super) fn into_claim(self, secrets: &Keys) -> Result<(Claim, Option<State>), ProveError> {
         Ok(match self {

@@ -1,5 +1,8 @@
 //! Proves which entries of a map meet a condition, by an index.
 
+use std::sync::Arc;
+
+use quorate_ledger::chain::header::BlockHeader;
 use quorate_ledger::encoding::ids::BlockId;
 use quorate_ledger::proofs::anchored::{Claim, Query};
 use quorate_ledger::state::entry::Discloser;
@@ -7,6 +10,7 @@ use quorate_ledger::state::index::{Filter, Indexed, Narrowest};
 use quorate_ledger::state::{State, StateTree};
 
 use super::ProveError;
+use crate::blocks::parts::ledger::Chain;
 use crate::limits::{MAX_PROVED_BYTES, MAX_PROVED_KEYS};
 
 /// Which entries a proof shall show.
@@ -31,6 +35,19 @@ pub struct Pinned {
     pub state: State,
     /// Its tree.
     pub tree: StateTree,
+    /// Saves each further page the reading of the block.
+    pub(super) header: Arc<BlockHeader>,
+}
+
+impl Pinned {
+    pub(super) fn of(chain: &Chain) -> Option<Self> {
+        Some(Self {
+            block: chain.head.id,
+            state: chain.state.clone(),
+            tree: chain.proving_tree()?,
+            header: Arc::new(chain.header.clone()?),
+        })
+    }
 }
 
 /// A listing with its index.

@@ -15,9 +15,9 @@ use quorate_ledger::state::part::StatePart;
 use quorate_ledger::state::{State, StateTree};
 
 use super::super::{BlockLedger, block_bytes, storage};
-use super::ProveError;
 use super::claim::Keys;
 use super::past::Shared;
+use super::{ProveError, Source};
 use crate::api::QueryError;
 use crate::limits::{MAX_PAST_BLOCKS_AT_ONCE, STREAMED_BYTES};
 
@@ -57,9 +57,9 @@ impl Present {
     }
 }
 
-impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
+impl Source<'_> {
     pub(super) fn present(&self, keys: &Keys) -> Result<Present, ProveError> {
-        let chain = self.chain()?;
+        let chain = self.chain;
         Ok(Present {
             state: chain.state.clone(),
             tree: chain.proving_tree().ok_or(ProveError::NoHeader)?,
@@ -67,7 +67,9 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
             committee: chain.view_of(chain.head.id).producers.iter().map(|it| it.member).collect(),
         })
     }
+}
 
+impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
     /// The first of these blocks as they are stored, each with its path in the history of block `later`. It reads as
     /// many as fit into one turn, and ends before one that the node lacks.
     pub fn blocks_before(

@@ -16,7 +16,7 @@ use quorate_ledger::state::records::SkimmedWrites;
 
 use super::super::{BlockLedger, block_bytes, storage};
 use super::claim::{Material, check_place, lacking};
-use super::{Draft, ProveError};
+use super::{Draft, ProveError, Source};
 use crate::api::QueryError;
 use crate::limits::{
     MAX_DECODED_IN_TURN, MAX_PAST_BLOCKS_AT_ONCE, MAX_PROVED_BYTES, STREAMED_BYTES,
@@ -127,14 +127,9 @@ fn check_size(gatherer: &Gatherer) -> Result<(), ProveError> {
     if gatherer.bytes() > MAX_PROVED_BYTES { Err(ProveError::LargePast) } else { Ok(()) }
 }
 
-impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
-    /// The time of a block, in nanoseconds since the Unix epoch.
-    pub fn block_time(&self, id: BlockId) -> Result<i64, QueryError> {
-        Ok(self.bare_header(id)?.timestamp)
-    }
-
+impl Source<'_> {
     pub(super) fn material_of_past(&self, map: String, goal: Goal) -> Result<Material, ProveError> {
-        let chain = self.chain()?;
+        let chain = self.chain;
         let (head, state) = (chain.head.id, &chain.state);
         if map.starts_with(SYSTEM) {
             return Err(ProveError::Invalid("nothing proves the past of the group's own maps"));
@@ -158,6 +153,13 @@ impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
         let present = (state.clone(), chain.proving_tree().ok_or(ProveError::NoHeader)?);
         let gatherer = Box::new(Gatherer::new(head, present, map, goal));
         Ok(Material::Past { gatherer, replaced_after, undecoded: Vec::new() })
+    }
+}
+
+impl<C: Core, J: Journal<Error: Display>> BlockLedger<'_, C, J> {
+    /// The time of a block, in nanoseconds since the Unix epoch.
+    pub fn block_time(&self, id: BlockId) -> Result<i64, QueryError> {
+        Ok(self.bare_header(id)?.timestamp)
     }
 
     /// Adds some of the blocks that a draft lacks. Each block of a history names the next one, so this decodes small

@@ -139,9 +139,42 @@ fn no_anchor_and_no_header_is_a_block_of_a_takeover() {
     next_view(&mut net);
     let ask = |net: &Net| net.nodes[0].ledger().answer(from(before, Subject::Head));
     assert_eq!((anchor(&net), ask(&net).err()), (before, Some(ProveError::NoHeader)));
+    assert!(net.nodes[0].ledger().copy_head().is_none());
     let post = net.post(0, "{}");
     net.run_until("ordered", |net| net.nodes[0].has(&post));
     let proven = ask(&net).expect("a proof");
     assert_eq!(checked(&proven, before).anchor, Some(anchor(&net)));
     assert!(ProofFile::new(before.group, &proven.proof).check(&Trust::anchor(before)).is_err());
+}
+
+#[test]
+fn a_copy_of_the_head_proves_what_the_ledger_has_proved_at_that_head_or_nothing() {
+    let mut net = led_in(Format::WITH_HISTORY, 1, 1, 4);
+    let post = net.order_posts(0, 0..1)[0];
+    let early = anchor(&net);
+    net.order_posts(0, 1..2);
+    next_view(&mut net);
+    net.order_posts(0, 2..3);
+    let present = anchor(&net);
+    let value = || Subject::Values(vec![("m".into(), b"k".into())]);
+    let copy = |net: &Net| net.nodes[0].ledger().copy_head().expect("a copy");
+    assert!(copy(&net).draft_proof(&from(early, value())).is_none(), "the link is on the disk");
+
+    let questions = [from(early, value()), from(present, value()), Question::about(value())];
+    let proofs =
+        questions.clone().map(|it| net.nodes[0].ledger().answer(it).expect("a proof").proof);
+    let copy = copy(&net);
+    net.order_posts(0, 3..4);
+    for (question, proof) in questions.iter().zip(proofs) {
+        let draft = copy.draft_proof(question).expect("all is in memory");
+        assert_eq!(draft.finish().expect("a proof").proof, proof);
+    }
+    for question in [
+        from(anchor(&net), value()),
+        from(Anchor { head_hash: present.head_hash, ..early }, value()),
+        from(present, Subject::Block(early.head)),
+        from(present, Subject::Trx(post)),
+    ] {
+        assert!(copy.draft_proof(&question).is_none(), "{question:?}");
+    }
 }
