@@ -310,6 +310,10 @@ pub const MAX_HEAD_REQUESTS: usize = 256;
 /// Pause before a node asks a producer for its signed head again, in milliseconds.
 pub const HEADS_AGAIN_MS: u64 = 500;
 
+/// How long a node relies on the producers that have signed their heads first, in milliseconds. It covers several rounds
+/// between near nodes, and is the longest that one of these producers can delay a read.
+pub const HEADS_QUORUM_MS: u64 = 50;
+
 /// How long a request for signed heads waits, in milliseconds. A block that a producer has voted for arrives in this
 /// time.
 pub const HEADS_MS: u64 = 4_000;

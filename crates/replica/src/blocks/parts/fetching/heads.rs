@@ -4,7 +4,8 @@
 //! |---|---|
 //! | FRS-1 | Any node asks all producers of the view in force, and asks again those that have not answered. In a new view it begins anew. |
 //! | FRS-2 | A producer signs the last block for which it has voted, unless it may have lost votes. It signs only so many heads in a second, and fewer for one peer. |
-//! | FRS-3 | The node answers its caller when `n - f` heights are not above its own head. So a producer that names a false height holds nothing up. |
+//! | FRS-3 | The node answers its caller when `n - f` heights are not above its own head. So a producer that names a false height holds nothing up beyond FRS-4. |
+//! | FRS-4 | For [`HEADS_QUORUM_MS`] after it has asked all, the node begins further requests with the `n - f` producers that have answered. It asks all if such a request is still open after that long. |
 //!
 //! [`crate::blocks::parts::serving`] implements FRS-2.
 
@@ -16,6 +17,7 @@ use quorate_consensus::image::Image;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::chain::heads::{Heads, Nonce, SignedHead};
 use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::ids::ViewNumber;
 
 use crate::api::{Address, Ticket};
 use crate::blocks::api::{CommandError, Output, Reply};
@@ -23,7 +25,7 @@ use crate::blocks::asker::Asker;
 use crate::blocks::parts::local::Local;
 use crate::blocks::parts::{Out, earliest, send};
 use crate::blocks::wire::{self, HeadQuestion};
-use crate::limits::{HEADS_AGAIN_MS, HEADS_MS, MAX_HEAD_REQUESTS};
+use crate::limits::{HEADS_AGAIN_MS, HEADS_MS, HEADS_QUORUM_MS, MAX_HEAD_REQUESTS};
 
 /// A caller that waits for heads.
 #[derive(Clone, Image)]
@@ -34,12 +36,49 @@ struct Request {
     heads: BTreeMap<NodeIndex, SignedHead>,
     asker: Asker<HEADS_AGAIN_MS>,
     until: Time,
+    asked: Asked,
+}
+
+/// Which producers the node has asked last for a request.
+#[derive(Clone, Copy, Image)]
+enum Asked {
+    NotYet,
+    Quorum,
+    AllAt(Time),
+}
+
+/// FRS-4: producers whose heads have sufficed. Each further one would cost a signature and its check.
+#[derive(Clone, Image)]
+struct Quorum {
+    view: ViewNumber,
+    producers: Vec<NodeIndex>,
+    until: Time,
+}
+
+impl Quorum {
+    /// That of an answered request, if the node has asked all for it.
+    fn of(local: &Local, request: &Request, view: &View) -> Option<Self> {
+        let Asked::AllAt(asked) = request.asked else { return None };
+        let reached = request.heads.values().filter(|head| head.height <= local.head_id());
+        let mut producers: Vec<_> = reached.map(|head| head.producer).collect();
+        // This member's own head needs no packet.
+        producers
+            .sort_by_key(|index| view.producer(*index).is_none_or(|it| it.member != local.me()));
+        producers.truncate(Heads::needed(view.producers.len()));
+        let until = asked.after(HEADS_QUORUM_MS);
+        (producers.len() < view.producers.len()).then_some(Self {
+            view: view.number,
+            producers,
+            until,
+        })
+    }
 }
 
 /// The callers that wait for heads.
 #[derive(Clone, Default, Image)]
 pub(crate) struct FreshHeads {
     requests: Vec<Request>,
+    quorum: Option<Quorum>,
 }
 
 impl FreshHeads {
@@ -86,6 +125,7 @@ impl FreshHeads {
             heads: BTreeMap::new(),
             asker: Asker::due_at(local.now),
             until,
+            asked: Asked::NotYet,
         });
         Ok(())
     }
@@ -109,11 +149,17 @@ impl FreshHeads {
                 request.heads.clear();
             }
             if request.asker.is_due(local.now) {
-                ask_producers(local, &mut request, &view, &mut sign_own, out);
+                let quorum = self.quorum.as_ref().filter(|it| {
+                    matches!(request.asked, Asked::NotYet)
+                        && it.view == view.number
+                        && local.now < it.until
+                });
+                ask_producers(local, &mut request, &view, quorum, &mut sign_own, out);
             }
             let reached = request.heads.values().filter(|head| head.height <= own);
             let reached: Vec<_> = reached.take(needed).copied().collect();
             if reached.len() == needed {
+                self.quorum = Quorum::of(local, &request, &view).or(self.quorum.take());
                 out.output(Output::Reply(
                     request.ticket,
                     Ok(Reply::Heads(view.number, Heads(reached))),
@@ -132,14 +178,22 @@ fn ask_producers(
     local: &Local,
     request: &mut Request,
     view: &View,
+    only: Option<&Quorum>,
     sign_own: &mut impl FnMut(&HeadQuestion) -> Option<SignedHead>,
     out: &mut Out,
 ) {
-    request.asker.wait(local.now);
+    if only.is_some() {
+        request.asked = Asked::Quorum;
+        request.asker.wake_at(local.now.after(HEADS_QUORUM_MS));
+    } else {
+        request.asked = Asked::AllAt(local.now);
+        request.asker.wait(local.now);
+    }
     let packet = wire::encode_fetch_signed_head(&view.group, &request.question);
     for (index, producer) in (0..).map(NodeIndex).zip(&view.producers) {
         let answer = request.heads.get(&index);
-        if answer.is_some_and(|head| head.height <= local.head_id()) {
+        let is_spared = only.is_some_and(|quorum| !quorum.producers.contains(&index));
+        if is_spared || answer.is_some_and(|head| head.height <= local.head_id()) {
             continue;
         }
         if producer.member != local.me() {

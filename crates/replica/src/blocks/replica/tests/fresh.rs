@@ -7,7 +7,7 @@ use super::votes::without_vote_of;
 use super::*;
 use crate::api::Ticket;
 use crate::blocks::wire::{HeadQuestion, Inbound, VerifyContext};
-use crate::limits::{MAX_HEAD_REQUESTS, MAX_HEADS_FOR_A_PEER};
+use crate::limits::{HEADS_QUORUM_MS, MAX_HEAD_REQUESTS, MAX_HEADS_FOR_A_PEER};
 
 const NONCE: Nonce = [9; 32];
 
@@ -45,6 +45,38 @@ fn any_node_gets_heads_of_an_idle_group_while_enough_producers_run() {
         why.contains(&net.nodes[2].key().to_string())
             && !why.contains(&net.nodes[1].key().to_string())
     );
+}
+
+/// Lets node 0 ask for heads, and delivers nothing. Returns the nodes to which it has sent the question.
+fn begin(net: &mut Net) -> (Ticket, Vec<usize>) {
+    net.flying.clear();
+    let ticket = net.command(0, Command::FreshHeads(NONCE));
+    let view = net.nodes[0].chain().view();
+    let question = HeadQuestion { view: view.number, nonce: NONCE };
+    let packet = wire::encode_fetch_signed_head(&view.group, &question);
+    let questions = net.flying.iter().filter(|flight| flight.message[..] == packet.bytes()[..]);
+    (ticket, questions.map(|flight| flight.to).collect())
+}
+
+#[test]
+fn a_busy_reader_asks_only_a_quorum_and_soon_the_others_if_one_of_it_is_silent() {
+    let mut net = Net::with_history(Protocol::Bft, 4, 4, 67);
+    net.run_for(60_000);
+    net.delay = 1..=1;
+    let answers_within = |net: &mut Net, ticket, ms| {
+        let end = net.now.after(ms);
+        net.run_to(end);
+        assert!(net.nodes[0].replies.contains_key(&ticket));
+        heads(net, 0, ticket).expect("fresh");
+    };
+    let (ticket, all) = begin(&mut net);
+    answers_within(&mut net, ticket, 10);
+    let (ticket, quorum) = begin(&mut net);
+    assert_eq!((all.len(), quorum.len()), (3, 2));
+    net.kill(quorum[0]);
+    answers_within(&mut net, ticket, HEADS_QUORUM_MS + 10);
+    let (ticket, _) = begin(&mut net);
+    answers_within(&mut net, ticket, 10);
 }
 
 #[test]
