@@ -21,6 +21,11 @@ macro_rules! mutants {
 }
 
 mutants! {
+    /// Those of the commit of a state at a clean stop.
+    STOPS {
+        /// The rows that a start has loaded from the file of one stop are missing in the file of the next.
+        LoadedRowsLookStored,
+    }
     /// Those of HoneyBadgerBFT, and of everything that block groups share.
     ALL {
         /// Waits for `n - f - 1` where `n - f` are needed.

@@ -1,10 +1,12 @@
-//! The files of states that have outgrown their memory: `state/<number>`, each a redb database.
+//! The files of states that have outgrown their memory, or whose group has stopped: `state/<number>`, each a redb database.
 //!
 //! They are derived data, and the journal does not name them. A start uses the newest whole one if the ledger has its
 //! block with the same hash and root, and removes all others. A state that is decoded or converted begins a new file.
 //! The directory also takes the blobs of a `cft` group until they are stored as snapshots.
 
 mod cache;
+mod gathered;
+mod pace;
 mod pages;
 mod recent;
 mod schedule;
@@ -31,6 +33,7 @@ use redb::{Database, Durability, ReadOnlyTable, ReadableDatabase as _, TableDefi
 
 pub use self::cache::Cache;
 use self::cache::CacheShare;
+use self::pace::Pace;
 use self::pages::{Backend, PAGE, Pages, Sealer, seals_of};
 use self::recent::RecentRows;
 use self::schedule::Schedule;
@@ -43,8 +46,9 @@ pub const DIR: &str = "state";
 const TABLE: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("state");
 
 /// A start compacts a file that has so many times the bytes of its state, beyond [`SMALL_FILE`]. One whose rows were
-/// never deleted has up to four times as many.
-const BLOAT: u64 = 6;
+/// never deleted has up to five times as many after a commit that has copied all pages. redb doubles a file's length when
+/// it grows, and the unused part takes no space.
+const BLOAT: u64 = 10;
 /// The bytes of a file whose space is not worth that.
 const SMALL_FILE: u64 = 4 << 20;
 
@@ -83,6 +87,7 @@ pub struct StateFolder {
     /// `Some` if another thread writes the commits.
     schedule: Option<Arc<Mutex<Schedule>>>,
     thread: Mutex<Option<JoinHandle<()>>>,
+    pace: Arc<Pace>,
     on_loss: Mutex<Option<OnLoss>>,
     failure: Mutex<Option<String>>,
     threads: AtomicUsize,
@@ -114,6 +119,7 @@ impl StateFolder {
             schedule: commits_aside
                 .then(|| Arc::new(Mutex::new(Schedule::after_commit(Instant::now())))),
             thread: Mutex::default(),
+            pace: Arc::default(),
             on_loss: Mutex::default(),
             failure: Mutex::default(),
             threads: 1.into(),
@@ -168,13 +174,16 @@ impl StateFolder {
             file.is_whole();
             Some((kept, file.pages.len()))
         };
-        let (kept, length) = open(false)?;
-        if length <= SMALL_FILE + BLOAT * kept.state.size() {
-            return Some(kept);
+        let (mut kept, length) = open(false)?;
+        if length > SMALL_FILE + BLOAT * kept.state.size() {
+            // redb moves pages only while no copy of the state reads them.
+            drop(kept);
+            kept = open(true)?.0;
         }
-        // redb moves pages only while no copy of the state reads them.
-        drop(kept);
-        Some(open(true)?.0)
+        if kept.is_small() {
+            kept.load();
+        }
+        Some(kept)
     }
 
     fn next_number(&self) -> Result<u64, DiskError> {
@@ -213,8 +222,10 @@ impl StateFolder {
 
     /// Ends all use of the disk. A commit that is being written is given up.
     pub fn close(&self) {
-        *self.disk.write() = None;
+        // In this order the commit does not report its end as a loss.
         *self.reader.write() = None;
+        *self.disk.write() = None;
+        self.pace.hurry();
         let thread = self.thread.lock().take();
         // It ends at its next call of the disk.
         drop(thread.map(JoinHandle::join));
@@ -254,11 +265,12 @@ impl StateFiles for StateFolder {
         let Some(schedule) = &self.schedule else { return work() };
         *schedule.lock() = Schedule::after_commit(Instant::now());
         let schedule = Arc::clone(schedule);
+        let pace = Arc::clone(&self.pace);
+        pace.announce();
         let work = move || {
-            work();
-            schedule.lock().finish(Instant::now());
+            let took = pace.run(work);
+            schedule.lock().finish(took);
         };
-        // At the usual priority, because the group may have to wait for it.
         let thread = std::thread::Builder::new().name("state".to_owned()).spawn(work);
         *self.thread.lock() = Some(thread.expect("the system has a thread for the state's file"));
     }
@@ -283,7 +295,23 @@ impl StateFiles for StateFolder {
         }
     }
 
+    fn set_urgency(&self, changes: u64, urgency: u32) {
+        self.pace.set_urgency(changes, urgency);
+    }
+
+    fn wait_at_stop(&self) -> bool {
+        if self.schedule.is_none() {
+            return true;
+        }
+        let has_time = self.share.deadline().is_some_and(|deadline| self.pace.wait_until(deadline));
+        if has_time {
+            self.wait();
+        }
+        has_time
+    }
+
     fn wait(&self) {
+        self.pace.hurry();
         let thread = self.thread.lock().take();
         if let Some(Err(panic)) = thread.map(JoinHandle::join) {
             std::panic::resume_unwind(panic);
@@ -352,10 +380,13 @@ impl File {
         compacts: bool,
     ) -> Result<Arc<Self>, redb::Error> {
         let disks = [&folder.disk, &folder.reader].map(Arc::clone);
-        let pages = Arc::new(Pages::open(disks, Arc::clone(&folder.sealer), path(number))?);
         let cache = folder.share.read_cache();
         // redb's buffer takes half of its cache, and also holds the branches above the rows.
         let piece = (cache / 8 * 3).max(LEAST_PIECE);
+        let sealer = Arc::clone(&folder.sealer);
+        let pace = Arc::clone(&folder.pace);
+        // The branches above a piece's rows add up to a third.
+        let pages = Arc::new(Pages::open(disks, sealer, pace, path(number), piece / 3 * 4)?);
         let mut database = Database::builder()
             .set_cache_size(cache)
             // Each commit has all that a start needs. Anything else would be a read of the whole file.
@@ -390,6 +421,7 @@ impl File {
     fn write(&self, fill: &mut dyn FnMut(Put<'_>)) -> Result<(), redb::Error> {
         let (mut rows, mut bytes) = (Vec::new(), 0);
         fill(&mut |key, value| {
+            self.folder.pace.step();
             if bytes >= self.piece {
                 self.write_piece(&rows, false).unwrap_or_else(|error| self.lose(&error));
                 rows.clear();
@@ -407,6 +439,8 @@ impl File {
         is_last: bool,
     ) -> Result<(), redb::Error> {
         let mut transaction = self.database.begin_write()?;
+        // These are the pages of the piece before.
+        self.pages.flush()?;
         if is_last {
             // This also commits in two phases, so that a start never reads a torn page.
             transaction.set_quick_repair(true);
@@ -415,6 +449,7 @@ impl File {
         }
         let mut table = transaction.open_table(TABLE)?;
         for (key, value) in rows {
+            self.folder.pace.step();
             match value {
                 Some(value) => table.insert(&key[..], &value[..])?,
                 None => table.remove(&key[..])?,

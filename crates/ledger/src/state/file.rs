@@ -23,6 +23,9 @@ pub(super) enum Section {
     Postings = 7,
 }
 
+/// The [urgency](StateFiles::set_urgency) at which a commit runs at full speed.
+pub const URGENT: u32 = 100;
+
 /// Keys with their values, in the order of the keys.
 pub type StoredRange = Box<dyn DoubleEndedIterator<Item = (Key, Value)> + Send>;
 
@@ -91,8 +94,15 @@ pub trait StateFiles: Debug + Send + Sync {
     /// Runs `work`, perhaps on another thread.
     fn begin(&self, work: Box<dyn FnOnce() + Send>);
 
+    /// Learns how many bytes have changed since that work has begun, and how soon the group needs its end, from 0 to
+    /// [`URGENT`]. Until then the work may yield to the group.
+    fn set_urgency(&self, changes: u64, urgency: u32);
+
     /// Waits for that work, and passes on its panic.
     fn wait(&self);
+
+    /// As [`Self::wait`], for a group that stops. Returns `false` as soon as the stop has no time for commits.
+    fn wait_at_stop(&self) -> bool;
 
     /// How many threads may share the work on a large block.
     fn threads(&self) -> usize;

@@ -2,6 +2,8 @@
 //!
 //! Each row and each node of the tree has the version that has written it. A commit writes what is newer than the
 //! file, and only what is not newer is ever dropped. None of this changes what a reader gets.
+//!
+//! A small state runs without a file. It writes its rows to one when its group stops, and the next start loads them.
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -9,11 +11,12 @@ use std::sync::{Arc, OnceLock};
 
 use quorate_crypto::hash::Digest;
 
-use super::file::{Committed, Put, Section, StateFile, StateFiles};
+use super::file::{Committed, Put, Section, StateFile, StateFiles, URGENT};
 use super::{State, StateTree};
 use crate::encoding::codec::{Canonical as _, CodecError, Reader, Writer};
 use crate::encoding::ids::BlockId;
 use crate::encoding::limits::MAX_STATE_NOTE;
+use crate::mutants::{Mutant, mutated};
 
 /// A state gets a file at this many bytes of memory at the latest. A start decodes a smaller one in about a second.
 const MOST_WITHOUT_FILE: u64 = 256 << 20;
@@ -22,8 +25,21 @@ const MOST_GROWTH: u64 = 64 << 20;
 /// A commit is due after changes and blocks of so many times that growth, which a start executes again. It is rarer
 /// because rows that are overwritten in memory need no room, and go to the file once for all their writes.
 const BACKLOG_PER_GROWTH: u64 = 8;
+/// A small state gets a file at a stop only after this many bytes of changes and blocks. A start executes fewer in about
+/// the time that the syncs of a new file take.
+const LEAST_AT_STOP: u64 = 1 << 20;
 /// The first byte of a summary. A file with another one is made again.
 const LAYOUT: u8 = 2;
+
+/// The bytes of memory up to which a state is small.
+fn most_without_file(allowance: u64) -> u64 {
+    (allowance / 2).min(MOST_WITHOUT_FILE)
+}
+
+/// The bytes by which the memory grows until a commit is due.
+fn most_growth(allowance: u64) -> u64 {
+    (allowance / 3).min(MOST_GROWTH)
+}
 
 /// The state exceeds its memory, and the disk takes no more of it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -57,12 +73,24 @@ pub(super) struct Keeping {
     running: Option<Arc<OnceLock<Commit>>>,
     /// Bytes of changes and blocks since the last commit has begun.
     pub(super) uncommitted: u64,
-    /// The memory at that time, less what was dropped since.
+    /// Whether a commit is due, however few these bytes are.
+    is_demanded: bool,
+    /// Whether the next commit is the last before a stop.
+    is_stopping: bool,
+    /// The memory when the last commit has begun, less what was dropped since.
     memory_then: u64,
     /// Whether the memory may have rows that the file has too.
     can_evict: bool,
     /// Whether the file may have rows that the memory lacks.
     has_evicted: bool,
+}
+
+impl Keeping {
+    /// Whether the backlog of the next commit is full while one still runs. The group then waits, so that a start after a
+    /// kill executes at most two backlogs again.
+    fn is_behind(&self, allowance: u64) -> bool {
+        self.running.is_some() && self.uncommitted > most_growth(allowance) * BACKLOG_PER_GROWTH
+    }
 }
 
 /// A state as its file has it.
@@ -93,6 +121,29 @@ impl KeptState {
         *kept.state.keeping =
             Keeping { files: Some(files), own, last, has_evicted: true, ..Keeping::default() };
         Some(kept)
+    }
+
+    /// Whether it can run without its file, as a state that has got the file only at a stop.
+    #[must_use]
+    pub fn is_small(&self) -> bool {
+        let State { keeping, size, values, entries, tombstones, postings, .. } = &self.state;
+        let overhead =
+            values.overhead() + entries.overhead() + tombstones.overhead() + postings.overhead();
+        let allowance = keeping.files.as_ref().map_or(0, |files| files.allowance());
+        self.tree.is_none() && size + size / 8 + overhead <= most_without_file(allowance)
+    }
+
+    /// Reads all rows of a [small](Self::is_small) state, which then neither reads nor writes this file again.
+    pub fn load(&mut self) {
+        let state = &mut self.state;
+        let Some(Commit { content, .. }) = state.keeping.last.take() else { return };
+        // The first commit to a new file takes the rows with a version above 0.
+        state.version = u64::from(!mutated(Mutant::LoadedRowsLookStored));
+        state.values.load(&content, state.version);
+        state.entries.load(&content, state.version);
+        state.tombstones.load(&content, state.version);
+        state.postings.load(&content, state.version);
+        *state.keeping = Keeping { files: state.files(), ..Keeping::default() };
     }
 
     fn read(reader: &mut Reader<'_>, content: &Arc<dyn Committed>) -> Result<Self, CodecError> {
@@ -131,8 +182,19 @@ impl Keeper<'_> {
     /// How urgent a commit is, in bytes by which the memory has grown.
     fn uncommitted(&self) -> u64 {
         let keeping = &self.state.keeping;
+        if keeping.is_demanded {
+            return u64::MAX;
+        }
         let grown = self.memory().saturating_sub(keeping.memory_then);
         grown.max(keeping.uncommitted.div_ceil(BACKLOG_PER_GROWTH))
+    }
+
+    /// How soon the group needs the end of the running commit. The backlog counts twice, so that the commit has its full
+    /// speed long before the group would wait for it.
+    fn urgency(&self) -> u32 {
+        let most = most_growth(self.allowance).max(1);
+        let backlog = self.state.keeping.uncommitted / BACKLOG_PER_GROWTH * 2;
+        (self.uncommitted().max(backlog).min(most) * u64::from(URGENT) / most) as u32
     }
 
     /// Reads from the newest commit, and drops what that has if the memory is short.
@@ -187,6 +249,7 @@ impl Keeper<'_> {
         let result = Arc::new(OnceLock::new());
         let keeping = &mut self.state.keeping;
         keeping.running = Some(Arc::clone(&result));
+        keeping.is_demanded = false;
         // A state that is not whole in its file still lacks a commit.
         (keeping.uncommitted, keeping.memory_then) = (note.is_none().into(), memory);
         self.files.begin(Box::new(move || {
@@ -203,8 +266,11 @@ impl Keeper<'_> {
 
     /// Returns whether a commit is due.
     fn tend(&mut self) -> bool {
+        if self.state.keeping.is_stopping {
+            return self.is_due_at_stop();
+        }
         self.follow();
-        if self.memory() > self.allowance {
+        if self.memory() > self.allowance || self.state.keeping.is_behind(self.allowance) {
             self.wait();
         }
         let is_due = match self.state.keeping.own {
@@ -212,17 +278,45 @@ impl Keeper<'_> {
             Some(_) if self.memory() > self.allowance => self.uncommitted() > 0,
             Some(_) => {
                 let is_overdue = self.files.is_commit_overdue(self.state.keeping.uncommitted);
-                self.uncommitted() > (self.allowance / 3).min(MOST_GROWTH)
+                self.uncommitted() > most_growth(self.allowance)
                     || self.uncommitted() > 0 && is_overdue
             }
-            None => self.memory() > (self.allowance / 2).min(MOST_WITHOUT_FILE),
+            None => self.memory() > most_without_file(self.allowance),
         };
-        is_due && self.state.keeping.running.is_none()
+        if self.state.keeping.running.is_none() {
+            return is_due;
+        }
+        let urgency = if is_due { URGENT } else { self.urgency() };
+        self.files.set_urgency(self.state.keeping.uncommitted, urgency);
+        false
+    }
+
+    fn is_due_at_stop(&mut self) -> bool {
+        if !self.files.wait_at_stop() {
+            return false;
+        }
+        self.follow();
+        let Keeping { own, uncommitted, is_demanded, .. } = &*self.state.keeping;
+        *is_demanded || *uncommitted > if own.is_some() { 0 } else { LEAST_AT_STOP }
+    }
+
+    fn commit_at_stop(&mut self, note: Vec<u8>) -> Result<(), NotWritten> {
+        if !self.state.has_file() {
+            // A start builds the tree of a small state in memory.
+            self.tree = None;
+        }
+        self.begin(Some(note))?;
+        self.files.wait_at_stop();
+        Ok(())
     }
 
     fn keep(&mut self, note: impl FnOnce() -> Option<Vec<u8>>) -> Result<(), NotWritten> {
         if !self.tend() {
             return Ok(());
+        }
+        if self.state.keeping.is_stopping {
+            // A commit without a note would take the last whole state from the next start.
+            return note().map_or(Ok(()), |note| self.commit_at_stop(note));
         }
         let begun = self.begin(note());
         if self.memory() <= self.allowance {
@@ -255,12 +349,24 @@ impl State {
     #[must_use]
     pub fn may_wait(&self) -> bool {
         let Keeping { files, has_evicted, .. } = &*self.keeping;
-        *has_evicted || files.as_ref().is_some_and(|files| self.memory() > files.allowance())
+        let allowance = files.as_ref().map(|files| files.allowance());
+        *has_evicted || allowance.is_some_and(|it| self.memory() > it || self.keeping.is_behind(it))
     }
 
     /// Counts bytes that a start would have to execute again.
     pub const fn add_backlog(&mut self, bytes: u64) {
         self.keeping.uncommitted = self.keeping.uncommitted.saturating_add(bytes);
+    }
+
+    /// Makes a commit due, if this state has a file.
+    pub const fn demand_commit(&mut self) {
+        self.keeping.is_demanded = self.has_file();
+    }
+
+    /// Makes the next [`Self::keep`] the last. It commits what a start would have to execute again, and waits for that as
+    /// long as [the stop allows](StateFiles::wait_at_stop).
+    pub const fn announce_stop(&mut self) {
+        self.keeping.is_stopping = true;
     }
 
     /// Begins a commit if one is due, and keeps state and tree within the group's memory, for which it may wait for the

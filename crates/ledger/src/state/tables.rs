@@ -268,6 +268,29 @@ impl<T: Row> Tables<T> {
         self.memory = self.maps.values().map(|table| table.memory).sum();
     }
 
+    /// The bytes that all rows would take in memory beyond what they count.
+    pub(super) fn overhead(&self) -> u64 {
+        self.maps.values().map(|table| table.len as u64 * ROW_MEMORY).sum()
+    }
+
+    /// Reads all rows into the memory, and gives them this version.
+    pub(super) fn load(&mut self, base: &Arc<dyn Committed>, version: u64) {
+        for map in Vec::from_iter(self.maps.keys().cloned()) {
+            self.load_map(base, &map, version);
+        }
+    }
+
+    fn load_map(&mut self, base: &Arc<dyn Committed>, map: &str, version: u64) {
+        let rows = self.range(Some(base), map, &[]);
+        let held: OrdMap<T::Key, (T, u64)> =
+            rows.map(|(key, row)| (T::Key::from(&key), (row, version))).collect();
+        let Some(table) = self.maps.get_mut(map) else { return };
+        self.memory -= table.memory;
+        table.memory = held.iter().map(|(key, (row, _))| row.memory(key)).sum();
+        table.held = held;
+        self.memory += table.memory;
+    }
+
     /// Writes the name and the number of rows of each map.
     pub(super) fn write_summary(&self, writer: &mut Writer) {
         writer.count(self.maps.len());
@@ -288,12 +311,7 @@ impl<T: Row> Tables<T> {
             let len = usize::try_from(reader.u64()?).map_err(|_| CodecError::Invalid("rows"))?;
             self.maps.insert(map.clone(), Table { held: OrdMap::new(), len, memory: 0 });
             if map.starts_with(SYSTEM) && len <= PRELOADED_ROWS {
-                let rows = self.range(Some(base), &map, &[]);
-                let held: OrdMap<T::Key, (T, u64)> =
-                    rows.map(|(key, row)| (T::Key::from(&key), (row, 0))).collect();
-                let memory = held.iter().map(|(key, (row, _))| row.memory(key)).sum();
-                self.memory += memory;
-                self.maps.insert(map, Table { held, len, memory });
+                self.load_map(base, &map, 0);
             }
         }
         Ok(())

@@ -153,7 +153,14 @@ impl<D: Disk, W: LogObserver> MemberLog<D, W> {
         };
         let later = found.snapshots.iter().rfind(is_later);
         let folder = self.states.as_ref().map(|closer| &closer.0);
-        let kept = folder.map(|it| it.recover(|kept| self.fits(kept))).transpose()?.flatten();
+        // No commit renews the file of a small state while its member runs.
+        let is_stale = |kept: &KeptState| {
+            kept.is_small() && later.is_some_and(|name| name.seqno > kept.block.0.0)
+        };
+        let kept = folder
+            .map(|it| it.recover(|kept| self.fits(kept) && !is_stale(kept)))
+            .transpose()?
+            .flatten();
         Ok(durable::Recovered {
             kept: kept.and_then(|state| self.with_chunk(state)),
             view: found.view,

@@ -2,33 +2,41 @@
 //!
 //! One half is split evenly, so that no group starves. The other half goes to those that take it first.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
 /// Most bytes of [`CacheShare::read_cache`]. The operating system caches the rest of the file.
 const MOST_READ_CACHE: u64 = 64 << 20;
 
-/// The memory for the states of all groups.
+/// The memory for the states of all groups, and the time for their last commits.
 #[derive(Debug)]
 pub struct Cache {
     bytes: u64,
     groups: AtomicU64,
     /// The sum of what groups use beyond their even share.
     excess: AtomicU64,
+    deadline: OnceLock<Instant>,
 }
 
 impl Cache {
     /// A cache of this many bytes.
     #[must_use]
     pub fn new(bytes: u64) -> Arc<Self> {
-        Arc::new(Self { bytes, groups: 0.into(), excess: 0.into() })
+        Arc::new(Self { bytes, groups: 0.into(), excess: 0.into(), deadline: OnceLock::new() })
     }
 
     /// Its size in bytes.
     #[must_use]
     pub const fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// Lets the groups that stop from now on commit their states until `deadline`. A group that stops earlier commits
+    /// nothing, because the node is leaving it or lacks memory.
+    pub fn stop_by(&self, deadline: Instant) {
+        self.deadline.get_or_init(|| deadline);
     }
 
     pub(super) fn share(self: &Arc<Self>) -> CacheShare {
@@ -52,6 +60,10 @@ impl CacheShare {
 
     fn even(&self) -> u64 {
         self.half() / self.cache.groups.load(Relaxed)
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.cache.deadline.get().copied()
     }
 
     pub(super) fn allowance(&self) -> u64 {

@@ -1,8 +1,9 @@
-//! redb's storage on a [`Disk`], with two things that redb lacks.
+//! redb's storage on a [`Disk`], with three things that redb lacks.
 //!
 //! * redb neither encrypts nor checks its pages, and a `cft` group has private maps in them. So each page is sealed with
 //!   AES-256-GCM, and a second file has its nonce and tag.
 //! * After a failed write redb refuses all reads. So what a full disk refuses waits here, in its order.
+//! * redb writes each page by a call of its own. So pages gather here, and go to the disk in sorted runs.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -15,6 +16,8 @@ use quorate_crypto::cipher::{GcmKey, NONCE, SymmetricKey, TAG};
 use quorate_crypto::mac::MacKey;
 use rand_core::CryptoRng;
 
+use super::gathered::{Gathered, Run};
+use super::pace::Pace;
 use super::{DIR, SharedDisk, closed};
 use crate::disk::{Disk, DiskError};
 
@@ -25,7 +28,7 @@ pub(super) const PAGE: u64 = 4096;
 const SEAL: usize = 32;
 
 /// The pages of a commit are synced after each so many bytes, because the journal's syncs queue behind them on the device.
-pub(super) const MOST_UNSYNCED: usize = 4 << 20;
+pub(super) const MOST_UNSYNCED: usize = 1 << 20;
 
 pub(super) fn seals_of(path: &str) -> String {
     format!("{path}.seals")
@@ -68,7 +71,7 @@ impl Sealer {
 }
 
 enum Call {
-    Write(u64, Arc<[u8]>),
+    Write(Run),
     SetLength(u64),
     Sync,
     /// Leaves out the seals, whose blocks later writes of the commit change again.
@@ -92,6 +95,10 @@ pub(super) struct Pages {
     sealer: Arc<Sealer>,
     /// The pages, and their seals.
     paths: [String; 2],
+    pace: Arc<Pace>,
+    gathered: Mutex<Gathered>,
+    /// The bytes of pages that may gather.
+    room: usize,
     refused: Mutex<Refused>,
     /// Whether calls wait in `refused`. A sync holds that lock for long.
     has_refused: AtomicBool,
@@ -119,7 +126,9 @@ impl Pages {
     pub(super) fn open(
         [disk, reader]: [SharedDisk; 2],
         sealer: Arc<Sealer>,
+        pace: Arc<Pace>,
         path: String,
+        room: usize,
     ) -> io::Result<Self> {
         let paths = [path.clone(), seals_of(&path)];
         let length = with_disk(&disk, |disk| {
@@ -138,6 +147,9 @@ impl Pages {
             reader,
             sealer,
             paths,
+            pace,
+            gathered: Mutex::default(),
+            room,
             refused,
             has_refused,
             has_names,
@@ -161,16 +173,29 @@ impl Pages {
         self.has_ended.store(true, Relaxed);
     }
 
-    fn perform(&self, call: &Call, disk: &mut dyn Disk) -> Result<(), DiskError> {
+    fn write_run(&self, run: &[(u64, Arc<[u8]>)], disk: &mut dyn Disk) -> Result<(), DiskError> {
         let [pages, seals] = &self.paths;
+        let first = run[0].0;
+        if first == 0 {
+            return disk.write(pages, 0, &run[0].1);
+        }
+        let mut bytes = Vec::with_capacity(run.iter().map(|(_, page)| page.len()).sum());
+        let mut their_seals = Vec::new();
+        for (offset, page) in run {
+            let start = bytes.len();
+            bytes.extend_from_slice(page);
+            // A page of several units leaves the places of their seals unused.
+            their_seals.resize(seal_offset(offset - first) as usize, 0);
+            their_seals.extend(self.sealer.seal(*offset, &mut bytes[start..]));
+        }
+        disk.write(pages, first, &bytes)?;
+        disk.write(seals, seal_offset(first), &their_seals)
+    }
+
+    fn perform(&self, call: &Call, disk: &mut dyn Disk) -> Result<(), DiskError> {
+        let [pages, _] = &self.paths;
         match call {
-            Call::Write(0, header) => disk.write(pages, 0, header),
-            Call::Write(offset, page) => {
-                let mut page = page.to_vec();
-                let seal = self.sealer.seal(*offset, &mut page);
-                disk.write(pages, *offset, &page)?;
-                disk.write(seals, seal_offset(*offset), &seal)
-            }
+            Call::Write(run) => self.write_run(run, disk),
             Call::SetLength(length) => disk.truncate(pages, *length),
             Call::SyncPages => disk.sync(pages),
             Call::Sync => {
@@ -209,15 +234,39 @@ impl Pages {
         self.drain(&mut refused).is_err() || refused.calls.is_empty()
     }
 
+    /// Writes the gathered pages. Only the thread that has redb's write transaction may call it.
+    pub(super) fn flush(&self) -> io::Result<()> {
+        loop {
+            let Some(run) = self.gathered.lock().first_run() else { return Ok(()) };
+            if self.refused.lock().unsynced >= MOST_UNSYNCED {
+                self.call(Call::SyncPages)?;
+            }
+            let pages = run.len();
+            self.call(Call::Write(run))?;
+            // Reads have found them in memory until now.
+            self.gathered.lock().remove_first(pages);
+            self.pace.step();
+        }
+    }
+
+    /// The last page that redb has written at this offset, if the disk may lack it.
+    fn unwritten(&self, offset: u64) -> Option<Arc<[u8]>> {
+        let gathered = self.gathered.lock().get(offset);
+        if gathered.is_some() || !self.has_refused.load(SeqCst) {
+            return gathered;
+        }
+        self.refused.lock().pages.get(&offset).cloned()
+    }
+
     fn call(&self, call: Call) -> io::Result<()> {
         if self.has_ended.load(Relaxed) {
             return Err(io::Error::other("the file takes no more writes"));
         }
         let mut refused = self.refused.lock();
         match &call {
-            Call::Write(offset, page) => {
-                refused.pages.insert(*offset, Arc::clone(page));
-                refused.unsynced += page.len();
+            Call::Write(run) => {
+                refused.pages.extend(run.iter().cloned());
+                refused.unsynced += run.iter().map(|(_, page)| page.len()).sum::<usize>();
             }
             Call::SetLength(length) => refused.length = *length,
             Call::Sync | Call::SyncPages => refused.unsynced = 0,
@@ -237,11 +286,8 @@ impl redb::StorageBackend for Backend {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let Pages { reader, paths: [pages, seals], refused, has_refused, is_damaged, .. } =
-            &*self.0;
-        if has_refused.load(SeqCst)
-            && let Some(page) = refused.lock().pages.get(&offset).and_then(|it| it.get(..out.len()))
-        {
+        let Pages { reader, paths: [pages, seals], is_damaged, .. } = &*self.0;
+        if let Some(page) = self.0.unwritten(offset).as_ref().and_then(|it| it.get(..out.len())) {
             out.copy_from_slice(page);
             return Ok(());
         }
@@ -260,6 +306,7 @@ impl redb::StorageBackend for Backend {
 
     fn set_len(&self, length: u64) -> io::Result<()> {
         let grows = length > self.len()?;
+        self.0.flush()?;
         self.0.call(Call::SetLength(length))?;
         // redb syncs a new length only together with the header and the pages that need it. A power loss could keep
         // these and lose the length, and redb cannot open such a file.
@@ -267,13 +314,16 @@ impl redb::StorageBackend for Backend {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        self.0.flush()?;
         self.0.call(Call::Sync)
     }
 
     fn write(&self, offset: u64, page: &[u8]) -> io::Result<()> {
-        if self.0.refused.lock().unsynced >= MOST_UNSYNCED {
-            self.0.call(Call::SyncPages)?;
+        if !self.0.gathered.lock().takes(offset, page.len(), self.0.room) {
+            self.0.flush()?;
         }
-        self.0.call(Call::Write(offset, page.into()))
+        self.0.gathered.lock().insert(offset, page.into());
+        self.0.pace.step();
+        Ok(())
     }
 }

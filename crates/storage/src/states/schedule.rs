@@ -17,7 +17,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 
 pub(super) struct Schedule {
     committed: Instant,
-    /// How long that commit has taken.
+    /// How long that commit has taken without its rests.
     took: Duration,
     /// The time of the last question, and its bytes.
     asked: (Instant, u64),
@@ -30,8 +30,8 @@ impl Schedule {
     }
 
     /// Call it when the commit is on the disk.
-    pub(super) fn finish(&mut self, now: Instant) {
-        self.took = now - self.committed;
+    pub(super) const fn finish(&mut self, took: Duration) {
+        self.took = took;
     }
 
     /// Call it before each turn, with the bytes of the changes since the last commit.
@@ -65,7 +65,7 @@ mod tests {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let mut bursts = Schedule::after_commit(start);
-        bursts.finish(at(4));
+        bursts.finish(Duration::from_secs(4));
         assert_eq!((1..).find(|burst| bursts.is_due(at(10 * *burst), *burst)), Some(8));
     }
 }

@@ -1,4 +1,5 @@
 mod blocks;
+mod stops;
 
 use std::path::Path;
 
@@ -6,6 +7,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_core::SeedableRng as _;
 use redb::StorageBackend as _;
 
+use super::gathered::RUN;
 use super::pages::MOST_UNSYNCED;
 use super::*;
 use crate::disk::RealDisk;
@@ -75,7 +77,33 @@ fn a_long_commit_leaves_the_device_little_to_write_at_once() {
         }
     };
     file.write(&mut watched).expect("written");
-    assert!((MOST_UNSYNCED / 2..=MOST_UNSYNCED + PAGE as usize).contains(&most), "{most}");
+    assert!((MOST_UNSYNCED / 2..=MOST_UNSYNCED + 2 * RUN).contains(&most), "{most}");
+}
+
+#[test]
+fn neighbours_share_a_write_and_each_page_is_read_as_it_was_last_written() {
+    let disk = MemDisk::default();
+    let file = open_on(|| disk.clone());
+    let backend = Backend(Arc::clone(&file.pages));
+    let page = |unit: u64, units: u64| vec![unit as u8; (units * PAGE) as usize];
+    let write = |(unit, units)| backend.write(unit * PAGE, &page(unit, units)).expect("written");
+    let is_read = |(unit, units): (u64, u64)| {
+        let mut found = page(0, units);
+        backend.read(unit * PAGE, &mut found).is_ok() && found == page(unit, units)
+    };
+    file.pages.flush().expect("written");
+    let before = disk.changes();
+    let pages = [(105, 1), (102, 2), (101, 1), (104, 1)];
+    pages.into_iter().for_each(write);
+    assert!(pages.into_iter().all(is_read));
+    file.pages.flush().expect("written");
+    assert_eq!(disk.changes() - before, 2, "the pages, and their seals");
+    assert!(pages.into_iter().all(is_read));
+
+    write((105, 1));
+    write((104, 2));
+    file.pages.flush().expect("written");
+    assert!(is_read((104, 2)));
 }
 
 /// Linux reports a lost write once, so a later sync would succeed without these pages.
@@ -85,8 +113,9 @@ fn no_commit_ends_after_a_sync_within_it_has_failed() {
     let file = open_on(|| disk.clone());
     let backend = Backend(Arc::clone(&file.pages));
     backend.write(PAGE, &vec![1; MOST_UNSYNCED]).expect("written");
+    backend.write(PAGE, &[2; PAGE as usize]).expect("it overlaps, so the first page is written");
     disk.fault(0, Fault::Error);
-    assert!(backend.write(PAGE, &[2; PAGE as usize]).is_err());
+    assert!(file.pages.flush().is_err());
     assert!(backend.sync_data().is_err());
 }
 
@@ -141,7 +170,7 @@ fn a_start_gives_the_space_of_deleted_rows_back() {
             }
         }
         state.apply(&writes);
-        state.add_backlog(u64::MAX);
+        state.demand_commit();
         state.keep(None, Default::default(), &[]).expect("written");
     }
     let (digest, before) = (state.digest(), length());

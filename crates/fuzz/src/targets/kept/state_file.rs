@@ -93,7 +93,13 @@ impl StateFiles for File {
         work();
     }
 
+    fn set_urgency(&self, _: u64, _: u32) {}
+
     fn wait(&self) {}
+
+    fn wait_at_stop(&self) -> bool {
+        true
+    }
 
     fn threads(&self) -> usize {
         1

@@ -61,7 +61,7 @@ fn a_lent_tree_comes_back_and_the_file_takes_it_and_the_next_one() {
     first.set_threads(2);
     state.set_files(Some(first.clone()));
     let commit = |state: &mut State, head: &mut HeadTree| {
-        state.add_backlog(u64::MAX);
+        state.demand_commit();
         state.keep(Some(head.get_mut()), Default::default(), &[]).expect("written");
     };
     let mut head = HeadTree::new(StateTree::of(&state), None);
