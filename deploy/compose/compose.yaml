@@ -13,7 +13,7 @@ x-node: &node
   image: ${QUORATE_IMAGE:-quorate:0.6.0}
   # Docker would look for a name without a registry on Docker Hub, where the image is not ours.
   pull_policy: never
-  stop_grace_period: 1m
+  stop_grace_period: 60s
   secrets: [password]
   healthcheck:
     test: [CMD, /usr/bin/quorate, node, status]

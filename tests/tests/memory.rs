@@ -1,6 +1,7 @@
 //! Under a cache that is too large, a state that outgrows the node's memory stops its own group or chain, and nothing else.
 
 mod files;
+mod stops;
 
 use quorate_client::KvApi;
 use quorate_client::calls::kv::WriteOptions;

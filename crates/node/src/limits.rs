@@ -13,6 +13,17 @@ pub const MAX_KEYLESS_PACKET: usize = 1024;
 /// about half of it. The node then stops, and their timers replace it.
 pub const MAX_RESIGNATION_WAIT: Duration = Duration::from_secs(1);
 
+/// Longest time that a stopping node spends on the commits of all its states. It gives up those that have not ended, and
+/// its next start executes their blocks again.
+pub const MAX_STOP_COMMITS: Duration = Duration::from_secs(40);
+
+/// Longest time from the signal to the end of a node's process, which loses nothing if it is cut short. Beside the commits
+/// it covers open requests, handovers and the last turns. The systemd unit, the chart and the Compose file allow more.
+pub const MAX_STOP: Duration = Duration::from_secs(50);
+
+/// How many groups a stopping node closes at once. With more, their commits could all miss the deadline together.
+pub const MAX_STOPPING_GROUPS: usize = 4;
+
 /// Largest size of the decoded entries that the node keeps for the streams of one ledger, in bytes: some full
 /// blocks. A stream that is further behind reads the ledger itself.
 pub const MAX_TAIL_BYTES: usize = 16 * 1024 * 1024;

@@ -19,6 +19,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
+use futures::StreamExt as _;
 use futures::future::LocalBoxFuture;
 use quorate_crypto::member::MemberKey;
 use quorate_ledger::chain::group::Encryption;
@@ -45,7 +46,7 @@ use crate::groups::{Hosted, Registry, ReservedError};
 use crate::health::{Observer, Upkeep};
 use crate::incident::{Ring, Subject};
 use crate::keystore::{Keystore, KeystoreError, password_of};
-use crate::limits::{MAX_GROUPS, MIN_FREE_FOR_LEDGERS};
+use crate::limits::{MAX_GROUPS, MAX_STOP_COMMITS, MAX_STOPPING_GROUPS, MIN_FREE_FOR_LEDGERS};
 use crate::memory::{MemoryBudget, NoRoom};
 use crate::resources::DiskMonitor;
 use crate::stop::{ExitReason, Stop};
@@ -470,11 +471,16 @@ impl Node {
         }
     }
 
-    /// Stops the node: hands over where it leads, closes the groups, and tells peers that it leaves.
+    /// Stops the node: hands over where it leads, commits the states, closes the groups, and tells peers that it leaves.
     pub async fn shutdown(&self) {
         self.announce_stop().await;
         resigning::resign_all(&self.groups(), self.health()).await;
+        let deadline = Instant::now() + MAX_STOP_COMMITS;
+        self.inner.memory.cache.stop_by(deadline);
         self.close().await;
+        if Instant::now() >= deadline {
+            tracing::warn!("the time for commits is over: the next start may execute blocks again");
+        }
         tracing::info!("node stopped");
     }
 
@@ -483,10 +489,11 @@ impl Node {
         let _last = self.inner.groups.lock_changes().await;
         let groups = self.inner.groups.remove_all();
         self.inner.main.store(None);
-        for group in groups {
+        let stop = |group: Hosted| async move {
             self.stop_parallel(group.id()).await;
             stop_group(group).await;
-        }
+        };
+        futures::stream::iter(groups).for_each_concurrent(MAX_STOPPING_GROUPS, stop).await;
         self.inner.network.stop().await;
         let inner = Arc::clone(&self.inner);
         // The thread has already reported any panic.

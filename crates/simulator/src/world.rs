@@ -227,6 +227,9 @@ impl Plan {
     }
 }
 
+/// In the seeds with this bit, members commit their states before most outages, as a node does at a clean stop.
+pub const CLEAN_STOPS: u64 = 1 << 40;
+
 /// The result of one seed.
 #[derive(Clone, Debug)]
 pub struct SeedResult {
@@ -362,6 +365,8 @@ pub struct World<P: SimulatedProtocol> {
     /// Whether members sometimes defer the writes that no client waits for, until their next write
     /// or a short timeout.
     lazy: bool,
+    /// Whether members stop cleanly before an outage that does not strike within a turn.
+    stops_cleanly: bool,
     tickets: u64,
     /// Whether nodes have accepted the trxs that the rules may refuse, by ticket.
     answers: BTreeMap<u64, Result<(), String>>,
@@ -412,6 +417,7 @@ impl<P: SimulatedProtocol> World<P> {
             distant_until: 0,
             // Three in sixteen seeds, independent of all random choices.
             lazy: matches!(seed % 16, 0 | 3 | 12),
+            stops_cleanly: seed & CLEAN_STOPS != 0,
             tickets: 0,
             answers: BTreeMap::new(),
             play,

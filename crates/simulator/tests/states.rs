@@ -6,8 +6,11 @@ use std::sync::Arc;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::{Digest, hashed_blocks};
 use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::mutants::{Mutant, activate};
 use quorate_ledger::state::{KeptState, State, StateTree, WriteSet};
 use quorate_simulator::disk::{DiskFaults, FaultyDisk};
+use quorate_simulator::world::CLEAN_STOPS;
+use quorate_simulator::{Options, Protocol, run};
 use quorate_storage::disk::Disk as _;
 use quorate_storage::states::{Cache, LOST, StateFolder};
 use rand::{RngExt as _, SeedableRng as _};
@@ -147,7 +150,7 @@ fn a_start_after_a_power_loss_finds_a_recent_whole_state() {
                 member.head
             );
             member.compare(&model);
-            disk.light_fuse(rng.random_range(1..1500));
+            disk.light_fuse(rng.random_range(1..600));
             keeps_its_file(|| {
                 while !disk.is_dead() && member.head < 80 {
                     member.step(&model);
@@ -170,21 +173,98 @@ fn a_power_loss_while_the_file_grows_keeps_the_last_commit() {
         large.put("large", key.to_be_bytes(), vec![1; 3000]).expect("it is within the limits");
     }
     model.push(large);
-    for seed in 0..24 {
+    // Returns the disk, if the file has grown before the power has gone.
+    let cut_after = |seed, calls| {
         let disk = FaultyDisk::new(seed);
         let mut member = Member::open(&disk, &model);
         while member.head < 10 {
             assert!(member.step(&model));
         }
         let before = disk.used();
-        disk.light_fuse(1500);
+        disk.light_fuse(calls);
         keeps_its_file(|| _ = member.step(&model));
-        assert!(disk.is_dead() && disk.used() > before, "seed {seed}: {before}, {}", disk.used());
-        drop(member);
+        assert!(disk.is_dead(), "seed {seed}: the commit takes fewer than {calls} calls");
+        (disk.used() > before).then_some(disk)
+    };
+    let calls = (20..2000).step_by(20).find(|calls| cut_after(0, *calls).is_some());
+    let calls = calls.expect("the file grows");
+    for seed in 0..24 {
+        let disk = cut_after(seed, calls + 10 + seed).expect("the file has grown");
         disk.crash();
         let member = Member::open(&disk, &model);
         assert!(member.head > 0, "seed {seed}");
         member.compare(&model);
+    }
+}
+
+/// Starts with a cache in which the state is small, executes the blocks up to `last`, and stops under `fault`. Returns the
+/// block with which it has begun, if it had the model's state there.
+fn run_until_a_stop(
+    disk: &FaultyDisk,
+    model: &Model,
+    last: usize,
+    fault: impl FnOnce(),
+) -> Option<usize> {
+    let folder = folder_with(disk, 1 << 30);
+    let kept = folder.recover(|_| true).expect("the disk can be read");
+    let (first, mut state) = kept.map(|it| (it.block.0.0 as usize, it.state)).unwrap_or_default();
+    let is_right = MAPS.iter().all(|map| state.iter(map).eq(model.0[first].1.iter(map)));
+    state.set_files(Some(folder.clone()));
+    for (writes, ..) in &model.0[first + 1..=last] {
+        state.apply(writes);
+        state.add_backlog(1 << 20);
+    }
+    fault();
+    state.announce_stop();
+    keeps_its_file(|| _ = state.keep(None, (BlockId(last as u64), Digest::default()), &[]));
+    folder.close();
+    disk.crash();
+    disk.set_faults(DiskFaults::default());
+    is_right.then_some(first)
+}
+
+#[test]
+fn a_stop_that_loses_power_or_fills_the_disk_leaves_no_wrong_state() {
+    let model = Model::new(&mut ChaCha8Rng::seed_from_u64(6), 8);
+    let mut found = Vec::new();
+    for seed in 0..40 {
+        let disk = FaultyDisk::new(seed);
+        run_until_a_stop(&disk, &model, 4, || {});
+        let full = DiskFaults { capacity: disk.used() + (seed << 16), ..DiskFaults::default() };
+        let fault = || match seed % 4 {
+            0 => disk.set_faults(full),
+            _ => disk.light_fuse(seed * seed / 4),
+        };
+        assert_eq!(run_until_a_stop(&disk, &model, 8, fault), Some(4), "seed {seed}");
+        found.push(run_until_a_stop(&disk, &model, 8, || {}).expect("the model's state"));
+    }
+    assert!(found.contains(&4) && found.contains(&8), "{found:?}");
+}
+
+#[test]
+fn the_model_catches_each_mutant_of_stops() {
+    let model = Model::new(&mut ChaCha8Rng::seed_from_u64(6), 8);
+    let starts = || {
+        let disk = FaultyDisk::new(6);
+        [4, 8, 8].map(|last| run_until_a_stop(&disk, &model, last, || {}))
+    };
+    assert_eq!(starts(), [Some(0), Some(4), Some(8)]);
+    for mutant in Mutant::STOPS {
+        let _awake = activate(mutant);
+        assert!(starts().contains(&None), "{mutant:?}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn members_of_each_kind_keep_all_properties_across_clean_stops() {
+    use Protocol::{Bft, Cft, Poa};
+    for (protocol, chains) in [(Bft, false), (Poa, false), (Cft, false), (Bft, true)] {
+        let seeds = if chains { 10 } else { 60 };
+        let options = Options { seeds, chains, ..Options::new(protocol, 4, CLEAN_STOPS) };
+        let report = run(&options, |_, _| {});
+        assert!(report.failures.is_empty(), "{:#?}", report.failures);
+        assert!(chains || report.faults.contains_key("commit_at_a_stop"), "{protocol:?}");
     }
 }
 

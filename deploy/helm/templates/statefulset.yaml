@@ -26,6 +26,8 @@ spec:
         quorate/settings: {{ include "quorate.settings" (dict "prefix" "" "table" .Values.settings) | quote }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
+      # A node commits its states, so that its next start is short. It ends by itself within this time.
+      terminationGracePeriodSeconds: 60
       automountServiceAccountToken: false
       # A Service named quorate would add variables QUORATE_*, which the node reads as settings.
       enableServiceLinks: false

@@ -7,7 +7,7 @@ use super::*;
 /// The cache has a quarter of 32 MiB.
 const LIMIT: [(&str, &str); 1] = [("memory.limit", "128MB")];
 
-fn dir_of(cluster: &Net, node: &str, group: &str) -> PathBuf {
+pub(super) fn dir_of(cluster: &Net, node: &str, group: &str) -> PathBuf {
     cluster.node(node).dir().join("groups").join(group)
 }
 
@@ -18,7 +18,7 @@ fn files_in(dir: &Path, prefix: &str) -> Vec<PathBuf> {
 }
 
 /// Waits for the file of the state in the directory of a group or chain. A node makes it after it has answered a write.
-async fn state_file(dir: &Path) -> PathBuf {
+pub(super) async fn state_file(dir: &Path) -> PathBuf {
     let is_state =
         |file: &PathBuf| file.extension().is_none() && file.with_extension("seals").exists();
     let look = async || files_in(&dir.join("state"), "").into_iter().find(is_state);
@@ -31,14 +31,14 @@ fn destroy(file: &Path) {
     fs::write(file, vec![0x55; length]).expect("it can be written");
 }
 
-async fn fill(api: &Api, group: &str, keys: usize) {
+pub(super) async fn fill(api: &Api, group: &str, keys: usize) {
     for first in (0..keys).step_by(8) {
         let puts = (first..first + 8).map(|key| put(api, group, key));
         futures::future::try_join_all(puts).await.expect("the group goes on");
     }
 }
 
-async fn has_all(api: &Api, group: &str, keys: usize) {
+pub(super) async fn has_all(api: &Api, group: &str, keys: usize) {
     let kv = KvApi::new(api.clone(), Some(group));
     for key in 0..keys {
         let read = async || kv.read(MAP, &key.to_string(), None).await;

@@ -24,7 +24,7 @@ use crate::wait::{Polled, until};
 /// How long a node may take from its start to its ready line.
 const READY_LIMIT: Duration = Duration::from_secs(30);
 /// How long a node may take to stop when it was asked to.
-const STOP_LIMIT: Duration = Duration::from_secs(10);
+const STOP_LIMIT: Duration = quorate_node::limits::MAX_STOP.saturating_add(Duration::from_secs(2));
 /// How many lines of a node's log an error shows.
 const TAIL_LINES: usize = 15;
 /// How many bytes are read from the end of a log to find those lines.

@@ -2,12 +2,12 @@
 
 use std::future::poll_fn;
 use std::io::Read as _;
-use std::time::Duration;
 
 use quorate_client::Api;
 use quorate_client::answers::operations::NodeInfo;
 use quorate_node::NodeKind;
 use quorate_node::config::{NodeConfig, Overrides};
+use quorate_node::limits::MAX_STOP;
 use quorate_server::{Server, StartError};
 
 use super::{keys, source};
@@ -16,10 +16,6 @@ use crate::cluster::Ready;
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_line, print_note};
 use crate::{quorum, signals};
-
-/// Timeout for a graceful shutdown. Exiting without one is safe, because all acknowledged data are
-/// already on disk.
-const STOP_LIMIT: Duration = Duration::from_secs(8);
 
 pub async fn run(api: &Api, command: NodeCommand, format: Format) -> Result<Option<Report>> {
     match command {
@@ -139,7 +135,7 @@ async fn run_node(
     if let Ok(why) = &end {
         print_note(why);
     }
-    let stopped = tokio::time::timeout(STOP_LIMIT, server.shutdown()).await;
+    let stopped = tokio::time::timeout(MAX_STOP, server.shutdown()).await;
     match stopped {
         // An exit code that is not 0 makes systemd (`Restart=on-failure`) start the node again.
         Ok(()) => end.map(|_| None).map_err(|why| {

@@ -167,6 +167,13 @@ impl<C: Core, J: Journal<Error: Display>> BlockDriver<C, J> {
         Ok((driver, turn))
     }
 
+    /// Commits the state, so that the next start need not execute its last blocks again. No turn may follow.
+    pub fn stop(&mut self) {
+        if !self.is_stalled() {
+            self.machine.replica.commit_state();
+        }
+    }
+
     /// The group's status on this node, as far as it is durable.
     #[must_use]
     pub fn status(&self) -> GroupStatus {

@@ -245,6 +245,11 @@ impl<C: Core> Replica<C> {
         self.ordering.stance(self.local.now).filter(|_| self.regaining().is_none())
     }
 
+    /// Commits the state for the next start. The last turn must be durable.
+    pub(super) fn commit_state(&mut self) {
+        self.local.ledger.stop();
+    }
+
     /// Settings, ledger and clock, for queries.
     pub(super) const fn local(&self) -> &Local {
         &self.local

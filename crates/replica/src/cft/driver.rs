@@ -457,6 +457,13 @@ where
         }
     }
 
+    /// Commits the state, so that the next start need not execute its last entries again. No turn may follow.
+    pub fn stop(&mut self) {
+        if let (Stage::Running(member), None) = (&mut self.stage, &self.kept) {
+            member.commit_state();
+        }
+    }
+
     /// Whether the next turn may take long, even with few inputs, because many transactions may be
     /// committed, a snapshot is made or written, or the node becomes a member.
     #[must_use]

@@ -231,6 +231,12 @@ impl<K: Keys> Member<K> {
         store.pending() > FEW || store.committed().may_wait() || self.may_change_snapshot()
     }
 
+    /// Commits the state for the next start. All entries must be durable.
+    pub(in crate::cft) fn commit_state(&mut self) {
+        self.log.announce_stop();
+        self.keep_state();
+    }
+
     /// Keeps the committed state within its memory. All entries must be durable.
     fn keep_state(&mut self) {
         if self.stopped.is_none() && self.log.is_commit_due() {

@@ -100,9 +100,15 @@ impl Chain {
         self.open.iter().for_each(|open| self.state.apply(&open.writes));
     }
 
+    /// As [`Self::keep_state`], for the last time before a stop.
+    pub(super) fn stop(&mut self, note: &[u8]) {
+        self.state.announce_stop();
+        self.keep_state(note);
+    }
+
     /// Makes a commit of the state due.
     pub(super) const fn demand_commit(&mut self) {
-        self.state.add_backlog(u64::MAX);
+        self.state.demand_commit();
     }
 
     /// The height of the last block that cannot be taken back.

@@ -319,6 +319,15 @@ impl<J: Journal<Error: Display>> ChainDriver<J> {
         Ok(Self::new(member, journal))
     }
 
+    /// Commits the state, so that the next start need not execute its last blocks again. No turn may follow.
+    pub fn stop(&mut self) {
+        if !self.is_stalled()
+            && let Some(chain) = &mut self.machine.chain
+        {
+            chain.stop(&self.machine.backlog.to_note());
+        }
+    }
+
     /// The member's status.
     #[must_use]
     pub const fn status(&self) -> &Status {

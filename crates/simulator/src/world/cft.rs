@@ -344,6 +344,10 @@ impl SimulatedProtocol for Cft {
         }
     }
 
+    fn stop_cleanly(member: &mut Self::Member) {
+        member.stop();
+    }
+
     fn stops(world: &mut CftWorld, node: usize) {
         world.stops(node);
     }

@@ -51,6 +51,17 @@ impl<P: SimulatedProtocol> World<P> {
         }
     }
 
+    /// Stops a machine's members cleanly, and then cuts its power.
+    pub(super) fn shut_down(&mut self, node: usize, outage: Outage) {
+        let machine = &mut self.nodes[node];
+        let before = machine.disk.beside().wear().bytes;
+        machine.seats.iter_mut().filter_map(|seat| seat.member.as_mut()).for_each(P::stop_cleanly);
+        if machine.disk.beside().wear().bytes > before {
+            self.counts.add("commit_at_a_stop");
+        }
+        self.crash(node, outage);
+    }
+
     /// Cuts a machine's power now, and schedules its restart.
     pub(super) fn crash(&mut self, node: usize, outage: Outage) {
         P::stops(self, node);

@@ -114,6 +114,8 @@ pub trait SimulatedProtocol: Sized {
     /// Handles one of the protocol's own events.
     fn happen(world: &mut World<Self>, happening: Self::Event);
 
+    /// Lets a member commit its state after its last turn.
+    fn stop_cleanly(_: &mut Self::Member) {}
     /// Runs just before a machine loses power.
     fn stops(_: &mut World<Self>, _node: usize) {}
     /// Runs after a power loss and the disk damage that comes with it.

@@ -341,6 +341,10 @@ impl<C: ObservedCore> SimulatedProtocol for Poa<C> {
         }
     }
 
+    fn stop_cleanly(member: &mut Self::Member) {
+        member.stop();
+    }
+
     fn stops(world: &mut World<Self>, node: usize) {
         world.hear_complaints(node);
         world.stop_driver(node);

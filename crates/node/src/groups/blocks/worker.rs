@@ -107,6 +107,7 @@ impl Worker for BlockWorker {
         }
         self.keeper.end(&self.driver);
         self.seen.end();
+        self.driver.stop();
         tracing::info!(group = %self.group, "group stopped");
     }
 }

@@ -188,6 +188,10 @@ impl Worker for CftWorker {
     type Input = Input;
     type Command = (Command, CommandAnswer);
 
+    fn end(&mut self) {
+        self.driver.stop();
+    }
+
     fn next(&self) -> NextTurn {
         let look = (!self.aside.is_empty()).then_some(ASIDE_LOOK);
         NextTurn {

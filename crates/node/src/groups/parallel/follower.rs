@@ -234,6 +234,10 @@ impl Worker for ChainWorker {
         self.tell();
     }
 
+    fn end(&mut self) {
+        self.driver.stop();
+    }
+
     fn next(&self) -> NextTurn {
         NextTurn { wait: self.timer.wait(), ..NextTurn::default() }
     }

@@ -203,7 +203,7 @@ impl Chain {
         }
         self.backlog = Backlog::after(&self.state);
         // The blocks before a snapshot may be pruned, so the state's file must not stay behind it.
-        self.state.add_backlog(u64::MAX);
+        self.state.demand_commit();
         Some(Record::Snapshot { id, state: self.state.clone() })
     }
 
@@ -527,6 +527,18 @@ impl Ledger {
         let _ = self.chain.as_mut().map(Chain::keep_state);
     }
 
+    /// Commits the state for the next start. All records must be durable.
+    pub(crate) fn stop(&mut self) {
+        let Some(chain) = &mut self.chain else { return };
+        if let Some(tree) = &mut chain.tree {
+            // Takes the nodes back from a block that waits for votes.
+            tree.get_mut();
+        }
+        chain.state.announce_stop();
+        // After a refusal of the disk the start begins with an earlier state.
+        let _ = chain.keep_state();
+    }
+
     /// Begins an empty ledger with verified genesis documents, and records them.
     pub(crate) fn begin(&mut self, mut chain: Chain, out: &mut Out) {
         chain.state.set_files(self.files.clone());
@@ -666,7 +678,7 @@ impl Ledger {
         let chain = self.change_chain();
         let earlier = chain.state.clone();
         chain.jump_to(&block, state, tree, views);
-        chain.state.add_backlog(u64::MAX);
+        chain.state.demand_commit();
         chain.keep_certificate(&certificate);
         self.keep_reversal(earlier.into());
         let text = format!("begins with the state after block {id}, {bytes} bytes");

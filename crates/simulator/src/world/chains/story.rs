@@ -71,7 +71,12 @@ impl<P: MainProtocol> ChainWorld<P> {
         let index = self.rng.random_range(0..self.hosts.len());
         let host = &mut self.hosts[index];
         match self.rng.random_range(0..10) {
-            0 => host.crash(),
+            0 => {
+                if let Some(member) = host.member.as_mut().filter(|_| self.main.stops_cleanly) {
+                    member.stop();
+                }
+                host.crash();
+            }
             1 => host.disk.light_fuse(self.rng.random_range(1..8)),
             2 => host.disk.set_faults(DiskFaults { write_error: 0.2, ..DiskFaults::default() }),
             3 => host.disk.set_faults(DiskFaults { read_error: 0.2, ..DiskFaults::default() }),

@@ -27,7 +27,7 @@ impl Ledger {
             .filter(|chain| chain.header.is_some())
             .ok_or(CommandError::NotReady)?;
         // The blocks before a snapshot may be pruned, so the state's file must not stay behind it.
-        chain.state.add_backlog(u64::MAX);
+        chain.state.demand_commit();
         out.record(Record::Snapshot { id: chain.head.id, state: chain.state.clone() });
         if let Some(edge) = &chain.edge {
             out.record(edge_note(edge));

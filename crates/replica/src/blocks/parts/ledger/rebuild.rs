@@ -85,6 +85,8 @@ impl Chain {
         last: BlockId,
     ) -> Result<(Self, Option<Record>), OpenError> {
         let mut due = None;
+        let blocks = last.0.saturating_sub(self.head.id.0);
+        tracing::info!(group = %config.descriptor.id, blocks, "executes the blocks after its state");
         while self.head.id < last && self.keys.lacks().is_none() {
             let block = read_block(journal, self.head.id.next())?;
             let (writes, _, next_view) = self.redo::<G>(&config.descriptor, &block)?;
@@ -100,7 +102,7 @@ impl Chain {
             if self.tree.is_none() {
                 let tree = StateTree::checked(&self.state, header)?;
                 self.tree = tree.map(|tree| HeadTree::new(tree, None));
-                self.state.add_backlog(u64::MAX);
+                self.state.demand_commit();
             }
             if header.format().has_full_quorum() {
                 self.keep_certificate(&read_certificate(journal, header.id)?);
@@ -114,7 +116,7 @@ impl Chain {
         if let Some(header) = self.header.as_ref().filter(|_| self.state.has_file()) {
             let tree = StateTree::checked(&self.state, header)?;
             self.tree = tree.map(|tree| HeadTree::new(tree, None));
-            self.state.add_backlog(u64::MAX);
+            self.state.demand_commit();
         }
         Ok(())
     }

@@ -19,6 +19,11 @@ impl LogState {
         self.store.committed_mut().set_files(files);
     }
 
+    /// Makes the next [`Self::keep_state`] the last before a stop.
+    pub(in crate::cft::member) fn announce_stop(&mut self) {
+        self.store.committed_mut().announce_stop();
+    }
+
     /// Drops rows that the file has, and returns whether [`Self::keep_state`] has work.
     pub(in crate::cft::member) fn is_commit_due(&mut self) -> bool {
         self.store.committed_mut().tend()
