@@ -103,6 +103,11 @@ pub fn round(value: f64, digits: i32) -> f64 {
     (value * 10_f64.powi(digits)).round() / 10_f64.powi(digits)
 }
 
+/// A number with so many digits after the point, or a dash for a missing one.
+pub fn shown(value: Option<f64>, digits: usize) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| format!("{value:.digits$}"))
+}
+
 /// A row that compares two figures in percent.
 pub fn compared(label: &str, [old, new]: [f64; 2]) -> String {
     format!("{label} | {old:.0} | {new:.0} | {:+.1} %", 100.0 * (new / old - 1.0))

@@ -84,6 +84,12 @@ impl Request {
         Self::http(Transport::Http1, "POST", path, &headers, json.as_ref())
     }
 
+    /// A request with a new idempotency key.
+    pub fn idempotent(method: &str, path: &str, body: &str) -> Self {
+        let key = format!("{:032x}", rand::random::<u128>());
+        Self::http(Transport::Http1, method, path, &[("idempotency-key", &key)], body.as_bytes())
+    }
+
     pub fn grpc(method: &str, message: &impl prost::Message) -> Self {
         let length = u32::try_from(message.encoded_len()).expect("our own messages are small");
         // A frame has the compression flag 0, the length and the message.

@@ -3,6 +3,7 @@
 //! This program, an earlier one and etcd take each load by turns. At the end all partners are killed under load, and
 //! the verified ledger must have each acknowledged write.
 
+mod costs;
 pub mod far;
 mod past;
 mod readers;
@@ -16,6 +17,7 @@ use quorate_cli::error::Result;
 use quorate_cli::output::{Report, spinner};
 use serde_json::json;
 
+use self::costs::Costs;
 pub(super) use self::subject::COMMITTED;
 use self::subject::{Partners, Spent, etcd_takes, filled_etcd};
 use crate::bench::measured::turns;
@@ -40,6 +42,8 @@ const SYSTEMS: [&str; 3] = ["this program", "the earlier program", "etcd"];
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Calls {
     Put,
+    /// A put with an idempotency key.
+    KeyedPut,
     /// So many independent writes in a request.
     Bulk(usize),
     Get,
@@ -110,8 +114,10 @@ pub async fn run(args: &ConsortiumBenchArgs) -> Result<Report> {
         bar.set_message(client.clone());
         clients.push((client, groups[0].client_rate(client, args.seconds.div_ceil(3)).await?));
     }
-    bar.set_message("killing all partners, and verifying the ledger");
     groups.truncate(1);
+    bar.set_message("writing with idempotency keys, and restarting");
+    let costs = Costs::of(&mut groups[0], args.rounds.into(), whole).await?;
+    bar.set_message("killing all partners, and verifying the ledger");
     let writes = groups[0].kill_and_audit(whole / 10).await?;
     let (mut sent, partners) = (Vec::new(), args.nodes.into());
     if let Some(many) = args.readers.map(usize::from) {
@@ -147,8 +153,10 @@ pub async fn run(args: &ConsortiumBenchArgs) -> Result<Report> {
     let figures = Figures::of(json!({
         "runs": runs, "verified_writes": writes, "bytes_by_readers": sent, "past_ms": [quiet, busy], "clients": clients,
         "etcd_version": etcd_version, "relayed": Vec::from_iter(relayed.iter().map(relayed::Rates::json)),
+        "costs": costs,
     }));
     let relayed = Vec::from_iter(relayed.iter().map(relayed::Rates::row));
-    let figures = figures.table(COLUMNS, rows).paragraph(verdict).table(relayed::COLUMNS, relayed);
+    let figures = figures.table(COLUMNS, rows).table(costs::COLUMNS, costs.rows());
+    let figures = figures.paragraph(verdict).table(relayed::COLUMNS, relayed);
     figures.publish(args.write.as_deref(), "consortium", &command())
 }

@@ -30,7 +30,7 @@ const RULE: &str = r#"new.qty >= 0 && (old == null || old.status != "paid")"#;
 /// A write counts when it is committed, also on a machine that is far too slow for its load.
 pub const COMMITTED: &str = "?wait=committed&timeout_ms=60000";
 /// Servers rest when they use less than this share of a core.
-const AT_REST: f64 = 0.1;
+pub const AT_REST: f64 = 0.1;
 /// The callers that fill etcd: as many as in the load of single puts.
 const ETCD_FILLERS: usize = 256;
 
@@ -151,6 +151,10 @@ impl Partners {
         let newest = self.network.group().owner().api.anchor(id).await?.anchor;
         Ok(match calls {
             Calls::Put => puts(id, keys),
+            Calls::KeyedPut => {
+                let put = move |_| Request::idempotent("PUT", &path(COMMITTED), &order());
+                Workload::new(1, put).with_ids(1)
+            }
             Calls::Bulk(count) => {
                 let writes = Writes::new(id, count, &put);
                 Writes { independent: true, query: COMMITTED, ..writes }.random(keys).with_ids(1)
@@ -175,6 +179,14 @@ impl Partners {
         }
         self.written.append(&mut sum.measured.trxs);
         Ok(())
+    }
+
+    /// Makes up to so many single puts, and returns the nodes' processor time without waiting until they rest.
+    pub async fn write(&mut self, callers: usize, most: u64, window: Window) -> Result<f64> {
+        let workload = puts(self.network.id(), self.keys).times(most);
+        let measured = self.network.load(workload, callers, window).await?;
+        self.written.extend(measured.trxs);
+        Ok(measured.server_cpu_seconds)
     }
 
     /// The writes a second that the command of `--client` reports.
