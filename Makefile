@@ -381,6 +381,7 @@ bench: program wheel npm-package $(OLD) $(WITHOUT_BATCHES) $(IN_MEMORY) ## Measu
 	.ci/setup build etcd web postgres
 	$(PY_APP)/bin/pip install --quiet --disable-pip-version-check --force-reinstall $(PACKAGES)/*.whl
 	clients/typescript/scripts/install-tests $(CURDIR)/$(PACKAGES)/*.tgz $(TS_APP)
+	$(PROGRAM) bench purchasing --against $(OLD) --write target/benchmarks.md
 	$(PROGRAM) bench consortium --against $(OLD) --etcd $(ETCD) --readers 30 --write target/benchmarks.md \
 	    --client '$(PY_APP)/bin/python clients/python/tests/rate.py' --client 'node $(TS_APP)/tests/rate.js'
 	$(PROGRAM) bench far --against $(OLD) --etcd $(ETCD) --write target/benchmarks.md

@@ -98,4 +98,19 @@ fn a_consortium_is_measured_and_keeps_its_writes_when_its_partners_are_killed() 
     assert_eq!(runs.iter().filter(|run| run["system"] == "etcd").count(), 3);
     assert!(runs.len() == 11 && runs.iter().all(|run| run["per_second"].as_f64() > Some(0.0)));
     assert!(said["verified_writes"].as_u64() > Some(256), "{said}");
+    let costs = said["costs"].as_object().expect("the costs of keys and of a restart");
+    assert!(costs.len() == 6 && costs.values().all(|it| it.as_f64() > Some(0.0)), "{said}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_purchasing_load_passes_the_rules_of_the_example_and_reaches_the_watchers() {
+    let line = "bench purchasing --stock 2000 --seconds 2 --output json";
+    let said = json_of(&quorate(&words(line)));
+    assert_eq!([&said["failed"], &said["commits"]], [0, 0], "{said}");
+    assert!(said["watched"].as_u64() > Some(0), "{said}");
+    for kind in ["step", "read"] {
+        assert!(said[kind]["p99_ms"]["value"].as_f64() > Some(0.0), "{said}");
+        assert!(said[kind]["commit_p99_ms"]["ratio"].is_null(), "so small a state has no file");
+    }
 }

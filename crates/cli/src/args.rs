@@ -39,7 +39,8 @@ pub use self::backup::{BackupArgs, BackupLedgers, RestoreArgs};
 pub use self::bench::{
     BenchCommand, ConsortiumBenchArgs, DetachedBenchArgs, FarBenchArgs, FarFigure,
     IndexesBenchArgs, KvArgs, KvSystem, KvWire, LedgerArgs, LoadArgs, MemoryArgs, MemoryPart,
-    PostsArgs, PostsWay, RulesArgs, RulesPart, SourceBenchArgs, StateArgs, TransfersBenchArgs,
+    PostsArgs, PostsWay, PurchasingBenchArgs, RulesArgs, RulesPart, SourceBenchArgs, StateArgs,
+    TransfersBenchArgs,
 };
 pub use self::cft::{ChangeFlags, MemberCommand, RecoverArgs};
 pub use self::committee::{AdmissionPolicy, CommitteeCommand, CommitteeSettings};

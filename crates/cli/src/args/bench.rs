@@ -12,6 +12,9 @@ pub enum BenchCommand {
     /// Measure writes, reads and proofs of four partners with default settings and a rule, beside
     /// an earlier program and etcd.
     Consortium(ConsortiumBenchArgs),
+    /// Measure the highest steady rate and the latencies of the purchasing example's load, beside
+    /// an earlier program.
+    Purchasing(PurchasingBenchArgs),
     /// Measure four partners with round trips of 40 ms beside etcd, also when their leader moves
     /// away or stops.
     Far(FarBenchArgs),
@@ -73,6 +76,26 @@ pub struct ConsortiumBenchArgs {
     #[arg(long, default_value_t = 30, value_parser = time::seconds(1..=3600))]
     pub seconds: u64,
     /// Write the result into the section `consortium` of this Markdown file.
+    #[arg(long, value_name = "FILE")]
+    pub write: Option<PathBuf>,
+}
+
+/// Flags of `bench purchasing`.
+#[derive(Args, Clone, Debug)]
+pub struct PurchasingBenchArgs {
+    /// The program of release 0.5.0 or later, whose consortium takes the same loads by turns.
+    #[arg(long, value_name = "PROGRAM")]
+    pub against: Option<PathBuf>,
+    /// Number of orders of 1 KB that the benchmark writes first. With the default, the state has a file.
+    #[arg(long, default_value_t = 220_000, value_parser = clap::value_parser!(u64).range(2000..=5_000_000))]
+    pub stock: u64,
+    /// Length of the trial of each rate, in seconds. The latencies take three times as long.
+    #[arg(long, default_value_t = 12, value_parser = time::seconds(1..=3600))]
+    pub seconds: u64,
+    /// The last load waits up to so many seconds for a commit of the state's file. 0 leaves it out.
+    #[arg(long, value_name = "SECONDS", default_value_t = 330, value_parser = time::seconds(0..=3600))]
+    pub commit_wait: u64,
+    /// Write the result into the section `purchasing` of this Markdown file.
     #[arg(long, value_name = "FILE")]
     pub write: Option<PathBuf>,
 }

@@ -3,7 +3,10 @@
 //!
 //! All clients run on the caller's thread, which shares the machine with the servers.
 
-use std::cell::{Cell, RefCell};
+mod schedule;
+mod tasks;
+
+use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::time::Duration;
@@ -16,6 +19,8 @@ use tokio::sync::Semaphore;
 use tokio::task::unconstrained;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
+use self::schedule::Schedule;
+pub use self::tasks::Outcome;
 use super::measured::Measured;
 use super::process_usage::cpu_of;
 use super::wire::{Pool, Request, WireError};
@@ -52,6 +57,9 @@ pub enum Pace<'a> {
     /// So that all clients together send so many operations in a second. They fall behind only while
     /// all of them wait for answers, and catch up afterwards.
     Rate(u64),
+    /// At random moments, with so many operations in a second on average. A latency begins when its request is due,
+    /// also if all clients are busy then, so that slow answers cannot thin out the load.
+    Arrivals(f64),
 }
 
 /// How long the clients send, and which answers count.
@@ -63,6 +71,17 @@ pub enum Window {
     Drained(Duration),
     /// For a warm-up and then for `length`. Only the answers during `length` count.
     Steady { warm_up: Duration, length: Duration },
+}
+
+impl Window {
+    /// The lengths of the warm-up and of the time after it.
+    const fn parts(self) -> (Duration, Duration) {
+        match self {
+            Self::Whole => (Duration::ZERO, FOREVER),
+            Self::Drained(length) => (Duration::ZERO, length),
+            Self::Steady { warm_up, length } => (warm_up, length),
+        }
+    }
 }
 
 /// How the generator loads its target.
@@ -86,24 +105,23 @@ impl Load<'_> {
         Self { target, clients, pace, window, rotates: false, per_server: None, linger: None }
     }
 
+    fn pools(&self) -> Vec<Pool> {
+        self.target.addresses.iter().map(|to| Pool::new(*to, self.per_server)).collect()
+    }
+
     pub async fn run(&self, workload: &Workload<'_>) -> Result<Measured> {
         let (servers, own) = (&self.target.pids, [std::process::id()]);
         let (before, began) = ((cpu_of(servers)?, cpu_of(&own)?), Instant::now());
-        let (from, length) = match self.window {
-            Window::Whole => (began, FOREVER),
-            Window::Drained(length) => (began, length),
-            Window::Steady { warm_up, length } => (began + warm_up, length),
-        };
+        let (warm_up, length) = self.window.parts();
+        let from = began + warm_up;
         let (end, is_steady) = (from + length, matches!(self.window, Window::Steady { .. }));
-        let pool = |to: &SocketAddr| Pool::new(*to, self.per_server);
         let run = Run {
             load: self,
             workload,
-            pools: self.target.addresses.iter().map(pool).collect(),
-            began,
+            pools: self.pools(),
+            schedule: Schedule::new(self.pace, began..end),
             end,
             window: from..if is_steady { end } else { end + FOREVER },
-            next: 0.into(),
             measured: RefCell::default(),
         };
         let clients = FuturesUnordered::from_iter((0..self.clients).map(|n| run.client(n)));
@@ -125,18 +143,17 @@ struct Run<'a> {
     workload: &'a Workload<'a>,
     /// The connections to each server.
     pools: Vec<Pool>,
-    began: Instant,
+    schedule: Schedule<'a>,
     /// When the clients stop sending.
     end: Instant,
     window: Range<Instant>,
-    /// The number of the next request.
-    next: Cell<u64>,
     measured: RefCell<Measured>,
 }
 
 impl Run<'_> {
     async fn client(&self, client: usize) -> Result<()> {
-        while let Some((number, sent)) = self.turn().await {
+        let Workload { operations, requests, .. } = *self.workload;
+        while let Some((number, sent)) = self.schedule.turn(operations, requests).await {
             let request = (self.workload.request)(number)?;
             self.measured.borrow_mut().sent += 1;
             let server = if self.load.rotates { number as usize } else { client };
@@ -149,7 +166,7 @@ impl Run<'_> {
             let Verdict { trxs, refused } = (self.workload.judge)(number, &answer)?;
             {
                 let mut measured = self.measured.borrow_mut();
-                let acknowledged = (self.workload.operations - refused) as u64;
+                let acknowledged = (operations - refused) as u64;
                 measured.acknowledged += acknowledged;
                 measured.trxs.extend(trxs.into_iter().map(|id| (id, sent)));
                 if self.window.contains(&now) {
@@ -164,29 +181,6 @@ impl Run<'_> {
             }
         }
         Ok(())
-    }
-
-    /// Waits until the pace allows a request, and returns its number and the time. `None` ends the client.
-    async fn turn(&self) -> Option<(u64, Instant)> {
-        let (number, operations) =
-            (self.next.replace(self.next.get() + 1), self.workload.operations);
-        match self.load.pace {
-            _ if number >= self.workload.requests => return None,
-            Pace::Closed => {}
-            Pace::Gated { permits, jitter } => {
-                let acquired = timeout_at(self.end, permits.acquire_many(operations as u32));
-                acquired.await.ok()?.ok()?.forget();
-                if !jitter.is_zero() {
-                    sleep(jitter.mul_f64(rand::random())).await;
-                }
-            }
-            Pace::Rate(rate) => {
-                let due = number as f64 * operations as f64 / rate.max(1) as f64;
-                sleep_until(self.end.min(self.began + Duration::from_secs_f64(due))).await;
-            }
-        }
-        let now = Instant::now();
-        (now < self.end).then_some((number, now))
     }
 
     /// Sends a request, and repeats it as the workload asks. Returns the answer, unless it gives up.

@@ -25,6 +25,7 @@ mod presets {
     pub mod load;
     pub mod memory;
     pub mod posts;
+    pub mod purchasing;
     pub mod rules;
     pub mod source;
     pub mod state;
@@ -63,6 +64,7 @@ pub async fn run(command: BenchCommand) -> Result<Report> {
     }
     match command {
         BenchCommand::Consortium(args) => presets::consortium::run(&args).await,
+        BenchCommand::Purchasing(args) => presets::purchasing::run(&args).await,
         BenchCommand::Far(args) => presets::consortium::far::run(&args).await,
         BenchCommand::Indexes(args) => presets::indexes::run(&args).await,
         BenchCommand::Detached(args) => presets::detached::run(&args).await,
