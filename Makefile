@@ -407,7 +407,7 @@ bench: program wheel npm-package $(OLD) $(WITHOUT_BATCHES) $(IN_MEMORY) ## Measu
 	$(PROGRAM) bench memory large --write target/benchmarks.md
 	$(PROGRAM) bench memory large --protocol cft --write target/benchmarks.md
 	$(PROGRAM) bench state --proof target/proof.json
-	cd web && npm ci && npm run bench -- ../target/proof.json --write ../docs/develop/benchmarks.md
+	cd web && npm ci && npm run --silent bench -- ../target/proof.json >> ../target/benchmarks.md
 
 sim-long: program ## Ten thousand seeds of the simulator for each protocol, and the large models.
 	$(PROGRAM) sim --protocol poa --nodes 4 --faulty 1 --seeds 5000 --seed 10000

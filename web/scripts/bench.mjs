@@ -1,9 +1,9 @@
 // Measures how long Chromium takes to check a file with the dashboard's verifier.
 //
-//   npm run bench -- FILE [--seed URL] [--write MARKDOWN]
+//   npm run bench -- FILE [--seed URL]
 /* global performance, TextEncoder */
 import { execFileSync } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 
@@ -14,7 +14,7 @@ import { build } from "vite";
 const CHECKS = 101;
 
 const { values, positionals } = parseArgs({
-  options: { seed: { type: "string", default: "" }, write: { type: "string" } },
+  options: { seed: { type: "string", default: "" } },
   allowPositionals: true,
 });
 if (positionals.length !== 1) {
@@ -55,12 +55,6 @@ try {
     `| later proofs, when the producers' keys have tables: median of ${CHECKS} | ${median.toFixed(1)} |`,
   ].join("\n");
   console.log(table);
-  if (values.write) {
-    const section = /(?<=<!-- begin browser -->\n).*(?=<!-- end browser -->)/s;
-    const text = readFileSync(values.write, "utf8");
-    if (!section.test(text)) throw new Error(`${values.write} has no section "browser"`);
-    writeFileSync(values.write, text.replace(section, `${table}\n`));
-  }
 } finally {
   await browser.close();
 }
