@@ -17,7 +17,7 @@ use crate::{Network, behaviour, spread};
 pub struct UnderWay {
     /// How long ago this node queued the oldest frame that the peer has not acknowledged.
     pub sending_ms: u64,
-    /// How long the link needs for all that the peer has not acknowledged.
+    /// How long the link needs for the bytes that wait for room on it. Distance alone causes no backlog.
     pub backlog_ms: u64,
     /// How long ago the peer queued the frame that arrives now, by its own word.
     pub arriving_ms: u64,

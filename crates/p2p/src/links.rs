@@ -198,7 +198,7 @@ impl Link {
             let Some(age) = oldest.map(|at| now.saturating_duration_since(at)) else { continue };
             if bytes >= UNIT && !window.is_silent(now, age) && ms(age) > 0 {
                 all.sending_ms = all.sending_ms.max(ms(age));
-                all.backlog_ms = all.backlog_ms.max(window.time_for(bytes));
+                all.backlog_ms = all.backlog_ms.max(window.backlog_ms(bytes));
             }
         }
         all

@@ -16,7 +16,7 @@ pub struct LinkLoad {
     pub member: Option<MemberPublicKey>,
     /// How long ago this node sent the oldest packet that the peer has not acknowledged.
     pub sending_ms: u64,
-    /// How long the link needs for all that the peer has not acknowledged.
+    /// How long the link needs for the bytes that wait for room on it. Distance alone causes no backlog.
     pub backlog_ms: u64,
     /// How long ago the peer sent the packet that arrives now.
     pub arriving_ms: u64,

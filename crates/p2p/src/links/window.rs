@@ -200,9 +200,11 @@ impl Window {
         age.min(now.saturating_duration_since(self.heard)) > patience
     }
 
-    /// How long the link needs for so many bytes, in milliseconds; 0 until that is measured.
-    pub fn time_for(&self, bytes: usize) -> u64 {
-        (bytes as u64 * 1_000).checked_div(self.rate).unwrap_or(0)
+    /// How long the last of so many bytes waits for room in the window, in milliseconds; 0 until the rate is measured.
+    /// The bytes within the window do not count: at the measured rate they always take a round trip, however few they are.
+    pub fn backlog_ms(&self, bytes: usize) -> u64 {
+        let waiting = bytes.saturating_sub(self.size());
+        (waiting as u64 * 1_000).checked_div(self.rate).unwrap_or(0)
     }
 }
 

@@ -3,7 +3,7 @@
 //! | line | rule |
 //! |---|---|
 //! | FLW-1 | A member does not repeat an own trx while its link to the leader is late, or those to `f + 1` producers are. It does when the trx has waited [`RESEND_MAX_MS`] longer than these links explain. |
-//! | FLW-2 | It refuses posts and writes while the links to `f + 1` producers need more than [`crate::limits::BACKLOG_MS`] for what they hold. So faulty producers alone close no node. |
+//! | FLW-2 | It refuses posts and writes while the links to `f + 1` producers need more than [`crate::limits::BACKLOG_MS`] for what waits for them. So faulty producers alone close no node. |
 //! | FLW-3 | The timer for the leader waits while the link to the leader is late, or while data arrive and a proposal lacks trxs. The leader's own waits while its links to `f + 1` producers are late. A trx that the leader may not have received yet does not count as left out. |
 //! | FLW-4 | While a link to a producer is late, a producer sends no status (STA-1), repeats nothing to that producer (STA-2), and asks for a decision once at most (FWD-1). |
 //! | FLW-5 | While data arrive and a proposal lacks trxs, a producer asks neither for the decision nor for the next few blocks. |

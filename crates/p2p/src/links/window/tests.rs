@@ -230,3 +230,35 @@ fn a_peer_can_neither_acknowledge_ahead_nor_keep_silent_unnoticed() {
     let is_silent = |ms| window.is_silent(at(ms), at(ms) - at(2));
     assert!(!is_silent(202) && is_silent(203));
 }
+
+#[test]
+fn a_light_load_on_a_very_long_link_is_no_backlog() {
+    const TRIP_MS: u64 = 2_600;
+    for period_ms in [100, 1_000, 4_000] {
+        let start = Instant::now();
+        let mut window = Window::new(start);
+        for ms in (0..30_000_u64).step_by(100) {
+            let now = start + Duration::from_millis(ms);
+            if ms.is_multiple_of(period_ms) {
+                window.wrote(now, UNIT, now);
+            }
+            if let Some(written_ms) = ms.checked_sub(TRIP_MS) {
+                let units = (written_ms / period_ms + 1) as u32;
+                assert!(window.acknowledge(now, Ack { units, clock_ms: ms as u32 }));
+            }
+            if ms > 3 * TRIP_MS {
+                let backlog_ms = window.backlog_ms(window.unacknowledged());
+                assert_eq!(backlog_ms, 0, "at {ms} ms, with a unit every {period_ms} ms");
+            }
+        }
+    }
+}
+
+#[test]
+fn bytes_that_wait_for_a_full_link_are_a_backlog() {
+    let mut link = Link::of_packets();
+    link.settled(Shape::steady(500, 50));
+    let window = &link.streams[0];
+    let backlog_ms = window.backlog_ms(window.unacknowledged() + 500 * 4_000);
+    assert!(backlog_ms >= 3_000, "{backlog_ms} ms for the bytes of 4 s");
+}
