@@ -41,7 +41,9 @@
 //! * **NRM-1** The leader proposes the batch that the replica gives it, or the value it is bound to
 //!   (SYN-7): PROPOSE and its own WRITE leave in one step.
 //! * **NRM-2** A member takes the first PROPOSE of the regency's leader. A second, different one is
-//!   evidence. If it is not what the leader may propose (SYN-7), the member says STOP at once.
+//!   evidence if the leader has written the first: a correct leader can lose an early proposal
+//!   (AHD-2) with its notes. If the first is not what the leader may propose (SYN-7), the member
+//!   says STOP at once.
 //! * **NRM-3** It notes the value and says WRITE, once in each epoch and regency.
 //! * **NRM-4** On `n - f` WRITEs of the value that it has written itself: ACCEPT.
 //! * **NRM-5** On `n - f` ACCEPTs of one regency and value: the decision, as soon as the value is

@@ -97,7 +97,8 @@ impl<G: KeyGeneration> ModSmart<G> {
         }
         let hash = value.hash();
         let ballot = self.ballots.entry(epoch).or_default();
-        if ballot.proposals.entry(regency).or_insert(value).hash() != hash {
+        let first = ballot.proposals.entry(regency).or_insert(value).hash();
+        if first != hash && ballot.writers(regency, first).any(|writer| writer == from) {
             let detail = format!("two proposals in epoch {epoch}, regency {regency}");
             step.accuse(Evidence::new(from, Fault::Equivocation, detail));
         }

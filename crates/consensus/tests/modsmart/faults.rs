@@ -336,17 +336,30 @@ fn one_member_alone_cannot_replace_a_leader() {
     assert_eq!(net.count("SYN-3"), 0);
 }
 
-#[test]
-fn a_second_proposal_is_evidence() {
+/// The faults that a follower reports of a leader that proposes two values, and writes only this one.
+fn faults_of_two_proposals(written: u8) -> Vec<Fault> {
     let mut net = Net::new(4, 3);
+    net.network.delay = 10..=10;
     let (leader, epoch) = (NodeIndex(0), net.core(NodeIndex(1)).epoch());
     net.traitors.insert(leader, Box::new(|_, _, message, _| vec![message]));
-    for batch in [[1], [2]] {
-        let value = Value::new(Regency(0), batch.to_vec().into());
-        let body = Body::Propose { regency: Regency(0), value };
-        net.network.send(leader, NodeIndex(1), ModSmartMessage { epoch, body });
+    let regency = Regency(0);
+    for batch in [1, 2] {
+        let value = Value::new(regency, vec![batch].into());
+        let write = (batch == written).then(|| Body::Write { regency, hash: value.hash() });
+        for body in write.into_iter().chain([Body::Propose { regency, value }]) {
+            net.network.send(leader, NodeIndex(1), ModSmartMessage { epoch, body });
+        }
+        net.run_until(100, |_| false);
     }
-    net.run_until(100, |_| false);
-    let faults: Vec<Fault> = net.evidence.iter().map(|(_, evidence)| evidence.fault).collect();
-    assert_eq!(faults, [Fault::Equivocation]);
+    net.evidence.iter().map(|(_, evidence)| evidence.fault).collect()
+}
+
+#[test]
+fn a_second_proposal_is_evidence() {
+    assert_eq!(faults_of_two_proposals(1), [Fault::Equivocation]);
+}
+
+#[test]
+fn a_leader_that_has_lost_its_early_proposal_is_not_accused() {
+    assert!(faults_of_two_proposals(2).is_empty());
 }

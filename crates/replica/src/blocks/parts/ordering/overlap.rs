@@ -20,7 +20,7 @@
 //!
 //! *Old copies* (REC-2). Each vote still has a note of its own. An early PROPOSE is no vote, and shares the note of the
 //! ACCEPT. A leader that loses this note may propose a second value, but has written neither, and followers take the first.
-//! That can also follow AMN-2, which keeps it only out of epochs in which it has voted. Followers then report an equivocation.
+//! That can also follow AMN-2, which keeps it only out of epochs in which it has voted. Followers report no fault for it (NRM-2).
 //!
 //! *Block times* (TIM-1, TIM-4). A follower judges a proposal when it would write it, against the last block for which it
 //! has voted. The leader does not judge its own. From its PROPOSE to its WRITE it has votes in the epoch before, so it
