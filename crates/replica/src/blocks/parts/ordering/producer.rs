@@ -13,9 +13,10 @@ use quorate_consensus::image::Image;
 use quorate_consensus::trace::Trace;
 use quorate_crypto::threshold::NodeIndex;
 use quorate_crypto::view::ViewKey;
+use quorate_ledger::chain::block::Block;
 use quorate_ledger::chain::certificate::BlockVote;
 use quorate_ledger::chain::view::View;
-use quorate_ledger::encoding::ids::BlockId;
+use quorate_ledger::encoding::ids::{BlockId, Epoch};
 use quorate_ledger::state::checkpoint::Checkpoint;
 
 use super::drafting::Drafting;
@@ -70,6 +71,8 @@ pub(super) struct Producing<C: Core> {
     /// Whether this process has made a block of the view and voted for it.
     pub(super) has_made_block: bool,
     proposed_at: Option<Time>,
+    /// RHY-4: when this leader proposed for the ledger's epoch, and for the next one (OVL-2).
+    pub(super) proposal_times: BTreeMap<Epoch, Time>,
     pub(super) gathering: Gathering,
     pub(super) overlap: Overlap,
     pub(super) drafting: Drafting,
@@ -248,6 +251,7 @@ impl<C: Core> Ordering<C> {
             opened: env.now,
             has_made_block: false,
             proposed_at: None,
+            proposal_times: BTreeMap::new(),
             gathering: Gathering::default(),
             overlap: Overlap::default(),
             drafting: Drafting::default(),
@@ -329,14 +333,14 @@ impl<C: Core> Ordering<C> {
         self.absorb(env.now, step, None, out);
     }
 
-    /// RHY-4: notes that a block with so many items is certified, and has left the pool.
-    pub(crate) fn note_answered(&mut self, now: Time, items: usize, pool: &Pool) {
-        if let Some(Producing {
-            core: Some(core), proposed_at: Some(proposed), gathering, me, ..
-        }) = &mut self.producing
+    /// RHY-4: notes that a block is certified, and has left the pool.
+    pub(crate) fn note_answered(&mut self, now: Time, block: &Block, pool: &Pool) {
+        if let Some(Producing { core: Some(core), proposal_times, gathering, me, .. }) =
+            &mut self.producing
             && core.leadership().is_some_and(|led| led.leader == *me)
+            && let Some(proposed) = proposal_times.remove(&block.header.epoch)
         {
-            gathering.note_block((*proposed, now), items, pool.items());
+            gathering.note_block((proposed, now), block.item_count(), pool.items());
         }
     }
 

@@ -122,6 +122,10 @@ impl<C: Core> Ordering<C> {
         if local.bounds_time() {
             trxs.truncate(self.timely_trxs());
         }
+        if let Some(producing) = &mut self.producing {
+            producing.proposal_times.retain(|epoch, _| *epoch >= self.next_epoch);
+            producing.proposal_times.insert(epoch, env.now);
+        }
         self.note_under_way(env.now, epoch, &trxs);
         self.propose(env, &Proposal { time_ns: nanoseconds(local.block_clock()), trxs }, &[], out);
     }
