@@ -9,7 +9,7 @@ use quorate_tests::prelude::*;
 fn assert_carried(lines: &Lines, needed: usize) {
     let carried = lines.take_carried() as usize;
     eprintln!("the lines have carried {carried} bytes for {needed}");
-    // Two nodes may have found each other without a line.
+    lines.check_no_bypass().expect("the nodes know only the lines");
     assert!((needed / 3..2 * needed).contains(&carried), "{carried} bytes for {needed}");
 }
 

@@ -9,7 +9,7 @@ mod sockets;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -155,6 +155,7 @@ impl Lines {
         let site = entrance.site;
         let listener = TcpListener::from_std(entrance.listener)?;
         let shared = self.shared.clone();
+        shared.lock().server_ports.insert(server_port);
         tokio::spawn(async move {
             while let Ok((near, _)) = listener.accept().await {
                 // After an error the dialer finds its connection closed.
@@ -174,12 +175,16 @@ impl Lines {
         std::mem::take(&mut self.shared.lock().carried)
     }
 
-    /// Fails if the servers of two sites have a connection beside their line.
+    /// Fails if a server has dialed the port behind another site's entrance. Other ports do not count, because a node
+    /// that joins may ask the HTTP API in its seed where the members are, and keeps that connection for a while.
     pub fn check_no_bypass(&self) -> Result<()> {
+        let server_ports = self.shared.lock().server_ports.clone();
         let pids = self.shared.lock().pids.clone();
         let sites = sockets::sites(&pids).map_err(failed)?;
         for (&(local, remote), site) in &sites {
-            if let Some(other) = sites.get(&(remote, local)).filter(|other| *other != site) {
+            if server_ports.contains(&local)
+                && let Some(other) = sites.get(&(remote, local)).filter(|other| *other != site)
+            {
                 return Err(failed(format!("the sites {site} and {other} bypass their line")));
             }
         }
@@ -207,6 +212,8 @@ struct State {
     detours: Vec<Duration>,
     /// The processes by their sites.
     pids: BTreeMap<usize, u32>,
+    /// The ports to which the entrances lead.
+    server_ports: BTreeSet<u16>,
     /// When each direction will have sent all bytes that wait for it.
     free: BTreeMap<Direction, Instant>,
     carried: u64,
@@ -219,6 +226,7 @@ impl State {
             began: Instant::now(),
             detours: Vec::new(),
             pids: BTreeMap::new(),
+            server_ports: BTreeSet::new(),
             free: BTreeMap::new(),
             carried: 0,
         }

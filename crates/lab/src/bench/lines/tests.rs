@@ -41,12 +41,15 @@ fn the_lines_know_the_dialer_and_notice_a_connection_beside_them() -> std::io::R
     assert!(lines.shared.lock().free.contains_key(&[Some(0), Some(1)]));
     assert!(lines.check_no_bypass().is_ok());
 
-    let direct = TcpStream::connect(server.local_addr()?)?;
-    let mut other = Command::new("cat").stdin(OwnedFd::from(server.accept()?.0)).spawn()?;
-    lines.place(1, other.id());
-    let checked = lines.check_no_bypass();
-    drop(direct);
-    other.wait()?;
-    assert!(checked.is_err());
+    let api = TcpListener::bind("127.0.0.1:0")?;
+    for (listener, is_bypass) in [(api, false), (server, true)] {
+        let direct = TcpStream::connect(listener.local_addr()?)?;
+        let mut other = Command::new("cat").stdin(OwnedFd::from(listener.accept()?.0)).spawn()?;
+        lines.place(1, other.id());
+        let checked = lines.check_no_bypass();
+        drop(direct);
+        other.wait()?;
+        assert_eq!(checked.is_err(), is_bypass);
+    }
     Ok(())
 }
