@@ -111,6 +111,8 @@ pub enum FarFigure {
     Lone,
     /// The latency at the other partners after the leader has moved away.
     Distant,
+    /// The same after the leader's disk has become slow. It needs `strace`.
+    Slow,
     /// The pause when the leader stops, and when it is killed.
     Stop,
     /// The writes a second of 256 callers without lines.
@@ -132,7 +134,7 @@ pub struct FarBenchArgs {
     /// Length of each turn of writes, in seconds.
     #[arg(long, default_value_t = 5, value_parser = time::seconds(1..=3600))]
     pub seconds: u64,
-    /// Measure `distant` so many seconds after the leader has moved.
+    /// Measure `distant` and `slow` so many seconds after the fault has begun.
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = time::seconds(1..=3600))]
     pub after: u64,
     /// Write the result into the section `far` of this Markdown file.

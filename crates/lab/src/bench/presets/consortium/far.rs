@@ -10,6 +10,7 @@ use quorate_cli::args::{FarBenchArgs, FarFigure};
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::{Report, spinner};
 use serde::Serialize;
+use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep};
 
 use super::subject::{Partners, etcd_puts, filled_etcd, puts};
@@ -31,6 +32,8 @@ const LIGHT: Pace<'static> = Pace::Rate(50);
 const WARM_UP: Duration = Duration::from_secs(1);
 /// It puts a site 150 ms from all others.
 const DETOUR: Duration = Duration::from_millis(130);
+/// What a slow disk adds to each sync. It is well below the shortest timeout, so the leader does not look dead.
+const SLOW_SYNC: Duration = Duration::from_millis(150);
 
 #[derive(Serialize)]
 struct Row {
@@ -152,19 +155,41 @@ async fn lone_write(length: Duration) -> Result<Row> {
     ))
 }
 
-async fn distant_leader(wait: Duration, length: Duration) -> Result<Row> {
+/// Delays each sync of a process for as long as the returned tracer runs.
+fn slow_down_disk(pid: u32) -> Result<Child> {
+    let delay = format!("inject=fsync,fdatasync:delay_exit={}", SLOW_SYNC.as_micros());
+    Command::new("strace")
+        .args(["-f", "-qq", "-o", "/dev/null", "-e", "trace=fsync,fdatasync", "-e", &delay])
+        .args(["-p", &pid.to_string()])
+        .kill_on_drop(true)
+        .spawn()
+        .map_err(|error| failed(format!("the figure `slow` needs strace: {error}")))
+}
+
+/// The latency at the others before the leader becomes slow or distant, and `wait` later.
+async fn hampered_leader(figure: FarFigure, wait: Duration, length: Duration) -> Result<Row> {
     let network = partners(None, LINKS).await?;
     let leader = network.leader().await?;
     let others = System::of(&network).without(leader);
     let before = others.take(LIGHT, WARM_UP, length).await?;
     require_leader(&network, leader).await?;
-    network.lines().set_detour(leader, DETOUR);
+    let (fault, tracer) = if figure == FarFigure::Slow {
+        (
+            "the leader's syncs have become 150 ms slower",
+            Some(slow_down_disk(network.pids()[leader])?),
+        )
+    } else {
+        network.lines().set_detour(leader, DETOUR);
+        ("the leader has moved 150 ms away", None)
+    };
     let after = others.take(LIGHT, wait, length).await?;
+    if let Some(mut tracer) = tracer
+        && tracer.try_wait().map_err(failed)?.is_some()
+    {
+        return Err(failed("strace has ended early: `slow` needs the right to trace the leader"));
+    }
     network.lines().check_no_bypass()?;
-    let figure = format!(
-        "{} s after the leader has moved 150 ms away, against before: median ms",
-        wait.as_secs()
-    );
+    let figure = format!("{} s after {fault}, against before: median ms", wait.as_secs());
     Ok(Row::new(&figure, median(&after), Some(median(&before))))
 }
 
@@ -224,7 +249,9 @@ async fn measure(figure: FarFigure, args: &FarBenchArgs) -> Result<Row> {
             compared("50 writes a second, against etcd: median ms", &sums, median)
         }
         FarFigure::Lone => lone_write(length).await?,
-        FarFigure::Distant => distant_leader(Duration::from_secs(args.after), length).await?,
+        FarFigure::Distant | FarFigure::Slow => {
+            hampered_leader(figure, Duration::from_secs(args.after), length).await?
+        }
         FarFigure::Stop => Row::new(
             "the pause when the leader stops, against a kill: ms",
             pause(false, length).await?,
