@@ -93,7 +93,7 @@ pub struct PurchasingBenchArgs {
     #[arg(long, default_value_t = 12, value_parser = time::seconds(1..=3600))]
     pub seconds: u64,
     /// The last load waits up to so many seconds for a commit of the state's file. 0 leaves it out.
-    #[arg(long, value_name = "SECONDS", default_value_t = 330, value_parser = time::seconds(0..=3600))]
+    #[arg(long, value_name = "SECONDS", default_value_t = 400, value_parser = time::seconds(0..=3600))]
     pub commit_wait: u64,
     /// Write the result into the section `purchasing` of this Markdown file.
     #[arg(long, value_name = "FILE")]

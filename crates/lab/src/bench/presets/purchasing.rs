@@ -18,7 +18,7 @@ use quorate_cli::error::Result;
 use quorate_cli::output::{Report, print_note};
 use tokio::time::{Instant, timeout};
 
-use self::commits::{Commits, last_write};
+use self::commits::Commits;
 use self::figures::Results;
 use self::firms::Firms;
 use self::orders::{TASKS_OF_AN_ORDER, Task};
@@ -63,7 +63,6 @@ impl Bench {
         let Firms { network, orders } = &self.consortia[program];
         // The nodes of the other program count, too, because they share the machine.
         let pids = Vec::from_iter(self.consortia.iter().flat_map(|it| it.network.pids()));
-        let dirs = Vec::from_iter(self.consortia.iter().flat_map(Firms::state_dirs));
         let watchers = Watchers::open(network).await;
         if !matches!(timeout(LONGEST_REST, rest(&pids, AT_REST)).await, Ok(Ok(()))) {
             print_note("warning: the nodes have not come to rest");
@@ -82,7 +81,7 @@ impl Bench {
             || began.elapsed() > 4 * self.unit && commits.has_whole_one_after(began + self.unit);
         let outcomes = tokio::select! {
             outcomes = load.run_tasks(task, is_enough) => outcomes,
-            never = commits.follow(&dirs) => match never {},
+            never = commits.follow(&pids) => match never {},
         };
         let window = began + self.unit / 4..Instant::now().min(began + length);
         let watched = watchers.close(written(&outcomes), DEADLINE).await;
@@ -130,7 +129,7 @@ impl Bench {
     /// Loads this program alone until it has committed the file of its state, if it has such a file.
     async fn until_commit(mut self, rate: f64, limit: Duration) -> Option<Trial> {
         self.consortia.truncate(1);
-        if limit.is_zero() || last_write(&self.consortia[0].state_dirs()).is_none() {
+        if limit.is_zero() || !self.consortia[0].has_state_file() {
             return None;
         }
         self.say(0, &format!("waiting up to {} s for a commit under load", limit.as_secs()));

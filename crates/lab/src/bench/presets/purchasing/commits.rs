@@ -1,47 +1,43 @@
-//! Finds the commits of the states' files by the times of these files, which works with every release.
+//! Finds the commits of the states' files. A node starts a thread for each, also in release 0.5.0.
 
 use std::cell::RefCell;
 use std::convert::Infallible;
 use std::ops::Range;
-use std::path::PathBuf;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-const POLL: Duration = Duration::from_millis(100);
-/// A commit counts for so long after its last write, because its sync does not change the file's time.
-const SYNC: Duration = Duration::from_secs(1);
-/// A write that comes within this time after a commit belongs to it.
+use crate::bench::process_usage::named_threads_ns;
+
+/// The name that `quorate_storage::states` gives that thread.
+const THREAD: &str = "state";
+const POLL: Duration = Duration::from_millis(250);
+/// Commits within this time count as one, because the nodes do not begin at the same moment.
 const GAP: Duration = Duration::from_secs(2);
 
-/// The times during which any node has committed. Commits that overlap count as one.
+/// The times during which any node has committed.
 #[derive(Default)]
 pub struct Commits(RefCell<Vec<Range<Instant>>>);
 
-/// When a file in these directories was last written; `None` if they have no file.
-pub fn last_write(dirs: &[PathBuf]) -> Option<SystemTime> {
-    let files = dirs.iter().filter_map(|dir| dir.read_dir().ok()).flatten();
-    files.filter_map(|file| file.ok()?.metadata().ok()?.modified().ok()).max()
+fn is_committing(pid: u32) -> bool {
+    named_threads_ns(pid, |name| name == THREAD).is_ok_and(|ns| ns > 0)
 }
 
 impl Commits {
-    pub async fn follow(&self, dirs: &[PathBuf]) -> Infallible {
-        let mut known = last_write(dirs);
+    pub async fn follow(&self, pids: &[u32]) -> Infallible {
         loop {
-            sleep(POLL).await;
-            let newest = last_write(dirs);
-            if newest > known {
-                known = newest;
-                self.note_write(Instant::now());
+            if pids.iter().copied().any(is_committing) {
+                self.note(Instant::now());
             }
+            sleep(POLL).await;
         }
     }
 
-    fn note_write(&self, seen: Instant) {
+    fn note(&self, seen: Instant) {
         let mut spans = self.0.borrow_mut();
         match spans.last_mut() {
-            Some(last) if seen < last.end + GAP => last.end = seen + SYNC,
-            _ => spans.push(seen - POLL..seen + SYNC),
+            Some(last) if seen < last.end + GAP => last.end = seen + POLL,
+            _ => spans.push(seen - POLL..seen + POLL),
         }
     }
 
@@ -69,11 +65,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn close_writes_are_one_commit_which_touches_each_task_that_is_under_way() {
+    fn close_sightings_are_one_commit_which_touches_each_task_that_is_under_way() {
         let (zero, commits) = (Instant::now(), Commits::default());
         let at = |seconds| zero + Duration::from_secs(seconds);
         for second in [10, 12, 13, 30] {
-            commits.note_write(at(second));
+            commits.note(at(second));
         }
         assert_eq!(commits.count(), 2);
         let tasks = [(1, 9), (9, 11), (9, 20), (15, 29)];

@@ -1,6 +1,6 @@
 //! A consortium with the rules and indexes of the purchasing example, and a stock of orders.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use quorate_cli::cluster::Consortium;
 use quorate_cli::commands::RulesFile;
@@ -51,8 +51,8 @@ impl Firms {
         Ok(Self { network, orders: Orders::new(&group.id, anchor, stock) })
     }
 
-    /// The directories with the files of the nodes' states.
-    pub fn state_dirs(&self) -> [PathBuf; FIRMS.len()] {
-        FIRMS.map(|node| self.network.dir(node).join(quorate_storage::states::DIR))
+    pub fn has_state_file(&self) -> bool {
+        let dir = self.network.dir(FIRMS[0]).join(quorate_storage::states::DIR);
+        dir.read_dir().is_ok_and(|mut files| files.next().is_some())
     }
 }
