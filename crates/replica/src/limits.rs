@@ -105,6 +105,10 @@ pub const BACKLOG_MS: u64 = 2_000;
 /// has another order, or that received the trx late, orders it before that.
 pub const OVERTAKEN_BLOCKS: u32 = 8;
 
+/// An account with so many bytes of a block, or as large a part of its trxs or items, may have a backlog. Sixteen
+/// accounts that share a full block each get as much.
+pub const BACKLOG_WEIGHT: usize = WINDOW_BYTES / 16;
+
 /// A leader may wait for the callers of a block with so many items. A smaller block must be quick, and in a larger one
 /// the costs of the block itself hardly count.
 pub const GATHERED_ITEMS: std::ops::RangeInclusive<usize> = 16..=1024;

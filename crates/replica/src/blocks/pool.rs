@@ -446,21 +446,7 @@ impl Pool {
     /// trxs.
     pub fn note_block(&mut self, now: Time, time_ns: i64) {
         self.pace.note_block(now);
-        let mut waiting = self.order.iter();
-        let oldest = waiting.find(|(_, id)| !self.entries[id].trx.trx.is_expired(time_ns));
-        self.fairness.note_block(oldest.map(|(place, _)| *place));
-    }
-
-    /// Whether more blocks have overtaken the oldest trx than the ways of gossip explain.
-    #[must_use]
-    pub const fn is_overtaken(&self) -> bool {
-        self.fairness.is_overtaken()
-    }
-
-    /// Whether blocks leave a trx out, although they take many that came later.
-    #[must_use]
-    pub const fn leaves_out(&self) -> bool {
-        self.fairness.is_broken()
+        self.follow_oldest(time_ns);
     }
 
     /// In how many milliseconds a client should try again, while the group orders less than this
@@ -608,10 +594,7 @@ impl Pool {
         if !self.fills_block() {
             return waiting.collect();
         }
-        let weight = |trx: &CheckedTrx| {
-            let items = trx.items * (WINDOW_BYTES / MAX_ITEMS);
-            trx.content.max(items).max(WINDOW_BYTES / WINDOW_TRXS)
-        };
+        let weight = |trx: &CheckedTrx| block_weight(trx.content, trx.items);
         let in_turns = shares::in_turns(waiting.collect(), &mut accounts, weight);
         fitting(in_turns, |trx| trx.content)
     }
@@ -635,6 +618,11 @@ impl Pool {
         waiting.sort_by_key(|(turn, _)| *turn);
         fitting(waiting.into_iter().map(|(_, trx)| trx), length).into_iter().cloned().collect()
     }
+}
+
+/// The part of a block that a trx with so many bytes and items takes, where [`WINDOW_BYTES`] is the whole.
+fn block_weight(bytes: usize, items: usize) -> usize {
+    bytes.max(items * (WINDOW_BYTES / MAX_ITEMS)).max(WINDOW_BYTES / WINDOW_TRXS)
 }
 
 /// As many of the first trxs as the proposals of one epoch take, and at least one.

@@ -58,6 +58,17 @@ impl<'a> Accounts<'a> {
         self.known.insert(sender.clone(), account);
         account
     }
+
+    /// Those of `trxs` that an account has sent.
+    pub fn trxs_of<'t>(
+        &mut self,
+        account: Address,
+        trxs: &'t [Trx],
+    ) -> impl Iterator<Item = &'t Trx> {
+        // A key is costly to parse, and the trxs of one sender mostly stand together.
+        let runs = trxs.chunk_by(|a, b| a.sender_pubkey == b.sender_pubkey);
+        runs.filter(move |run| run[0].sender().is_some_and(|it| self.of(&it) == account)).flatten()
+    }
 }
 
 /// For each weight, the sum of the earlier ones of its account. Sorted by this, the accounts take turns: each gets

@@ -201,6 +201,13 @@ impl Mempool {
         self.pool.note_block(now, block.header.timestamp);
     }
 
+    /// See [`Pool::excuse_backlog`].
+    pub(crate) fn excuse_backlog(&mut self, local: &Local, block: &Block) {
+        if let Some(chain) = local.chain() {
+            self.pool.excuse_backlog(block, &mut Accounts::new(&chain.state));
+        }
+    }
+
     /// Removes a trx that is in a block which this node has skipped, and its note.
     pub(crate) fn remove_earlier(&mut self, id: &TrxId, out: &mut Out) {
         if let Some(record) = self.dropped.remove(id) {

@@ -1,8 +1,58 @@
-//! Detects that whoever chooses the trxs to order leaves one out.
+//! Detects that the leader leaves a trx out.
+//!
+//! A sender with a backlog of many blocks could give its trxs to the leader and the followers in different orders, and
+//! so depose a correct leader. A follower therefore looks past another node's sender whose account gets a large part of
+//! a block. The leader cannot bring that about for an account with few trxs.
 
-use crate::limits::OVERTAKEN_BLOCKS;
+use std::collections::BTreeSet;
 
 use quorate_consensus::image::Image;
+use quorate_ledger::chain::block::Block;
+use quorate_ledger::encoding::proto::Trx;
+
+use super::{Pool, block_weight};
+use crate::executor::CheckedTrx;
+use crate::executor::order::Accounts;
+use crate::limits::{BACKLOG_WEIGHT, OVERTAKEN_BLOCKS};
+
+impl Pool {
+    /// Looks for the trx to follow after a block with this timestamp, in nanoseconds.
+    pub(super) fn follow_oldest(&mut self, time_ns: i64) {
+        if !self.order.contains_key(&self.fairness.oldest) {
+            self.fairness.excused.clear();
+        }
+        let oldest = self.order.iter().find(|(_, id)| {
+            let trx = &self.entries[id].trx.trx;
+            !trx.is_expired(time_ns) && !self.fairness.excused.contains(&trx.sender_pubkey)
+        });
+        self.fairness.note_block(oldest.map(|(place, _)| *place));
+    }
+
+    /// The followed trx, if more blocks have overtaken it than the ways of gossip explain.
+    #[must_use]
+    pub fn overtaken(&self) -> Option<&CheckedTrx> {
+        let id = self.order.get(&self.fairness.oldest).filter(|_| self.fairness.overtaken > 1)?;
+        self.get(id)
+    }
+
+    /// Whether blocks leave a trx out, although they take many that came later.
+    #[must_use]
+    pub const fn leaves_out(&self) -> bool {
+        self.fairness.is_broken()
+    }
+
+    /// Looks past the sender of the overtaken trx, if the block that was just noted shows a backlog of its account.
+    pub fn excuse_backlog(&mut self, block: &Block, accounts: &mut Accounts<'_>) {
+        let Some(trx) = self.overtaken().filter(|trx| !self.is_own(&trx.id)) else { return };
+        let account = accounts.of(&trx.sender);
+        let weight = |trx: &Trx| block_weight(trx.data.len(), trx.item_count());
+        if accounts.trxs_of(account, &block.trxs).map(weight).sum::<usize>() >= BACKLOG_WEIGHT {
+            let sender = trx.trx.sender_pubkey.clone();
+            self.fairness.excused.insert(sender);
+            self.fairness.overtaken = 0;
+        }
+    }
+}
 
 /// Follows the oldest trx that waits. Places are those in the pool's order.
 #[derive(Clone, Debug, Default, Image)]
@@ -12,6 +62,8 @@ pub struct Fairness {
     oldest: u64,
     /// How many blocks have taken a later trx and left the oldest one waiting.
     overtaken: u32,
+    /// The senders whose trxs do not count as the oldest, until the followed trx has left the pool.
+    excused: BTreeSet<String>,
 }
 
 impl Fairness {
@@ -36,11 +88,6 @@ impl Fairness {
             (self.oldest, self.overtaken) = (oldest, 0);
         }
         self.overtaken = self.overtaken.saturating_add(u32::from(taken > oldest));
-    }
-
-    /// Whether more than one block has taken later trxs than the oldest one.
-    pub const fn is_overtaken(&self) -> bool {
-        self.overtaken > 1
     }
 
     /// Whether [`OVERTAKEN_BLOCKS`] blocks have taken later trxs than the oldest one.

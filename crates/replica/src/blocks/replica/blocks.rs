@@ -202,6 +202,7 @@ impl<C: Core> Replica<C> {
         self.joining.carry_audience(&self.local, &writes, next_view.is_some());
         self.fetching.sync.progress(env.now, head.id);
         self.pool.remove_ordered(env.now, &block, out);
+        self.pool.excuse_backlog(&self.local, &block);
         self.succession.note_block(&block, out);
         self.follow_keys(env, out);
         let has_changes = changes.is_some();

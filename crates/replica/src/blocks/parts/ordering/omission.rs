@@ -14,7 +14,7 @@ use quorate_consensus::image::Image;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::block::Block;
 use quorate_ledger::chain::trx::Sender;
-use quorate_ledger::encoding::ids::{Address, TrxId};
+use quorate_ledger::encoding::ids::TrxId;
 
 use crate::blocks::flow::Flow;
 use crate::blocks::pool::Pool;
@@ -85,7 +85,9 @@ impl Omission {
             .find(|(_, account)| *account != leaders_account);
         let before = self.tracked;
         self.tracked = oldest.map(|(id, account)| {
-            let passed_over = before.filter(|it| it.id == id && !serves(block, account, accounts));
+            let passed_over = before.filter(|it| {
+                it.id == id && accounts.trxs_of(account, &block.trxs).next().is_none()
+            });
             match passed_over {
                 Some(it) => Tracked { blocks: it.blocks.saturating_add(1), passed_at: now, ..it },
                 None => Tracked { id, since: now, blocks: 0, passed_at: now },
@@ -108,10 +110,10 @@ impl Omission {
         if let Some(tracked) = self.tracked.filter(|it| it.blocks > 1 && is_gossiped(&it.id)) {
             return Some((tracked.id, waiting.now));
         }
-        let oldest = pool.unexpired(head_ns).next().map(|trx| trx.id).filter(is_gossiped)?;
-        if pool.is_overtaken() {
-            return Some((oldest, waiting.now));
+        if let Some(overtaken) = pool.overtaken().map(|trx| trx.id).filter(is_gossiped) {
+            return Some((overtaken, waiting.now));
         }
+        let oldest = pool.unexpired(head_ns).next().map(|trx| trx.id).filter(is_gossiped)?;
         let due = waiting.progress_at.after(FORWARD_AFTER_MS + waiting.grace_ms);
         (!waiting.has_proposal).then_some((oldest, due))
     }
@@ -154,11 +156,4 @@ impl Omission {
             forwarded.pause_ms = RESEND_MS;
         }
     }
-}
-
-/// Whether a block has a trx of this account.
-fn serves(block: &Block, account: Address, accounts: &mut Accounts<'_>) -> bool {
-    // A key is costly to parse, and the trxs of one sender mostly stand together.
-    let runs = block.trxs.chunk_by(|a, b| a.sender_pubkey == b.sender_pubkey);
-    runs.filter_map(|run| run.first()?.sender()).any(|sender| accounts.of(&sender) == account)
 }

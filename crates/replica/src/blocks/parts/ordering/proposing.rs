@@ -51,7 +51,7 @@ impl<C: Core> Ordering<C> {
 
     /// FLW-3: whether blocks leave out a trx that the leader must have received.
     fn leader_leaves_out(&self, local: &Local, pool: &Mempool) -> bool {
-        let own = || pool.oldest().next().and_then(|trx| pool.accepted_at(&trx.id));
+        let own = || pool.overtaken().and_then(|trx| pool.accepted_at(&trx.id));
         pool.leaves_out() && own().is_none_or(|came| self.flow.leader_until(came) <= local.now)
     }
 

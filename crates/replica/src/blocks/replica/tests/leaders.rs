@@ -27,18 +27,23 @@ fn leadership(net: &Net, at: usize) -> Leadership {
     net.nodes[at].driver().status().leadership.expect("a producer")
 }
 
-/// Gives a post of a client without a node only to these nodes. No node repeats it as an own one.
-fn give(net: &mut Net, nodes: &[usize], number: u8, bytes: usize) -> TrxId {
+/// A post of a client without a node. No node repeats it as an own one.
+fn light_post(net: &Net, number: u8, bytes: usize) -> Trx {
     let group = &net.nodes[0].config.descriptor;
     let mut rng = env(number.into(), net.now).rng;
     let data = trx::encrypt_payload(&group.cipher_key, &mut rng, &vec![b'x'; bytes]);
     let id = TrxId::from_random([number; 16]);
     let now = parts::nanoseconds(net.now);
-    let post = trx::build(&member(9), group.id, TrxType::Post, data, id, now, trx::expiry(now));
+    trx::build(&member(9), group.id, TrxType::Post, data, id, now, trx::expiry(now))
+}
+
+/// Gives a [`light_post`] only to these nodes.
+fn give(net: &mut Net, nodes: &[usize], number: u8, bytes: usize) -> TrxId {
+    let post = light_post(net, number, bytes);
     for node in nodes {
         net.gossip((node + 1) % 4, *node, &post);
     }
-    id
+    post.id().expect("an id")
 }
 
 /// Gives 120 posts to two followers, checks that neither blames the leader, and returns the number of their blocks.
@@ -124,6 +129,41 @@ fn a_backlog_that_only_the_leader_has_does_not_depose_it() {
     ordered(&mut net, &[last]);
     assert!(net.now > began.after(PASSED_OVER_MS + 1_000), "the backlog is too short");
     assert_eq!(leadership(&net, leader).regency, before);
+}
+
+/// Gives a backlog of twenty blocks to the leader, and in the opposite order to the followers.
+fn give_in_opposite_orders(net: &mut Net, [leader, followers @ ..]: [usize; 4]) -> TrxId {
+    let posts = Vec::from_iter((0..60).map(|number| light_post(net, number, LARGE)));
+    posts.iter().for_each(|post| net.gossip(followers[0], leader, post));
+    for follower in followers {
+        posts.iter().rev().for_each(|post| net.gossip(leader, follower, post));
+    }
+    posts.last().and_then(Trx::id).expect("an id")
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_backlog_that_the_followers_have_in_another_order_deposes_no_leader() {
+    let (mut net, nodes @ [leader, ..]) = group(10);
+    let before = leadership(&net, leader).regency;
+    let last = give_in_opposite_orders(&mut net, nodes);
+    ordered(&mut net, &[last]);
+    assert_eq!(leadership(&net, leader).regency, before);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_leader_cannot_hide_an_omission_behind_such_a_backlog() {
+    let (mut net, nodes @ [leader, followers @ ..]) = group(10);
+    let before = leadership(&net, leader).regency;
+    let last = give_in_opposite_orders(&mut net, nodes);
+    net.lost_trxs.extend(followers.map(|follower| (follower, leader)));
+    net.post(followers[0], "{}");
+    while leadership(&net, followers[0]).regency == before {
+        assert!(!net.nodes[leader].has(&last), "the leader has outlasted the backlog");
+        pass(&mut net, 20);
+        net.post(leader, "{}");
+    }
 }
 
 #[test]
