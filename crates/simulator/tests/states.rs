@@ -150,7 +150,7 @@ fn a_start_after_a_power_loss_finds_a_recent_whole_state() {
                 member.head
             );
             member.compare(&model);
-            disk.light_fuse(rng.random_range(1..600));
+            disk.light_fuse(rng.random_range(1..1500));
             keeps_its_file(|| {
                 while !disk.is_dead() && member.head < 80 {
                     member.step(&model);

@@ -106,7 +106,7 @@ fn a_leader_that_fills_its_blocks_with_secret_trxs_and_takes_no_others_is_replac
     while leadership(&net, followers[0]).regency == before {
         assert!(net.now < began.after(2 * PASSED_OVER_MS), "the leader stays");
         while net.nodes[leader].driver().status().pool < 6 {
-            give(&mut net, &[leader], number, LARGE);
+            net.gossip(leader, leader, &light_post(&net, number, LARGE));
             number += 1;
         }
         pass(&mut net, 50);
