@@ -11,6 +11,7 @@ use quorate_ledger::governance::detached::{MAX_DETACHED_VALUE, PIECE, PieceHashe
 use reqwest::Method;
 use tokio::sync::mpsc;
 
+use super::resumable::NOT_COPIED;
 use super::source::{Part, Source};
 use super::upload::{Observer, UploadProgress};
 use super::{Destination, OTHER_REFERENCE, TransferError, time_for};
@@ -67,6 +68,10 @@ pub(super) async fn upload(
             Ok(answer) => {
                 let upload = serde_json::from_slice::<Upload>(&answer).ok();
                 return upload.zip(hashes).ok_or(TransferError::False(OTHER_REFERENCE));
+            }
+            // The node has already waited for a reader, and a command does not wait again.
+            Err(error) if error.code() == Some(NOT_COPIED) && !kv.api().retry().follows(&error) => {
+                return Err(error.into());
             }
             Err(error) if retry.follows(&error) && source.rewind() => retry.after(error).await?,
             Err(error) => return Err(error.into()),

@@ -19,6 +19,8 @@ use crate::{Api, ApiError, KvApi};
 
 /// The code with which a node says that it has forgotten an upload.
 pub(super) const NO_SUCH_UPLOAD: &str = "NoSuchUpload";
+/// The code with which a node says that it has waited in vain for a second reader.
+pub(super) const NOT_COPIED: &str = "NotCopied";
 const PROTOCOL: (&str, &str) = (tus::RESUMABLE, tus::VERSION);
 
 /// The bytes of the first part: the largest body that nginx takes by default.
@@ -64,6 +66,8 @@ impl Pace {
 /// An upload that a node has opened. Dropping it before its end asks the node to free its space.
 pub(super) struct Session {
     api: Api,
+    /// The API with the patience that the caller has outside transfers.
+    caller: Api,
     path: String,
     has_ended: bool,
 }
@@ -90,7 +94,8 @@ impl Session {
             }
         };
         let path = format!("{base}/{}", escape(&id));
-        Ok(Some(Self { api: kv.api().in_transfer(), path, has_ended: false }))
+        let caller = kv.api().clone();
+        Ok(Some(Self { api: caller.in_transfer(), caller, path, has_ended: false }))
     }
 
     /// Sends all bytes, and waits until the node has passed them on.
@@ -177,6 +182,8 @@ impl Session {
         // with the line, but only copied bytes renew the patience with refusals.
         let mut line = self.api.retry();
         let mut refusals = self.api.retry();
+        // If no reader has taken a byte, no transfer can resume. A command then asks only once more.
+        let mut absence = self.caller.retry();
         while last_progress.elapsed() < QUEUE_TIME + time_for(size) {
             observer(UploadProgress::Copying { copied: most_copied, size });
             let next_poll = Instant::now() + POLL_INTERVAL;
@@ -190,6 +197,9 @@ impl Session {
                         refusals.renew();
                     }
                     sleep_until(next_poll).await;
+                }
+                Err(error) if most_copied == 0 && error.code() == Some(NOT_COPIED) => {
+                    absence.pause(error).await?;
                 }
                 Err(error) if error.code().is_some() => refusals.after(error).await?,
                 Err(error) => line.after(error).await?,
@@ -215,7 +225,40 @@ async fn terminate(api: Api, path: String) {
 
 #[cfg(test)]
 mod tests {
+    use std::io::{BufRead as _, BufReader, Write as _};
+    use std::net::TcpListener;
+
     use super::*;
+
+    /// The node answers only twice, so a further repetition would end with another error.
+    #[tokio::test]
+    async fn a_command_takes_the_second_answer_that_no_reader_runs() {
+        let node = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", node.local_addr().unwrap());
+        std::thread::spawn(move || {
+            for _ in 0..2 {
+                let (mut stream, _) = node.accept().unwrap();
+                BufReader::new(&stream).skip_until(b'}').unwrap();
+                let body = r#"{"error":{"code":"NotCopied","message":"no reader runs"}}"#;
+                write!(
+                    stream,
+                    "HTTP/1.1 503 \r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
+                    body.len()
+                )
+                .unwrap();
+            }
+        });
+        let caller = Api::new(&url, None).patient_in_transfers();
+        let session =
+            Session { api: caller.in_transfer(), caller, path: "/1".to_owned(), has_ended: true };
+        let Err(TransferError::Node(error)) =
+            session.complete(&PieceHashes::default(), &|_| ()).await
+        else {
+            panic!("the node has refused");
+        };
+        assert!(error.may_pass());
+        assert_eq!(error.code(), Some(NOT_COPIED));
+    }
 
     #[test]
     fn parts_follow_the_line_and_stay_below_what_a_proxy_has_refused() {
