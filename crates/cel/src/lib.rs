@@ -28,6 +28,7 @@ macro_rules! mutated {
 mod advice;
 mod budget;
 mod changes;
+pub mod checks;
 mod decimal;
 mod error;
 mod eval;

@@ -14,3 +14,7 @@ pub const MAX_POINT: u64 = 1_000_000_000;
 pub const MAX_NUMBER: usize = 900;
 /// The exponent of such a number, in either direction. With its digits it stays within PostgreSQL's 16,383 places.
 pub const MAX_EXPONENT: u16 = 9999;
+/// Bytes of the name of a check. No block depends on it.
+pub const MAX_CHECK_NAME: usize = 64;
+/// Characters of the message of a check. No block depends on it.
+pub const MAX_CHECK_MESSAGE: usize = 200;
