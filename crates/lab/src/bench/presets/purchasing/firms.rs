@@ -14,7 +14,7 @@ use crate::bench::presets::consortium::COMMITTED;
 use crate::bench::subject::network::{Network, Site};
 use crate::bench::workload::maps::Writes;
 
-const RULES: &str = include_str!("../../../../../../examples/purchasing/rules.toml");
+const RULES: &str = include_str!("rules.toml");
 /// So many orders fit into one transaction.
 const STOCKED_AT_ONCE: usize = 200;
 
@@ -25,9 +25,7 @@ pub struct Firms {
 
 impl Firms {
     pub async fn stocked(program: Option<&Path>, stock: u64) -> Result<Self> {
-        // All programs get the same rules, and release 0.5.0 cannot mark a map as detached.
-        let rules = RULES.replace("detached = true", "");
-        let wanted = RulesFile::parse("rules.toml".to_owned(), &rules)?.wanted;
+        let wanted = RulesFile::parse("rules.toml".to_owned(), RULES)?.wanted;
         let site = Site { program, groups: 0, ..Site::new("bft", FIRMS.len()) };
         let mut network = site.start().await?;
         let group = network.found().await?;
