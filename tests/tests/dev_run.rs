@@ -88,9 +88,9 @@ fn four_firms_share_their_orders() {
     command.env("QUORATE_GROUP", "another");
     let value = json_of(&command.output().expect("quorate starts").succeeded());
     let steps = value["steps"].as_array().expect("steps");
-    for name in
-        words("rule-refuses proved-query attach-invoice erase-contact kill-partner verify-offline")
-    {
+    for name in words(
+        "rule-refuses proved-query attach-invoice keep-invoice erase-contact kill-partner verify-offline",
+    ) {
         assert!(steps.iter().any(|step| step["name"] == *name && step["ok"] == true), "{value}");
     }
     assert!(value["link"].as_str().is_some_and(|link| link.contains("/#/sign-in/")), "{value}");

@@ -1,11 +1,9 @@
-//! `quorate dev --consortium`: four firms share their purchase orders.
+//! `quorate dev --consortium`: four firms share their purchase orders, under the rules of `examples/purchasing`.
 //!
 //! After the founding, the firms use the commands of the manual, so each step shows what a user would get.
 
-use quorate_client::answers::error::Cause;
-use quorate_client::calls::kv::WriteOptions;
-use quorate_client::{ApiError, KvApi};
 use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::Steps;
 use super::consortium::{self, FIRMS, GROUP};
@@ -14,8 +12,11 @@ use crate::cluster::{Cluster, Consortium, Desk};
 use crate::error::{CliError, Result};
 use crate::wait::{look, until};
 
-const RULES: &[u8] = include_bytes!("purchasing/rules.toml");
+const RULES: &str = include_str!("../../../../examples/purchasing/rules.toml");
 const INVOICE: &[u8] = include_bytes!("purchasing/invoice.pdf");
+/// The keys of the first order's papers.
+const INVOICE_KEY: &str = "1001/invoice";
+const CONTACT_KEY: &str = "1001/contact";
 
 /// The places of the firms in [`FIRMS`].
 const ALICE: usize = 0;
@@ -32,7 +33,7 @@ const ORDERS: [Order; 6] = [
     ("1003", ALICE, CAROL, "copper wire", 120),
     ("1004", DAVE, BOB, "hinges", 800),
     ("1005", BOB, ALICE, "gear boxes", 12),
-    ("1006", ALICE, DAVE, "cartons", 2000),
+    ("1006", ALICE, DAVE, "cartons", 1000),
 ];
 
 #[derive(Serialize)]
@@ -42,6 +43,29 @@ struct OrderValue<'a> {
     buyer: &'a str,
     seller: &'a str,
     state: &'a str,
+    open: bool,
+}
+
+/// The operation of `kv batch` that writes an order in a state.
+fn put_order((key, buyer, seller, item, quantity): Order, state: &str) -> Value {
+    let open = state != "paid";
+    let order =
+        OrderValue { item, quantity, buyer: FIRMS[buyer], seller: FIRMS[seller], state, open };
+    let value = serde_json::to_string(&order).expect("an order is JSON");
+    json!({ "op": "put", "map": "orders", "key": key, "value": value })
+}
+
+/// The message of a check in [`RULES`], if that check has refused the write. Any other outcome fails the step.
+fn refusal(written: Result<()>, map: &str, check: &str) -> Result<String> {
+    let rules: toml::Table = toml::from_str(RULES).expect("the example's rules are TOML");
+    let message = rules["map"][map]["check"][check]["message"].as_str().expect("a message is text");
+    match written {
+        Err(error) if error.message.contains(message) => Ok(message.to_owned()),
+        Err(error) => Err(error),
+        Ok(()) => Err(CliError::failed(format!(
+            "the group has taken a write against the check `{check}`"
+        ))),
+    }
 }
 
 /// What the scene leaves for its user.
@@ -64,9 +88,9 @@ impl Scene {
         format!(
             "\nTry this as {bob}:\n  \
              export QUORATE_API={api} ANCHOR={anchor}\n  \
-             quorate kv list orders --where state=open --anchor $ANCHOR\n  \
+             quorate kv list orders --where 'seller={bob}' --anchor $ANCHOR\n  \
              quorate kv history orders 1001\n  \
-             quorate kv copies invoices 1001\n  \
+             quorate kv copies papers {INVOICE_KEY}\n  \
              quorate verify {dir}/invoice.json --file {dir}/invoice.pdf --anchor $ANCHOR\n\n\
              A proposal waits for the vote of {bob}. This link signs one browser in:\n  {link}",
             bob = FIRMS[BOB]
@@ -97,6 +121,7 @@ pub async fn run(
     steps.run("rule-refuses", firms.cheat()).await?;
     steps.run("proved-query", firms.query(&scene.anchor)).await?;
     steps.run("attach-invoice", firms.attach()).await?;
+    steps.run("keep-invoice", firms.forge()).await?;
     steps.run("erase-contact", firms.erase()).await?;
     steps.run("kill-partner", firms.lose_partner(cluster)).await?;
     steps.run("restart-partner", firms.regain_partner(cluster)).await?;
@@ -114,21 +139,20 @@ struct Firms {
 }
 
 impl Firms {
-    /// Lets a firm write an order in a state.
-    async fn write(
-        &self,
-        firm: usize,
-        order: Order,
-        state: &str,
-    ) -> std::result::Result<(), ApiError> {
-        let (key, buyer, seller, item, quantity) = order;
-        let value =
-            OrderValue { item, quantity, buyer: FIRMS[buyer], seller: FIRMS[seller], state };
-        let options = WriteOptions { wait: Some(4 * Consortium::LIMIT), ..WriteOptions::default() };
-        let maps = KvApi::new(self.group.partners[firm].clone(), Some(&self.group.id));
-        maps.put("orders", key, serde_json::to_vec(&value).expect("an order is JSON"), &options)
-            .await
-            .map(drop)
+    /// Lets a firm send these operations as one transaction.
+    async fn write(&self, firm: usize, operations: &[Value]) -> Result<()> {
+        let timeout = format!("--timeout={}", 2 * Consortium::LIMIT.as_secs());
+        let batch = json!(operations).to_string();
+        self.desk.run(firm, &["kv", "batch", &batch, &timeout], None).await.map(drop)
+    }
+
+    /// Lets a firm upload a paper for one other firm, and returns the operation that writes its reference.
+    async fn upload(&self, firm: usize, reader: usize, key: &str, paper: &[u8]) -> Result<Value> {
+        self.desk.save("paper", paper)?;
+        let words = ["kv", "upload", "papers", key, "-", "--reader", FIRMS[reader]];
+        let printed = self.desk.run(firm, &words, Some("paper")).await?;
+        let reference = String::from_utf8_lossy(&printed);
+        Ok(json!({ "op": "put", "map": "papers", "key": key, "value": reference.trim() }))
     }
 
     /// The latest value of a key, as a firm's node gives it.
@@ -142,47 +166,49 @@ impl Firms {
         Ok(until(what, 4 * Consortium::LIMIT, attempt).await?)
     }
 
-    /// Lets Alice run a command that makes a proposal, and returns its id.
-    async fn propose(&self, words: &[&str]) -> Result<String> {
-        self.desk.text(ALICE, words).await?;
+    /// Lets Alice propose a file of rules, and returns the proposal's id.
+    async fn propose(&self, rules: &str) -> Result<String> {
+        self.desk.save("rules.toml", rules.as_bytes())?;
+        self.desk.text(ALICE, &["kv", "rules", "apply", "rules.toml"]).await?;
         self.desk.text(ALICE, &["proposal", "list", GROUP, "--ids"]).await
     }
 
     async fn agree_on_rules(&self) -> Result<((), String)> {
-        self.desk.save("rules.toml", RULES)?;
-        let id = self.propose(&["kv", "rules", "apply", "rules.toml"]).await?;
+        let id = self.propose(RULES).await?;
         self.group.approve(&id, None).await?;
         Ok((
             (),
-            "the buyer orders and pays, the seller ships; three firms have approved that"
+            "the buyer orders, the seller ships and invoices; three firms have approved that"
                 .to_owned(),
         ))
     }
 
     async fn order(&self) -> Result<((), String)> {
         for order in ORDERS {
-            self.write(order.1, order, "open").await?;
+            let (key, buyer, seller, ..) = order;
+            let contact = self
+                .upload(buyer, seller, &format!("{key}/contact"), br#"{"name":"Kim Meier"}"#)
+                .await?;
+            let price =
+                self.upload(buyer, seller, &format!("{key}/price"), br#"{"eur":240.00}"#).await?;
+            self.write(buyer, &[put_order(order, "ordered"), price, contact]).await?;
         }
-        self.write(BOB, ORDERS[0], "shipped").await?;
-        self.write(DAVE, ORDERS[1], "shipped").await?;
+        self.write(BOB, &[put_order(ORDERS[0], "shipped")]).await?;
+        self.write(DAVE, &[put_order(ORDERS[1], "shipped")]).await?;
         Ok(((), format!("the firms place {} orders, and two are shipped", ORDERS.len())))
     }
 
     async fn cheat(&self) -> Result<((), String)> {
         let (key, buyer, seller, item, quantity) = ORDERS[3];
-        match self.write(seller, (key, buyer, seller, item, 2 * quantity), "shipped").await {
-            Err(ApiError::Refused { cause: Some(Cause::RefusedByRule), .. }) => {
-                Ok(((), format!("{} cannot double the quantity of order {key}", FIRMS[seller])))
-            }
-            Err(error) => Err(error.into()),
-            Ok(()) => Err(CliError::failed("the seller has changed an order against the rule")),
-        }
+        let doubled = put_order((key, buyer, seller, item, 2 * quantity), "shipped");
+        let message = refusal(self.write(seller, &[doubled]).await, "orders", "terms")?;
+        Ok(((), format!("{} cannot double order {key}: \"{message}\"", FIRMS[seller])))
     }
 
     async fn query(&self, anchor: &str) -> Result<((), String)> {
         self.read(ALICE, "orders", "1001").await?;
         let own = format!("--where=buyer={}", FIRMS[ALICE]);
-        let words = ["kv", "list", "orders", "--where=state=open", &own, "--anchor", anchor];
+        let words = ["kv", "list", "orders", "--where=state=ordered", &own, "--anchor", anchor];
         let list = self.awaits("the index", ALICE, &words).await?;
         let is_listed = |key: &&str| list.split_whitespace().any(|word| word == *key);
         let keys = Vec::from_iter(ORDERS.iter().map(|order| order.0).filter(is_listed));
@@ -192,7 +218,7 @@ impl Firms {
         Ok((
             (),
             format!(
-                "the open orders of {} are {}, and none is left out",
+                "the unshipped orders of {} are {}, and none is left out",
                 FIRMS[ALICE],
                 keys.join(" and ")
             ),
@@ -201,33 +227,45 @@ impl Firms {
 
     async fn attach(&self) -> Result<((), String)> {
         self.desk.save("invoice.pdf", INVOICE)?;
-        let put = ["kv", "put", "invoices", "1001", "-", "--detached", "--reader", FIRMS[ALICE]];
-        self.desk.run(BOB, &put, Some("invoice.pdf")).await?;
-        if self.read(ALICE, "invoices", "1001").await? != INVOICE {
+        let invoice = self.upload(BOB, ALICE, INVOICE_KEY, INVOICE).await?;
+        self.write(BOB, &[put_order(ORDERS[0], "invoiced"), invoice]).await?;
+        if self.read(ALICE, "papers", INVOICE_KEY).await? != INVOICE {
             return Err(CliError::failed("the buyer gets another invoice"));
         }
-        if self.read(CAROL, "invoices", "1001").await.is_ok() {
+        if self.read(CAROL, "papers", INVOICE_KEY).await.is_ok() {
             return Err(CliError::failed("a third firm gets the invoice"));
         }
         let [alice, bob, carol, _] = FIRMS;
         Ok(((), format!("{bob} attaches a PDF; {alice} reads it, and {carol} cannot")))
     }
 
+    async fn forge(&self) -> Result<((), String)> {
+        for firm in [CAROL, BOB] {
+            let forged = self.upload(firm, ALICE, INVOICE_KEY, b"Pay to another account.").await?;
+            refusal(self.write(firm, &[forged]).await, "papers", "final")?;
+        }
+        Ok(((), format!("neither {} nor the seller can replace that invoice", FIRMS[CAROL])))
+    }
+
     async fn erase(&self) -> Result<((), String)> {
-        self.desk
-            .text(ALICE, &["kv", "put", "contacts", "1001", "alice@example.com", "--detached"])
-            .await?;
-        self.desk.text(ALICE, &["kv", "erase", "contacts", "1001"]).await?;
-        self.awaits("the confirmations", ALICE, &["kv", "copies", "contacts", "1001", "--strict"])
-            .await?;
-        Ok(((), "a contact person is erased, and all four nodes confirm that".to_owned()))
+        self.desk.text(ALICE, &["kv", "erase", "papers", CONTACT_KEY]).await?;
+        self.awaits(
+            "the confirmations",
+            ALICE,
+            &["kv", "copies", "papers", CONTACT_KEY, "--strict"],
+        )
+        .await?;
+        Ok((
+            (),
+            "a contact person is erased, and the nodes of buyer and seller confirm that".to_owned(),
+        ))
     }
 
     async fn lose_partner(&self, cluster: &mut Cluster) -> Result<((), String)> {
         self.awaits("a whole committee", DAVE, &["group", "status", GROUP, "--strict"]).await?;
         cluster.nodes_mut()[DAVE].kill();
-        self.write(ALICE, ORDERS[0], "paid").await?;
-        self.write(CAROL, ORDERS[2], "shipped").await?;
+        self.write(BOB, &[put_order(ORDERS[0], "paid")]).await?;
+        self.write(CAROL, &[put_order(ORDERS[2], "shipped")]).await?;
         Ok(((), format!("the node of {} is killed, and the others pay and ship", FIRMS[DAVE])))
     }
 
@@ -241,7 +279,8 @@ impl Firms {
     }
 
     async fn audit(&self, anchor: &str) -> Result<((), String)> {
-        let prove = ["kv", "get", "invoices", "1001", "--prove=invoice.json", "--anchor", anchor];
+        let prove =
+            ["kv", "get", "papers", INVOICE_KEY, "--prove=invoice.json", "--anchor", anchor];
         self.desk.run(ALICE, &prove, None).await?;
         self.desk.save("forged.pdf", &[INVOICE, b" "].concat())?;
         let verify = |file| ["verify", "invoice.json", "--anchor", anchor, "--file", file];
@@ -256,10 +295,10 @@ impl Firms {
     }
 
     async fn leave_vote(&self) -> Result<(String, String)> {
-        let id =
-            self.propose(&["kv", "rules", "set", "stock", "type(new) == int && new >= 0"]).await?;
+        let raised = RULES.replace("<= 1000", "<= 5000").replace("1,000 pieces", "5,000 pieces");
+        let id = self.propose(&raised).await?;
         self.awaits("the proposal", CAROL, &["proposal", "show", GROUP, &id]).await?;
         self.desk.text(CAROL, &["proposal", "approve", GROUP, &id]).await?;
-        Ok((id, "a further rule has two approvals, and needs a third".to_owned()))
+        Ok((id, "a higher limit for orders has two approvals, and needs a third".to_owned()))
     }
 }
