@@ -12,8 +12,8 @@ use quorate_tests::root;
 const ARROWS: [(&str, &str); 20] = [
     ("commit", ""),
     ("derive", ""),
-    ("cel", ""),
     ("crypto", ""),
+    ("cel", "crypto"),
     ("ledger", "crypto"),
     ("consensus", "derive crypto ledger"),
     ("replica", "cel crypto ledger consensus"),

@@ -45,6 +45,8 @@ pub struct Review {
     pub warnings: Vec<Warning>,
     /// Only the caller knows the members, and can tell whether any fits.
     pub mentions: Vec<Mention>,
+    /// The first call of `isMember`, which fails in a group without named members.
+    pub asks_for_member: Option<Span>,
 }
 
 impl Rule {
@@ -78,6 +80,12 @@ impl Rule {
     #[must_use]
     pub fn freezes(&self, field: &str) -> Option<Span> {
         freezing::find(&self.root, &Vec::from_iter(field.split('.')))
+    }
+
+    /// Whether it calls a function that this edition lacks. An upgrade turns the error of such a call into a value.
+    #[must_use]
+    pub fn calls_later_function(&self, edition: Edition) -> bool {
+        self.root.any(&|node| node.require(edition).is_err())
     }
 
     /// The texts of its string literals.

@@ -110,8 +110,40 @@ impl Decimal {
             _ => quotient(left, right),
         };
         let (mantissa, exponent) = result.ok_or(Fault::TooManyDigits)?;
+        Self::computed(mantissa, exponent)
+    }
+
+    /// [`Self::scaled`] for a result of arithmetic, which has at most [`MAX_DIGITS`].
+    fn computed(mantissa: i128, exponent: i64) -> Result<Self, Fault> {
         let result = Self::scaled(mantissa, exponent)?;
         if result.digits.len() > MAX_DIGITS { Err(Fault::TooManyDigits) } else { Ok(result) }
+    }
+}
+
+/// A running sum. It stays binary between additions, so a long list needs no text for each partial sum.
+#[derive(Default)]
+pub(crate) struct Total {
+    mantissa: i128,
+    exponent: i64,
+}
+
+impl Total {
+    pub(crate) fn add_int(&mut self, int: i64) -> Result<(), Fault> {
+        self.add_parts((int.into(), 0))
+    }
+
+    pub(crate) fn add_decimal(&mut self, number: &Decimal) -> Result<(), Fault> {
+        self.add_parts(number.parts().ok_or(Fault::TooManyDigits)?)
+    }
+
+    fn add_parts(&mut self, parts: (i128, i64)) -> Result<(), Fault> {
+        (self.mantissa, self.exponent) =
+            sum((self.mantissa, self.exponent), parts).ok_or(Fault::TooManyDigits)?;
+        Ok(())
+    }
+
+    pub(crate) fn finish(self) -> Result<Decimal, Fault> {
+        Decimal::computed(self.mantissa, self.exponent)
     }
 }
 

@@ -78,6 +78,9 @@ pub enum Fault {
     /// [`Edition::First`](crate::Edition::First) lacks this function.
     #[error("`{0}` needs revision 1, which `quorate group upgrade` gives to a poa or bft group")]
     LaterFunction(&'static str),
+    /// Only [`Edition::Strict`](crate::Edition::Strict) has this function.
+    #[error("`{0}` needs revision 2, which `quorate group upgrade` gives to a poa or bft group")]
+    StrictFunction(&'static str),
     /// A review has found that the parts of a rule contradict each other.
     #[error(
         "no write can satisfy the rule, because this part cannot hold together with the others"
@@ -103,6 +106,9 @@ pub enum Fault {
     /// An operator or a function does not take values of these types.
     #[error("`{0}` does not take {1}{and}", and = .2.map(|second| format!(" and {second}")).unwrap_or_default())]
     Types(&'static str, Type, Option<Type>),
+    /// A list has an element of this type, which is no number.
+    #[error("`sum` adds numbers, but an element of the list has the type {0}")]
+    NotSummable(Type),
     /// A condition, or the whole rule, has another type.
     #[error("this must be true or false, but has the type {0}")]
     NotBool(Type),
@@ -127,6 +133,9 @@ pub enum Fault {
     /// Producers cannot read the value.
     #[error("rules cannot read this map")]
     Unreadable,
+    /// The group keeps no list of members.
+    #[error("`isMember` needs a consortium, whose members have names")]
+    NoMembers,
 }
 
 impl Fault {

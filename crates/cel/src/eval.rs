@@ -1,5 +1,9 @@
 //! Evaluates the tree of an expression, from left to right. Each node costs one unit beside the work of its operator.
 
+use std::sync::Arc;
+
+use crate::functions::Function;
+use crate::once::{self, Outcome};
 use crate::operators::Operator;
 use crate::scope::Form;
 use crate::syntax::{Expr, Macro, Node};
@@ -9,7 +13,8 @@ pub(crate) struct Evaluation<'a, 'trx> {
     scope: &'a mut Scope<'trx>,
     write: usize,
     budget: &'a mut Budget,
-    locals: Vec<Value>,
+    /// The error of a bound value counts only where an expression uses its name.
+    locals: Vec<Result<Value, Error>>,
     /// The part that has made the last false result false.
     pub last_false: Span,
 }
@@ -34,7 +39,7 @@ impl<'a, 'trx> Evaluation<'a, 'trx> {
         let value = match &expr.node {
             Node::Literal(value) => Ok(value.clone()),
             Node::Variable(variable) => self.scope.read(*variable, self.write, self.budget),
-            Node::Local(place) => Ok(self.locals[*place].clone()),
+            Node::Local(place) => Ok(self.locals[*place].clone()?),
             Node::Unknown(fault) => Err(fault.clone()),
             Node::Presence { variable, is_present } => {
                 Ok(Value::Bool(self.scope.has(*variable, self.write) == *is_present))
@@ -47,19 +52,22 @@ impl<'a, 'trx> Evaluation<'a, 'trx> {
             Node::Has(map, name) => {
                 self.eval(map).map(|map| self.field(&map, name, Operator::In))?
             }
+            Node::Call(Function::IsMember, name) => {
+                self.eval(name).map(|name| self.scope.is_member(&name, self.budget))?
+            }
             Node::Call(function, operand) => function.apply(&self.eval(operand)?, self.budget),
             Node::Binary(operator, both) => {
                 match (operator, self.eval(&both[0])?, self.eval(&both[1])?) {
-                    (Operator::Get, map, key) => {
-                        self.scope.get([&map, &key], Form::Json, self.budget)
+                    (Operator::Get | Operator::After, map, key) => {
+                        self.scope.look_up(*operator, [&map, &key], Form::Json, self.budget)
                     }
                     (_, left, right) => operator.apply(&left, &right, edition, self.budget),
                 }
             }
             Node::Stored(form, stored) => match &stored.node {
-                Node::Binary(_, both) => {
+                Node::Binary(operator, both) => {
                     let [map, key] = [self.eval(&both[0])?, self.eval(&both[1])?];
-                    self.scope.get([&map, &key], *form, self.budget)
+                    self.scope.look_up(*operator, [&map, &key], *form, self.budget)
                 }
                 Node::Variable(variable) => {
                     self.scope.stored((*variable, *form), self.write, self.budget)
@@ -73,6 +81,8 @@ impl<'a, 'trx> Evaluation<'a, 'trx> {
                 let branch = if self.truth(&parts[0])? { 1 } else { 2 };
                 return self.eval(&parts[branch]);
             }
+            Node::Bind(parts) => return self.with_bound(&parts[0], |this| this.eval(&parts[1])),
+            Node::Once(argument) => return self.once(argument),
             Node::Logic { decisive, operands } => {
                 Ok(self.decide(*decisive, operands, Self::truth)?)
             }
@@ -136,9 +146,36 @@ impl<'a, 'trx> Evaluation<'a, 'trx> {
     }
 
     pub(crate) fn with<T>(&mut self, local: &Value, act: impl FnOnce(&mut Self) -> T) -> T {
-        self.locals.push(local.clone());
+        self.locals.push(Ok(local.clone()));
         let result = act(self);
         self.locals.pop();
+        result
+    }
+
+    /// Calls `act` with the result of `value` as a further local variable. If `value` exhausts the budget, so does the
+    /// next step of `act`.
+    pub(crate) fn with_bound<T>(&mut self, value: &Expr, act: impl FnOnce(&mut Self) -> T) -> T {
+        let bound = self.eval(value);
+        self.locals.push(bound);
+        let result = act(self);
+        self.locals.pop();
+        result
+    }
+
+    fn once(&mut self, argument: &Arc<Expr>) -> Result<Value, Error> {
+        let here = |fault: Fault| fault.at(argument.span);
+        self.budget.charge(once::LOOKUP).map_err(here)?;
+        if let Some(outcome) = self.scope.outcomes().get(argument) {
+            self.last_false = outcome.last_false;
+            return outcome.result.clone();
+        }
+        self.budget.charge(once::KEEPING).map_err(here)?;
+        let result = self.eval(argument);
+        // A caller can use the scope again with another budget.
+        if !matches!(result, Err(Error { fault: Fault::Budget, .. })) {
+            let outcome = Outcome { result: result.clone(), last_false: self.last_false };
+            self.scope.outcomes().keep(argument, outcome);
+        }
         result
     }
 

@@ -1,13 +1,19 @@
 //! Operators and functions with one operand, and their costs.
 
+use quorate_crypto::hash::sha256;
+
 use crate::time::{self, DAY, Date, HOUR, MINUTE, SECOND};
 use crate::value::INT_END;
-use crate::{Budget, Decimal, Fault, Type, Value};
+use crate::{Budget, Decimal, Fault, Type, Value, sum};
 
 /// The units for making a text of a value, and for the calendar.
 const FORMATTING: u64 = 16;
 /// The units for making a text of a double. It takes up to 17 attempts, some with long arithmetic.
 const FORMATTING_DOUBLE: u64 = 256;
+/// The units for a hash: its last block, and its text.
+const HASH: u64 = 32;
+/// The units for hashing 16 bytes, on a processor without instructions for it.
+const HASHED_SIZE: u64 = 4;
 const MILLISECOND: i128 = SECOND / 1000;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -18,6 +24,10 @@ pub(crate) enum Function {
     Type,
     Dyn,
     Decimal,
+    Sha256,
+    Sum,
+    /// The evaluator answers it, because it needs the scope.
+    IsMember,
     Convert(Type),
     /// A part of a timestamp in UTC, or a duration in such a unit.
     Part(Part),
@@ -37,13 +47,16 @@ pub(crate) enum Part {
     Milliseconds,
 }
 
-const NAMES: [(&str, Function); 22] = [
+const NAMES: [(&str, Function); 25] = [
     ("!", Function::Not),
     ("-", Function::Negate),
     ("size", Function::Size),
     ("type", Function::Type),
     ("dyn", Function::Dyn),
     ("decimal", Function::Decimal),
+    ("sha256", Function::Sha256),
+    ("sum", Function::Sum),
+    ("isMember", Function::IsMember),
     ("bool", Function::Convert(Type::Bool)),
     ("int", Function::Convert(Type::Int)),
     ("double", Function::Convert(Type::Double)),
@@ -65,7 +78,7 @@ const NAMES: [(&str, Function); 22] = [
 impl Function {
     pub(crate) fn named(name: &str, is_method: bool) -> Option<Self> {
         let (_, function) = NAMES.into_iter().find(|(known, _)| *known == name)?;
-        (function == Self::Size || matches!(function, Self::Part(_)) == is_method)
+        (function == Self::Size || matches!(function, Self::Part(_) | Self::Sum) == is_method)
             .then_some(function)
     }
 
@@ -85,6 +98,7 @@ impl Function {
             (Self::Convert(Type::String), Value::Double(_)) => FORMATTING_DOUBLE,
             (Self::Convert(Type::String) | Self::Part(_) | Self::Decimal, _) => FORMATTING,
             (Self::Size, Value::String(_)) => value.size(),
+            (Self::Sha256, Value::String(_) | Value::Bytes(_)) => HASH + HASHED_SIZE * value.size(),
             _ => 0,
         }
     }
@@ -108,6 +122,9 @@ impl Function {
             (Self::Size, Value::Bytes(bytes)) => count(bytes.len()),
             (Self::Size, Value::List(list)) => count(list.items.len()),
             (Self::Size, Value::Map(map)) => count(map.items.len()),
+            (Self::Sha256, Value::String(text)) => Some(Ok(hash(text.as_bytes()))),
+            (Self::Sha256, Value::Bytes(bytes)) => Some(Ok(hash(bytes))),
+            (Self::Sum, Value::List(_)) => Some(sum::of(value, budget)),
             (Self::Type, _) => Some(Ok(Value::Type(value.kind()))),
             (Self::Convert(kind), _) => convert(value, kind),
             (Self::Part(part), _) => part.of(value).map(|part| Ok(Value::Int(part as i64))),
@@ -140,6 +157,11 @@ impl Part {
             _ => return None,
         })
     }
+}
+
+/// SHA-256 in lower-case hexadecimal digits.
+fn hash(bytes: &[u8]) -> Value {
+    sha256(bytes).to_string().as_str().into()
 }
 
 /// `None` if CEL has no such conversion.

@@ -36,10 +36,12 @@ mod functions;
 mod json;
 mod lexer;
 pub mod limits;
+mod once;
 mod operators;
 mod parser;
 mod scope;
 mod spelling;
+mod sum;
 mod syntax;
 #[cfg(test)]
 mod tests;
@@ -61,6 +63,7 @@ pub enum Edition {
     /// It keeps all digits of a stored number, and adds `decimal`, `text`, `changesOnly`, `detached` and `erased`.
     Exact,
     /// It calls a field unchanged only if indexes and clients do, and reads no new number that is too long for a client.
+    /// It adds `sha256`, `sum`, `split`, `cel.bind`, `once`, `after` and `isMember`.
     Strict,
 }
 

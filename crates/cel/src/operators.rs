@@ -5,7 +5,9 @@ use std::cmp::Ordering;
 use crate::{Budget, Edition, Fault, Type, Value, spelling, time};
 
 /// The units for decimal arithmetic, beside those for its operands. A quotient takes 20 divisions of 128 bits.
-const DECIMAL_ARITHMETIC: u64 = 32;
+pub(crate) const DECIMAL_ARITHMETIC: u64 = 32;
+/// The units for each part that `split` makes.
+const PART: u64 = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Operator {
@@ -25,8 +27,10 @@ pub(crate) enum Operator {
     Contains,
     StartsWith,
     EndsWith,
-    /// The evaluator answers it, because it needs the scope.
+    Split,
+    /// The evaluator answers it and [`Self::After`], because they need the scope.
     Get,
+    After,
 }
 
 impl Operator {
@@ -63,15 +67,17 @@ impl Operator {
             Self::Contains => "contains",
             Self::StartsWith => "startsWith",
             Self::EndsWith => "endsWith",
+            Self::Split => "split",
             Self::Get => "get",
+            Self::After => "after",
         }
     }
 
     pub(crate) fn named(name: &str, is_method: bool) -> Option<Self> {
         let all: &[Self] = if is_method {
-            &[Self::Contains, Self::StartsWith, Self::EndsWith]
+            &[Self::Contains, Self::StartsWith, Self::EndsWith, Self::Split]
         } else {
-            &[Self::Get]
+            &[Self::Get, Self::After]
         };
         all.iter().copied().find(|operator| operator.name() == name)
     }
@@ -90,7 +96,7 @@ impl Operator {
             Self::Index => right.size(),
             Self::Add => left.size() + right.size(),
             // A search can look at each byte twice, and one by one.
-            Self::Contains => 2 * (left.size() + right.size()),
+            Self::Contains | Self::Split => 2 * (left.size() + right.size()),
             _ if [left, right].iter().any(|it| matches!(it, Value::Decimal(_))) => {
                 left.size().min(right.size()) + 4
             }
@@ -166,6 +172,7 @@ impl Operator {
             (Self::Contains, String(text), String(part)) => Ok(Bool(text.contains(&**part))),
             (Self::StartsWith, String(text), String(part)) => Ok(Bool(text.starts_with(&**part))),
             (Self::EndsWith, String(text), String(part)) => Ok(Bool(text.ends_with(&**part))),
+            (Self::Split, String(text), String(separator)) => split(text, separator, budget),
             (Self::Add | Self::Subtract | Self::Multiply | Self::Divide, ..)
                 if edition.is_exact() =>
             {
@@ -176,4 +183,11 @@ impl Operator {
             _ => Err(types()),
         }
     }
+}
+
+/// As in CEL's extension for strings, an empty separator gives the characters.
+fn split(text: &str, separator: &str, budget: &mut Budget) -> Result<Value, Fault> {
+    let parts = text.split(separator).filter(|part| !(separator.is_empty() && part.is_empty()));
+    let paid = parts.map(|part| budget.charge(PART).map(|()| Value::from(part)));
+    Value::list(paid.collect::<Result<_, _>>()?)
 }

@@ -6,7 +6,7 @@ use crate::limits::{MAX_HEIGHT, MAX_SOURCE};
 use crate::operators::Operator;
 use crate::scope::{Form, Variable};
 use crate::syntax::{Expr, Macro, Node};
-use crate::{Edition, Error, Fault, Span, Type, Value, changes};
+use crate::{Edition, Error, Fault, Span, Type, Value, changes, once};
 
 type Parsed<T = Expr> = Result<T, Error>;
 
@@ -35,13 +35,16 @@ pub(crate) fn parse(source: &str) -> Parsed {
     if source.len() > MAX_SOURCE {
         return Err(Fault::TooLong.at(Span::default()));
     }
-    // The arguments of an unknown function add no levels, so the first edition takes some expressions that would be too
+    // The arguments of an unknown function add no levels, so an earlier edition takes some expressions that would be too
     // high with the later functions. All editions must take the same ones, because a group keeps its rules.
-    parse_in(Edition::Exact, source).or_else(|_| parse_in(Edition::First, source))
+    let tokens = &lexer::tokens(source)?;
+    parse_in(Edition::Strict, tokens)
+        .or_else(|_| parse_in(Edition::Exact, tokens))
+        .or_else(|_| parse_in(Edition::First, tokens))
 }
 
-fn parse_in(edition: Edition, source: &str) -> Parsed {
-    let tokens = lexer::tokens(source)?;
+/// The tree in which the functions of later editions are unknown.
+pub(crate) fn parse_in(edition: Edition, tokens: &[(Token<'_>, Span)]) -> Parsed {
     let mut parser = Parser { edition, tokens, at: 0, nesting: 0, locals: Vec::new() };
     let root = parser.expr()?;
     match parser.peek() {
@@ -55,10 +58,10 @@ fn parse_in(edition: Edition, source: &str) -> Parsed {
 
 struct Parser<'a> {
     edition: Edition,
-    tokens: Vec<(Token<'a>, Span)>,
+    tokens: &'a [(Token<'a>, Span)],
     at: usize,
     nesting: usize,
-    /// The variables of the enclosing macros.
+    /// The variables of the enclosing macros and calls of `cel.bind`.
     locals: Vec<&'a str>,
 }
 
@@ -277,14 +280,17 @@ impl<'a> Parser<'a> {
 
     fn function(&mut self, name: &str) -> Parsed<Node> {
         let (start, arguments) = (self.span(), self.elements(")", Self::expr)?);
-        match (name, self.edition) {
-            ("has", _) => {}
-            ("text", Edition::Exact) => return Ok(stored(Form::Text, arguments)),
-            ("detached", Edition::Exact) => return Ok(stored(Form::Detached, arguments)),
-            ("erased", Edition::Exact) => return Ok(stored(Form::Erased, arguments)),
-            (changes::NAME, Edition::Exact) => return Ok(changes_only(arguments, start)),
-            ("decimal", Edition::First) => return Ok(call(name, false, Vec::new())),
-            _ => return Ok(call(name, false, arguments)),
+        let is_exact = self.edition.is_exact();
+        match name {
+            "has" => {}
+            "text" if is_exact => return Ok(stored(Form::Text, arguments)),
+            "detached" if is_exact => return Ok(stored(Form::Detached, arguments)),
+            "erased" if is_exact => return Ok(stored(Form::Erased, arguments)),
+            changes::NAME if is_exact => return Ok(changes_only(arguments, start)),
+            "once" if self.edition.is_strict() => {
+                return Ok(once::call(arguments, self.locals.len()));
+            }
+            _ => return Ok(call(self.edition, name, false, arguments)),
         }
         match <[Expr; 1]>::try_from(arguments) {
             Ok([Expr { node: Node::Field(map, field), .. }]) => Ok(Node::Has(map, field)),
@@ -295,10 +301,40 @@ impl<'a> Parser<'a> {
         }
     }
 
+    /// The arguments of `cel.bind`. It takes the same texts as an unknown method, which it is in earlier editions.
+    fn bind(&mut self) -> Parsed<Node> {
+        let misuse = Node::Unknown(Fault::Syntax(
+            "`cel.bind` takes a name, a value and an expression, as in cel.bind(x, new.count, x > 0)",
+        ));
+        let local = match self.tokens[self.at..] {
+            [(Token::Name(name), _), (Token::Mark(","), _), ..]
+                if !LITERALS.contains(&name) && !RESERVED.contains(&name) =>
+            {
+                name
+            }
+            _ => return self.elements(")", Self::expr).map(|_| misuse),
+        };
+        self.at += 2;
+        let mut parts = vec![self.expr()?];
+        self.locals.push(local);
+        while self.take(",") {
+            parts.push(self.expr()?);
+        }
+        self.locals.pop();
+        self.expect(")", "`)` must come here")?;
+        Ok(parts.try_into().map_or(misuse, Node::Bind))
+    }
+
     fn method(&mut self, target: Expr, name: &str) -> Parsed<Node> {
+        let is_of_cel =
+            matches!(&target.node, Node::Unknown(Fault::UnknownName(it)) if &**it == "cel");
+        if is_of_cel && name == "bind" && self.edition.is_strict() {
+            return self.bind();
+        }
         let Some(kind) = Macro::ALL.into_iter().find(|kind| kind.name() == name) else {
             let arguments = self.elements(")", Self::expr)?;
-            return Ok(call(name, true, [target].into_iter().chain(arguments).collect()));
+            let arguments = [target].into_iter().chain(arguments).collect();
+            return Ok(call(self.edition, name, true, arguments));
         };
         const FORM: &str = "a macro takes a name and an expression, as in list.all(x, x > 0)";
         let local = self.name()?;
@@ -330,14 +366,15 @@ fn stored(form: Form, arguments: Vec<Expr>) -> Node {
             [
                 only @ Expr {
                     node:
-                        Node::Variable(Variable::Old | Variable::New) | Node::Binary(Operator::Get, _),
+                        Node::Variable(Variable::Old | Variable::New)
+                        | Node::Binary(Operator::Get | Operator::After, _),
                     ..
                 },
             ],
         ) => Node::Stored(form, Box::new(only)),
         _ => Node::Unknown(Fault::Syntax(match form {
-            Form::Text => "`text` takes a whole value: old, new or get(map, key)",
-            _ => "`detached` and `erased` take a whole value: old, new or get(map, key)",
+            Form::Text => "`text` takes a whole value: old, new, or a call of get or after",
+            _ => "`detached` and `erased` take a whole value: old, new, or a call of get or after",
         })),
     }
 }
@@ -354,7 +391,7 @@ fn changes_only(mut arguments: Vec<Expr>, start: Span) -> Node {
 }
 
 /// The target of a method is its first argument.
-fn call(name: &str, is_method: bool, arguments: Vec<Expr>) -> Node {
+fn call(edition: Edition, name: &str, is_method: bool, arguments: Vec<Expr>) -> Node {
     let node = match <[Expr; 1]>::try_from(arguments) {
         Ok([only]) => {
             Function::named(name, is_method).map(|function| Node::Call(function, Box::new(only)))
@@ -362,5 +399,6 @@ fn call(name: &str, is_method: bool, arguments: Vec<Expr>) -> Node {
         Err(arguments) => (Operator::named(name, is_method).zip(arguments.try_into().ok()))
             .map(|(operator, both)| Node::Binary(operator, both)),
     };
-    node.unwrap_or_else(|| Node::Unknown(Fault::UnknownFunction(name.into())))
+    node.filter(|node| node.require(edition).is_ok())
+        .unwrap_or_else(|| Node::Unknown(Fault::UnknownFunction(name.into())))
 }

@@ -5,11 +5,18 @@ use std::cell::{Cell, LazyCell};
 
 use smallvec::SmallVec;
 
+use crate::functions::Function;
+use crate::once::Outcomes;
+use crate::operators::Operator;
 use crate::spelling::{Origin, Place, Side};
 use crate::{Budget, Edition, Fault, Value, budget, json};
 
 /// The units for a call of `get`, beside those for its value. The store searches a map and decrypts.
 const GET: u64 = 100;
+/// The units for the binary search of `after` among the transaction's writes.
+const AFTER: u64 = 4;
+/// The units for a call of `isMember`. The store checks the name, and reads about five rows.
+const MEMBER: u64 = 5 * GET;
 /// The units for `sender`, and for each element of `writes` beside those for its values.
 const RECORD: u64 = 16;
 
@@ -50,6 +57,14 @@ pub trait Store {
     /// The fields of a map's values that have an index, such as `buyer.id`.
     fn indexed_fields(&self, _map: &str) -> Vec<String> {
         Vec::new()
+    }
+
+    /// Whether a present member that is no application spells its name exactly so.
+    ///
+    /// # Errors
+    /// [`Fault::NoMembers`].
+    fn is_member(&self, _name: &str) -> Result<bool, Fault> {
+        Err(Fault::NoMembers)
     }
 }
 
@@ -192,6 +207,9 @@ pub struct Scope<'a> {
     parts: SmallVec<[[Known; 3]; 1]>,
     sender: Known,
     writes: Known,
+    /// The places of the writes in the order of map and key. The first call of `after` fills it.
+    sorted: Vec<usize>,
+    outcomes: Outcomes,
     has_read_ledger: Cell<bool>,
 }
 
@@ -200,7 +218,15 @@ impl<'a> Scope<'a> {
     #[must_use]
     pub fn new(trx: Transaction<'a>) -> Self {
         let parts = trx.writes.iter().map(|_| [None, None, None]).collect();
-        Self { trx, parts, sender: None, writes: None, has_read_ledger: Cell::new(false) }
+        Self {
+            trx,
+            parts,
+            sender: None,
+            writes: None,
+            sorted: Vec::new(),
+            outcomes: Outcomes::default(),
+            has_read_ledger: Cell::new(false),
+        }
     }
 
     /// Whether a rule has looked at more than `new` and `key` since the last call. If not, it has the same value in
@@ -240,7 +266,7 @@ impl<'a> Scope<'a> {
         self.note(variable);
         match (variable, self.trx.writes.get(place)) {
             (Variable::Time, _) => Ok(Value::Timestamp(self.trx.time_ns.into())),
-            (Variable::Sender, _) => once(&mut self.sender, || {
+            (Variable::Sender, _) => cached(&mut self.sender, || {
                 budget.charge(RECORD)?;
                 let Sender { key, name, role, member } = self.trx.sender;
                 record([("key", key), ("member", member), ("name", name), ("role", role)])
@@ -252,14 +278,14 @@ impl<'a> Scope<'a> {
             (_, None) => Ok(Value::Null),
             (Variable::Old, Some(write)) => {
                 let place = if mutated!(CelOldShared) { 0 } else { place };
-                once(&mut self.parts[place][0], || {
+                cached(&mut self.parts[place][0], || {
                     Entry::of(write, variable).read(Form::Json, &self.trx, budget)
                 })
             }
-            (Variable::New, Some(write)) => once(&mut self.parts[place][1], || {
+            (Variable::New, Some(write)) => cached(&mut self.parts[place][1], || {
                 Entry::of(write, variable).read(Form::Json, &self.trx, budget)
             }),
-            (Variable::Key, Some(write)) => once(&mut self.parts[place][2], || {
+            (Variable::Key, Some(write)) => cached(&mut self.parts[place][2], || {
                 budget.charge(budget::of_bytes(write.key.len())).map(|()| Value::text(write.key))
             }),
         }
@@ -289,26 +315,70 @@ impl<'a> Scope<'a> {
         Value::list(writes.collect::<Result<_, _>>()?)
     }
 
-    pub(crate) fn get(
-        &self,
+    /// `get` or `after`.
+    pub(crate) fn look_up(
+        &mut self,
+        operator: Operator,
         [map, key]: [&Value; 2],
         form: Form,
         budget: &mut Budget,
     ) -> Result<Value, Fault> {
         self.has_read_ledger.set(true);
-        budget.charge(GET + map.size() + key.size())?;
+        let is_after = operator == Operator::After && !mutated!(CelAfterIsBefore);
+        let units = if is_after { AFTER } else { GET };
+        budget.charge(units + map.size() + key.size())?;
         let [map, key] = [map, key].map(Value::plain);
         let (map, key) = match (&*map, &*key) {
             (Value::String(map), Value::String(key)) => (map.as_str(), key.as_bytes()),
             (Value::String(map), Value::Bytes(key)) => (map.as_str(), &key[..]),
-            _ => return Err(Fault::Types("get", map.kind(), Some(key.kind()))),
+            _ => return Err(Fault::Types(operator.name(), map.kind(), Some(key.kind()))),
         };
+        if is_after {
+            match (self.place_of(map, key, budget)?, form) {
+                (Some(place), Form::Json) => return self.read(Variable::New, place, budget),
+                (Some(place), _) => return self.stored((Variable::New, form), place, budget),
+                (None, _) => budget.charge(GET)?,
+            }
+        }
         let stored = self.trx.store.get(map, key)?;
         Entry { map, key, side: Side::Old, value: stored.as_deref() }.read(form, &self.trx, budget)
     }
+
+    /// The place of the transaction's write to this key.
+    fn place_of(
+        &mut self,
+        map: &str,
+        key: &[u8],
+        budget: &mut Budget,
+    ) -> Result<Option<usize>, Fault> {
+        let writes = self.trx.writes;
+        if self.sorted.is_empty() {
+            // The executor's writes are in order already, so this takes one comparison for each.
+            budget.charge(writes.len() as u64)?;
+            self.sorted.extend(0..writes.len());
+            self.sorted.sort_by_key(|&place| (writes[place].map, writes[place].key));
+        }
+        let found = self.sorted.binary_search_by(|&place| {
+            writes[place].map.cmp(map).then_with(|| writes[place].key.cmp(key))
+        });
+        Ok(found.ok().map(|index| self.sorted[index]))
+    }
+
+    pub(crate) fn is_member(&self, name: &Value, budget: &mut Budget) -> Result<Value, Fault> {
+        self.has_read_ledger.set(true);
+        budget.charge(MEMBER)?;
+        let wrong = || Fault::Types(Function::IsMember.name(), name.kind(), None);
+        self.trx.store.is_member(name.as_text().ok_or_else(wrong)?).map(Value::Bool)
+    }
+
+    /// The results of `once`. A key that reuses one depends on the ledger, although it reads nothing itself.
+    pub(crate) fn outcomes(&mut self) -> &mut Outcomes {
+        self.has_read_ledger.set(true);
+        &mut self.outcomes
+    }
 }
 
-fn once(known: &mut Known, read: impl FnOnce() -> Result<Value, Fault>) -> Result<Value, Fault> {
+fn cached(known: &mut Known, read: impl FnOnce() -> Result<Value, Fault>) -> Result<Value, Fault> {
     known.get_or_insert_with(read).clone()
 }
 

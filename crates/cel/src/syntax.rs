@@ -1,5 +1,7 @@
 //! The tree of an expression.
 
+use std::sync::Arc;
+
 use crate::functions::Function;
 use crate::operators::Operator;
 use crate::scope::{Form, Variable};
@@ -18,7 +20,7 @@ pub(crate) enum Node {
     /// Also a list of literals.
     Literal(Value),
     Variable(Variable),
-    /// The variable of an enclosing macro, counted from the outermost.
+    /// The variable of an enclosing macro or `cel.bind`, counted from the outermost.
     Local(usize),
     /// An unknown name.
     Unknown(Fault),
@@ -42,12 +44,16 @@ pub(crate) enum Node {
     Binary(Operator, Box<[Expr; 2]>),
     /// Unary operators, too.
     Call(Function, Box<Expr>),
-    /// `text`, `detached` or `erased` of `old`, `new` or a call of `get`.
+    /// `text`, `detached` or `erased` of `old`, `new` or a call of `get` or `after`.
     Stored(Form, Box<Expr>),
     /// `changesOnly`: the maps before and after, and the list of names.
     Changes(Box<[Expr; 3]>),
     /// The range, and one or two expressions with a further local variable.
     Macro(Macro, Box<Expr>, Vec<Expr>),
+    /// `cel.bind`: a value, and an expression that has it as a further local variable.
+    Bind(Box<[Expr; 2]>),
+    /// `once` of an expression that has the same result for all keys of a transaction.
+    Once(Arc<Expr>),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -90,7 +96,14 @@ impl Expr {
 
 impl Node {
     /// Refuses a function that the edition lacks.
-    pub(crate) const fn require(&self, edition: Edition) -> Result<(), Fault> {
+    #[inline]
+    pub(crate) fn require(&self, edition: Edition) -> Result<(), Fault> {
+        if edition.is_strict() {
+            return Ok(());
+        }
+        if let Some(name) = self.strict_function() {
+            return Err(Fault::StrictFunction(name));
+        }
         Err(Fault::LaterFunction(match (edition, self) {
             (Edition::First, Self::Stored(form, _)) => form.name(),
             (Edition::First, Self::Changes(_)) => changes::NAME,
@@ -99,11 +112,31 @@ impl Node {
         }))
     }
 
+    /// The name of the function, if only the strict edition has it.
+    #[inline]
+    fn strict_function(&self) -> Option<&'static str> {
+        match self {
+            Self::Bind(_) => Some("cel.bind"),
+            Self::Once(_) => Some("once"),
+            Self::Call(function @ (Function::Sha256 | Function::Sum | Function::IsMember), _) => {
+                Some(function.name())
+            }
+            Self::Binary(operator @ (Operator::After | Operator::Split), _) => {
+                Some(operator.name())
+            }
+            Self::Stored(_, stored) if matches!(stored.node, Self::Binary(Operator::After, _)) => {
+                Some(Operator::After.name())
+            }
+            _ => None,
+        }
+    }
+
     pub(crate) const fn reads(&self) -> Option<Read> {
         match self {
             Self::Variable(variable) => Some(Read::Value(*variable)),
             Self::Presence { variable, .. } => Some(Read::Presence(*variable)),
-            Self::Binary(Operator::Get, _) => Some(Read::Store),
+            Self::Binary(Operator::Get | Operator::After, _)
+            | Self::Call(Function::IsMember, _) => Some(Read::Store),
             _ => None,
         }
     }
@@ -111,7 +144,7 @@ impl Node {
     /// The children that it always evaluates, and whose errors are its own.
     pub(crate) fn operands(&self) -> impl Iterator<Item = &Expr> {
         self.children().take(match self {
-            Self::Logic { .. } | Self::Stored(..) => 0,
+            Self::Logic { .. } | Self::Stored(..) | Self::Bind(_) => 0,
             Self::Conditional(_) | Self::Macro(..) => 1,
             _ => usize::MAX,
         })
@@ -130,7 +163,8 @@ impl Node {
             | Self::Call(_, only)
             | Self::Stored(_, only) => (Some(only), &[]),
             Self::Conditional(all) | Self::Changes(all) => (None, &all[..]),
-            Self::Binary(_, all) => (None, &all[..]),
+            Self::Once(only) => (Some(&**only), &[]),
+            Self::Binary(_, all) | Self::Bind(all) => (None, &all[..]),
             Self::Macro(_, range, rest) => (Some(range), rest),
         };
         first.into_iter().chain(rest)

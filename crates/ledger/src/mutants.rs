@@ -392,6 +392,10 @@ mutants! {
         CelRespellingOverlooked,
         /// A rule of revision 2 reads a new number that is too long for the clients.
         CelLongNumberRead,
+        /// All calls of `once` in a transaction share the result of the first.
+        CelOnceShared,
+        /// `after` overlooks the writes of the transaction.
+        CelAfterIsBefore,
     }
     /// Those of the application of rules, and of the writes that rules judge.
     RULES {

@@ -121,14 +121,21 @@ impl Search {
             Node::Macro(kind @ (Macro::All | Macro::Exists), _, bodies)
                 if (*kind == Macro::Exists) == truth =>
             {
-                self.locals.push(expr.span.end);
-                let left = self.assume(&bodies[0], truth, cases);
-                self.locals.pop();
-                left
+                self.assume_within(expr, &bodies[0], truth, cases)
             }
+            Node::Bind(parts) => self.assume_within(expr, &parts[1], truth, cases),
+            Node::Once(argument) => self.assume(argument, truth, cases),
             _ => self.assume_leaf(expr, truth, &cases),
         };
         if left.len() > CASES { vec![Vec::new()] } else { left }
+    }
+
+    /// [`Self::assume`] for a `body` to which `outer` gives a further local variable.
+    fn assume_within(&mut self, outer: &Expr, body: &Expr, truth: bool, cases: Cases) -> Cases {
+        self.locals.push(outer.span.end);
+        let left = self.assume(body, truth, cases);
+        self.locals.pop();
+        left
     }
 
     fn assume_leaf(&mut self, expr: &Expr, truth: bool, cases: &Cases) -> Cases {

@@ -23,7 +23,7 @@ pub(super) fn obstacle(
 ) -> Option<Obstacle> {
     let mut outcomes = |known| {
         let outcomes =
-            Partial { evaluation: Evaluation::new(scope, 0, budget), known }.outcomes(root);
+            Partial { evaluation: &mut Evaluation::new(scope, 0, budget), known }.outcomes(root);
         Some(outcomes).filter(|outcomes| !outcomes.can[1])
     };
     if let Some(Outcomes { error, false_at, .. }) = outcomes(Variable::New) {
@@ -54,12 +54,12 @@ impl Outcomes {
 }
 
 /// An evaluation that knows the key, one of `old` and `new`, and that the write deletes nothing.
-struct Partial<'a, 'trx> {
-    evaluation: Evaluation<'a, 'trx>,
+struct Partial<'run, 'a, 'trx> {
+    evaluation: &'run mut Evaluation<'a, 'trx>,
     known: Variable,
 }
 
-impl Partial<'_, '_> {
+impl Partial<'_, '_, '_> {
     fn is_known(&self, expr: &Expr) -> bool {
         !expr.any(&|node| match node.reads() {
             None | Some(Read::Presence(Variable::New)) => false,
@@ -96,6 +96,12 @@ impl Partial<'_, '_> {
                 let Outcomes { can, error, .. } = self.outcomes(operand);
                 let false_at = (!can[0]).then(|| Fault::False.at(expr.span));
                 Outcomes { can: [can[1], can[0]], error, false_at }
+            }
+            Node::Bind(parts) if self.is_known(&parts[0]) => {
+                let known = self.known;
+                self.evaluation.with_bound(&parts[0], |evaluation| {
+                    Partial { evaluation, known }.outcomes(&parts[1])
+                })
             }
             _ if self.is_known(expr) => self.evaluation.truth(expr).map_or_else(failed, |truth| {
                 let false_at = (!truth).then(|| Fault::False.at(expr.span));

@@ -111,12 +111,17 @@ impl Explanation<'_> {
                     run.with(element, |run| self.blame(run, &bodies[0]));
                 }
             }
+            Node::Bind(parts) => run.with_bound(&parts[0], |run| self.blame(run, &parts[1])),
+            Node::Once(argument) => self.blame(run, argument),
             _ => self.describe(run, expr),
         }
     }
 
     /// Names the values from which an expression has its result, or its error.
     fn describe(&mut self, run: &mut Evaluation<'_, '_>, expr: &Expr) {
+        if let Node::Bind(parts) = &expr.node {
+            return run.with_bound(&parts[0], |run| self.describe(run, &parts[1]));
+        }
         if let Some(failed) = expr.node.operands().find(|operand| run.eval(operand).is_err()) {
             return self.describe(run, failed);
         }
@@ -125,7 +130,7 @@ impl Explanation<'_> {
             (_, Err(error)) if error != *self.refusal => {
                 format!("{} fails: {error}", self.part(expr))
             }
-            (Node::Call(Function::Not, _) | Node::Logic { .. }, Ok(_)) => {
+            (Node::Call(Function::Not, _) | Node::Logic { .. } | Node::Once(_), Ok(_)) => {
                 return expr.node.children().for_each(|child| self.describe(run, child));
             }
             (Node::Presence { variable, is_present }, Ok(Value::Bool(truth))) => {
@@ -156,7 +161,9 @@ impl Explanation<'_> {
             (Node::Macro(Macro::Exists, range, _), Ok(Value::Bool(false))) => {
                 format!("no element of {} fits", self.part(range))
             }
-            (Node::Field(..) | Node::Variable(_), Ok(_)) => return self.show(run, expr),
+            (Node::Field(..) | Node::Variable(_) | Node::Local(_), Ok(_)) => {
+                return self.show(run, expr);
+            }
             _ => return expr.node.operands().for_each(|operand| self.show(run, operand)),
         };
         self.say(expr.span, text);

@@ -54,6 +54,7 @@ impl TwoSenders<'_, '_, '_> {
         }
         match &expr.node {
             Node::Logic { operands, .. } => operands.iter().any(|it| self.may_favour(it)),
+            Node::Once(argument) => self.may_favour(argument),
             Node::Conditional(parts) => {
                 let [condition, then, otherwise] = &**parts;
                 let taken = self.holds(condition, Who::Signer);
@@ -87,7 +88,7 @@ impl TwoSenders<'_, '_, '_> {
 
     /// Whether the expression has one truth value for both senders, in every state.
     fn has_same_truth(&mut self, expr: &Expr) -> bool {
-        // The variable of a macro has no value outside the macro.
+        // A local variable has no value outside the macro or the `cel.bind` that names it.
         if expr.any(&|node| matches!(node, Node::Local(_)) || self.depends_on_state(node)) {
             return false;
         }
@@ -165,6 +166,8 @@ mod tests {
     fn a_rule_that_treats_both_senders_alike_favours_none() {
         for source in [
             "old == null",
+            "cel.bind(role, sender.role, after('limits', role) > new)",
+            "once(sender.member == 'Bob' || size(writes) == 1) && isMember(key)",
             "get('limits', sender.role) > new",
             "sender.member in ['Alice', 'Bob'] && old == null",
             "sender.member == 'Carol' || old == null",
@@ -174,6 +177,27 @@ mod tests {
             "key == 'other' ? sender.member == 'Alice' : old == null",
         ] {
             assert!(!may_favour_alice(source, true, 10_000), "{source}");
+        }
+    }
+
+    #[test]
+    fn no_function_hides_the_sender() {
+        for source in [
+            "cel.bind(who, sender, who.member == 'Alice')",
+            "cel.bind(who, sender.member, old == null || old.owner == who)",
+            "cel.bind(sender, sender, cel.bind(may, sender.name == 'Alice', may))",
+            "once(sender.member) == old.owner",
+            "once(sender.member == 'Alice' || size(writes) == 1)",
+            "isMember(sender.name)",
+            "sender.member == 'Alice' && isMember('Carol')",
+            "sender.member == 'Alice' || after('locks', key) == null",
+            "sender.member == 'Alice' || text(after('locks', key)) == null",
+            "sha256(sender.member) == old",
+            "sender.name.split('l')[0] == 'A'",
+            "[size(sender.name)].sum() == 5",
+        ] {
+            assert!(Rule::parse(source).expect("a rule").reads_sender(), "{source}");
+            assert!(may_favour_alice(source, true, 10_000), "{source}");
         }
     }
 

@@ -5,6 +5,10 @@ use std::rc::Rc;
 
 use crate::{Type, Value};
 
+/// The size of the largest computed constant that a review follows. With names for values, each level of a rule could
+/// otherwise double a constant.
+const FOLLOWED_SIZE: u64 = 256;
+
 /// A set of types.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Types(u16);
@@ -126,6 +130,11 @@ impl Shape {
 
     pub fn constant(value: Value) -> Self {
         Self::of(value.kind()).with(Detail::Constant(value))
+    }
+
+    /// The result of an operator on constants.
+    pub fn computed(value: Value) -> Self {
+        if value.size() > FOLLOWED_SIZE { Self::of(value.kind()) } else { Self::constant(value) }
     }
 
     pub fn list_of(element: Self) -> Self {

@@ -91,6 +91,15 @@ fn field(map: &Shape, name: &Value) -> Result<Shape, Fault> {
     }
 }
 
+fn sum(list: &Shape) -> Result<Shape, Fault> {
+    let Shape { types, is_spelled, .. } = list.element();
+    if !types.meets(Types::NUMBER) {
+        return Err(Fault::NotSummable(types.usual()));
+    }
+    // The sum of an empty list is an int.
+    Ok(Shape { is_spelled, ..Shape::of((types & Types::NUMBER) | Type::Int.into()) })
+}
+
 impl Inference<'_> {
     fn note_ints(&mut self, expr: &Expr) {
         if let Some((operand, Value::Type(Type::Int))) = typed(&expr.node) {
@@ -125,6 +134,14 @@ impl Inference<'_> {
                 Shape::one_of([self.shape(&parts[1])?, self.shape(&parts[2])?])
             }
             Node::Macro(kind, range, bodies) => self.walk(*kind, range, bodies)?,
+            Node::Bind(parts) => {
+                let bound = self.shape(&parts[0])?;
+                self.locals.push(bound);
+                let shape = self.shape(&parts[1])?;
+                self.locals.pop();
+                shape
+            }
+            Node::Once(argument) => self.shape(argument)?,
             node => {
                 let parts = node.children().map(|child| self.shape(child));
                 let parts: Vec<_> = parts.collect::<Result<_, _>>()?;
@@ -187,12 +204,25 @@ impl Inference<'_> {
                 }
                 Shape::of(Type::Bool)
             }
+            (Node::Call(Function::IsMember, _), [name]) if name.types.has(Type::String) => {
+                self.note_member(name, expr.span);
+                Shape::of(Type::Bool)
+            }
+            (Node::Call(Function::Sum, _), [list]) if list.types.has(Type::List) => sum(list)?,
             (Node::Call(function, _), [operand]) => Self::call(*function, operand)?,
             (Node::Binary(operator, _), [left, right]) => {
                 self.binary(*operator, [left, right], expr.span)?
             }
             _ => Shape::of(Type::Bool),
         })
+    }
+
+    fn note_member(&mut self, name: &Shape, span: Span) {
+        self.review.asks_for_member.get_or_insert(span);
+        if let Some(Value::String(text)) = name.value() {
+            let text = text.to_string();
+            self.review.mentions.push(Mention { field: "member", text, is_excluded: false, span });
+        }
     }
 
     fn call(function: Function, operand: &Shape) -> Result<Shape, Fault> {
@@ -221,10 +251,13 @@ impl Inference<'_> {
         let (budget, edition) = (&mut Budget::new(u64::MAX), self.edition);
         let wrong = || misfit(operator.name(), left, right);
         match (operator, right.value()) {
-            (Operator::Get, _)
+            (Operator::Get | Operator::After, _)
                 if left.types.has(Type::String) && right.types.meets(Types::TEXT) =>
             {
                 return Ok(Shape::stored());
+            }
+            (Operator::Split, _) if (left.types & right.types).has(Type::String) => {
+                return Ok(Shape::list_of(Shape::of(Type::String)));
             }
             (Operator::Index, Some(name @ Value::String(_))) => return field(left, name),
             (Operator::Index, _) if left.types == Type::List.into() => {
@@ -245,7 +278,7 @@ impl Inference<'_> {
             _ => {}
         }
         if let Some((left, right)) = left.value().zip(right.value()) {
-            return operator.apply(left, right, edition, budget).map(Shape::constant);
+            return operator.apply(left, right, edition, budget).map(Shape::computed);
         }
         let pairs = left
             .types
