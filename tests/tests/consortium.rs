@@ -24,6 +24,7 @@ mod offline;
 mod outsiders;
 mod proofs;
 mod protection;
+mod recipes;
 mod relays;
 mod replacing;
 mod restores;
