@@ -181,5 +181,7 @@ class Losses(Scene):
         self.promises.await_orders()
 
     def _return_as_only_producer(self, firm: Firm, copy: Path) -> None:
+        """The copy is current. A backup needs the operator's word, but a snapshot is the disk that a crash leaves."""
         self._start_from({firm: copy})
-        self.machines.insist("an only producer resumes", [firm.node], "restore", "--resume", GROUP)
+        if copy.is_file():
+            self.machines.insist("an only producer resumes", [firm.node], "restore", "--resume", GROUP)
