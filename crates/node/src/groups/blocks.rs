@@ -23,6 +23,7 @@ mod recent;
 mod seed_anchor;
 mod seen;
 mod signing;
+mod spacing;
 mod telling;
 mod waiters;
 mod worker;
@@ -30,6 +31,7 @@ mod writes;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use quorate_client::answers::own::LeaderTerm;
@@ -340,9 +342,19 @@ impl Group {
         self.ask(|answer| self.signer.submit(draft, twin, answer), |reply| reply.trx_id()).await
     }
 
+    /// Whether the pool takes further writes of this node's member.
+    pub(crate) fn has_room(&self) -> bool {
+        self.port.check_room().is_ok()
+    }
+
+    /// How long small work waits for more of its kind. `None` unless the group is busy.
+    pub(crate) fn spacing(&self) -> Option<Duration> {
+        self.port.spacing.lock().current()
+    }
+
     /// Checks and orders a trx that a light client has signed.
     pub async fn order_signed(&self, trx: Trx) -> Result<TrxId, AskError> {
-        if self.port.check_room().is_err() {
+        if !self.has_room() {
             // The replica refuses new content before it checks the signature.
             return self.order(Command::SubmitSigned(trx.into())).await;
         }

@@ -91,7 +91,7 @@ pub async fn call(
                 // The box keeps this large future out of each read.
                 let answer =
                     Box::pin(write(group, caller, (&ops, may_share), key, until, permit)).await;
-                if !waits_for_room(answer.as_ref().err(), until).await {
+                if !waits_for_room(group, answer.as_ref().err(), until).await {
                     return answer;
                 }
             }
@@ -99,17 +99,26 @@ pub async fn call(
     }
 }
 
-/// Waits as long as a full pool has asked, if that has refused a caller who waits for its block and has the time.
-async fn waits_for_room(error: Option<&Error>, (wait, deadline): (Wait, Instant)) -> bool {
+/// Waits until a full pool has room, if it has refused a caller who waits for its block and has the time.
+async fn waits_for_room(
+    group: &Group,
+    error: Option<&Error>,
+    (wait, deadline): (Wait, Instant),
+) -> bool {
     let Some(Error::Group(AskError::Command(CommandError::PoolFull { retry_ms }))) = error else {
         return false;
     };
     let again = Instant::now() + Duration::from_millis(*retry_ms).max(SHORTEST_WAIT_FOR_ROOM);
-    let waits = wait != Wait::Response && again < deadline;
-    if waits {
-        tokio::time::sleep_until(again).await;
+    if wait == Wait::Response || again >= deadline {
+        return false;
     }
-    waits
+    // The pool's time is an estimate from the last blocks, and the next block can end the backlog much sooner.
+    loop {
+        tokio::time::sleep_until(again.min(Instant::now() + SHORTEST_WAIT_FOR_ROOM)).await;
+        if group.has_room() || Instant::now() >= again {
+            return true;
+        }
+    }
 }
 
 /// Waits until this node's state is as recent as a caller asks for.

@@ -27,6 +27,7 @@ use super::published::Published;
 use super::pulse::Pulse;
 use super::recent::Recent;
 use super::seen::Remembered;
+use super::spacing::Spacing;
 use super::{BlockWorker, Message, Permissions, UnreachedAnchor, door, waiters, writes};
 use crate::clock::now_ms;
 use crate::groups::{AtOnce, Class, Host, QueueLimits, Sightings};
@@ -66,6 +67,7 @@ pub struct Port {
     pub(super) keeps_trxs: AtomicBool,
     /// Until this time, in milliseconds since the Unix epoch, posts are refused before they are signed.
     pub(super) full_until: AtomicU64,
+    pub(super) spacing: Mutex<Spacing>,
     recent: Arc<Recent>,
     /// The last [`MAX_EPOCHS`] epochs that were decided here, oldest first.
     pub(super) epochs: Mutex<VecDeque<Decided>>,
@@ -100,6 +102,7 @@ impl Port {
             behind: AtomicU64::new(NOT_BEHIND),
             keeps_trxs: AtomicBool::new(false),
             full_until: AtomicU64::new(0),
+            spacing: Mutex::default(),
             recent,
             epochs: Mutex::default(),
             leaders: Mutex::default(),

@@ -4,22 +4,19 @@
 //! lone trx does not wait, and batches grow with the load.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_ledger::encoding::ids::TrxId;
 use quorate_replica::blocks::api::{Command, CommandError};
 use quorate_replica::blocks::author::{Author, Draft};
 use quorate_replica::executor::CheckedTrx;
-use quorate_replica::limits::{BUSY_POOL, GOSSIP_PAUSE_MS};
 use tokio::time::{Instant, sleep_until};
 
-use super::{CommandAnswer, LIMITS, Port};
+use super::{CommandAnswer, LIMITS, Port, spacing};
 use crate::groups::Busy;
 
-/// Shortest time from one batch to the next while many trxs wait for blocks. Each batch costs a sync, a
-/// signature, and its check at every producer. An earlier batch would only wait for the end of the gossip's pause.
-pub(super) const SPACING: Duration = Duration::from_millis(GOSSIP_PAUSE_MS);
+/// So many trxs share the fixed costs of a batch well enough, and the next batch needs only the shortest spacing.
+const WELL_SHARED: usize = 32;
 
 /// The command for a trx that must stay out if the group has its `twin`.
 pub(super) fn submission(trx: CheckedTrx, twin: Option<TrxId>) -> Command {
@@ -77,7 +74,8 @@ impl BatchSigner {
 
     async fn run(self: Arc<Self>) {
         while let Some((drafts, requests)) = self.take() {
-            let (began, several) = (Instant::now(), drafts.len() > 1);
+            let began = Instant::now();
+            let count = drafts.len();
             let trxs = self.author.sign_together(drafts).into_iter();
             let mut commands = trxs
                 .zip(requests)
@@ -88,9 +86,11 @@ impl BatchSigner {
                 }
             }
             // The host runs a read after the turn that has taken the commands.
-            let pool = self.port.host.read(|worker| worker.live.load().status.pool).await;
-            if several && pool.is_ok_and(|pool| pool >= BUSY_POOL) {
-                sleep_until(began + SPACING).await;
+            let spacing = self.port.host.read(|worker| worker.port.spacing.lock().current()).await;
+            match (spacing, count) {
+                (Ok(Some(spacing)), 2..WELL_SHARED) => sleep_until(began + spacing).await,
+                (Ok(Some(_)), WELL_SHARED..) => sleep_until(began + spacing::SHORTEST).await,
+                _ => {}
             }
         }
     }

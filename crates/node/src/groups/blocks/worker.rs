@@ -1,7 +1,7 @@
 //! The thread of a `poa` or `bft` group: it gives the driver its turns, and dispatches the outputs.
 
 use std::sync::{Arc, atomic};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use quorate_client::answers::own::LeaderTerm;
@@ -20,6 +20,7 @@ use super::published::OwnedHead;
 use super::seen::SeenWriter;
 use super::telling::Untold;
 use super::{CommandAnswer, Committed, GroupDriver, Lag, Live, Message, Port, limit};
+use crate::clock::now_ms;
 use crate::dropped::Drops;
 use crate::groups::{Callers, NextTurn, Timer, Worker, link_loads, log_stall, send, waiting};
 use crate::memory::Share;
@@ -186,6 +187,14 @@ impl BlockWorker {
         let full_until =
             backlog.map_or(0, |retry_ms| self.timer.env.now.0.saturating_add(retry_ms));
         self.port.full_until.store(full_until, atomic::Ordering::Relaxed);
+        // Without a leader, blocks follow an interval, so a long turn does not mean that processors are short.
+        let took_ms =
+            status.leadership.map_or(0, |_| now_ms().saturating_sub(self.timer.env.now.0));
+        self.port.spacing.lock().note_turn(
+            Duration::from_millis(took_ms),
+            status.head,
+            status.pool,
+        );
         let before = self.live.load();
         if before.status == status && before.stalled == stalled {
             return;

@@ -88,7 +88,7 @@ impl Writes<'_> {
             let answers = self.attempt(key).await?;
             // A full pool refuses all lines or none.
             let error = answers.first().and_then(|answer| answer.as_ref().err());
-            if !waits_for_room(error, (self.wait, self.deadline)).await {
+            if !waits_for_room(self.group, error, (self.wait, self.deadline)).await {
                 return Some(answers);
             }
         }

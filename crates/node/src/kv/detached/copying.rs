@@ -47,12 +47,20 @@ impl Copier {
     pub fn enqueue(self, blobs: Vec<(Blob, u64)>) -> oneshot::Receiver<Result<()>> {
         let (answer, answered) = oneshot::channel();
         let upload = SmallUpload { readers: self.readers.clone(), blobs, answer };
-        self.group.detached.traffic.waiting.lock().push(upload);
-        tokio::spawn(self.run_batch());
+        let mut waiting = self.group.detached.traffic.waiting.lock();
+        let is_first = waiting.iter().all(|other| other.readers != self.readers);
+        waiting.push(upload);
+        drop(waiting);
+        if is_first {
+            tokio::spawn(self.run_batch());
+        }
         answered
     }
 
     async fn run_batch(self) {
+        if let Some(spacing) = self.group.spacing() {
+            tokio::time::sleep(spacing).await;
+        }
         let traffic = &self.group.detached.traffic;
         let _permit = traffic.batches.of(self.readers.clone()).acquire_owned().await;
         let mut batch =

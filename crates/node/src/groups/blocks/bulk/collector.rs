@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout_at};
 use super::{PostError, is_small};
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
-use crate::groups::blocks::signing::SPACING;
+use crate::groups::blocks::spacing;
 use crate::groups::blocks::waiters::Awaited;
 use crate::limits::MAX_COLLECTED_BYTES;
 
@@ -116,11 +116,11 @@ impl Group {
         let last_wave = collector.last_wave.swap(0, Relaxed);
         let mut returning =
             if is_busy() || last_wave >= *GATHERED_ITEMS.start() { last_wave } else { 0 };
-        collector.gather(returning, Instant::now() + SPACING).await;
+        collector.gather(returning, Instant::now() + spacing::SHORTEST).await;
         while let Some(requests) = collector.take() {
             returning = returning.saturating_sub(requests.len());
             collector.last_wave.fetch_add(requests.len(), Relaxed);
-            let next = Instant::now() + SPACING;
+            let next = Instant::now() + spacing::SHORTEST;
             let (mut all, mut callers, began) = (Vec::new(), Vec::new(), requests[0].began);
             for request in requests {
                 callers.push((request.answer, all.len()..all.len() + request.payloads.len()));
