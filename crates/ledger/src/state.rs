@@ -148,7 +148,7 @@ impl Maps for State {
     }
 
     fn version(&self, map: &str, key: &[u8]) -> Option<Version> {
-        self.entry(map, key).filter(|entry| entry.stored().is_some()).map(|entry| entry.version)
+        self.entry(map, key)?.version_of_value()
     }
 
     fn get(&self, map: &str, key: &[u8]) -> Option<Value> {
@@ -534,7 +534,11 @@ impl Maps for StateView<'_> {
     }
 
     fn version(&self, map: &str, key: &[u8]) -> Option<Version> {
-        self.base.version(map, key).filter(|_| self.writes.get(map, key).is_none())
+        let in_base = match self.ahead.and_then(|ahead| ahead.get(map, key)) {
+            Some(found) => found.entry.as_ref()?.version_of_value(),
+            None => self.base.version(map, key),
+        };
+        in_base.filter(|_| self.writes.get(map, key).is_none())
     }
 
     fn get(&self, map: &str, key: &[u8]) -> Option<Value> {

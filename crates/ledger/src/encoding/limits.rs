@@ -288,7 +288,9 @@ pub const MAX_STATE_NOTE: usize = 1024 + 8 * MAX_VIEWS;
 /// when it needs them, so nodes need not agree on these two.
 pub const MAX_AHEAD_KEYS: usize = 16_384;
 /// See [`MAX_AHEAD_KEYS`].
-pub const MAX_AHEAD_VALUE: usize = 1024;
+pub const MAX_AHEAD_VALUE: usize = 8192;
+/// Most bytes of the entries that a node reads before a block. Each key has an equal share.
+pub const MAX_AHEAD_BYTES: usize = 16 << 20;
 
 /// Longest name of an index's field, in bytes.
 pub const MAX_FIELD: usize = 128;

@@ -175,6 +175,11 @@ impl Entry {
         (self.kind != Kind::Tombstone).then_some(&self.held)
     }
 
+    /// Its version, unless it is a tombstone.
+    pub(super) fn version_of_value(&self) -> Option<Version> {
+        self.stored().map(|_| self.version)
+    }
+
     /// [`Self::stored`] without a copy.
     pub(super) fn into_stored(self) -> Option<Value> {
         (self.kind != Kind::Tombstone).then_some(self.held)
