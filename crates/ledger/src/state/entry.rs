@@ -331,11 +331,9 @@ impl Discloser {
     pub fn show(&self, map: &str, key: &[u8], entry: &Entry) -> ShownEntry {
         let disclosed = match entry.kind {
             Kind::Sealed => {
-                let group = held_generation(&entry.held).and_then(|it| self.keys.key(it));
-                let own = |group: &SymmetricKey| {
-                    value_key(&MacKey::new(&group.0), &key_hash(map, key), &entry.salt).0.to_vec()
-                };
-                group.map(own).unwrap_or_default()
+                let group = held_generation(&entry.held).and_then(|it| self.keys.deriving(it));
+                let own = group.map(|group| value_key(&group, &key_hash(map, key), &entry.salt));
+                own.map(|own| own.0.to_vec()).unwrap_or_default()
             }
             Kind::ForReaders => {
                 let file_key = |own| sealed::file_key(own, map, key, &entry.held);
