@@ -77,7 +77,7 @@ pub type MapName = CompactString;
 /// What is written to a map: a value put, or `None` for a delete.
 pub(crate) type Rows = SmallMap<Key, Option<Value>>;
 
-/// Named maps. Cloning takes as long as there are maps, not entries.
+/// Named maps. Cloning takes constant time.
 #[derive(Clone, Debug)]
 pub struct State {
     /// The values before format 5.

@@ -99,7 +99,8 @@ impl<T: Row> Table<T> {
 #[derive(Clone, Debug)]
 pub(super) struct Tables<T: Row> {
     section: Section,
-    maps: BTreeMap<MapName, Table<T>>,
+    /// Each proof holds a copy of the state, so copies share the list until one changes.
+    maps: Arc<BTreeMap<MapName, Table<T>>>,
     /// The file's keys of removed rows, with the version that has removed each. A row in memory overrules this.
     removed: OrdMap<Prefixed, u64>,
     memory: u64,
@@ -116,7 +117,7 @@ fn file_key(section: Section, map: &str, key: &[u8]) -> Prefixed {
 
 impl<T: Row> Tables<T> {
     pub(super) fn new(section: Section) -> Self {
-        Self { section, maps: BTreeMap::new(), removed: OrdMap::new(), memory: 0 }
+        Self { section, maps: Arc::default(), removed: OrdMap::new(), memory: 0 }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -189,11 +190,12 @@ impl<T: Row> Tables<T> {
         let is_missed = |table: &Table<T>| !table.is_all_held() && !table.held.contains_key(key);
         let missed = base.is_some() && self.maps.get(map).is_some_and(is_missed);
         let stored = if missed { self.stored(base, map, key) } else { None };
-        let table = match self.maps.get_mut(map) {
+        let maps = Arc::make_mut(&mut self.maps);
+        let table = match maps.get_mut(map) {
             Some(table) => table,
             None => {
                 let empty = Table { held: OrdMap::new(), len: 0, memory: 0 };
-                self.maps.entry(map.into()).or_insert(empty)
+                maps.entry(map.into()).or_insert(empty)
             }
         };
         let added = row.memory(key);
@@ -215,12 +217,13 @@ impl<T: Row> Tables<T> {
     ) -> Option<T> {
         // A removal copies the nodes on its way, also if it finds nothing.
         let before = self.read(base, (map, key), T::clone)?;
-        let table = self.maps.get_mut(map)?;
+        let maps = Arc::make_mut(&mut self.maps);
+        let table = maps.get_mut(map)?;
         let freed = table.held.remove(key).map_or(0, |(row, _)| row.memory(key));
         (table.len, table.memory) = (table.len - 1, table.memory - freed);
         self.memory -= freed;
         if table.len == 0 {
-            self.maps.remove(map);
+            maps.remove(map);
         }
         if let Some(version) = version {
             self.removed.insert(file_key(self.section, map, key), version);
@@ -233,7 +236,7 @@ impl<T: Row> Tables<T> {
         let from = self.maps.range::<str, _>((Bound::Included(SYSTEM), Bound::Unbounded));
         let system = from.take_while(|(map, _)| map.starts_with(SYSTEM));
         let maps = system.map(|(map, table)| (map.clone(), table.clone())).collect();
-        Self { maps, removed: self.removed.clone(), ..*self }
+        Self { maps: Arc::new(maps), removed: self.removed.clone(), ..*self }
     }
 
     /// Gives `put` all changes after version `stored`.
@@ -241,7 +244,7 @@ impl<T: Row> Tables<T> {
         for (key, _) in self.removed.iter().filter(|(_, version)| **version > stored) {
             put(key, None);
         }
-        for (map, table) in &self.maps {
+        for (map, table) in self.maps.iter() {
             for (key, (row, _)) in table.held.iter().filter(|(_, (_, version))| *version > stored) {
                 put(&file_key(self.section, map, key), Some(&row.to_stored()));
             }
@@ -256,7 +259,7 @@ impl<T: Row> Tables<T> {
 
     /// Drops the rows that the file has. System maps stay as long as they fit into `room` bytes together.
     pub(super) fn evict(&mut self, stored: u64, mut room: u64) {
-        for (map, table) in &mut self.maps {
+        for (map, table) in Arc::make_mut(&mut self.maps) {
             if map.starts_with(SYSTEM) && table.memory <= room {
                 room -= table.memory;
                 continue;
@@ -284,7 +287,7 @@ impl<T: Row> Tables<T> {
         let rows = self.range(Some(base), map, &[]);
         let held: OrdMap<T::Key, (T, u64)> =
             rows.map(|(key, row)| (T::Key::from(&key), (row, version))).collect();
-        let Some(table) = self.maps.get_mut(map) else { return };
+        let Some(table) = Arc::make_mut(&mut self.maps).get_mut(map) else { return };
         self.memory -= table.memory;
         table.memory = held.iter().map(|(key, (row, _))| row.memory(key)).sum();
         table.held = held;
@@ -294,7 +297,7 @@ impl<T: Row> Tables<T> {
     /// Writes the name and the number of rows of each map.
     pub(super) fn write_summary(&self, writer: &mut Writer) {
         writer.count(self.maps.len());
-        for (map, table) in &self.maps {
+        for (map, table) in self.maps.iter() {
             writer.bytes(map.as_bytes());
             writer.u64(table.len as u64);
         }
@@ -309,7 +312,8 @@ impl<T: Row> Tables<T> {
         for _ in 0..reader.u32()? {
             let map = read_name(reader)?;
             let len = usize::try_from(reader.u64()?).map_err(|_| CodecError::Invalid("rows"))?;
-            self.maps.insert(map.clone(), Table { held: OrdMap::new(), len, memory: 0 });
+            let table = Table { held: OrdMap::new(), len, memory: 0 };
+            Arc::make_mut(&mut self.maps).insert(map.clone(), table);
             if map.starts_with(SYSTEM) && len <= PRELOADED_ROWS {
                 self.load_map(base, &map, 0);
             }
