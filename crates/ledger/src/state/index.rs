@@ -15,6 +15,7 @@ use std::str::FromStr;
 
 use quorate_crypto::hash::sha256;
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
 pub use self::counting::{Counted, close};
 use super::postings::CountKey;
@@ -76,13 +77,26 @@ impl Field {
     /// The term of a key with this plain value, if it has one.
     #[must_use]
     pub fn term<'a>(&self, key: &'a [u8], value: &'a [u8]) -> Option<Cow<'a, [u8]>> {
-        let Some(name) = self.name() else {
-            return memchr::memchr(b'/', key).map(|end| Cow::Borrowed(&key[..end]));
-        };
-        Some(match json::find(str::from_utf8(value).ok()?, name)? {
-            Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),
-            Cow::Owned(text) => Cow::Owned(text.into_bytes()),
-        })
+        Self::terms(&[self], key, value).pop()?
+    }
+
+    /// The [term](Self::term) for each of several fields, from one scan of the value.
+    pub(crate) fn terms<'a>(
+        fields: &[&Self],
+        key: &'a [u8],
+        value: &'a [u8],
+    ) -> SmallVec<[Option<Cow<'a, [u8]>>; 4]> {
+        let mut found = json::find(value, fields.iter().filter_map(|it| it.name())).into_iter();
+        let terms = fields.iter().map(|field| {
+            if field.name().is_none() {
+                return memchr::memchr(b'/', key).map(|end| Cow::Borrowed(&key[..end]));
+            }
+            Some(match found.next().flatten()? {
+                Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),
+                Cow::Owned(text) => Cow::Owned(text.into_bytes()),
+            })
+        });
+        terms.collect()
     }
 }
 

@@ -9,7 +9,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use super::{COUNTS, CountKey, INDEXES, Index, Indexed, count_of, indexes};
+use super::{COUNTS, CountKey, Field, INDEXES, Index, Indexed, count_of, indexes};
 use crate::encoding::limits::{MAX_BUILD_UNITS, MAX_SWEPT_AT_ONCE};
 use crate::state::postings::Posting;
 use crate::state::write_log::WriteLog;
@@ -37,14 +37,14 @@ impl Counted {
     /// IDX-1, for the indexes of one map.
     fn follow(&mut self, view: &StateView<'_>, of_map: &[(Indexed, Index)]) {
         let map = &of_map[0].0.map;
+        let fields = Vec::from_iter(of_map.iter().map(|(indexed, _)| &indexed.field));
         for (key, new) in view.writes().rows(map) {
             let old = view.compared_in_base(map, key);
-            for (Indexed { field, .. }, index) in
-                of_map.iter().filter(|(_, index)| index.counts(key))
-            {
-                let [old, new] =
-                    [old.as_deref(), new.map(|new| &**new)].map(|it| field.term(key, it?));
-                if old != new {
+            let terms = [old.as_deref(), new.map(|new| &**new)]
+                .map(|value| value.map(|value| Field::terms(&fields, key, value)));
+            for (place, (_, index)) in of_map.iter().enumerate() {
+                let [old, new] = terms.each_ref().map(|terms| terms.as_ref()?[place].as_deref());
+                if old != new && index.counts(key) {
                     old.iter().for_each(|term| self.add(index.count_key(term), key, false));
                     new.iter().for_each(|term| self.add(index.count_key(term), key, true));
                 }

@@ -1,4 +1,4 @@
-//! Finds a field in a JSON text.
+//! Finds fields in a JSON text.
 //!
 //! Executor and verifiers must find the same term in any bytes, or a node could swap an entry that is counted for one
 //! that only a verifier takes. JSON libraries differ in depth, repeated names, surrogates and numbers, so each verifier
@@ -50,7 +50,7 @@ impl<'a> Scanner<'a> {
         self.take(b'"').then_some(())?;
         let start = self.at;
         loop {
-            self.skip(|byte| byte >= b' ' && byte != b'"' && byte != b'\\');
+            self.at += plain_length(&self.text.as_bytes()[self.at..]);
             if self.pass(b"\"") {
                 return Some(&self.text[start..self.at - 1]);
             }
@@ -89,6 +89,21 @@ impl<'a> Scanner<'a> {
     }
 }
 
+/// How many bytes precede the first quote, backslash or control character. It tests eight bytes at once.
+fn plain_length(bytes: &[u8]) -> usize {
+    let each = |byte: u8| u64::from_le_bytes([byte; 8]);
+    // The lowest bit of the result lies in the first byte below the limit.
+    let below = |word: u64, limit: u8| word.wrapping_sub(each(limit)) & !word & each(0x80);
+    let (words, rest) = bytes.as_chunks::<8>();
+    for (index, word) in words.iter().copied().map(u64::from_le_bytes).enumerate() {
+        let ends = below(word, b' ') | below(word ^ each(b'"'), 1) | below(word ^ each(b'\\'), 1);
+        if ends != 0 {
+            return 8 * index + ends.trailing_zeros() as usize / 8;
+        }
+    }
+    8 * words.len() + rest.iter().take_while(|byte| !matches!(byte, 0..b' ' | b'"' | b'\\')).count()
+}
+
 /// The content of a valid string. A surrogate without its other half becomes U+FFFD.
 fn unescaped(text: &str) -> Cow<'_, str> {
     if !text.contains('\\') {
@@ -114,22 +129,55 @@ fn unescaped(text: &str) -> Cow<'_, str> {
     Cow::Owned(String::from_utf16_lossy(&units))
 }
 
-/// The term at a path of names with dots between them. `None` also if the text is no JSON. Of repeated names the last
+/// A field that a scan looks for.
+struct Sought<'a, 'p> {
+    path: SmallVec<[&'p str; 4]>,
+    /// How many of the objects around the present value are on the path.
+    on_path: usize,
+    found: Option<&'a str>,
+}
+
+impl<'a> Sought<'a, '_> {
+    /// Meets a name of an object that lies within so many `outer` objects and lists.
+    fn meet_name(&mut self, outer: usize, name: &str) {
+        self.on_path = self.on_path.min(outer);
+        if self.on_path == outer
+            && self.path.get(outer).is_some_and(|wanted| unescaped(name) == *wanted)
+        {
+            (self.on_path, self.found) = (outer + 1, None);
+        }
+    }
+
+    fn meet_scalar(&mut self, depth: usize, term: Option<&'a str>) {
+        if self.on_path == depth && depth == self.path.len() {
+            self.found = term;
+        }
+    }
+}
+
+/// The term at each path of names with dots between them. A text that is no JSON has none. Of repeated names the last
 /// counts.
-pub(super) fn find<'a>(text: &'a str, path: &str) -> Option<Cow<'a, str>> {
-    let path: SmallVec<[&str; 4]> = path.split('.').collect();
-    let (mut scanner, mut found) = (Scanner { text, at: 0 }, None);
-    // The bytes that close the objects and lists around the present value, and how many of these are on the path.
-    let (mut open, mut on_path) = (SmallVec::<[u8; 16]>::new(), 0);
+pub(super) fn find<'a, 'p>(
+    text: &'a [u8],
+    paths: impl Iterator<Item = &'p str>,
+) -> SmallVec<[Option<Cow<'a, str>>; 4]> {
+    let mut sought: SmallVec<[Sought<'a, 'p>; 4]> = paths
+        .map(|path| Sought { path: path.split('.').collect(), on_path: 0, found: None })
+        .collect();
+    let is_json = !sought.is_empty() && scan(text, &mut sought).is_some();
+    sought.iter().map(|field| field.found.filter(|_| is_json).map(unescaped)).collect()
+}
+
+/// Shows each name and each scalar to all fields. `None` if the text is no JSON.
+fn scan<'a>(text: &'a [u8], sought: &mut [Sought<'a, '_>]) -> Option<()> {
+    let mut scanner = Scanner { text: str::from_utf8(text).ok()?, at: 0 };
+    // The bytes that close the objects and lists around the present value.
+    let mut open = SmallVec::<[u8; 16]>::new();
     loop {
         if open.last() == Some(&b'}') {
-            let (name, outer) = (scanner.string()?, open.len() - 1);
+            let name = scanner.string()?;
             scanner.take(b':').then_some(())?;
-            on_path = on_path.min(outer);
-            if on_path == outer && path.get(outer).is_some_and(|wanted| unescaped(name) == *wanted)
-            {
-                (on_path, found) = (outer + 1, None);
-            }
+            sought.iter_mut().for_each(|field| field.meet_name(open.len() - 1, name));
         }
         let end = [(b'{', b'}'), (b'[', b']')].into_iter().find(|(begin, _)| scanner.take(*begin));
         match end {
@@ -138,15 +186,30 @@ pub(super) fn find<'a>(text: &'a str, path: &str) -> Option<Cow<'a, str>> {
                 open.push(end);
                 continue;
             }
-            None if on_path == open.len() && on_path == path.len() => found = scanner.scalar()?,
-            None => drop(scanner.scalar()?),
+            None => {
+                let term = scanner.scalar()?;
+                sought.iter_mut().for_each(|field| field.meet_scalar(open.len(), term));
+            }
         }
         while open.last().is_some_and(|end| scanner.take(*end)) {
             open.pop();
         }
         if open.is_empty() {
-            return found.filter(|_| scanner.next().is_none()).map(unescaped);
+            return scanner.next().is_none().then_some(());
         }
         scanner.take(b',').then_some(())?;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn words_find_the_end_of_plain_text_where_bytes_do(bytes: Vec<u8>) {
+            let end = bytes.iter().position(|byte| *byte < b' ' || b"\"\\".contains(byte));
+            prop_assert_eq!(super::plain_length(&bytes), end.unwrap_or(bytes.len()));
+        }
     }
 }

@@ -161,3 +161,15 @@ fn the_vectors_of_fields_are_those_that_this_module_makes() {
         [&b"eu/1/2"[..], b"/1", b"eu", b"", b"\xff/"].map(|key| case(Field::PREFIX, key, b"{}"));
     stored_as(&Vec::from_iter(values.chain(keys)), "fields.json");
 }
+
+#[test]
+fn one_scan_finds_the_terms_that_each_field_finds_alone() {
+    let rng = &mut rng(3);
+    let mut fields = Vec::from(FIELDS.map(|name| name.parse::<Field>().unwrap()));
+    fields.insert(2, Field::PREFIX);
+    for (_, text) in std::iter::repeat_with(|| sample(rng)).take(1000) {
+        let alone = Vec::from_iter(fields.iter().map(|field| field.term(b"eu/1", &text)));
+        let together = Field::terms(&Vec::from_iter(&fields), b"eu/1", &text).into_vec();
+        assert_eq!(together, alone);
+    }
+}
