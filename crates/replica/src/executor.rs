@@ -399,6 +399,7 @@ fn assemble(
     candidates.retain(|c| requests.is_first(&c.admitted.payload));
     let candidates = Order::new(ground, position.view, draw).arrange(candidates);
     let mut checked = candidates.iter().map(|candidate| candidate.trx.clone()).collect();
+    let digests = Vec::from_iter(candidates.iter().map(|candidate| candidate.trx.digest));
     let mut trxs = Vec::with_capacity(candidates.len());
     let mut admitted = Vec::with_capacity(candidates.len());
     let mut next_view = None;
@@ -410,7 +411,8 @@ fn assemble(
     if trxs.is_empty() {
         return Planned { timestamp, ..Planned::default() };
     }
-    let executed = execute(ground, position, &trxs, admitted.iter().map(Arc::as_ref));
+    let payloads = admitted.iter().map(Arc::as_ref);
+    let executed = execute::execute_with_digests(ground, position, &trxs, &digests, payloads);
     let Executed { writes, log, results, next_view: chosen, salting, postponed } = executed;
     execute::leave_out(&mut trxs, &postponed);
     execute::leave_out(&mut checked, &postponed);

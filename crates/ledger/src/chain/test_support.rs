@@ -300,7 +300,7 @@ impl GroupFixture {
                 earlier_takeover
             },
         };
-        let salting = Salting::derive(&self.cipher, false, (&self.head.1, NOW), &trxs);
+        let salting = Salting::derive(&self.cipher, false, (&self.head.1, NOW), &trxs, &[]);
         Block::salted(&draft, trxs, results, salting)
     }
 

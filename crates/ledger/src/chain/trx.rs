@@ -160,11 +160,11 @@ impl Trx {
         self.batch_digest().unwrap_or_else(|| sha256(&self.signed_bytes()))
     }
 
-    /// The [digest](Self::digest) of each of many trxs.
-    pub(crate) fn digests(trxs: &[Self]) -> Vec<Digest> {
+    /// The [digest](Self::digest) of each of many trxs. `known` has those that the caller has already, by their indexes.
+    pub(crate) fn digests(trxs: &[Self], known: &[Option<Digest>]) -> Vec<Digest> {
         let mut messages = Messages::with_capacity(trxs.len(), 512);
-        for trx in trxs {
-            match trx.batch_digest() {
+        for (index, trx) in trxs.iter().enumerate() {
+            match known.get(index).copied().flatten().or_else(|| trx.batch_digest()) {
                 Some(digest) => messages.push_digest(digest),
                 None => messages.push(&[&trx.signed_bytes()]),
             }
@@ -174,9 +174,15 @@ impl Trx {
 
     /// The encoding of a single trx without the fields that its sender does not sign.
     fn signed_bytes(&self) -> Vec<u8> {
-        let signed =
-            Self { resend_count: 0, sender_sign: Vec::new(), storage_type: 0, ..self.clone() };
-        signed.encode_to_vec()
+        if self.resend_count != 0 || self.storage_type != 0 {
+            return Self { resend_count: 0, storage_type: 0, ..self.clone() }.signed_bytes();
+        }
+        // The signature is then the last field: a tag of one byte, a length, and the bytes.
+        let (mut bytes, length) = (self.encode_to_vec(), self.sender_sign.len());
+        if length > 0 {
+            bytes.truncate(bytes.len() - (1 + prost::length_delimiter_len(length) + length));
+        }
+        bytes
     }
 
     /// Whether it has a [shared signature](crate::chain::trx::shared_signature), which only blocks of format 4 and later take.
@@ -191,11 +197,16 @@ impl Trx {
         if self.is_envelope() {
             return self.group_id.parse().is_ok_and(|group| check_envelope(self, group).is_ok());
         }
+        self.has_signature_for(&self.digest())
+    }
+
+    /// [`Self::verify_signature`] for a single trx with this digest.
+    fn has_signature_for(&self, digest: &Digest) -> bool {
         if self.shares_signature() {
-            return shared_signature::verify(self);
+            return shared_signature::verify(self, digest);
         }
         self.sender_sign.len() == SIGNATURE
-            && member::verify_sender(&self.sender_pubkey, &self.digest(), &self.sender_sign)
+            && member::verify_sender(&self.sender_pubkey, digest, &self.sender_sign)
     }
 
     /// Checks that a block of this format takes batches if it is one, and its id if it is none.
@@ -311,6 +322,11 @@ pub fn check_in_body(trx: &Trx, block: &BlockHeader) -> Result<TrxId, TrxError> 
 
 /// Checks everything that can be told from the trx alone, cheap things first. It hashes each item of an envelope once.
 pub fn check(trx: &Trx, group: GroupId) -> Result<TrxId, TrxError> {
+    check_and_digest(trx, group).map(|(id, _)| id)
+}
+
+/// As [`check`]. For a single trx it also returns the [digest](Trx::digest), which the secret of its block needs.
+pub fn check_and_digest(trx: &Trx, group: GroupId) -> Result<(TrxId, Option<Digest>), TrxError> {
     if trx.version != VERSION && !trx.is_envelope() {
         return Err(TrxError::Version);
     }
@@ -318,7 +334,7 @@ pub fn check(trx: &Trx, group: GroupId) -> Result<TrxId, TrxError> {
         return Err(TrxError::Group);
     }
     if trx.is_envelope() {
-        return check_envelope(trx, group);
+        return check_envelope(trx, group).map(|id| (id, None));
     }
     let id = trx.id().ok_or(TrxError::Id)?;
     let kind = trx.trx_type().ok_or(TrxError::Type(trx.r#type))?;
@@ -339,10 +355,11 @@ pub fn check(trx: &Trx, group: GroupId) -> Result<TrxId, TrxError> {
     if trx.sender().is_none() {
         return Err(TrxError::Sender);
     }
-    if !trx.verify_signature() {
+    let digest = trx.digest();
+    if !trx.has_signature_for(&digest) {
         return Err(TrxError::Signature);
     }
-    Ok(id)
+    Ok((id, Some(digest)))
 }
 
 /// Whether a signature is this key's, V included, so that it has one spelling.

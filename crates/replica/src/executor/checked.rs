@@ -39,6 +39,8 @@ pub struct DecodedTrx {
     /// The hash of that encoding as a leaf of a block's Merkle tree. That of an envelope covers the items only by
     /// their root, and so names its bytes only after the check.
     pub leaf: Digest,
+    /// Its [digest](Trx::digest), if the check of its signature has left that.
+    pub(super) digest: Option<Digest>,
     /// Its id.
     pub id: TrxId,
     /// Its type.
@@ -92,17 +94,16 @@ impl CheckedTrx {
     ) -> Result<Self, Refusal> {
         let trx: Trx = decode_message("trx", bytes, MAX_TRX).map_err(|_| Refusal::Malformed)?;
         let leaf = leaf(&trx, bytes);
-        if trx.is_envelope() || !known(&leaf) {
-            trx::check(&trx, group)?;
-        }
-        Self::of(trx, bytes.into(), leaf).ok_or(Refusal::Malformed)
+        let is_new = trx.is_envelope() || !known(&leaf);
+        let digest = if is_new { trx::check_and_digest(&trx, group)?.1 } else { None };
+        Self::of(trx, bytes.into(), leaf, digest).ok_or(Refusal::Malformed)
     }
 
     /// Decodes a trx that this node has checked and stored.
     pub(crate) fn stored(bytes: &Arc<[u8]>) -> Option<Self> {
         let trx = decode_message("trx", bytes, MAX_TRX).ok()?;
         let leaf = leaf(&trx, bytes);
-        Self::of(trx, Arc::clone(bytes), leaf)
+        Self::of(trx, Arc::clone(bytes), leaf, None)
     }
 
     /// The [leaf](DecodedTrx::leaf) that these bytes have if they pass the check.
@@ -116,13 +117,14 @@ impl CheckedTrx {
     pub(crate) fn assume(trx: Trx) -> Self {
         let bytes: Arc<[u8]> = trx.encode_to_vec().into();
         let leaf = leaf(&trx, &bytes);
-        Self::of(trx, bytes, leaf).expect("the trx has passed TRX-1")
+        Self::of(trx, bytes, leaf, None).expect("the trx has passed TRX-1")
     }
 
-    fn of(trx: Trx, bytes: Arc<[u8]>, leaf: Digest) -> Option<Self> {
+    fn of(trx: Trx, bytes: Arc<[u8]>, leaf: Digest, digest: Option<Digest>) -> Option<Self> {
         let (id, kind, sender) = (trx.id()?, trx.trx_type()?, trx.sender()?);
         let (items, content, opened) = (trx.item_count(), trx.content(), OnceLock::new());
-        let decoded = DecodedTrx { trx, bytes, leaf, id, kind, items, content, sender, opened };
+        let decoded =
+            DecodedTrx { trx, bytes, leaf, digest, id, kind, items, content, sender, opened };
         Some(Self(Arc::new(decoded)))
     }
 

@@ -123,11 +123,12 @@ impl<'a> Entering<'a> {
         ground: &RuleContext<'a>,
         position: &Position<'_>,
         trxs: &[Trx],
+        digests: &[Option<Digest>],
     ) -> Option<Self> {
         position.view.format.has_entries().then(|| {
             let (keys, private) = (ground.keys, ground.private());
-            let salting =
-                Salting::derive(keys, private, (&position.previous, position.timestamp), trxs);
+            let follows = (&position.previous, position.timestamp);
+            let salting = Salting::derive(keys, private, follows, trxs, digests);
             let recorder = Recorder::new(position.block, &salting.secret, keys, private);
             let converted = (!ground.state.has_entries()).then(|| recorder.convert(ground.state));
             Self { ground: *ground, salting, recorder, converted }

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use prost::Message as _;
+use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::block::Salting;
 use quorate_ledger::chain::group::GenesisDocuments;
 use quorate_ledger::chain::map_write::WriteError;
@@ -61,7 +62,18 @@ pub fn execute<'a>(
     trxs: &[Trx],
     admitted: impl Iterator<Item = &'a Admitted>,
 ) -> Executed {
-    let entering = Entering::begin(ground, position, trxs);
+    execute_with_digests(ground, position, trxs, &[], admitted)
+}
+
+/// [`execute`] for a caller that knows some [digests](Trx::digest), by the indexes of their trxs.
+pub(super) fn execute_with_digests<'a>(
+    ground: &RuleContext<'_>,
+    position: &Position<'_>,
+    trxs: &[Trx],
+    digests: &[Option<Digest>],
+    admitted: impl Iterator<Item = &'a Admitted>,
+) -> Executed {
+    let entering = Entering::begin(ground, position, trxs, digests);
     let admitted = Vec::from_iter(admitted);
     let ahead =
         entering.as_ref().map(|entering| entering.read_ahead(&admitted)).unwrap_or_default();
@@ -112,7 +124,7 @@ pub fn execute<'a>(
     } else {
         let mut kept = trxs.to_vec();
         leave_out(&mut kept, &postponed);
-        Entering::begin(ground, position, &kept)
+        Entering::begin(ground, position, &kept, &[])
     };
     let Some(entering) = entering else {
         return Executed { writes, log, results, next_view, salting: None, postponed };

@@ -91,7 +91,8 @@ pub struct Salting {
 }
 
 impl Salting {
-    /// Derives the secret, and decrypts each single trx for its content.
+    /// Derives the secret, and decrypts each single trx for its content. `digests` has those [digests](Trx::digest) that the
+    /// caller knows, by the indexes of their trxs.
     ///
     /// # Panics
     /// If the key in force is not held.
@@ -101,9 +102,11 @@ impl Salting {
         is_private: bool,
         (previous, timestamp): (&Digest, i64),
         trxs: &[Trx],
+        digests: &[Option<Digest>],
     ) -> Self {
         let group_key = sealing_key(keys);
-        let secret = BlockSecret::derive(group_key, previous, timestamp, Trx::digests(trxs));
+        let secret =
+            BlockSecret::derive(group_key, previous, timestamp, Trx::digests(trxs, digests));
         let salts = secret.for_contents(keys).key();
         let mut contents = Messages::with_capacity(trxs.len(), 256);
         for (place, trx) in with_places(trxs) {

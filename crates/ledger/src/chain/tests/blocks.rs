@@ -61,7 +61,8 @@ fn a_content_is_the_salted_plaintext_except_for_an_age_file() {
     let Salting { secret, contents } = block.salting.clone().unwrap();
     assert_eq!(contents[1], content_hash(&secret.content_salt(1), b"{}"));
     assert_ne!(contents[1], contents[0], "equal posts look different");
-    let private = Salting::derive(&group.cipher, true, (&block.header.previous, NOW), &block.trxs);
+    let private =
+        Salting::derive(&group.cipher, true, (&block.header.previous, NOW), &block.trxs, &[]);
     assert_eq!(private, Salting { secret, contents: vec![Default::default(); 4] });
 }
 

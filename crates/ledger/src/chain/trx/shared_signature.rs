@@ -45,7 +45,7 @@ pub fn sign(key: &MemberKey, trxs: &mut [Trx]) {
             alone.sender_sign = key.sign(&alone.digest()).0.to_vec();
             continue;
         }
-        let tree = MerkleTree::from_leaves(sharing.iter().map(|trx| trx.digest().0));
+        let tree = MerkleTree::from_leaves(Trx::digests(sharing, &[]));
         let count = sharing.len() as u8;
         let signature = key.sign(&digest(&tree.root(), count));
         for (index, trx) in (0..count).zip(sharing) {
@@ -70,8 +70,8 @@ fn root_from(leaf: Digest, index: u8, count: u8, path: &[Digest]) -> Option<Dige
     root
 }
 
-/// Whether the trx is among those under a signature of its sender.
-pub(crate) fn verify(trx: &Trx) -> bool {
+/// Whether the trx, which has this digest, is among those under a signature of its sender.
+pub(crate) fn verify(trx: &Trx, trx_digest: &Digest) -> bool {
     let Some((signature, &[index, count @ 2..=MAX_SIGNED_BATCH, ref path @ ..])) =
         trx.sender_sign.split_at_checked(SIGNATURE)
     else {
@@ -79,7 +79,7 @@ pub(crate) fn verify(trx: &Trx) -> bool {
     };
     let (path, []) = path.as_chunks() else { return false };
     let path: SmallVec<[Digest; LONGEST_PATH]> = path.iter().copied().map(Digest).collect();
-    let leaf = merkle::leaf_hash(&trx.digest().0);
+    let leaf = merkle::leaf_hash(&trx_digest.0);
     let Some(root) = root_from(leaf, index, count, &path) else {
         return false;
     };

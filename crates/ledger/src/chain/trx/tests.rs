@@ -40,6 +40,25 @@ fn a_built_trx_is_accepted() {
 }
 
 #[test]
+fn a_digest_leaves_out_exactly_the_unsigned_fields() {
+    let expected = sha256(&Trx { sender_sign: Vec::new(), ..sample() }.encode_to_vec());
+    for length in [0, 1, SIGNATURE, 127, 128, 259] {
+        for (resend_count, storage_type) in [(0, 0), (1, 0), (0, 1)] {
+            let trx = Trx { sender_sign: vec![9; length], resend_count, storage_type, ..sample() };
+            assert_eq!(trx.digest(), expected);
+        }
+    }
+}
+
+#[test]
+fn a_digest_from_the_check_is_that_of_the_trx() {
+    let trxs = [1, 2, 3].map(|time| signed(|trx| trx.time_stamp = time));
+    let (_, second) = check_and_digest(&trxs[1], group()).unwrap();
+    assert!(second.is_some());
+    assert_eq!(Trx::digests(&trxs, &[None, second]), trxs.each_ref().map(Trx::digest));
+}
+
+#[test]
 fn a_renewed_trx_is_the_same_trx_later() {
     let renewed = renew(&member(2), &sample(), NOW + 5, NOW + 6);
     assert_eq!(checked(&renewed), Ok(TrxId(id(3))));
