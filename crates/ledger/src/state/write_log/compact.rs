@@ -100,7 +100,7 @@ impl BlockWrites {
         for (index, write) in sent.writes.iter().enumerate() {
             by_key.entry((&write.map, &write.key)).or_default().push_back(index);
         }
-        let (mut cuts, mut rest, mut copied, mut searched) = (Vec::new(), Vec::new(), 0, 0);
+        let (mut cuts, mut gaps, mut copied, mut searched) = (Vec::new(), Vec::new(), 0, 0);
         for (map, key, (text, is_sealed)) in self.long_texts() {
             let Some(indexes) = by_key.get_mut(&(map, key)) else { continue };
             let Some(start) = find(&whole, searched, text) else { break };
@@ -111,14 +111,17 @@ impl BlockWrites {
             // Each index is tried once, which bounds the work for a key that many trxs write.
             if let Some(index) = std::iter::from_fn(|| indexes.pop_front()).find(gives_it) {
                 cuts.push((start - copied, index, is_sealed));
-                rest.extend_from_slice(&whole[copied..start]);
+                gaps.push(&whole[copied..start]);
                 copied = searched;
             }
         }
         if cuts.is_empty() {
             return whole.into();
         }
-        let mut writer = Writer::new();
+        gaps.push(&whole[copied..]);
+        let kept: usize = gaps.iter().map(|gap| gap.len()).sum();
+        // The record's head and each cut take nine bytes.
+        let mut writer = Writer::with_capacity(9 * (1 + cuts.len()) + kept);
         writer.u8(WITH_CUTS);
         writer.u32(crc32fast::hash(&whole));
         writer.list(&cuts, |writer, (gap, index, is_sealed)| {
@@ -126,7 +129,8 @@ impl BlockWrites {
             writer.count(*index);
             writer.u8((*is_sealed).into());
         });
-        [&writer.finish(), &rest, &whole[copied..]].concat().into()
+        gaps.into_iter().for_each(|gap| writer.raw(gap));
+        writer.finish().into()
     }
 
     /// The encoding that a record stands for. It calls `sent` only if the record has cuts.
