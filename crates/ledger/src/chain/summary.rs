@@ -1,5 +1,7 @@
 //! The summary of a view: what a verifier of format 5 needs of it, and what headers and anchors name.
 
+use std::cell::RefCell;
+
 use quorate_crypto::hash::{Digest, Hasher};
 
 use crate::chain::header::BlockHeader;
@@ -24,6 +26,20 @@ pub struct Summary {
     pub details: Digest,
 }
 
+thread_local! {
+    /// The view that this thread has summarised last, with its announcement.
+    static LAST_VIEW: RefCell<Option<(View, Digest)>> = const { RefCell::new(None) };
+}
+
+/// [`View::announcement`]. Each proof and each signed head needs that of the same view, and a comparison costs much less
+/// than the hash.
+fn details_of(view: &View) -> Digest {
+    LAST_VIEW.with_borrow_mut(|last| {
+        last.take_if(|(known, _)| *known != *view);
+        last.get_or_insert_with(|| (view.clone(), view.announcement())).1
+    })
+}
+
 impl Summary {
     /// The summary of a view.
     #[must_use]
@@ -34,7 +50,7 @@ impl Summary {
             protocol: view.protocol,
             producers: view.producers.clone(),
             parent: view.parent,
-            details: view.announcement(),
+            details: details_of(view),
         }
     }
 

@@ -8,6 +8,7 @@ use crate::chain::header::HEADER_BYTES;
 use crate::chain::receipt::{Receipt, ReceiptError};
 use crate::chain::result::{Reason, TrxResult};
 use crate::chain::stored;
+use crate::chain::summary::Summary;
 use crate::chain::test_support::{GroupFixture, NOW, member};
 use crate::encoding::codec::{Canonical as _, CodecError};
 use crate::encoding::proto::TrxType;
@@ -118,5 +119,14 @@ proptest! {
         prop_assert!(items.eq((0..).zip(results)));
         prop_assert!(runs.iter().all(|run| run.result == TrxResult::Done || run.first == run.last));
         prop_assert!(runs.windows(2).all(|pair| pair.iter().any(|run| run.result != TrxResult::Done)));
+    }
+}
+
+#[test]
+fn a_summary_has_the_details_of_its_own_view() {
+    let mut view = posts().0.views[0].clone();
+    for nonce in [1, 1, 2, 1] {
+        view.nonce = nonce;
+        assert_eq!(Summary::of(&view).details, view.announcement());
     }
 }
