@@ -1,5 +1,8 @@
 //! Finds the rules that cover a key.
 
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
 use quorate_cel::{Budget, Fault};
 use quorate_ledger::chain::result::Breach;
 use quorate_ledger::governance::Coverage;
@@ -22,15 +25,18 @@ type Row = (Key, Value);
 
 const ALL: &[u8] = b"\x01*";
 
-/// Searches the rules of one state. The keys of a trx come in order and mostly take the same steps, so it remembers
-/// those of the last key. A step costs the same units either way.
+/// A search that remembers so many steps forgets them all.
+const REMEMBERED_STEPS: usize = 256;
+
+/// Searches the rules of one state. Most steps begin in the same few gaps between rows, so it remembers where they have
+/// led. A step costs the same units either way.
 #[derive(Debug)]
 pub(super) struct Search {
     for_all_maps: Option<Value>,
     /// How the rows for the map of the last key begin.
     last_map: Vec<u8>,
     /// Where each step has begun, and the first row from there on.
-    steps: Vec<(Vec<u8>, Option<Row>)>,
+    steps: BTreeMap<Key, Option<Row>>,
 }
 
 /// Most keys have at most two rules.
@@ -38,7 +44,7 @@ pub(super) type Covering = SmallVec<[Stored; 2]>;
 
 impl Search {
     pub(super) fn new(state: &StateView<'_>) -> Self {
-        Self { for_all_maps: state.get(RULES, ALL), last_map: Vec::new(), steps: Vec::new() }
+        Self { for_all_maps: state.get(RULES, ALL), last_map: Vec::new(), steps: BTreeMap::new() }
     }
 
     /// The rules for a key: that for all maps, then those of its map from the shortest prefix to the longest.
@@ -66,10 +72,9 @@ impl Search {
         let name = whole.len() - key.len();
         let mut least = name;
         // A shorter prefix sorts first. So no rule has a prefix of the key between `least` and what the row shares with it.
-        for step in 0.. {
-            let Some(start) = whole.get(..least) else { break };
+        while let Some(start) = whole.get(..least) {
             budget.charge(LOOK)?;
-            let next = self.first_from(state, step, start);
+            let next = self.first_from(state, start);
             let Some((row, value)) = next.filter(|(row, _)| row.starts_with(start)) else { break };
             let shared = row.iter().zip(&whole).take_while(|(one, other)| one == other).count();
             if shared == row.len() {
@@ -81,13 +86,44 @@ impl Search {
         Ok(found)
     }
 
-    fn first_from(&mut self, state: &StateView<'_>, step: usize, start: &[u8]) -> Option<Row> {
-        if let Some((_, row)) = self.steps.get(step).filter(|(known, _)| known == start) {
+    fn first_from(&mut self, state: &StateView<'_>, start: &[u8]) -> Option<Row> {
+        let mut earlier = self.steps.range::<[u8], _>((Bound::Unbounded, Bound::Included(start)));
+        if let Some((_, row)) = earlier.next_back()
+            && row.as_ref().is_none_or(|(found, _)| *start <= **found)
+        {
             return row.clone();
         }
         let row = state.iter_from(RULES, start).next();
-        self.steps.truncate(step);
-        self.steps.push((start.to_vec(), row.clone()));
+        if self.steps.len() == REMEMBERED_STEPS {
+            self.steps.clear();
+        }
+        self.steps.insert(start.into(), row.clone());
         row
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_ledger::state::State;
+
+    use super::*;
+
+    #[test]
+    fn a_remembered_step_leads_to_the_row_of_the_state() {
+        let empty = State::new();
+        let mut state = StateView::new(&empty);
+        for row in ["b", "bb", "d"] {
+            state.put(RULES, row, row.as_bytes()).expect("the row is short");
+        }
+        let starts = ["", "a", "b", "ba", "bb", "bba", "c", "d", "da", "e"].map(str::as_bytes);
+        for first in starts {
+            for second in starts {
+                let mut search = Search::new(&state);
+                for start in [first, second].into_iter().chain(starts) {
+                    let expected = state.iter_from(RULES, start).next();
+                    assert_eq!(search.first_from(&state, start), expected);
+                }
+            }
+        }
     }
 }
