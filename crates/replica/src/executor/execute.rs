@@ -1,6 +1,7 @@
 //! Executes trxs: what each one writes to the state.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use prost::Message as _;
 use quorate_crypto::hash::Digest;
@@ -97,8 +98,8 @@ pub(super) fn execute_with_digests<'a>(
         results,
         ends,
         change,
-        writer: None,
-        judges: Default::default(),
+        follows_map_write: false,
+        judges: BTreeMap::new(),
     };
     let mut postponed = Vec::new();
     for (index, (trx, admitted)) in trxs.iter().zip(admitted).enumerate() {
@@ -150,23 +151,22 @@ struct Execution<'a, 't> {
     ends: Vec<usize>,
     /// The result that ends the view.
     change: Option<&'t ChangeConsensusResultBundle>,
-    /// The sender of the last trx, if that has only written to maps.
-    writer: Option<&'t Sender>,
-    /// They judge the present sender at the block's parent, and at its place.
-    judges: [PartJudge; 2],
+    /// Whether the last trx has only written to maps.
+    follows_map_write: bool,
+    /// They judge each sender at the block's parent, and at its place.
+    judges: BTreeMap<&'t Sender, [PartJudge; 2]>,
 }
 
 impl<'t> Execution<'_, 't> {
-    /// Map writes change no rights, names or rules. So consecutive ones of one sender share these lookups, as the items of
-    /// a batch do.
-    fn begin_trx(&mut self, Admitted { sender, payload, .. }: &'t Admitted) {
+    /// Map writes change no rights, names or rules. So consecutive ones share these lookups, as the items of a batch do.
+    fn begin_trx(&mut self, Admitted { payload, .. }: &'t Admitted) {
         let is_like_item = self.position.view.format.takes_batches()
             && matches!(payload, Payload::Maps(_) | Payload::Writes(_));
-        if !is_like_item || self.writer != Some(sender) {
-            self.judges = Default::default();
+        if !is_like_item || !self.follows_map_write {
+            self.judges.clear();
             self.block.rules.iter().for_each(BlockRules::forget_lookups);
         }
-        self.writer = is_like_item.then_some(sender);
+        self.follows_map_write = is_like_item;
         self.detaching.iter_mut().for_each(Detaching::begin_trx);
     }
 
@@ -177,6 +177,7 @@ impl<'t> Execution<'_, 't> {
         self.begin_trx(admitted);
         for (index, part) in parts.iter().enumerate() {
             let units = values::item_budget((index, parts.len()), charged(self) - before);
+            let judges = self.judges.entry(&admitted.sender).or_default();
             let result = match self.results.last() {
                 Some(last)
                     if mutated(Mutant::BatchEndsAtRefusal)
@@ -185,8 +186,7 @@ impl<'t> Execution<'_, 't> {
                 {
                     *last
                 }
-                _ => match refusal(self.ground, &self.state, self.position, part, &mut self.judges)
-                {
+                _ => match refusal(self.ground, &self.state, self.position, part, judges) {
                     Some(reason) => TrxResult::Refused { reason },
                     None => self.item(trx, part, units),
                 },

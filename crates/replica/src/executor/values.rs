@@ -14,6 +14,7 @@ mod judge;
 mod search;
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use quorate_cel::{Edition, Write};
@@ -71,8 +72,8 @@ pub(super) fn item_budget((index, items): (usize, usize), spent: u64) -> u64 {
 #[derive(Clone, Debug)]
 pub(super) struct BlockRules {
     judge: Rc<RefCell<Judge>>,
-    /// The signer of the present trx, once a rule has seen it. No map write changes its name or role.
-    signer: Rc<RefCell<Option<Signer>>>,
+    /// The signers that rules have seen. No map write changes their names or roles.
+    signers: Rc<RefCell<BTreeMap<Sender, Signer>>>,
     edition: Edition,
     private: bool,
     time_ns: i64,
@@ -94,7 +95,7 @@ impl BlockRules {
         let has_rules = state.has_rows(RULES);
         has_rules.then(|| Self {
             judge: Rc::default(),
-            signer: Rc::default(),
+            signers: Rc::default(),
             edition: edition(state),
             private,
             time_ns,
@@ -102,9 +103,9 @@ impl BlockRules {
         })
     }
 
-    /// Call it before each trx whose signer or rules may differ from those of the last.
+    /// Call it before each trx that may meet other names, roles or rules than the last.
     pub(super) fn forget_lookups(&self) {
-        self.signer.take();
+        self.signers.take();
         self.judge.borrow_mut().begin_trx();
     }
 
@@ -165,8 +166,9 @@ impl BlockRules {
         (batch, writes): (&MapWriteBatch, &WriteSet),
         units: u64,
     ) -> TrxResult {
-        let mut signer = self.signer.borrow_mut();
-        let sender = Asker::Known(signer.get_or_insert_with(|| Signer::of(state, sender)));
+        let mut signers = self.signers.borrow_mut();
+        let signer = signers.entry(sender.clone()).or_insert_with(|| Signer::of(state, sender));
+        let sender = Asker::Known(signer);
         let breach =
             self.objection(state, sender, writes, units).map(|it| it.breach(&batch.entries));
         breach.map_or(TrxResult::Done, TrxResult::RefusedByRule)
