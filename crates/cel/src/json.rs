@@ -39,6 +39,21 @@ fn is_readable(number: &str) -> bool {
     number.len() <= MAX_NUMBER && exponent.is_ok_and(|it| it.unsigned_abs() <= MAX_EXPONENT)
 }
 
+/// How many bytes precede the first quote, backslash or control character. It tests eight bytes at once.
+fn plain_length(bytes: &[u8]) -> usize {
+    let each = |byte: u8| u64::from_le_bytes([byte; 8]);
+    // The lowest bit of the result lies in the first byte below the limit.
+    let below = |word: u64, limit: u8| word.wrapping_sub(each(limit)) & !word & each(0x80);
+    let (words, rest) = bytes.as_chunks::<8>();
+    for (index, word) in words.iter().copied().map(u64::from_le_bytes).enumerate() {
+        let ends = below(word, b' ') | below(word ^ each(b'"'), 1) | below(word ^ each(b'\\'), 1);
+        if ends != 0 {
+            return 8 * index + ends.trailing_zeros() as usize / 8;
+        }
+    }
+    8 * words.len() + rest.iter().take_while(|byte| !matches!(byte, 0..b' ' | b'"' | b'\\')).count()
+}
+
 enum Stop {
     NoJson,
     Fault(Fault),
@@ -61,7 +76,9 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     fn skip_space(&mut self) -> &str {
-        self.take_while(|byte| matches!(byte, b' ' | b'\t' | b'\n' | b'\r'));
+        while let [b' ' | b'\t' | b'\n' | b'\r', ..] = self.rest.as_bytes() {
+            self.rest = &self.rest[1..];
+        }
         self.rest
     }
 
@@ -80,6 +97,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Takes this ASCII character, if it comes next after white space.
+    #[inline]
     fn token(&mut self, token: u8) -> bool {
         let is_next = self.skip_space().as_bytes().first() == Some(&token);
         self.rest = &self.rest[usize::from(is_next)..];
@@ -107,7 +125,13 @@ impl<'a> Reader<'a> {
                 reader.budget.charge(ELEMENT)?;
                 let key = reader.string()?;
                 reader.expect(b':')?;
-                let value = reader.value(depth + 1, place.field(&key))?;
+                // Most fields are strings, which need no place.
+                let value = if reader.rest.starts_with('"') {
+                    reader.budget.charge(ELEMENT)?;
+                    Value::String(reader.string()?)
+                } else {
+                    reader.value(depth + 1, place.field(&key))?
+                };
                 Ok((Value::String(key), value))
             })?)?),
             Some(b'"') => self.string().map(Value::String),
@@ -193,33 +217,26 @@ impl<'a> Reader<'a> {
 
     fn string(&mut self) -> Result<SmolStr, Stop> {
         self.expect(b'"')?;
-        let mut text = String::new();
-        loop {
-            let plain = self.plain_text();
-            if self.take("\"") {
-                return Ok(if text.is_empty() {
-                    plain.into()
-                } else {
-                    (text + plain).as_str().into()
-                });
-            }
+        let plain = self.plain_text();
+        if self.take("\"") { Ok(plain.into()) } else { self.string_with_escapes(plain) }
+    }
+
+    /// Reads on from the first escape of a string that begins with `start`.
+    #[cold]
+    fn string_with_escapes(&mut self, start: &str) -> Result<SmolStr, Stop> {
+        let mut text = start.to_owned();
+        while !self.take("\"") {
             self.budget.charge(1)?;
-            text.push_str(plain);
             text.push(self.escape().ok_or(Stop::NoJson)?);
+            text.push_str(self.plain_text());
         }
+        Ok(text.as_str().into())
     }
 
     /// Takes the part of a string before its end or its next escape.
     fn plain_text(&mut self) -> &'a str {
-        let is_plain = |byte: u8| (byte >= b' ') & (byte != b'"') & (byte != b'\\');
-        // Without an early end the compiler judges a chunk's bytes at once.
-        let all_plain =
-            |chunk: &&[u8; 16]| chunk.iter().fold(true, |all, byte| all & is_plain(*byte));
-        let bytes = self.rest.as_bytes();
-        let known = 16 * bytes.as_chunks().0.iter().take_while(all_plain).count();
-        let end = known + bytes[known..].iter().take_while(|byte| is_plain(**byte)).count();
         let taken;
-        (taken, self.rest) = self.rest.split_at(end);
+        (taken, self.rest) = self.rest.split_at(plain_length(self.rest.as_bytes()));
         taken
     }
 
@@ -292,6 +309,39 @@ impl fmt::Display for Value {
             Self::Timestamp(time) => quote(&time::timestamp_text(*time), out),
             Self::Duration(length) => quote(&time::duration_text(*length), out),
             Self::Type(kind) => quote(kind.name(), out),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// The printed value, and the units that are left.
+    fn outcome(text: &str, units: u64) -> (Result<String, Fault>, u64) {
+        let origin = Origin { side: Side::New, root: Place::of("m", b"k"), is_indexed: &|_| false };
+        let mut budget = Budget::new(units);
+        let value = read(text, Edition::NEWEST, origin, &mut budget);
+        (value.map(|value| value.to_string()), budget.left())
+    }
+
+    #[test]
+    fn a_string_field_has_the_same_value_and_cost_after_a_space() {
+        let text = r#"{"a":"one\\two\"","b":""}"#;
+        let cost = 5 * ELEMENT + 2;
+        assert_eq!(outcome(text, cost), (Ok(text.to_owned()), 0));
+        for units in 0..=cost {
+            assert_eq!(outcome(text, units), outcome(&text.replace(':', ": "), units));
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn words_find_the_end_of_plain_text_where_bytes_do(bytes: Vec<u8>) {
+            let end = bytes.iter().position(|byte| *byte < b' ' || b"\"\\".contains(byte));
+            prop_assert_eq!(plain_length(&bytes), end.unwrap_or(bytes.len()));
         }
     }
 }

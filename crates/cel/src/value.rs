@@ -236,7 +236,9 @@ impl Value {
     fn key_order(&self, other: &Self) -> Ordering {
         // All keys in JSON are plain strings, and each object is sorted when it is read.
         if let (Self::String(one), Self::String(other)) = (self, other) {
-            return one.cmp(other);
+            // Most names differ in their first bytes, which compare without a call.
+            let (one, other) = (one.as_bytes(), other.as_bytes());
+            return one.first().cmp(&other.first()).then_with(|| one.cmp(other));
         }
         self.kind()
             .cmp(&other.kind())
