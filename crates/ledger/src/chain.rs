@@ -6,6 +6,7 @@
 //! |---|---|
 //! | [`header`] | the header of a block, and its hash |
 //! | [`generation`] | the numbers of a group's keys |
+//! | [`key_check`] | the conditions of a MAP_WRITE trx that write nothing |
 //! | [`map_write`] | the writes in a MAP_WRITE trx, and their limits |
 //! | [`trx`] | making, checking and encrypting transactions, single or in batches |
 //! | [`result`] | what became of a trx in a block |
@@ -41,6 +42,7 @@ pub mod header;
 pub mod heads;
 pub mod history;
 pub mod invitation;
+pub mod key_check;
 pub mod keyring;
 pub mod legacy;
 pub mod map_write;

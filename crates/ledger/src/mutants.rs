@@ -419,6 +419,8 @@ mutants! {
         AddWraps,
         /// A write that expects another version takes effect.
         VersionIgnored,
+        /// A key check overlooks what earlier trxs of its block have written.
+        KeyCheckSeesParent,
     }
     /// Those of batches.
     BATCHES {

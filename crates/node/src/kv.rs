@@ -64,7 +64,7 @@ use quorate_ledger::state::Value;
 use quorate_ledger::state::sealed::is_encrypted;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::cft::api::Command;
-pub use quorate_replica::kv::{Code, Consistency, Op, Wait};
+pub use quorate_replica::kv::{Code, Consistency, Expected, Op, Wait};
 
 pub use self::blocks::{check_privacy, match_conditions, prepare_signed};
 pub use self::bulk::Packing;

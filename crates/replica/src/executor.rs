@@ -30,6 +30,7 @@ pub mod gate;
 mod generations;
 pub mod govern;
 pub(crate) mod indexes;
+mod key_checks;
 mod layout;
 pub mod order;
 pub mod parallel;
@@ -309,6 +310,7 @@ pub fn admit_payload(
     timestamp: i64,
     admitted: &Admitted,
 ) -> Result<(), Refusal> {
+    key_checks::admit(ground.state, admitted)?;
     let mut judge = PartJudge::default();
     let admit = |part| judge.admit(ground.state, ground, (view, timestamp), part);
     batches::verdict(view.format, admitted.parts().iter().map(admit))
@@ -331,7 +333,7 @@ impl PartJudge {
         (view, timestamp): (&View, i64),
         part: &Admitted,
     ) -> Result<(), Refusal> {
-        let Payload::Maps(batch) = &part.payload else {
+        let Payload::Maps(batch, _) = &part.payload else {
             return admit_payload_in(state, ground, view, timestamp, part);
         };
         let targets = || access::Target::all("", &batch.entries);
@@ -372,7 +374,7 @@ fn admit_payload_in(
             parallel::admit(decides, view.format, state, sender, item)?;
             permit(parallel::own_writes(item))
         }
-        Payload::Maps(batch) => permit(Some(batch)),
+        Payload::Maps(batch, _) => permit(Some(batch)),
         Payload::Writers(item) => writers::admit(decides(), view, state, sender, item),
         Payload::Govern(message) => {
             govern::trial(ground, state, (view, timestamp), sender, message).map(drop)

@@ -93,6 +93,52 @@ pub enum Op {
         /// The value that the key gets.
         value: Option<Value>,
     },
+    /// Lets the whole request do nothing unless a key is as expected. It writes nothing, and sees the state before the
+    /// request's writes, wherever it stands.
+    Check {
+        /// Map.
+        map: Arc<str>,
+        /// Key.
+        key: Vec<u8>,
+        /// What the key must have.
+        expected: Expected,
+    },
+}
+
+/// What an [`Op::Check`] demands of its key.
+#[derive(Clone, PartialEq, Eq, Debug, Image)]
+pub enum Expected {
+    /// This value, or for `None` no value.
+    Value(Option<Value>),
+    /// A value of this version, as a read has answered it.
+    Version(Arc<str>),
+}
+
+impl Expected {
+    /// The value that it names.
+    #[must_use]
+    pub fn value(&self) -> Option<&[u8]> {
+        match self {
+            Self::Value(value) => value.as_deref(),
+            Self::Version(_) => None,
+        }
+    }
+}
+
+impl Op {
+    /// The version that its key must have.
+    #[must_use]
+    pub fn expected_version(&self) -> Option<&str> {
+        match self {
+            Self::SetIfVersion { version, .. }
+            | Self::Check { expected: Expected::Version(version), .. } => Some(version),
+            _ => None,
+        }
+    }
+
+    const fn writes(&self) -> bool {
+        !matches!(self, Self::Get { .. } | Self::Range { .. } | Self::Check { .. })
+    }
 }
 
 /// The result of an [`Op`]. Results are in the order of the request.
@@ -102,7 +148,7 @@ pub enum OpResult {
     Value(Option<Value>),
     /// Of [`Op::Range`]: the entries, and whether there are more.
     Range(Vec<(Vec<u8>, Value)>, bool),
-    /// Of a write.
+    /// Of a write or a check.
     Done,
     /// Of [`Op::Add`]: what the key has after it.
     Sum(i64),

@@ -44,6 +44,8 @@ const MAPS: [&str; 5] = [ACCOUNTS, AUDIT, BOOK, PAYMENTS, STOCK];
 const GOODS: &str = "bolts";
 /// How the seller's notes begin.
 const SALES: &str = "sales/";
+/// How two notes begin of which only one may exist, if the rest of their keys is the same.
+const RIVALS: [&str; 2] = ["either/", "or/"];
 /// What a new account has.
 const GRANT: i64 = 100;
 const PRICE: i64 = 5;
@@ -71,6 +73,12 @@ pub const PROPERTIES: &[Property] = &[
         source: SOURCE,
         text: "a write takes effect exactly if its conditions hold and the rules are meant to allow it",
         checker: "TradeModel::ordered, TradeModel::shown",
+    },
+    Property {
+        name: "no_write_skew",
+        source: "docs/apps/transactions.md",
+        text: "of two writes that each check the absence of the other's key, at most one takes effect",
+        checker: "Contents::hold",
     },
     Property {
         name: "rules_stay",

@@ -215,8 +215,9 @@ pub enum KvCommand {
     },
     /// Execute several operations as one transaction: all take effect, or none.
     Batch {
-        /// A JSON list of objects with op (put, cas, set_if_version, delete, add or get), map, key, value, expected,
-        /// absent, version and amount; a file with it; or `-` for standard input.
+        /// A JSON list of objects with op (put, cas, set_if_version, delete, add, get or check), map, key, value, expected,
+        /// absent, version and amount; a file with it; or `-` for standard input. A check has a condition, and writes
+        /// nothing.
         ops: String,
         /// Flags of the write.
         #[command(flatten)]

@@ -23,7 +23,7 @@ pub enum TrxResult {
     /// A compare-and-set did not find the value that it expects, or a PARALLEL trx asks for what is not possible any
     /// more. Nothing of the trx has taken effect.
     ConditionFailed {
-        /// Place of this write (of this outcome, in a COMMIT) in the trx, from 0.
+        /// Place of this write (of this outcome, in a COMMIT) in the trx, from 0. Key checks count on after the writes.
         write: u16,
     },
     /// The state does not allow this trx. Nothing of it has taken effect, and nothing ever

@@ -84,6 +84,9 @@ super::format::properties! {
 
         /// Whether a `bft` leader may propose before the last block is certified, which is unsafe beside release 0.5.0.
         overlaps_epochs,
+
+        /// Whether a write can depend on keys that its trx does not write.
+        has_key_checks,
     }
 }
 

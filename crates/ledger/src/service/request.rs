@@ -52,6 +52,22 @@ pub fn encode_set_if_version(
     writer.option(value.as_ref(), |writer, bytes| writer.bytes(bytes));
 }
 
+/// Encodes the check that a key has this value, or for `None` that it has none.
+pub fn encode_value_check(writer: &mut Writer, (map, key): (&str, &[u8]), expected: Option<&[u8]>) {
+    writer.u8(8);
+    writer.bytes(map.as_bytes());
+    writer.bytes(key);
+    writer.option(expected.as_ref(), |writer, bytes| writer.bytes(bytes));
+}
+
+/// Encodes the check that a key has a value of this version.
+pub fn encode_version_check(writer: &mut Writer, (map, key): (&str, &[u8]), version: &str) {
+    writer.u8(9);
+    writer.bytes(map.as_bytes());
+    writer.bytes(key);
+    writer.bytes(version.as_bytes());
+}
+
 /// The version of a value: its SHA-256 in hexadecimal. CCF's snapshots do not say which transaction has written a
 /// key, so nodes can agree only on what follows from the value.
 #[must_use]

@@ -13,9 +13,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_ledger::chain::block::{Block, Item};
+use quorate_ledger::chain::key_check::MapPayload;
 use quorate_ledger::chain::map_write::marker;
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
-use quorate_ledger::encoding::proto::{MapWrite, TrxType};
+use quorate_ledger::encoding::proto::TrxType;
 use quorate_ledger::service::ccf::maps::is_reserved;
 use quorate_ledger::state::SYSTEM;
 use quorate_replica::blocks::api::CommandError;
@@ -218,7 +219,7 @@ async fn write(
     (wait, deadline): (Wait, Instant),
     permit: &mut ResultPermit,
 ) -> Result<Answer, Error> {
-    let plain = prepare::entries(group, ops)?;
+    let plain = prepare::payload(group, ops)?;
     let permitted = async { Preparer::of(group, caller).await?.prepare(&plain).await }.await;
     let mut sealed = values::seal(group, &plain).await?;
     // The expected value may be in a block that this node lacks.
@@ -296,8 +297,8 @@ async fn submit(
 struct Submission<'a> {
     group: &'a Arc<Group>,
     id: TrxId,
-    /// The writes that the caller asks for, before their values are encrypted.
-    plain: Arc<Vec<MapWrite>>,
+    /// The writes and checks that the caller asks for, before their values are encrypted.
+    plain: Arc<MapPayload>,
     /// `None` for an item of this member's batch. A batch's id covers its sender, so only this member can have sent the item.
     /// Also `None` for an erasure, which compares its trx itself.
     payload: Option<Vec<u8>>,
@@ -355,7 +356,8 @@ impl Submission<'_> {
         }
         outcome::require_effect(group, ops, self.id, block, place).await?;
         let id = block.header.id;
-        let version = results::version(block, place).filter(|_| results::puts_a_value(&self.plain));
+        let version =
+            results::version(block, place).filter(|_| results::puts_a_value(&self.plain.entries));
         let results = if replayed && !results::are_repeated(ops) {
             Vec::new()
         } else {

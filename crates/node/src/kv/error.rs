@@ -64,6 +64,9 @@ pub enum Error {
     /// The group's block format has neither `add` nor versions.
     #[error("`add` and versions need block format 5")]
     NoEntries,
+    /// The group's revision would ignore a check. The node has sent nothing.
+    #[error("{}", quorate_ledger::chain::key_check::NEEDS_REVISION)]
+    NoKeyChecks,
     /// A rule that is newer than the trx has refused it in its block.
     #[error("a new rule has kept this member from writing; {authority} can allow it")]
     NotAWriter { id: TrxId, block: BlockId, authority: String },

@@ -3,7 +3,7 @@
 use super::execute::ReadState;
 use super::limits::{MAX_VERSIONED, TURN_UNITS};
 use crate::executor::values::Judge;
-use crate::kv::{Code, Error, Op};
+use crate::kv::{Code, Error, Expected, Op};
 
 /// Hashing so many bytes takes about as long as one unit of a rule.
 const HASHED_PER_UNIT: u64 = 16;
@@ -31,7 +31,8 @@ impl Effort {
     /// Counts the stored values whose versions these operations compare, or refuses them if they are too many.
     pub fn count_versions(&mut self, state: ReadState<'_>, ops: &[Op]) -> Result<(), Error> {
         let compared = ops.iter().filter_map(|op| match op {
-            Op::SetIfVersion { map, key, .. } => state.get(map, key),
+            Op::SetIfVersion { map, key, .. }
+            | Op::Check { map, key, expected: Expected::Version(_) } => state.get(map, key),
             _ => None,
         });
         let bytes: usize = compared.map(|value| value.len()).sum();

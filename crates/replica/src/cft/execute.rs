@@ -61,7 +61,7 @@ impl Maps for ReadState<'_> {
 /// As [`check_ops`], and that each version has the form of this kind of group.
 pub fn check(ops: &[Op], reads_only: bool, idempotency: Option<&[u8]>) -> Result<(), Error> {
     check_ops(ops, reads_only, idempotency)?;
-    if ops.iter().any(|op| matches!(op, Op::SetIfVersion { version, .. } if !is_version(version))) {
+    if !ops.iter().filter_map(Op::expected_version).all(is_version) {
         return Err(Error::new(
             Code::InvalidInput,
             "a version in a cft group has 64 hexadecimal digits: send the one that a read has answered",

@@ -47,7 +47,7 @@ impl<'a> Target<'a> {
     /// The keys that a trx writes in all ledgers.
     fn of(payload: &'a Payload) -> impl Iterator<Item = Self> {
         let (parts, single) = match payload {
-            Payload::Maps(batch) => (&[][..], Some(("", batch))),
+            Payload::Maps(batch, _) => (&[][..], Some(("", batch))),
             Payload::Parallel(item) => match &**item {
                 Item::Write(parts) => (&parts[..], None),
                 Item::Deposit(title, _, batch) => (&[][..], Some((title.as_str(), batch))),
@@ -58,7 +58,7 @@ impl<'a> Target<'a> {
         let parts = parts.iter().filter_map(|part| Some((&part.title[..], part.writes.as_ref()?)));
         let items = if let Payload::Writes(items) = payload { &items[..] } else { &[] };
         let items = items.iter().filter_map(|item| match &item.payload {
-            Payload::Maps(batch) => Some(("", batch)),
+            Payload::Maps(batch, _) => Some(("", batch)),
             _ => None,
         });
         parts

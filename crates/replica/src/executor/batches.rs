@@ -36,7 +36,7 @@ pub(super) fn read(ground: &RuleContext<'_>, trx: &Trx, kind: TrxType) -> Result
         let payload = match plain {
             Some(plain) => decode_payload(ground.group(), kind, &plain),
             None if mutated(Mutant::BatchItemSkipped) => {
-                Ok(Payload::Maps(MapWriteBatch::default()))
+                Ok(Payload::Maps(MapWriteBatch::default(), Ok(Vec::new())))
             }
             None => Err(wrong(kind, "it does not open with the group's key")),
         };

@@ -147,7 +147,8 @@ impl CheckedTrx {
             return Ok(Arc::clone(admitted));
         }
         let admitted = Arc::new(executor::open(group, keys, self)?);
-        if admitted.payload.writes(Format::FIRST) * BYTES_PER_WRITE <= self.bytes.len() {
+        let decoded = admitted.payload.writes(Format::FIRST) + admitted.payload.key_checks();
+        if decoded * BYTES_PER_WRITE <= self.bytes.len() {
             self.opened.get_or_init(|| (in_force, Arc::clone(&admitted)));
         }
         Ok(admitted)

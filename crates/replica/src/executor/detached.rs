@@ -48,7 +48,7 @@ fn writes_of(write: &MapWrite) -> usize {
 /// DET-6: the most writes of this module for a trx.
 pub(super) fn writes(payload: &Payload) -> usize {
     let all = match payload {
-        Payload::Maps(batch) => batch.entries.iter().map(writes_of).sum(),
+        Payload::Maps(batch, _) => batch.entries.iter().map(writes_of).sum(),
         Payload::Writes(items) => items.iter().map(|item| writes(&item.payload)).sum(),
         _ => 0,
     };

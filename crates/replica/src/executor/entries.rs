@@ -84,7 +84,7 @@ pub(super) fn admit_operations(format: Format, payload: &Payload) -> Result<(), 
         Err(Refusal::Payload { kind: payload.kind().as_str_name(), why: why.to_owned() })
     };
     match payload {
-        Payload::Maps(batch) => check(batch, true),
+        Payload::Maps(batch, _) => check(batch, true),
         Payload::Parallel(item) => {
             item.batches().try_for_each(|(batch, is_own)| check(batch, is_own))
         }
@@ -153,7 +153,7 @@ impl<'a> Entering<'a> {
             base.range(system, &start).next().is_some_and(|(row, _)| row.starts_with(&start))
         };
         let writes = trxs.iter().flat_map(|trx| trx.parts()).flat_map(|part| match &part.payload {
-            Payload::Maps(batch) => &batch.entries[..],
+            Payload::Maps(batch, _) => &batch.entries[..],
             _ => &[],
         });
         let wanted = writes.map(|MapWrite { map, key, value, .. }| {

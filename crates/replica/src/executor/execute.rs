@@ -32,7 +32,9 @@ use super::layout::{self, Proof, ViewEntry};
 use super::quotas::Purchase;
 use super::rules::{Admitted, Payload, RuleContext};
 use super::values::{self, BlockRules};
-use super::{PartJudge, authority, gate, generations, govern, parallel, users, writers};
+use super::{
+    PartJudge, authority, gate, generations, govern, key_checks, parallel, users, writers,
+};
 
 /// The result of executing the trxs of a block.
 #[derive(Clone, PartialEq, Debug)]
@@ -161,7 +163,7 @@ impl<'t> Execution<'_, 't> {
     /// Map writes change no rights, names or rules. So consecutive ones share these lookups, as the items of a batch do.
     fn begin_trx(&mut self, Admitted { payload, .. }: &'t Admitted) {
         let is_like_item = self.position.view.format.takes_batches()
-            && matches!(payload, Payload::Maps(_) | Payload::Writes(_));
+            && matches!(payload, Payload::Maps(..) | Payload::Writes(_));
         if !is_like_item || !self.follows_map_write {
             self.judges.clear();
             self.block.rules.iter().for_each(BlockRules::forget_lookups);
@@ -268,7 +270,10 @@ impl<'t> Execution<'_, 't> {
         let written = match payload {
             Payload::Post | Payload::Posts(_) => Ok(()),
             Payload::Writes(_) => unreachable!("no part of a trx is a batch of writes"),
-            Payload::Maps(batch) => return self.maps((sender, batch), units),
+            Payload::Maps(batch, checks) => {
+                let failure = key_checks::failure(ground, state, batch, checks);
+                return failure.map_or_else(|| self.maps((sender, batch), units), Ok);
+            }
             Payload::Parallel(item)
                 if self.detaching.is_some()
                     && parallel::own_writes(item)
@@ -487,7 +492,7 @@ pub fn evaluate(
 }
 
 /// Whether the key has the value or the version that a write expects.
-fn holds(state: &StateView<'_>, own: &WriteSet, write: &MapWrite) -> bool {
+pub(super) fn holds(state: &StateView<'_>, own: &WriteSet, write: &MapWrite) -> bool {
     let MapWrite { map, key, expected, .. } = write;
     match write.op() {
         MapWriteOp::Put | MapWriteOp::Delete | MapWriteOp::Add => true,

@@ -44,7 +44,7 @@ impl Need {
             Payload::Post
             | Payload::Posts(_)
             | Payload::Announce(_)
-            | Payload::Maps(_)
+            | Payload::Maps(..)
             | Payload::Writes(_) => Self::Sender,
             Payload::User(_) | Payload::Mode { .. } | Payload::List { .. } | Payload::App(_) => {
                 Self::Owners
@@ -176,7 +176,7 @@ pub(super) fn admit(
     sender: &Sender,
     payload: &Payload,
 ) -> Result<(), Refusal> {
-    let is_barrier = matches!(payload, Payload::Maps(batch) if matches!(&batch.entries[..],
+    let is_barrier = matches!(payload, Payload::Maps(batch, _) if matches!(&batch.entries[..],
         [write] if write.map == MARKERS && write.op() == MapWriteOp::Delete));
     if is_barrier {
         return Ok(role(state, sender).map(drop)?);

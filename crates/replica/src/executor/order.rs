@@ -171,6 +171,7 @@ fn is_result(candidate: &Candidate) -> bool {
 pub(super) struct BlockUsage {
     format: Format,
     has_detached: bool,
+    has_key_checks: bool,
     content: usize,
     count: usize,
     items: usize,
@@ -186,7 +187,16 @@ impl BlockUsage {
         let writes = writes + super::govern::upkeep::writes(parent);
         let writes = writes.max(super::indexes::reserved_writes(parent));
         let has_detached = quorate_ledger::governance::detached::applies(parent);
-        Self { format: view.format, has_detached, content: 0, count: 0, items: 0, writes }
+        let has_key_checks = super::key_checks::are_in_force(parent);
+        Self {
+            format: view.format,
+            has_detached,
+            has_key_checks,
+            content: 0,
+            count: 0,
+            items: 0,
+            writes,
+        }
     }
 
     fn writes_of(&self, payload: &Payload) -> usize {
@@ -195,7 +205,8 @@ impl BlockUsage {
             "a block with indexes must have room for the largest batch"
         );
         let detached = if self.has_detached { super::detached::writes(payload) } else { 0 };
-        payload.writes(self.format) + detached
+        let checks = if self.has_key_checks { super::key_checks::room(payload) } else { 0 };
+        payload.writes(self.format) + detached + checks
     }
 
     /// The largest part that a trx takes of any limit of a block, as bytes of its content.

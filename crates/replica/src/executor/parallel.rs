@@ -44,8 +44,8 @@ use quorate_ledger::state::{Maps, SYSTEM, StateView};
 use self::assets::{MAX_TRANSFERS, Transfers};
 use self::discarded::Discarded;
 pub use self::pending::OpenBlock;
-pub(super) use self::pending::write_now;
 use self::pending::{Pending, Size};
+pub(super) use self::pending::{has_pending, is_pending, write_now};
 pub use self::records::{
     Commits, Founded, Proposal, chains, commits, final_height, founded, proposals,
 };

@@ -18,7 +18,7 @@ use super::rules::Payload;
 /// QUO-1.
 fn is_paid(payload: &Payload) -> bool {
     match payload {
-        Payload::Maps(_) | Payload::Announce(_) => true,
+        Payload::Maps(..) | Payload::Announce(_) => true,
         Payload::Parallel(item) => {
             matches!(
                 **item,

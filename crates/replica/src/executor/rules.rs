@@ -21,6 +21,7 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_crypto::recipient::is_age_file;
 use quorate_ledger::chain::generation::{Generation, Generations};
 use quorate_ledger::chain::group::{Encryption, GroupDescriptor};
+use quorate_ledger::chain::key_check::{KeyChecks, read_key_checks};
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::chain::trx::{self, Sender, TrxError};
 use quorate_ledger::chain::{announce, map_write};
@@ -198,8 +199,8 @@ pub enum Payload {
     },
     /// An application setting.
     App(Box<AppConfigItem>),
-    /// Map writes.
-    Maps(MapWriteBatch),
+    /// Map writes, and the key checks on which they depend from revision 2 on.
+    Maps(MapWriteBatch, KeyChecks),
     /// A change of the writers of a map, or a vote for it.
     Writers(Box<WritersItem>),
     /// An action that concerns the committee of a `bft` group.
@@ -225,7 +226,7 @@ impl Payload {
             Self::User(_) => TrxType::User,
             Self::Mode { .. } | Self::List { .. } => TrxType::ChainConfig,
             Self::App(_) => TrxType::AppConfig,
-            Self::Maps(_) | Self::Writes(_) => TrxType::MapWrite,
+            Self::Maps(..) | Self::Writes(_) => TrxType::MapWrite,
             Self::Writers(_) => TrxType::Writers,
             Self::Committee(_) => TrxType::Committee,
             Self::Parallel(_) => TrxType::Parallel,
@@ -241,12 +242,22 @@ impl Payload {
             Self::Writes(items) => items.iter().map(|item| item.payload.writes(format)).sum(),
             Self::Consensus(_) => 3 + usize::from(format.has_governance()),
             // Each write may also supersede pending ones (PAR-9).
-            Self::Maps(batch) if format.has_atomic_writes() => 2 * batch.entries.len(),
-            Self::Maps(batch) => batch.entries.len(),
+            Self::Maps(batch, _) if format.has_atomic_writes() => 2 * batch.entries.len(),
+            Self::Maps(batch, _) => batch.entries.len(),
             Self::Parallel(item) => super::parallel::writes(item, format),
             Self::Writers(_) => writers::WRITES,
             Self::Govern(message) if format.has_governance() => super::govern::writes(message),
             _ => 1,
+        }
+    }
+
+    /// How many key checks it has.
+    #[must_use]
+    pub fn key_checks(&self) -> usize {
+        match self {
+            Self::Maps(_, Ok(checks)) => checks.len(),
+            Self::Writes(items) => items.iter().map(|item| item.payload.key_checks()).sum(),
+            _ => 0,
         }
     }
 
@@ -416,7 +427,8 @@ pub(super) fn decode_payload(
             if batch.entries.iter().any(|write| write.map.starts_with(SYSTEM)) {
                 return Err(wrong(kind, "maps of the system are not written directly"));
             }
-            Payload::Maps(batch)
+            let checks = read_key_checks(plain, &batch.entries);
+            Payload::Maps(batch, checks)
         }
         TrxType::Writers => {
             Payload::Writers(Box::new(decode_message("item", plain, max).map_err(bad)?))
@@ -499,7 +511,7 @@ fn verify_payload(
     match payload {
         Payload::Post
         | Payload::Posts(_)
-        | Payload::Maps(_)
+        | Payload::Maps(..)
         | Payload::Writes(_)
         | Payload::Consensus(_)
         | Payload::Committee(_)

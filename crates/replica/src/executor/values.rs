@@ -116,7 +116,7 @@ impl BlockRules {
 
     /// VAL-4: whether a trx waits for the next block.
     pub(super) fn postpones(&mut self, trx: &Admitted) -> bool {
-        let is_judged = |item: &Admitted| matches!(&item.payload, Payload::Maps(batch) if Target::all("", &batch.entries).next().is_some());
+        let is_judged = |item: &Admitted| matches!(&item.payload, Payload::Maps(batch, _) if Target::all("", &batch.entries).next().is_some());
         let most = match &trx.payload {
             Payload::Parallel(_) => RELEASE_UNITS,
             Payload::Govern(message) if matches!(**message, Message::Erase(_)) => budget(1),

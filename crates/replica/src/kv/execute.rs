@@ -1,5 +1,6 @@
 //! Checks the operations of a request, and executes them on any state.
 
+use quorate_ledger::chain::key_check::{KeyCheckError, NEEDS_WRITE};
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::chain::trx::MAX_TRX;
 use quorate_ledger::service::ccf::maps::is_reserved;
@@ -8,7 +9,7 @@ use quorate_ledger::state::{
 };
 
 use super::limits::{MAX_IDEMPOTENCY_KEY, MAX_OPS, MAX_RANGE, MAX_REQUEST, MAX_RESULTS};
-use super::{Code, Error, Op, OpResult, version_of};
+use super::{Code, Error, Expected, Op, OpResult, version_of};
 use crate::limits::MAX_VERSION;
 
 fn invalid(message: impl Into<String>) -> Error {
@@ -30,8 +31,14 @@ pub fn check_ops(ops: &[Op], reads_only: bool, idempotency: Option<&[u8]>) -> Re
     if idempotency.is_some_and(|key| key.is_empty() || key.len() > MAX_IDEMPOTENCY_KEY) {
         return Err(invalid(format!("an idempotency key has 1 to {MAX_IDEMPOTENCY_KEY} bytes")));
     }
+    if !ops.iter().any(Op::writes) && ops.iter().any(|op| matches!(op, Op::Check { .. })) {
+        return Err(invalid(NEEDS_WRITE));
+    }
     let mut bytes = 0;
     for op in ops {
+        if op.expected_version().is_some_and(|version| version.len() > MAX_VERSION) {
+            return Err(invalid(format!("a version has at most {MAX_VERSION} characters")));
+        }
         let (map, key, values) = match op {
             Op::Signed(_) if reads_only => return Err(invalid("a read cannot write")),
             Op::Signed(_) if ops.len() > 1 => {
@@ -44,9 +51,10 @@ pub fn check_ops(ops: &[Op], reads_only: bool, idempotency: Option<&[u8]>) -> Re
             Op::Get { map, key } | Op::Delete { map, key } | Op::Add { map, key, .. } => {
                 (map, key, [None, None])
             }
-            Op::SetIfVersion { version, .. } if version.len() > MAX_VERSION => {
-                return Err(invalid(format!("a version has at most {MAX_VERSION} characters")));
+            Op::Check { map, .. } if is_reserved(map) => {
+                return Err(invalid(KeyCheckError::SystemMap.to_string()));
             }
+            Op::Check { map, key, expected } => (map, key, [expected.value(), None]),
             Op::SetIfVersion { map, key, value, .. } => (map, key, [value.as_deref(), None]),
             Op::Range { map, from, to, .. } => (map, from, [to.as_deref(), None]),
             Op::Put { map, key, value } => (map, key, [Some(&**value), None]),
@@ -54,7 +62,7 @@ pub fn check_ops(ops: &[Op], reads_only: bool, idempotency: Option<&[u8]>) -> Re
                 (map, key, [expected.as_deref(), value.as_deref()])
             }
         };
-        let writes = !matches!(op, Op::Get { .. } | Op::Range { .. });
+        let writes = op.writes();
         if writes && reads_only {
             return Err(invalid("a read cannot write"));
         }
@@ -130,6 +138,17 @@ pub fn execute(base: &dyn Maps, ops: &[Op]) -> Result<ExecutionResult, Error> {
                 let found = state.get(map, key);
                 require(at, found.is_some_and(|found| version_of(&found) == **version))?;
                 set(&mut state, (map, key), value.as_ref())?
+            }
+            Op::Check { map, key, expected } => {
+                let found = base.get(map, key);
+                let holds = match expected {
+                    Expected::Value(value) => found == *value,
+                    Expected::Version(version) => {
+                        found.is_some_and(|found| version_of(&found) == **version)
+                    }
+                };
+                require(at, holds)?;
+                OpResult::Done
             }
             Op::Signed(_) => unreachable!("the member executes it itself"),
         };

@@ -256,6 +256,7 @@ impl From<Error> for Refusal {
                 }
                 refusal
             }
+            Error::NoKeyChecks => Self::new(StatusCode::CONFLICT, "NoKeyChecks", message, "nothing was written; an owner can raise the revision"),
             Error::NoEntries => Self::new(StatusCode::CONFLICT, "old_format", message, UPGRADE).cause(Cause::OldBlockFormat),
             Error::NoBatch => Self::new(StatusCode::CONFLICT, "NotABatch", message, "nothing was written; send them without batch=true")
                 .cause(Cause::NotABatch),

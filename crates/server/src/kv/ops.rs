@@ -9,7 +9,7 @@ use quorate_client::answers::kv::{OperationResult, given};
 use quorate_ledger::service::ccf::maps::is_reserved;
 use quorate_ledger::state::{Value, number};
 use quorate_node::groups::cft::unexpected;
-use quorate_node::kv::{Answer, Content, Found, Op};
+use quorate_node::kv::{Answer, Content, Expected, Found, Op};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -84,6 +84,7 @@ enum Name {
     Add,
     #[serde(rename = "set_if_version")]
     SetIfVersion,
+    Check,
 }
 
 /// A whole number of 64 bits, in JSON as a number or as its decimal text.
@@ -119,7 +120,7 @@ pub struct Operation<'a> {
     #[serde(default, deserialize_with = "given")]
     #[schema(value_type = Option<Amount>, inline)]
     amount: Option<serde_json::Value>,
-    /// The version that the key's value must have for `set_if_version`.
+    /// The version that the key's value must have for `set_if_version` or `check`.
     #[serde(borrow, default, deserialize_with = "given")]
     #[schema(value_type = Option<String>)]
     version: Option<Option<Text<'a>>>,
@@ -134,9 +135,12 @@ enum Amount {
     Text(String),
 }
 
+const FIELDS_OF_A_CHECK: &str =
+    "check needs one of `expected`, `version` and `absent`, and takes no `value` and no `amount`";
+
 impl Operation<'_> {
     fn read(self, encoding: Encoding, room: &mut Vec<u8>) -> Result<Op, Refusal> {
-        if self.op != Name::Get && is_reserved(&self.map.0) {
+        if !matches!(self.op, Name::Get | Name::Check) && is_reserved(&self.map.0) {
             return Err(Refusal::reserved(&self.map.0));
         }
         let (map, key) = (Arc::from(&*self.map.0), encoding.read(&self.key, room)?.to_vec());
@@ -167,10 +171,20 @@ impl Operation<'_> {
                 return Err(Refusal::input("set_if_version needs a text `version`, and takes no other condition and no `amount`")
                     .hint("a key without a value has no version: a `put` with `absent` asks for that"));
             }
+            (Name::Check, None, Some(Some(version))) if is_plain && value.is_none() => {
+                let version = good_version(&version.0).map_err(Refusal::input)?;
+                return Ok(Op::Check { map, key, expected: Expected::Version(version) });
+            }
+            (Name::Check, None, None) if value.is_none() => {
+                let condition = condition(expected, self.absent).map_err(Refusal::input)?;
+                let value = condition.ok_or_else(|| Refusal::input(FIELDS_OF_A_CHECK))?;
+                return Ok(Op::Check { map, key, expected: Expected::Value(value) });
+            }
+            (Name::Check, ..) => return Err(Refusal::input(FIELDS_OF_A_CHECK)),
             (_, None, None) => {}
             _ => {
                 return Err(Refusal::input(
-                    "only add takes `amount`, and only set_if_version takes `version`",
+                    "only add takes `amount`, and only set_if_version and check take `version`",
                 ));
             }
         }
@@ -184,7 +198,7 @@ impl Operation<'_> {
             }
             (Name::Get, None) if has_condition => {
                 Err(Refusal::input("get takes no `expected` and no `absent`")
-                    .hint("a `cas` that writes the expected value again guards a batch"))
+                    .hint("the operation `check` has a condition, and writes nothing"))
             }
             (Name::Get, None) => Ok(Op::Get { map, key }),
             (Name::Put, None) => Err(Refusal::input("put needs a text `value`")),
@@ -306,6 +320,11 @@ mod tests {
             matches!(&ops[..], [Op::SetIfVersion { version, value: None, .. }] if &**version == "1.0")
         );
         for bad in [
+            r#""op":"check""#,
+            r#""op":"check","absent":false"#,
+            r#""op":"check","value":"MQ==","absent":true"#,
+            r#""op":"check","version":null"#,
+            r#""op":"check","version":"1.0","expected":"MQ==""#,
             r#""op":"add""#,
             r#""op":"add","value":"MQ==""#,
             r#""op":"add","amount":1.0"#,

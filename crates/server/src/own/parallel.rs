@@ -453,6 +453,9 @@ fn entries(input: &JsonInput, name: &str) -> Result<Option<MapWriteBatch>, ApiEr
     let Some(list) = input.value(name) else { return Ok(None) };
     let list = list.as_array().ok_or_else(|| wrong("a list of {map, key, value}"))?;
     let read = |entry: &Value| {
+        if entry["op"] == "check" {
+            return Err(wrong("a write to a chain takes no check: write the key with `expected`"));
+        }
         let known = ["map", "key", "value", "expected", "absent"];
         let mut fields = entry.as_object().into_iter().flatten().map(|(field, _)| field.as_str());
         if let Some(field) = fields.find(|field| !known.contains(field)) {

@@ -522,6 +522,7 @@ impl History {
                 | Op::Range { .. }
                 | Op::Signed(_)
                 | Op::Add { .. }
+                | Op::Check { .. }
                 | Op::SetIfVersion { .. } => {}
             }
         }

@@ -29,6 +29,10 @@ pub enum Change {
     Swap(Option<String>, String),
     /// Sets the value, if the key was last written there.
     PutAfter(Stamp, String),
+    /// Writes nothing, but the key must have this value before the batch.
+    CheckValue(Option<String>),
+    /// Writes nothing, but the key must have been last written there.
+    CheckStamp(Stamp),
 }
 
 /// One write of a batch.
@@ -137,24 +141,30 @@ impl Books {
     }
 
     fn effects(&self, writes: &[Write]) -> Option<BTreeMap<Key, Effect>> {
-        let mut effects = BTreeMap::new();
+        let mut effects = BTreeMap::<Key, Effect>::new();
         for Write { map, key, change } in writes {
             let (old, stamp) = self.get(map, key).cloned().unzip();
-            let effect =
-                effects.entry((*map, key.clone())).or_insert(Effect { new: old.clone(), old });
-            effect.new = match change {
+            let name = (*map, key.clone());
+            let present = effects.get(&name).map_or(&old, |effect| &effect.new);
+            let new = match change {
+                Change::CheckValue(expected) if *expected == old => continue,
+                Change::CheckStamp(expected) if Some(*expected) == stamp => continue,
                 Change::Put(value) => Some(value.clone()),
                 Change::Delete => None,
                 Change::Add(amount) => {
-                    let before = effect.new.as_deref().map_or(Some(0), number)?;
+                    let before = present.as_deref().map_or(Some(0), number)?;
                     Some(before.checked_add(*amount)?.to_string())
                 }
-                Change::Swap(expected, value) if *expected == effect.new => Some(value.clone()),
+                Change::Swap(expected, value) if expected == present => Some(value.clone()),
                 Change::PutAfter(expected, value) if Some(*expected) == stamp => {
                     Some(value.clone())
                 }
-                Change::Swap(..) | Change::PutAfter(..) => return None,
+                Change::Swap(..)
+                | Change::PutAfter(..)
+                | Change::CheckValue(_)
+                | Change::CheckStamp(_) => return None,
             };
+            effects.insert(name, Effect { old, new });
         }
         Some(effects)
     }

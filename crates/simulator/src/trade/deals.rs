@@ -6,8 +6,8 @@ use rand_chacha::ChaCha8Rng;
 
 use super::books::{Order, Step, number};
 use super::{
-    ACCOUNTS, AUDIT, BOOK, Books, Change, GOODS, GRANT, PAYMENTS, PRICE, Parties, SALES, STOCK,
-    Trader, Write,
+    ACCOUNTS, AUDIT, BOOK, Books, Change, GOODS, GRANT, PAYMENTS, PRICE, Parties, RIVALS, SALES,
+    STOCK, Trader, Write,
 };
 
 /// What a member knows when it makes a batch.
@@ -39,6 +39,7 @@ pub const HONEST: &[(&str, Move)] = &[
     ("ship", ship),
     ("collect", collect),
     ("note", note),
+    ("note_the_stock", note_the_stock),
 ];
 
 /// Steps that leave something for each cheat: a note of the seller, and an order in each state. The moves of one step do
@@ -105,6 +106,11 @@ impl Desk<'_> {
         Some(
             [put(BOOK, &key, Order { state, ..order }.text())].into_iter().chain(payment).collect(),
         )
+    }
+
+    /// `Some` if the group obeys key checks, which have the same revision as strict rules.
+    fn with_key_checks(&self) -> Option<()> {
+        self.has_strict_rules.then_some(())
     }
 
     /// `Some` if the member has this name.
@@ -177,4 +183,25 @@ fn collect(desk: &mut Desk<'_>) -> Option<Vec<Write>> {
 pub fn note(desk: &mut Desk<'_>) -> Option<Vec<Write>> {
     let prefix = desk.acting_as(&desk.parties.seller).map_or("", |()| SALES);
     Some(vec![put(AUDIT, &format!("{prefix}{}", desk.fresh_key()), "null")])
+}
+
+/// Notes the stock, unless it has changed.
+fn note_the_stock(desk: &mut Desk<'_>) -> Option<Vec<Write>> {
+    desk.with_key_checks()?;
+    let (stock, stamp) = desk.books.get(STOCK, GOODS)?.clone();
+    let noted = put(AUDIT, &desk.fresh_key(), &stock);
+    let check =
+        if desk.rng.random() { Change::CheckStamp(stamp) } else { Change::CheckValue(Some(stock)) };
+    Some(vec![write(STOCK, GOODS, check), noted])
+}
+
+/// Two notes that only their key checks keep from both taking effect.
+pub fn rival_notes(desk: &mut Desk<'_>) -> Option<[Vec<Write>; 2]> {
+    desk.with_key_checks()?;
+    let rest = desk.fresh_key();
+    let [one, other] = RIVALS.map(|prefix| format!("{prefix}{rest}"));
+    let unless = |own: &str, rival: &str| {
+        vec![write(AUDIT, rival, Change::CheckValue(None)), put(AUDIT, own, 1)]
+    };
+    Some([unless(&one, &other), unless(&other, &one)])
 }

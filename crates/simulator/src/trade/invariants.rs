@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_ledger::governance::rule_expression;
 
 use super::books::{Books, Order, Step, number};
-use super::{ACCOUNTS, AUDIT, BOOK, GRANT, MAPS, PAYMENTS, PRICE, STOCK};
+use super::{ACCOUNTS, AUDIT, BOOK, GRANT, MAPS, PAYMENTS, PRICE, RIVALS, STOCK};
 use crate::properties::Violation;
 
 /// The plain values that a state has in the maps of the trade, and its rules.
@@ -54,6 +54,11 @@ impl Contents {
                 _ => true,
             };
             require(is_sound, map, || format!("{key:?} of {map} is {value}"))?;
+            if let Some(rest) = key.strip_prefix(RIVALS[0])
+                && self.get(map, &format!("{}{rest}", RIVALS[1])).is_some()
+            {
+                return Err(Violation::new("no_write_skew", format!("{key:?} has its rival")));
+            }
             if *map == ACCOUNTS {
                 surplus += i128::from(number(value).unwrap_or_default() - GRANT);
             }

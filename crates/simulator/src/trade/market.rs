@@ -6,12 +6,14 @@ use rand_chacha::ChaCha8Rng;
 
 use super::Write;
 use super::cheats::{CHEATS, exhaust_the_budget};
-use super::deals::{Desk, HONEST, Move, OPENING, note, open_account, spend_twice};
+use super::deals::{Desk, HONEST, Move, OPENING, note, open_account, rival_notes, spend_twice};
 
 /// So many batches that exhaust their own budgets exceed that of a block.
 const FLOOD: usize = 8;
 /// How many senders a round tries for a move, because some moves are for one party alone.
 const TRIES: usize = 4;
+/// So many pairs of rival notes go out at once, so that some pair meets in one block.
+const RACES: usize = 4;
 
 /// A group in which members trade. Methods that return `None` have found a violation.
 pub trait Market {
@@ -54,6 +56,14 @@ pub trait Market {
         true
     }
 
+    /// Lets two actors send one each of two notes that exclude each other.
+    fn race(&mut self, one: Self::Actor, other: Self::Actor) -> bool {
+        let Some([first, second]) = self.at_desk(one, rival_notes) else { return false };
+        self.send_deal(one, "rival_note", first);
+        self.send_deal(other, "rival_note", second);
+        true
+    }
+
     /// Before the faults: `members` open accounts and take orders through each step, and `cheaters` try each cheat.
     fn rehearse(&mut self, members: &[Self::Actor], cheaters: &[Self::Actor]) -> Option<()> {
         for member in members {
@@ -73,7 +83,9 @@ pub trait Market {
         self.flood(members[0]);
         self.expect_deals(0)?;
         let spent = self.spend_twice(members[0]);
-        self.expect_deals(spent.into())
+        self.expect_deals(spent.into())?;
+        let races = (0..RACES).filter(|_| self.race(members[0], members[0])).count();
+        self.expect_deals(races)
     }
 
     /// One round under the faults.
@@ -90,6 +102,10 @@ pub trait Market {
             0 => self.flood(actor),
             1..5 => drop(self.spend_twice(actor)),
             5..9 => self.attack_a_rule(),
+            9..15 => {
+                let rival = self.any_actor();
+                self.race(actor, rival);
+            }
             _ => {}
         }
     }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use quorate_ledger::chain::block::{Item, ItemForm};
+use quorate_ledger::chain::key_check::MapPayload;
 use quorate_ledger::chain::map_write::read_map_writes;
 use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::TrxId;
@@ -49,7 +50,10 @@ impl Erasing<'_> {
         // A member needs no writer's role for this. The token of its application needs all that the mark needs.
         let is_member = caller.member() == Some(group.keys().member.public());
         let caller: &dyn Caller = if is_member { &Local } else { caller };
-        Preparer::of(group, caller).await?.prepare(&[self.request.as_mark()]).await?;
+        Preparer::of(group, caller)
+            .await?
+            .prepare(&MapPayload::from(vec![self.request.as_mark()]))
+            .await?;
         let id = idempotency::trx_id(group, self.key.map(|key| &key[..]));
         let twin = self.key.and_then(|key| key.twin(group));
         match group.send_message(id, twin, &Message::Erase(self.request.clone())).await {
@@ -70,7 +74,7 @@ impl Erasing<'_> {
             }
             _ => Some(Vec::new()),
         };
-        let plain = Arc::new(writes.ok_or(Error::KeyReused(id))?);
+        let plain = Arc::new(MapPayload::from(writes.ok_or(Error::KeyReused(id))?));
         let sent = Submission { group: self.group, id, plain, payload: None, replayed };
         sent.answer(&[put_mark(self.request)], end.as_ref(), 0).await
     }

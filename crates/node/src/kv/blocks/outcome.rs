@@ -130,13 +130,13 @@ fn over_quota(group: &Group, sender: Option<Sender>, id: TrxId, block: BlockId) 
     }
 }
 
-/// The place of the operation from which an entry of the trx comes.
+/// The place of the operation from which an entry of the trx comes. The checks count on after all writes.
 fn operation_of(ops: &[Op], entry: u16) -> Option<usize> {
-    let mut entries = 0;
-    ops.iter().position(|op| {
-        entries += values::entries_of(op).len();
-        entries > usize::from(entry)
-    })
+    let places = || 0..ops.len();
+    let writes =
+        places().flat_map(|at| std::iter::repeat_n(at, values::entries_of(&ops[at]).len()));
+    let checks = places().filter(|at| matches!(ops[*at], Op::Check { .. }));
+    writes.chain(checks).nth(usize::from(entry))
 }
 
 /// See [`Store::status`](crate::kv::Store::status).

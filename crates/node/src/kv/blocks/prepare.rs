@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use quorate_ledger::chain::key_check::{MapPayload, read_key_checks};
 use quorate_ledger::chain::map_write::read_map_writes;
 use quorate_ledger::chain::trx::Sender;
-use quorate_ledger::encoding::proto::{MapWrite, Trx, TrxType};
+use quorate_ledger::encoding::proto::{Trx, TrxType};
+use quorate_ledger::governance;
 use quorate_replica::kv::check_ops;
 
 use super::privacy::check_privacy;
@@ -13,7 +15,7 @@ use crate::groups::blocks::Group;
 use crate::groups::{AskError, Hosted};
 use crate::kv::detached::Admission;
 use crate::kv::guest::Guest;
-use crate::kv::{Caller, Error, Op, idempotency, rules};
+use crate::kv::{Caller, Code, Error, Op, idempotency, rules};
 
 /// Who sends the writes of a request.
 enum Origin<'a> {
@@ -43,7 +45,13 @@ impl<'a> Preparer<'a> {
 
     /// Checks one write against the present state. An error does not apply to a repetition, which gets the outcome of
     /// the first request.
-    pub async fn prepare(&mut self, writes: &[MapWrite]) -> Result<(), Error> {
+    pub async fn prepare(&mut self, payload: &MapPayload) -> Result<(), Error> {
+        let MapPayload { entries: writes, checks } = payload;
+        // A key check only reads, so rights, lists and rules do not apply to it. But the block shows what it expects.
+        if !checks.is_empty() {
+            check_privacy(self.group, checks).await?;
+            require_key_checks(self.group).await?;
+        }
         check_privacy(self.group, writes).await?;
         let (caller, guest) = match &self.origin {
             // The group itself applies lists and rules to a signer, which then gets a receipt of the refusal.
@@ -59,24 +67,36 @@ impl<'a> Preparer<'a> {
     }
 }
 
-/// The plain entries for a caller's operations, if a trx of the group can express them.
-pub(super) fn entries(group: &Group, ops: &[Op]) -> Result<Arc<Vec<MapWrite>>, Error> {
-    check_ops(ops, false, None)?;
-    values::check_supported(group, ops)?;
-    values::entries(ops).map(Arc::new)
+/// Refuses key checks in a group that would ignore them.
+async fn require_key_checks(group: &Group) -> Result<(), Error> {
+    let revision = match group.permissions() {
+        Some(known) => governance::revision(known.state()),
+        None => group.read(|ledger| Ok(governance::revision(ledger.state()?))).await?,
+    };
+    if revision.has_key_checks() { Ok(()) } else { Err(Error::NoKeyChecks) }
 }
 
-/// Checks the writes in a trx or batch that a client has signed. What cannot be read passes, because the group refuses
-/// it and says why.
+/// The plain payload for a caller's operations, if a trx of the group can express them.
+pub(super) fn payload(group: &Group, ops: &[Op]) -> Result<Arc<MapPayload>, Error> {
+    check_ops(ops, false, None)?;
+    values::check_supported(group, ops)?;
+    values::payload(ops).map(Arc::new)
+}
+
+/// Checks the writes in a trx or batch that a client has signed. Writes that cannot be read pass, because the group
+/// refuses them and says why. Invalid key checks do not pass, because a group below revision 2 would ignore them.
 pub async fn prepare_signed(group: &Group, trx: &Trx) -> Result<(), Error> {
     let (Some(id), Some(signer)) = (trx.id(), trx.sender()) else { return Ok(()) };
     let mut preparer = Preparer::new(group, Origin::Signer(signer));
-    let batches: Vec<_> = trx
-        .items()
-        .filter_map(|item| read_map_writes(&values::payload_of(group, &item)?).ok())
-        .collect();
-    for batch in batches {
-        if let Err(refusal) = preparer.prepare(&batch.entries).await {
+    let payloads: Vec<_> =
+        trx.items().filter_map(|item| values::payload_of(group, &item)).collect();
+    for payload in payloads {
+        let Ok(batch) = read_map_writes(&payload) else { continue };
+        let prepared = match read_key_checks(&payload, &batch.entries) {
+            Ok(checks) => preparer.prepare(&MapPayload { entries: batch.entries, checks }).await,
+            Err(error) => Err(Error::new(Code::InvalidInput, error.to_string())),
+        };
+        if let Err(refusal) = prepared {
             return idempotency::find(group, id, None).await?.map(drop).ok_or(refusal);
         }
     }

@@ -61,7 +61,7 @@ pub(super) fn written_by(op: &Op) -> Option<Name<'_>> {
         | Op::CompareAndSet { map, key, .. }
         | Op::SetIfVersion { map, key, .. }
         | Op::Add { map, key, .. } => Some((map, key)),
-        Op::Get { .. } | Op::Range { .. } | Op::Signed(_) => None,
+        Op::Get { .. } | Op::Range { .. } | Op::Check { .. } | Op::Signed(_) => None,
     }
 }
 
@@ -112,7 +112,11 @@ fn with_own_writes(
                 *result = Found::Sum(sum);
                 Some(number::value(sum))
             }
-            Op::Delete { .. } | Op::Get { .. } | Op::Range { .. } | Op::Signed(_) => None,
+            Op::Delete { .. }
+            | Op::Get { .. }
+            | Op::Range { .. }
+            | Op::Check { .. }
+            | Op::Signed(_) => None,
         };
         own.extend(written_by(op).map(|name| (name, value)));
     }

@@ -3,10 +3,11 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use quorate_ledger::chain::key_check::MapPayload;
 use quorate_ledger::chain::result::BreachCause;
 use quorate_ledger::chain::trx::batch::MAX_ITEM_PAYLOAD;
 use quorate_ledger::encoding::ids::TrxId;
-use quorate_ledger::encoding::proto::{MapWrite, TrxType};
+use quorate_ledger::encoding::proto::TrxType;
 use quorate_ledger::governance::Coverage;
 use quorate_ledger::governance::maps::{RULES, rule_key};
 use quorate_replica::blocks::api::CommandError;
@@ -51,7 +52,7 @@ pub fn has_lacked_budget(answer: &Result<Answer, Error>) -> bool {
 /// Sends one write together with those of other callers. `None`: it has written nothing, and must go alone.
 pub(super) async fn collect(
     group: &Arc<Group>,
-    (ops, plain, payload): (&[Op], &Arc<Vec<MapWrite>>, &[u8]),
+    (ops, plain, payload): (&[Op], &Arc<MapPayload>, &[u8]),
     (wait, deadline): (Wait, Instant),
 ) -> Option<Result<Answer, Error>> {
     let (id, mut awaited) = match group.collect_write(payload.to_vec()).await {
@@ -78,8 +79,8 @@ pub struct Writes<'a> {
     pub deadline: Instant,
 }
 
-/// The entries of each write.
-type Entries = Vec<Arc<Vec<MapWrite>>>;
+/// The plain entries and checks of each write.
+type Entries = Vec<Arc<MapPayload>>;
 
 impl Writes<'_> {
     /// Carries them out. `None`: nothing was sent, and each must go as a trx of its own.
@@ -146,7 +147,7 @@ impl Writes<'_> {
         let (mut entries, mut payloads, mut bytes) = (Vec::new(), Vec::new(), 0);
         let mut preparer = Preparer::of(self.group, self.caller).await.ok()?;
         for ops in &self.lines {
-            let plain = prepare::entries(self.group, ops).ok()?;
+            let plain = prepare::payload(self.group, ops).ok()?;
             preparer.prepare(&plain).await.ok()?;
             let sealed = values::seal(self.group, &plain).await.ok()?;
             bytes += sealed.payload.len();
@@ -188,7 +189,7 @@ impl Writes<'_> {
         let items = align(&ids, &earlier).filter(|items| items.len() == count);
         let mut entries = Vec::new();
         for (ops, item) in self.lines.iter().zip(items.unwrap_or_default()) {
-            let Ok(plain) = values::entries(ops).map(Arc::new) else { break };
+            let Ok(plain) = values::payload(ops).map(Arc::new) else { break };
             let is_same = match item {
                 Some(Earlier::Payload(sent)) => values::opens_to(group, sent.clone(), &plain).await,
                 other => Ok(other.is_none()),

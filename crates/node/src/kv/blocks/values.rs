@@ -11,13 +11,14 @@ use quorate_crypto::cipher::OVERHEAD;
 use quorate_crypto::recipient::{EncryptKey, EncryptPublicKey};
 use quorate_ledger::chain::block::{Item, ItemForm};
 use quorate_ledger::chain::group::Encryption;
-use quorate_ledger::chain::map_write::{Version, read_map_writes};
+use quorate_ledger::chain::key_check::{KeyCheckError, MapPayload};
+use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::chain::trx::{MAX_MAP_WRITES, MAX_TRX_DATA};
 use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxType};
 use quorate_ledger::state::sealed::{self, is_encrypted};
 use quorate_ledger::state::{Maps as _, State, Value, entry};
 use quorate_replica::blocks::api::CommandError;
-use quorate_replica::kv::{Code, Op, read_state};
+use quorate_replica::kv::{Code, Expected, Op, read_state};
 
 use super::is_system;
 use crate::groups::AskError;
@@ -105,12 +106,14 @@ pub async fn open_all(
 
 /// Refuses the operations that the group's block format lacks, and a text that is no version of its values.
 pub fn check_supported(group: &Group, ops: &[Op]) -> Result<(), Error> {
-    for op in ops.iter().filter(|op| matches!(op, Op::Add { .. } | Op::SetIfVersion { .. })) {
+    for op in
+        ops.iter().filter(|op| matches!(op, Op::Add { .. }) || op.expected_version().is_some())
+    {
         if !group.seals_in_execution() {
             return Err(Error::NoEntries);
         }
-        if let Op::SetIfVersion { version, .. } = op
-            && !version.parse().is_ok_and(|parsed: Version| parsed.to_string() == **version)
+        if let Some(version) = op.expected_version()
+            && !version.parse().is_ok_and(|parsed: Version| parsed.to_string() == version)
         {
             let message = format!(
                 "{version:?} is no version of this group: send one that a read has answered"
@@ -145,7 +148,7 @@ pub fn entries_of(op: &Op) -> Vec<MapWrite> {
             let delete = value.is_none().then(|| entry(MapWriteOp::Delete, map, key, &[]));
             [set].into_iter().chain(delete).collect()
         }
-        Op::Get { .. } | Op::Range { .. } | Op::Signed(_) => Vec::new(),
+        Op::Get { .. } | Op::Range { .. } | Op::Check { .. } | Op::Signed(_) => Vec::new(),
     }
 }
 
@@ -165,6 +168,29 @@ pub fn entries(ops: &[Op]) -> Result<Vec<MapWrite>, Error> {
     Ok(entries)
 }
 
+fn check_of(op: &Op) -> Option<MapWrite> {
+    let Op::Check { map, key, expected } = op else { return None };
+    Some(match expected {
+        Expected::Value(value) => MapWrite::check_value(map, key, value.as_deref()),
+        Expected::Version(version) => {
+            MapWrite::check_version(map, key, version.parse().unwrap_or_default())
+        }
+    })
+}
+
+/// As [`entries`], with the key checks.
+pub fn payload(ops: &[Op]) -> Result<MapPayload, Error> {
+    let entries = entries(ops)?;
+    let checks = Vec::from_iter(ops.iter().filter_map(check_of));
+    if checks.iter().any(|check| is_system(&check.map)) {
+        return Err(Error::new(Code::InvalidInput, KeyCheckError::SystemMap.to_string()));
+    }
+    if entries.len() + checks.len() > MAX_MAP_WRITES {
+        return Err(Error::new(Code::RequestBodyTooLarge, KeyCheckError::Count.to_string()));
+    }
+    Ok(MapPayload { entries, checks })
+}
+
 /// The payload of a MAP_WRITE trx, with its values as the group takes them.
 pub struct Sealed {
     pub payload: Vec<u8>,
@@ -177,27 +203,28 @@ pub struct Sealed {
 ///
 /// # Errors
 /// If they do not fit into a trx.
-pub async fn seal(group: &Arc<Group>, plain: &Arc<Vec<MapWrite>>) -> Result<Sealed, Error> {
+pub async fn seal(group: &Arc<Group>, plain: &Arc<MapPayload>) -> Result<Sealed, Error> {
     try_to_seal(group, Arc::clone(plain)).await?
 }
 
 /// [`seal`], with the errors of the group apart from those of the entries.
 async fn try_to_seal(
     group: &Arc<Group>,
-    plain: Arc<Vec<MapWrite>>,
+    plain: Arc<MapPayload>,
 ) -> Result<Result<Sealed, Error>, AskError> {
     let private = is_private(group);
     let stays_plain = !private && group.seals_in_execution();
     let needs_state =
         |entry: &MapWrite| is_encrypted(&entry.map) && (private || entry.expected.is_some());
-    let (state, readers) = if !stays_plain && plain.iter().any(needs_state) {
-        let read = group.read(move |ledger| {
-            Ok((ledger.state()?.clone(), if private { ledger.readers()? } else { Vec::new() }))
-        });
-        read.await?
-    } else {
-        (State::new(), Vec::new())
-    };
+    let (state, readers) =
+        if !stays_plain && plain.entries.iter().chain(&plain.checks).any(needs_state) {
+            let read = group.read(move |ledger| {
+                Ok((ledger.state()?.clone(), if private { ledger.readers()? } else { Vec::new() }))
+            });
+            read.await?
+        } else {
+            (State::new(), Vec::new())
+        };
     compute(group, move |group| seal_in(group, &state, &readers, stays_plain, &plain)).await
 }
 
@@ -206,7 +233,7 @@ fn seal_in(
     state: &State,
     readers: &[String],
     stays_plain: bool,
-    plain: &[MapWrite],
+    plain: &MapPayload,
 ) -> Result<Sealed, Error> {
     let readers = readers.iter().filter_map(|reader| reader.parse().ok());
     let readers: BTreeSet<EncryptPublicKey> =
@@ -222,35 +249,49 @@ fn seal_in(
             Ok(sealed::seal(&group.descriptor().cipher_key, map, key, value))
         }
     };
-    let mut out = Sealed { payload: Vec::new(), must_fail: false };
+    let mut must_fail = false;
+    // `written` is what an earlier write of the trx has given the key.
+    let mut seal_condition = |entry: &mut MapWrite, written: Option<&[u8]>| -> Result<(), Error> {
+        let Some(expected) = entry.expected_value().map(<[u8]>::to_vec) else { return Ok(()) };
+        let in_state = state.get(&entry.map, &entry.key);
+        if stays_plain || !expect_stored(group, state, entry, written.or(in_state.as_deref())) {
+            entry.expected = Some(encrypt(entry, &expected)?);
+            must_fail = is_private(group);
+        }
+        Ok(())
+    };
+    let mut payload = Vec::new();
+    // Protobuf encodes a list as its elements in a row, so the work can stop at the limit.
+    let mut append = |part: MapPayload| {
+        payload.extend(part.encode_to_vec());
+        if payload.len() + OVERHEAD > MAX_TRX_DATA {
+            let conditions = !plain.checks.is_empty()
+                || plain.entries.iter().any(|write| write.expected_value().is_some());
+            return Err(Error::TooLarge { limit_kib: MAX_TRX_DATA / 1024, conditions });
+        }
+        Ok(())
+    };
     let mut written: BTreeMap<(&str, &[u8]), Vec<u8>> = BTreeMap::new();
-    for write in plain {
+    for write in &plain.entries {
         let (mut entry, at) = (write.clone(), (write.map.as_str(), write.key.as_slice()));
         if is_encrypted(&write.map) && is_private(group) && write.op() == MapWriteOp::Add {
             let message = "the producers of a private group cannot read this map, so they cannot add to it: use a `public:` map, or write the sum with a condition";
             return Err(Error::new(Code::InvalidInput, message));
         }
         if is_encrypted(&write.map) && write.has_value() {
-            if let Some(expected) = write.expected_value() {
-                let stored = written.get(&at).map(Vec::as_slice);
-                let in_state = state.get(at.0, at.1);
-                let stored = stored.or(in_state.as_deref());
-                if stays_plain || !expect_stored(group, state, &mut entry, stored) {
-                    entry.expected = Some(encrypt(write, expected)?);
-                    out.must_fail = is_private(group);
-                }
-            }
+            seal_condition(&mut entry, written.get(&at).map(Vec::as_slice))?;
             entry.value = encrypt(write, &write.value)?;
             written.insert(at, entry.value.clone());
         }
-        // Protobuf encodes a list as its elements in a row, so the work can stop at the limit.
-        out.payload.extend(MapWriteBatch { entries: vec![entry] }.encode_to_vec());
-        if out.payload.len() + OVERHEAD > MAX_TRX_DATA {
-            let conditions = plain.iter().any(|write| write.expected_value().is_some());
-            return Err(Error::TooLarge { limit_kib: MAX_TRX_DATA / 1024, conditions });
-        }
+        append(MapPayload::from(vec![entry]))?;
     }
-    Ok(out)
+    for mut check in plain.checks.iter().cloned() {
+        if is_encrypted(&check.map) {
+            seal_condition(&mut check, None)?;
+        }
+        append(MapPayload { entries: Vec::new(), checks: vec![check] })?;
+    }
+    Ok(Sealed { payload, must_fail })
 }
 
 /// Makes a condition match the stored bytes, and returns `true`, if they open to its value.
@@ -282,7 +323,7 @@ pub async fn match_conditions(
     let too_long = batch.entries.len() > MAX_MAP_WRITES;
     if !too_long && group.seals_in_execution() {
         let invalid = |why: String| AskError::from(CommandError::Invalid(why));
-        let sealed = try_to_seal(group, Arc::new(batch.entries)).await?;
+        let sealed = try_to_seal(group, Arc::new(MapPayload::from(batch.entries))).await?;
         let payload = sealed.map_err(|error| invalid(error.to_string()))?.payload;
         return MapWriteBatch::decode(&payload[..]).map_err(|error| invalid(error.to_string()));
     }
@@ -312,23 +353,20 @@ pub fn payload_of(group: &Group, item: &Item<'_>) -> Option<Vec<u8>> {
     }
 }
 
-/// Whether a payload has these entries when its values are decrypted.
+/// Whether a payload has these entries and checks when its values are decrypted.
 pub async fn opens_to(
     group: &Arc<Group>,
     payload: Vec<u8>,
-    plain: &Arc<Vec<MapWrite>>,
+    plain: &Arc<MapPayload>,
 ) -> Result<bool, AskError> {
     let plain = Arc::clone(plain);
     compute(group, move |group| {
-        let opened = |entry: MapWrite| {
-            let (cipher, own) = (&group.descriptor().cipher_key, own_key(group));
-            let open = |map: &str, key: &[u8], value: &[u8]| {
-                sealed::open(cipher, own, map, key, value).map(Cow::into_owned).ok_or(())
-            };
-            entry.convert_values(open).ok()
+        let (cipher, own) = (&group.descriptor().cipher_key, own_key(group));
+        let open = |map: &str, key: &[u8], value: &[u8]| {
+            sealed::open(cipher, own, map, key, value).map(Cow::into_owned).ok_or(())
         };
-        let entries = read_map_writes(&payload).unwrap_or_default().entries;
-        entries.into_iter().map(opened).eq(plain.iter().cloned().map(Some))
+        let opened = MapPayload::read(&payload).and_then(|sent| sent.convert_values(open).ok());
+        opened.as_ref() == Some(&*plain)
     })
     .await
 }

@@ -13,11 +13,13 @@ use crate::blocks::api::CommandError;
 use crate::executor::{CheckedTrx, Refusal};
 use crate::limits::{BATCH_BYTES, MAX_BATCH_WRITES};
 
-/// Reads only how many writes a `MapWriteBatch` has.
+/// Reads only how many writes and key checks a payload has.
 #[derive(prost::Message)]
 struct CountedWrites {
     #[prost(message, repeated, tag = "1")]
     entries: Vec<()>,
+    #[prost(message, repeated, tag = "2")]
+    checks: Vec<()>,
 }
 
 /// How many of the first items make the next batch: at least one. Each has its stored length, and its number of writes.
@@ -62,7 +64,8 @@ impl Author {
             Some(files) => (files[index].len(), 0),
             None if kind == TrxType::Post => (payload.len() + COMMITTED_OVERHEAD, 0),
             None => {
-                let writes = CountedWrites::decode(payload).map_or(0, |it| it.entries.len());
+                let writes = CountedWrites::decode(payload)
+                    .map_or(0, |it| it.entries.len() + it.checks.len());
                 (payload.len() + COMMITTED_OVERHEAD, writes)
             }
         };

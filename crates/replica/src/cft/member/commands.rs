@@ -39,6 +39,10 @@ pub(super) fn command_weight(command: &Command) -> usize {
         Op::Range { map, from, to, .. } => map.len() + from.len() + to.as_ref().map_or(0, Vec::len),
         Op::Put { map, key, value } => map.len() + key.len() + value.len(),
         Op::Signed(trx) => trx.len(),
+        Op::Check { map, key, expected } => {
+            let compared = expected.value().or(op.expected_version().map(str::as_bytes));
+            map.len() + key.len() + compared.map_or(0, <[u8]>::len)
+        }
         Op::Add { map, key, .. } => map.len() + key.len(),
         Op::SetIfVersion { map, key, version, value } => {
             map.len() + key.len() + version.len() + value.as_ref().map_or(0, |value| value.len())

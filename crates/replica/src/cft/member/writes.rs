@@ -44,7 +44,7 @@ fn written_key(op: &Op) -> Option<(&str, &[u8])> {
         | Op::CompareAndSet { map, key, .. }
         | Op::Add { map, key, .. }
         | Op::SetIfVersion { map, key, .. } => Some((map, key)),
-        Op::Get { .. } | Op::Range { .. } | Op::Signed(_) => None,
+        Op::Get { .. } | Op::Range { .. } | Op::Check { .. } | Op::Signed(_) => None,
     }
 }
 

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use quorate_consensus::limits::MAX_RAFT_MEMBERS;
 use quorate_consensus::raft::{RaftMessage, Seqno};
 use quorate_ledger::encoding::codec::{Canonical, CodecError, Reader, Writer};
-use quorate_ledger::service::request::{encode_add, encode_set_if_version, encode_write};
+use quorate_ledger::service::request::{
+    encode_add, encode_set_if_version, encode_value_check, encode_version_check, encode_write,
+};
 use quorate_ledger::state::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, Value};
 
 use super::{Forwarded, Introduction, JoinAnswer, JoinRequest, Packet, later};
@@ -15,7 +17,7 @@ use crate::cft::limits::{
     MAX_ERROR_TEXT, MAX_FORWARDS, MAX_JOIN_FIELD, MAX_PACKET_MESSAGES, MAX_PEER, SNAPSHOT_PART,
 };
 use crate::kv::limits::{MAX_IDEMPOTENCY_KEY, MAX_OPS, MAX_RANGE};
-use crate::kv::{BrokenRule, Code, Consistency, Error, Op, OpResult, Wait};
+use crate::kv::{BrokenRule, Code, Consistency, Error, Expected, Op, OpResult, Wait};
 
 fn tag<T>(what: &'static str) -> Result<T, CodecError> {
     Err(CodecError::Invalid(what))
@@ -84,6 +86,10 @@ fn write_op(writer: &mut Writer, op: &Op) {
         Op::CompareAndSet { map, key, expected, value } => {
             encode_write(writer, (map, key), Some(expected.as_deref()), value.as_deref());
         }
+        Op::Check { map, key, expected } => match expected {
+            Expected::Value(value) => encode_value_check(writer, (map, key), value.as_deref()),
+            Expected::Version(version) => encode_version_check(writer, (map, key), version),
+        },
         Op::Add { map, key, amount } => encode_add(writer, (map, key), *amount),
         Op::SetIfVersion { map, key, version, value } => {
             encode_set_if_version(writer, (map, key), version, value.as_deref());

@@ -123,8 +123,13 @@ impl Writers {
     }
 }
 
+/// Whether any key has a pending write. Most groups have none, and need not hash their keys.
+pub(in crate::executor) fn has_pending(state: &StateView<'_>) -> bool {
+    quorate_ledger::state::Maps::has_rows(state, KEYS)
+}
+
 /// Whether a pending write may still change a key.
-fn is_pending(state: &StateView<'_>, map: &str, key: &[u8]) -> bool {
+pub(in crate::executor) fn is_pending(state: &StateView<'_>, map: &str, key: &[u8]) -> bool {
     !Writers::of(state, map, key).ids.is_empty()
 }
 
@@ -149,8 +154,7 @@ pub(in crate::executor) fn write_now(
             block.rules.as_ref().map_or(TrxResult::Done, judge)
         })
     };
-    // Most groups have no pending writes, and need not hash their keys.
-    if !quorate_ledger::state::Maps::has_rows(state, KEYS) {
+    if !has_pending(state) {
         return maps(state);
     }
     let result = undecided(state, batch).map_or_else(|| maps(state), Ok)?;

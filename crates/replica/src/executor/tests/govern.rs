@@ -19,6 +19,7 @@ mod batches;
 mod chains;
 mod detached;
 mod gate;
+mod key_checks;
 mod members;
 mod names;
 mod operations;

@@ -14,14 +14,15 @@ use quorate_ledger::governance::{self, Act, Draft, Message, Vote};
 use quorate_ledger::service::stamp::Caller;
 use quorate_ledger::state::{State, Value};
 use quorate_replica::cft::api::{Command, Reply, TxStatus};
-use quorate_replica::kv::{Code, Error, Op, Wait, version_of};
+use quorate_replica::kv::{Code, Error, Expected, Op, Wait, version_of};
 use rand::RngExt;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 
 use super::{Asker, CftEvent, CftWorld};
 use crate::trade::{
-    Books, Change, Contents, Deal, Desk, Market, Parties, Tally, TradeModel, Trader, Verdict, Write,
+    Books, Change, Contents, Deal, Desk, Market, Parties, Stamp, Tally, TradeModel, Trader,
+    Verdict, Write,
 };
 use crate::world::{BEGIN, MS, WorldEvent};
 
@@ -71,6 +72,12 @@ impl Trading {
     }
 }
 
+/// The value of a write's key if that was last written at `stamp`, and otherwise an empty one.
+fn value_at(books: &Books, write: &Write, stamp: Stamp) -> String {
+    let known = books.get(write.map, &write.key).filter(|(_, written)| *written == stamp);
+    known.map(|(old, _)| old.clone()).unwrap_or_default()
+}
+
 /// The operation for a write. A version stands for a value here, so the model gets a comparison in its place.
 fn operation(books: &Books, write: &mut Write) -> Op {
     let value = |text: &String| Value::from(text.as_bytes());
@@ -85,9 +92,17 @@ fn operation(books: &Books, write: &mut Write) -> Op {
             expected: old.as_ref().map(value),
             value: Some(value(&new)),
         },
+        Change::CheckValue(old) => {
+            Op::Check { map, key, expected: Expected::Value(old.as_ref().map(value)) }
+        }
+        Change::CheckStamp(stamp) => {
+            let old = value_at(books, write, stamp);
+            let expected = Expected::Version(version_of(old.as_bytes()).into());
+            write.change = Change::CheckValue(Some(old));
+            Op::Check { map, key, expected }
+        }
         Change::PutAfter(stamp, new) => {
-            let known = books.get(write.map, &write.key).filter(|(_, written)| *written == stamp);
-            let old = known.map(|(old, _)| old.clone()).unwrap_or_default();
+            let old = value_at(books, write, stamp);
             let version = version_of(old.as_bytes()).into();
             write.change = Change::Swap(Some(old), new.clone());
             Op::SetIfVersion { map, key, version, value: Some(value(&new)) }

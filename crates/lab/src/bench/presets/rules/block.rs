@@ -136,8 +136,11 @@ impl Stage {
             trx::build(&self.member, self.descriptor.id, TrxType::MapWrite, data, id, TIME_NS, 0);
         let (count, sender) =
             (MAX_TRXS.min(MAX_CONTENT / trx.encoded_len()), Sender::Key(self.member.public()));
-        let admitted =
-            |number| Admitted { id, sender: sender.clone(), payload: Payload::Maps(batch(number)) };
+        let admitted = |number| Admitted {
+            id,
+            sender: sender.clone(),
+            payload: Payload::Maps(batch(number), Ok(Vec::new())),
+        };
         Prepared { trxs: vec![trx; count], admitted: (0..count).map(admitted).collect(), ..block }
     }
 
@@ -146,7 +149,9 @@ impl Stage {
         let state = &StateView::opening(&block.state, &self.descriptor.cipher_key);
         let (mut judge, mut ms) = (Judge::default(), 0.0);
         for Admitted { sender, payload, .. } in &block.admitted[..trxs] {
-            let (Payload::Maps(batch), mut writes) = (payload, WriteSet::new()) else { continue };
+            let (Payload::Maps(batch, _), mut writes) = (payload, WriteSet::new()) else {
+                continue;
+            };
             if executor::evaluate(state, batch, &mut writes) == Ok(TrxResult::Done) {
                 let case = Case {
                     edition: edition(state),

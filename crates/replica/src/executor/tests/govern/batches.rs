@@ -40,7 +40,7 @@ impl Firms {
         draft.seal(&member(sender), keys, &mut env.rng, payloads).expect("within the limits")
     }
 
-    fn batch(&mut self, sender: u64, kind: TrxType, payloads: &[Vec<u8>]) -> Trx {
+    pub(super) fn batch(&mut self, sender: u64, kind: TrxType, payloads: &[Vec<u8>]) -> Trx {
         let draft = self.batch_draft(kind);
         self.seal(sender, draft, payloads)
     }
@@ -55,7 +55,7 @@ impl Firms {
     }
 
     /// Orders what a block takes of these trxs. A follower gets the same writes from its bytes, and so does a restart.
-    fn take(&mut self, trxs: &[Trx]) -> (Block, WriteSet) {
+    pub(super) fn take(&mut self, trxs: &[Trx]) -> (Block, WriteSet) {
         let planned = self.world.plan(&[trxs]);
         let block =
             Block::from_bytes(&self.built(&planned).to_bytes()).expect("it fits its header");
@@ -67,7 +67,7 @@ impl Firms {
     }
 
     /// Why neither producers nor followers take a trx, and whether its proposer is blamed.
-    fn kept_out(&self, trx: &Trx) -> (String, bool) {
+    pub(super) fn kept_out(&self, trx: &Trx) -> (String, bool) {
         let planned = self.world.plan(&[std::slice::from_ref(trx)]);
         assert_eq!(planned.trxs, []);
         let forced = self.built(&Planned::unchecked(NOW + 5, vec![trx.clone()]));

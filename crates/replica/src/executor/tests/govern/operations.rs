@@ -20,20 +20,20 @@ fn trx(entries: &[MapWrite]) -> (TrxType, Vec<u8>) {
 }
 
 impl Firms {
-    fn text(&self, key: &str) -> Option<String> {
+    pub(super) fn text(&self, key: &str) -> Option<String> {
         let (cipher, key) = (&self.world.descriptor().cipher_key, key.as_bytes());
         let stored = self.state().get("m", key)?;
         let value = entry::open_stored(cipher, None, "m", key, &stored);
         Some(String::from_utf8(value.expect("it opens").into_owned()).expect("a text"))
     }
 
-    fn found_store(&mut self) {
+    pub(super) fn found_store(&mut self) {
         let (members, about) = (vec![key(0).to_string()], self.about_chain(ParallelAction::Create));
         let create = ParallelItem { members, empty_block_interval: 4, ..about };
         assert_eq!(self.send(0, TrxType::Parallel, create.encode_to_vec()), DONE);
     }
 
-    fn to_both(&self, own: MapWrite, chain: MapWrite) -> (TrxType, Vec<u8>) {
+    pub(super) fn to_both(&self, own: MapWrite, chain: MapWrite) -> (TrxType, Vec<u8>) {
         let parts = [("", own), ("store", chain)].map(|(title, write)| ParallelPart {
             title: title.to_owned(),
             writes: Some(MapWriteBatch { entries: vec![write] }),

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use prost::Message as _;
 use quorate_crypto::member::{MemberKey, MemberPublicKey};
 use quorate_ledger::chain::block::Block;
+use quorate_ledger::chain::key_check::MapPayload;
 use quorate_ledger::chain::keyring::KeyRing;
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::chain::result::{BreachCause, Reason, TrxResult};
@@ -96,6 +97,11 @@ fn encoded(Write { map, key, change }: &Write) -> MapWrite {
         Change::Delete => (MapWriteOp::Delete, Vec::new(), None),
         Change::Add(amount) => return MapWrite::add(map, &key, *amount),
         Change::Swap(old, new) => (MapWriteOp::CompareAndSet, bytes(new), old.as_ref().map(bytes)),
+        Change::CheckValue(old) => (MapWriteOp::CompareAndSet, Vec::new(), old.as_ref().map(bytes)),
+        Change::CheckStamp((block, place)) => {
+            let version = Version { block: BlockId(*block), place: *place };
+            return MapWrite::check_version(map, &key, version);
+        }
         Change::PutAfter((block, place), value) => {
             let version = Version { block: BlockId(*block), place: *place };
             return MapWrite::set_if_version(map, &key, version, value.as_bytes());
@@ -302,10 +308,17 @@ impl<C: ObservedCore> Market for PoaWorld<C> {
     }
 
     fn send_deal(&mut self, actor: Actor, name: &'static str, writes: Vec<Write>) {
-        let batch = MapWriteBatch { entries: writes.iter().map(encoded).collect() };
+        let is_check =
+            |it: &&Write| matches!(it.change, Change::CheckValue(_) | Change::CheckStamp(_));
+        let checks = writes.iter().filter(is_check).map(encoded).collect();
+        let entries = writes.iter().filter(|it| !is_check(it)).map(encoded).collect();
         let (kind, payload) = match actor.route {
-            Route::Chain { waits } => (TrxType::Parallel, self.with_chain(batch, waits)),
-            Route::Node | Route::Gossip => (TrxType::MapWrite, batch.encode_to_vec()),
+            Route::Chain { waits } => {
+                (TrxType::Parallel, self.with_chain(MapWriteBatch { entries }, waits))
+            }
+            Route::Node | Route::Gossip => {
+                (TrxType::MapWrite, MapPayload { entries, checks }.encode_to_vec())
+            }
         };
         let (signer, deal) =
             (self.signer(actor).clone(), Deal { name, sender: self.trader_of(actor), writes });
