@@ -17,6 +17,7 @@ mod history;
 mod holdings;
 mod indexes;
 mod invitations;
+mod key_checks;
 mod leaders;
 mod links;
 mod losses;

@@ -6,6 +6,7 @@ mod bulk;
 mod cases;
 mod consortium;
 mod counters;
+mod key_checks;
 mod past;
 mod rules;
 mod signers;

@@ -12,6 +12,7 @@ mod error;
 mod govern;
 mod idempotency;
 mod items;
+mod key_checks;
 mod keys;
 mod listing;
 mod past;
@@ -24,6 +25,7 @@ mod signed;
 mod signed_batch;
 mod signer;
 mod trail;
+mod transaction;
 mod trxs;
 mod values;
 mod write;
@@ -63,6 +65,7 @@ pub use self::rules::{ProposedRule, RefusedByRule};
 pub use self::shared::SharedGroup;
 pub use self::signer::Signer;
 pub(crate) use self::trail::Trail;
+pub use self::transaction::{Transacted, Transaction};
 pub use self::write::Write;
 use crate::answers::kv::{ProvedValue, Written};
 use crate::http::{if_found, key_or_random};
@@ -153,6 +156,8 @@ pub struct Group {
     /// What the node has said of the last [`Self::batch`], if a rule has refused that.
     objection: Option<String>,
     clear_maps: privacy::ClearMaps,
+    /// Whether a proof has shown a revision that obeys key checks. A revision never falls.
+    has_key_checks: bool,
     blocks: blocks::Known,
     cft: cft::Known,
 }
@@ -201,6 +206,7 @@ impl Group {
             unmatched: seen,
             objection: None,
             clear_maps: privacy::ClearMaps::new(),
+            has_key_checks: false,
             blocks,
             cft,
         })
@@ -271,10 +277,7 @@ impl Group {
         idempotency_key: Option<&str>,
     ) -> Result<Committed, Error> {
         self.objection = None;
-        if writes.is_empty() {
-            return Err(Error::Invalid("the list of writes is empty"));
-        }
-        writes.iter().try_for_each(|write| write.check(!self.is_service))?;
+        Write::validate_all(writes, !self.is_service)?;
         // The key tells the receipt of this request from that of an earlier one with the same writes.
         let written = if self.is_service {
             self.seed()?;

@@ -70,6 +70,9 @@ pub const MAX_SMALL_UPLOADS: usize = 1024;
 /// Bytes of their JSON objects. With commas and the enclosing object they fit into the 1 MiB that a node takes.
 pub const MAX_SMALL_UPLOAD_BYTES: usize = 1022 * 1024;
 
+/// How often `Group::transact` runs its function. The pauses between so many conflicts take at most five seconds.
+pub const MAX_TRANSACTION_ATTEMPTS: u32 = 10;
+
 /// Most maps of which a signing client remembers that they are not detached. One transaction can write so many.
 pub const MAX_CLEAR_MAPS: usize = 1024;
 

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use prost::Message as _;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Hasher;
 use quorate_ledger::chain::trx::batch::BatchTag;
 use quorate_ledger::encoding::ids::TrxId;
-use quorate_ledger::encoding::proto::{MapWriteBatch, TrxType};
+use quorate_ledger::encoding::proto::TrxType;
 use quorate_ledger::proofs::ProvedItem;
 use serde_json::Value;
 
@@ -233,9 +232,7 @@ impl Group {
         first: usize,
     ) -> Result<Option<Outcomes>, Error> {
         let key = &keys.of_part(first);
-        let are_valid = batches.iter().all(|writes| {
-            !writes.is_empty() && writes.iter().all(|write| write.check(true).is_ok())
-        });
+        let are_valid = batches.iter().all(|writes| Write::validate_all(writes, true).is_ok());
         let Some(mut request) = self.begin(keys, first, lines.len()).await?.filter(|_| are_valid)
         else {
             return Ok(None);
@@ -247,6 +244,13 @@ impl Group {
             Err(Error::Unverifiable(_)) => return Ok(None),
             prepared => prepared?,
         };
+        for writes in batches {
+            match self.require_key_checks(writes).await {
+                // Alone the writes get other ids, which a repetition after an upgrade would not find.
+                Err(Error::Unverifiable(_)) if !keys.is_given => return Ok(None),
+                required => required?,
+            }
+        }
         let items = if let Some(signer) = self.signer.clone() {
             let (_, id) = self.batch_id(&signer, key)?;
             let repeated = keys.is_given.then(|| id.item(0));
@@ -257,12 +261,7 @@ impl Group {
                     checked => checked?,
                 }
             }
-            let payload = |writes: &Vec<Write>| {
-                let entries = writes.iter().flat_map(Write::entries);
-                let entries = entries.map(|entry| encrypted(entry, &request.cipher, None, true));
-                Ok(MapWriteBatch { entries: entries.collect::<Result<_, Error>>()? }
-                    .encode_to_vec())
-            };
+            let payload = |writes: &Vec<Write>| encrypted(writes, &request.cipher, None, true);
             let payloads = batches.iter().map(payload).collect::<Result<Vec<_>, Error>>()?;
             let items = self.final_batch(&signer, TrxType::MapWrite, &payloads, key).await?;
             items.into_iter().map(Ok).collect()

@@ -99,6 +99,10 @@ impl Frame {
     }
 }
 
+/// Why a read of a key without any write fails.
+pub(super) const NEVER_WRITTEN: &str =
+    "the node knows no write of the key, and a cft group cannot prove that";
+
 impl Group {
     /// Trusts this certificate (PEM) of a `cft` group's service. A recovery without the old key cuts
     /// a service off from its seed, and its operator must then hand out the certificate.
@@ -264,9 +268,7 @@ impl Group {
             Err(Error::Node(ApiError::Refused { status: 404, cause: None, .. })) => {
                 // A node that lacks the group answers the same, but fails here.
                 self.learn_certificate().await?;
-                let unproved =
-                    "the node knows no write of the key, and a cft group cannot prove that";
-                return Err(known.map_or(Error::Unverifiable(unproved), Error::Stale));
+                return Err(known.map_or(Error::Unverifiable(NEVER_WRITTEN), Error::Stale));
             }
             file => file?,
         };
@@ -307,9 +309,11 @@ impl Group {
         lines: &[String],
         key: &str,
     ) -> Result<Option<Outcomes>, Error> {
-        let is_valid =
-            |write: &Write| write.check(false).is_ok() && self.require_readable(&write.map).is_ok();
-        if batches.iter().any(|writes| writes.is_empty() || !writes.iter().all(is_valid)) {
+        let is_valid = |writes: &Vec<Write>| {
+            Write::validate_all(writes, false).is_ok()
+                && writes.iter().all(|write| self.require_readable(&write.map).is_ok())
+        };
+        if !batches.iter().all(is_valid) {
             return Ok(None);
         }
         self.seed()?;

@@ -6,10 +6,11 @@ use prost::Message as _;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::hash::Hasher;
 use quorate_crypto::recipient::{EncryptPublicKey, encrypt_to};
-use quorate_ledger::chain::map_write::{Version, read_map_writes};
+use quorate_ledger::chain::key_check::MapPayload;
+use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::chain::result::TrxResult;
 use quorate_ledger::encoding::ids::TrxId;
-use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, TrxType};
+use quorate_ledger::encoding::proto::{MapWrite, TrxType};
 use quorate_ledger::proofs::anchored::{Facts, ProvedClaim};
 use quorate_ledger::proofs::{Content, ProvedItem, VerifiedViews};
 use quorate_ledger::state::sealed;
@@ -111,17 +112,14 @@ impl Group {
             ));
         }
         let own = self.prepare(&key.sent, has_condition).await?;
+        self.require_key_checks(writes).await?;
         let cipher = self.keys.first().ok().cloned();
         let mut id = own;
         let mut refused = None;
         let (patience, signed) = if let Some(signer) = self.signer.clone() {
             Box::pin(self.check_privacy(writes, idempotency_key.map(|_| id))).await?;
             let (nodes_seal, cipher) = (self.nodes_seal().await, self.keys.first()?);
-            let entries = writes.iter().flat_map(Write::entries);
-            let entries =
-                entries.map(|entry| encrypted(entry, cipher, readers.as_deref(), nodes_seal));
-            let payload =
-                MapWriteBatch { entries: entries.collect::<Result<_, _>>()? }.encode_to_vec();
+            let payload = encrypted(writes, cipher, readers.as_deref(), nodes_seal)?;
             (PATIENCE, Some(Signed::new(signer, TrxType::MapWrite, id, payload, false)))
         } else {
             // The receipt decides the outcome, whatever the node says.
@@ -289,24 +287,23 @@ pub(super) fn outcome(
     }
 }
 
-/// Encrypts the values of an entry with the group's key, or to the `readers` of a private group. If `nodes_seal`, it
-/// leaves them plain inside the trx, so that a receipt can disclose them without the group's key.
+/// The payload of writes, with values encrypted with the group's key, or to the `readers` of a private group. If
+/// `nodes_seal`, they stay plain inside the trx, so that a receipt can disclose them without the group's key.
 pub(super) fn encrypted(
-    entry: MapWrite,
+    writes: &[Write],
     cipher: &SymmetricKey,
     readers: Option<&[EncryptPublicKey]>,
     nodes_seal: bool,
-) -> Result<MapWrite, Error> {
-    if !sealed::is_encrypted(&entry.map) {
-        return Ok(entry);
-    }
-    entry.convert_values(|map, key, plain| match readers {
+) -> Result<Vec<u8>, Error> {
+    let payload = Write::payload(writes).convert_values(|map, key, plain| match readers {
+        _ if !sealed::is_encrypted(map) => Ok(plain.to_vec()),
         Some(readers) => {
             sealed::seal_to(readers, map, key, plain).map_err(|_| Error::False(NO_READERS))
         }
         None if nodes_seal && !sealed::looks_encrypted(plain) => Ok(plain.to_vec()),
         None => Ok(sealed::seal(cipher, map, key, plain)),
-    })
+    })?;
+    Ok(payload.encode_to_vec())
 }
 
 /// Checks that a trx has exactly these writes and conditions.
@@ -318,7 +315,7 @@ pub(super) fn check_writes(
 ) -> Result<(), Error> {
     let payload =
         item.plaintext.as_ref().filter(|_| item.trx.trx_type() == Some(TrxType::MapWrite));
-    let batch = payload.and_then(|payload| read_map_writes(payload).ok());
+    let batch = payload.and_then(|payload| MapPayload::read(payload));
     let open = |map: &str, key: &[u8], sent: &[u8]| {
         // A client without a seed has checked the receipt without the group's key.
         let own = cipher.and_then(|cipher| sealed::open_for_group(cipher, map, key, sent));
@@ -328,7 +325,6 @@ pub(super) fn check_writes(
             _ => Err(Error::False(OTHER_REQUEST)),
         }
     };
-    let found = batch.ok_or(Error::False(OTHER_REQUEST))?.entries.into_iter();
-    let found = found.map(|entry| entry.convert_values(open)).collect::<Result<Vec<_>, _>>()?;
-    require(writes.iter().flat_map(Write::entries).eq(found), OTHER_REQUEST)
+    let found = batch.ok_or(Error::False(OTHER_REQUEST))?.convert_values(open)?;
+    require(found == Write::payload(writes), OTHER_REQUEST)
 }

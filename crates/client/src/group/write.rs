@@ -2,11 +2,14 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_ledger::chain::key_check::{MapPayload, NEEDS_WRITE};
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::encoding::codec::Writer;
 use quorate_ledger::encoding::proto::{MapWrite, MapWriteOp};
 use quorate_ledger::proofs::anchored::Facts;
-use quorate_ledger::service::request::{encode_add, encode_set_if_version, encode_write};
+use quorate_ledger::service::request::{
+    encode_add, encode_set_if_version, encode_value_check, encode_version_check, encode_write,
+};
 use quorate_ledger::state::number;
 use serde_json::{Value, json};
 
@@ -14,7 +17,7 @@ use super::{Committed, Error, Group, OTHER_KEY, require};
 use crate::calls::kv::Condition;
 use crate::calls::ledger::Claimed;
 
-/// A write to one key.
+/// A write to one key, or a check of one.
 #[derive(Clone, Debug)]
 pub struct Write {
     pub(super) map: String,
@@ -28,6 +31,8 @@ enum Change {
     /// `None` deletes the key.
     Set(Option<Vec<u8>>),
     Add(i64),
+    /// Only the condition counts.
+    Check,
 }
 
 impl Write {
@@ -53,6 +58,13 @@ impl Write {
         Self::new(map, key.as_ref(), Change::Add(amount))
     }
 
+    /// A condition on a key that needs no right to write it. Complete it with [`Self::expecting`] or [`Self::if_version`].
+    /// It sees the key before the writes of its batch. A `poa` or `bft` group needs revision 2.
+    #[must_use]
+    pub fn check(map: &str, key: impl AsRef<[u8]>) -> Self {
+        Self::new(map, key.as_ref(), Change::Check)
+    }
+
     /// Lets the whole batch fail unless the key has this value, or for `None` has none. It replaces another condition.
     #[must_use]
     pub fn expecting(self, value: Option<&[u8]>) -> Self {
@@ -68,9 +80,27 @@ impl Write {
         Self { condition: Condition::Version(version.to_owned()), ..self }
     }
 
+    pub(super) const fn is_check(&self) -> bool {
+        matches!(self.change, Change::Check)
+    }
+
+    /// Refuses a list that is no transaction.
+    pub(super) fn validate_all(writes: &[Self], has_blocks: bool) -> Result<(), Error> {
+        if writes.is_empty() {
+            return Err(Error::Invalid("the list of writes is empty"));
+        }
+        if writes.iter().all(Self::is_check) {
+            return Err(Error::Invalid(NEEDS_WRITE));
+        }
+        writes.iter().try_for_each(|write| write.validate(has_blocks))
+    }
+
     /// Refuses what the forms below would drop or change.
-    pub(super) fn check(&self, has_blocks: bool) -> Result<(), Error> {
+    fn validate(&self, has_blocks: bool) -> Result<(), Error> {
         match (&self.change, &self.condition) {
+            (Change::Check, Condition::None) => {
+                Err(Error::Invalid("a check needs `expecting` or `if_version`"))
+            }
             (Change::Add(_), condition) if *condition != Condition::None => {
                 Err(Error::Invalid("an add takes no condition"))
             }
@@ -88,7 +118,25 @@ impl Write {
             Change::Add(amount) => {
                 json!({ "op": "add", "map": self.map, "key": STANDARD.encode(&self.key), "amount": amount })
             }
+            Change::Check => {
+                let mut op = self.condition.operation(&self.map, &self.key, None);
+                op["op"] = "check".into();
+                if self.condition == Condition::Absent {
+                    op["absent"] = true.into();
+                }
+                op
+            }
         }
+    }
+
+    /// The payload of a trx with these writes and checks, with plain values.
+    pub(super) fn payload(writes: &[Self]) -> MapPayload {
+        let mut payload = MapPayload::default();
+        for write in writes {
+            let list = if write.is_check() { &mut payload.checks } else { &mut payload.entries };
+            list.extend(write.entries());
+        }
+        payload
     }
 
     /// The write as a trx has it, with plain values. A trx has no conditional delete: it compares and empties the key, and
@@ -98,6 +146,8 @@ impl Write {
         let value = match change {
             Change::Set(value) => value.as_deref(),
             Change::Add(amount) => return vec![MapWrite::add(map, key, *amount)],
+            // A check has the form of a conditional write without a value.
+            Change::Check => Some(&[][..]),
         };
         let new = value.unwrap_or_default();
         let entry = |op: MapWriteOp, expected| MapWrite {
@@ -124,6 +174,13 @@ impl Write {
         let value = match &self.change {
             Change::Set(value) => value.as_deref(),
             Change::Add(amount) => return encode_add(writer, name, *amount),
+            Change::Check => {
+                return match &self.condition {
+                    Condition::None | Condition::Absent => encode_value_check(writer, name, None),
+                    Condition::Equals(value) => encode_value_check(writer, name, Some(value)),
+                    Condition::Version(version) => encode_version_check(writer, name, version),
+                };
+            }
         };
         match &self.condition {
             Condition::None => encode_write(writer, name, None, value),

@@ -1,0 +1,83 @@
+//! Conditions on keys that a transaction does not write, and `transact`.
+
+use quorate_client::group::{Error, Options, Signer, Transaction, Write};
+use quorate_tests::prelude::*;
+
+use super::{Lie, MAP, World};
+
+async fn checks_decide(protocol: &str, map: &str, signer: Option<Signer>) {
+    let mut world = World::new(protocol).await;
+    let mut group = world.open(&world.groups[0].1, Options { signer, ..Options::default() });
+    group.put(map, "price", "10").await.expect("a write");
+    let version = group.get(map, "price").await.expect("a value").version.expect("a version");
+    let price = || Write::check(map, "price");
+    let order = |check: Write| vec![Write::put(map, "order", "5"), check];
+    let orders = [
+        order(price().expecting(Some(b"10"))),
+        order(price().if_version(&version)),
+        order(Write::check(map, "ban").expecting(None)),
+        order(price().expecting(Some(b"11"))),
+        order(price().expecting(None)),
+    ];
+    for (at, in_bulk) in group.write_all(&orders, None).await.into_iter().enumerate() {
+        for outcome in [in_bulk, group.batch(&orders[at], None).await] {
+            let failure = outcome.as_ref().err().map(Error::is_condition_failed);
+            assert_eq!(failure, (at > 2).then_some(true), "{at}: {outcome:?}");
+        }
+    }
+    assert!(matches!(group.batch(&orders[0][1..], None).await, Err(Error::Invalid(_))));
+    assert!(matches!(group.batch(&order(price()), None).await, Err(Error::Invalid(_))));
+
+    let first = group.batch(&orders[0], Some("once")).await.expect("the price is 10");
+    group.put(map, "price", "11").await.expect("a write");
+    let again = group.batch(&orders[0], Some("once")).await.expect("a repetition");
+    assert_eq!(again.transaction_id, first.transaction_id);
+    group.batch(&orders[3], Some("once")).await.expect_err("the key belongs to another check");
+
+    let mut rival = world.client(0, None);
+    let mut runs = 0;
+    let copy = async |tx: &mut Transaction<'_>| {
+        runs += 1;
+        assert_eq!(tx.get(map, "copy").await?, None);
+        let price = tx.get(map, "price").await?.expect("a price");
+        if runs == 1 {
+            rival.put(map, "price", "12").await?;
+        }
+        tx.put(map, "copy", price);
+        tx.get(map, "copy").await
+    };
+    let done = group.transact(copy).await.expect("the second run has no conflict");
+    assert_eq!((runs, done.value), (2, Some(b"12".to_vec())));
+    assert_eq!(group.get(map, "copy").await.expect("a value").value, Some(b"12".to_vec()));
+    world.cluster.stop().await;
+}
+
+#[test]
+fn checks_decide_alone_in_bulk_and_in_a_transaction() {
+    run(checks_decide("bft", "encrypted", None));
+}
+
+#[test]
+#[ignore = "slow"]
+fn checks_decide_for_a_signer_and_in_a_cft_group() {
+    run(checks_decide("bft", "encrypted", Some(Signer::generate())));
+    run(checks_decide("cft", MAP, None));
+}
+
+#[tokio::test]
+async fn a_node_that_drops_or_changes_a_check_is_noticed() {
+    for protocol in ["bft", "cft"] {
+        let mut world = World::new(protocol).await;
+        let mut group = world.client(0, None);
+        group.put(MAP, "ban", "yes").await.expect("a write");
+        let order = [Write::put(MAP, "order", "5"), Write::check(MAP, "ban").expecting(None)];
+        let check =
+            format!(",{}", json!({ "op": "check", "map": MAP, "key": "YmFu", "absent": true }));
+        for instead in [" ".repeat(check.len()), check.replace("YmFu", "YmFy")] {
+            world.tell(Lie::Request(check.clone(), instead));
+            let error = group.batch(&order, None).await.expect_err("the receipt lacks the check");
+            assert!(matches!(error, Error::False(_)), "{protocol}: {error}");
+        }
+        world.cluster.stop().await;
+    }
+}
