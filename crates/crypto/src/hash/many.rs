@@ -71,6 +71,10 @@ impl Messages {
         if length > LONGEST_WAITING || !has_lanes() {
             return self.digests.push(sha256_concat(parts));
         }
+        if self.bytes.capacity() - self.bytes.len() < length {
+            // The other messages are probably as long, and each growth would copy those that wait.
+            self.bytes.reserve((self.waiting.capacity() - self.waiting.len()) * length);
+        }
         self.waiting.push((self.digests.len(), self.bytes.len()..self.bytes.len() + length));
         for part in parts {
             self.bytes.extend_from_slice(part);
