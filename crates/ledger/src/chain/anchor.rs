@@ -164,6 +164,17 @@ impl fmt::Display for Anchor {
     }
 }
 
+/// Why the text of an anchor does not decode.
+fn defect_of(text: &str) -> AnchorError {
+    let is_foreign = |c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_';
+    match text.chars().zip(1..).find(|(c, _)| is_foreign(*c)) {
+        Some((c, place)) if c.is_whitespace() => AnchorError::Whitespace(place),
+        Some((_, place)) => AnchorError::Character(place),
+        None if text.len() != LENGTH => AnchorError::Length(text.len()),
+        None => AnchorError::Checksum,
+    }
+}
+
 impl FromStr for Anchor {
     type Err = AnchorError;
 
@@ -174,14 +185,8 @@ impl FromStr for Anchor {
             return Err(AnchorError::Seed);
         }
         let encoded = text.strip_prefix(PREFIX).ok_or(AnchorError::Prefix)?;
-        let is_foreign = |c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_';
-        match text.chars().zip(1..).find(|(c, _)| is_foreign(*c)) {
-            Some((c, place)) if c.is_whitespace() => return Err(AnchorError::Whitespace(place)),
-            Some((_, place)) => return Err(AnchorError::Character(place)),
-            None if text.len() != LENGTH => return Err(AnchorError::Length(text.len())),
-            None => {}
-        }
-        let bytes = URL_SAFE_NO_PAD.decode(encoded).map_err(|_| AnchorError::Checksum)?;
+        let bytes = (text.len() == LENGTH).then(|| URL_SAFE_NO_PAD.decode(encoded).ok());
+        let bytes = bytes.flatten().ok_or_else(|| defect_of(text))?;
         let (fields, sum) = bytes.split_at(FIELDS);
         if checksum(fields).0[..CHECKSUM] != *sum {
             return Err(AnchorError::Checksum);
