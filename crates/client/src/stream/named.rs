@@ -22,6 +22,8 @@ impl Change {
     }
 
     /// Its event for a reader with this filter; `None` for the deletion of an expired proposal.
+    // This crate is optimised for size. Inlined, the loop that escapes the values is compiled with the server, for speed.
+    #[inline]
     #[must_use]
     pub fn event_for(
         &self,

@@ -11,7 +11,7 @@ use super::{MemberRole, NamedKey, ProposalStatus, ProposalVote, Verdict};
 #[must_use]
 pub fn name_in(state: &dyn Maps, sender: &str) -> Option<String> {
     // Most groups have no names, and reading a key takes arithmetic on a curve.
-    state.range(governance::maps::MEMBERS, &[]).next()?;
+    state.has_rows(governance::maps::MEMBERS).then_some(())?;
     governance::name_of(state, &governance::address_of(&Sender::parse(sender)?))
 }
 
