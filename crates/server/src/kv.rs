@@ -24,6 +24,7 @@ pub mod key;
 pub mod names;
 pub mod ops;
 pub mod past;
+mod proved;
 pub mod routes;
 pub mod stream;
 mod version;

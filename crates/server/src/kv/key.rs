@@ -25,8 +25,9 @@ use serde_json::json;
 
 use super::names::{bytes_of, map_of};
 use super::ops::write_op;
+use super::proved::json_of;
 use super::routes::{READING, WRITING};
-use super::{Served, app, past, version};
+use super::{Served, past, version};
 use crate::Context;
 use crate::http::access::{Access, allowed, wait_for_start};
 use crate::http::group::{Store, hosted};
@@ -231,7 +232,8 @@ async fn read(store: &Store, parts: &Parts, map: &str, key: Vec<u8>) -> Served {
                 fields.retain(|_, field| !field.is_null());
             }
             let proved = ProvedValue { value: base64(&value), unreadable, version, proof };
-            return Ok(app::answer(proved, at).into_response());
+            let kind = (header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
+            return Ok(([kind, (TRANSACTION, tx_header(at))], json_of(proved)).into_response());
         }
         Some(_) => return Err(Refusal::parameter("prove must be `true` or `false`")),
     }
