@@ -72,22 +72,25 @@ impl Order {
         self.state + 1 < STATES.len()
     }
 
-    /// The operation that writes this order, which has about 1 KB.
-    pub fn put(self) -> Value {
+    /// Its JSON, which has about 1 KB. The generator shares the processor with the nodes, so it builds no tree.
+    fn value(self) -> String {
         let line = |place: u64| {
-            let article = format!("A-{:07}", self.number + place);
-            json!({ "place": place, "article": article, "name": "copper pipe, 15 mm, length 2.5 m", "pieces": 40 })
+            let article = self.number + place;
+            format!(
+                r#"{{"article":"A-{article:07}","name":"copper pipe, 15 mm, length 2.5 m","pieces":40,"place":{place}}}"#
+            )
         };
-        let value = json!({
-            "buyer": FIRMS[self.buyer()],
-            "seller": FIRMS[self.seller()],
-            "item": "plumbing",
-            "quantity": 400,
-            "state": STATES[self.state],
-            "open": self.is_open(),
-            "lines": Vec::from_iter((1..=10).map(line)),
-        });
-        json!({ "op": "put", "map": "orders", "key": self.number.to_string(), "value": value.to_string() })
+        let lines = Vec::from_iter((1..=10).map(line)).join(",");
+        let (buyer, seller) = (FIRMS[self.buyer()], FIRMS[self.seller()]);
+        let (state, open) = (STATES[self.state], self.is_open());
+        let terms =
+            format!(r#""open":{open},"quantity":400,"seller":"{seller}","state":"{state}""#);
+        format!(r#"{{"buyer":"{buyer}","item":"plumbing","lines":[{lines}],{terms}}}"#)
+    }
+
+    /// The operation that writes this order.
+    pub fn put(self) -> Value {
+        json!({ "op": "put", "map": "orders", "key": self.number.to_string(), "value": self.value() })
     }
 }
 
@@ -198,7 +201,8 @@ impl Orders {
 
     async fn write(&self, node: &Pool, order: Order, ops: &[Value]) -> Result<()> {
         let path = format!("{}/app/batch{COMMITTED}", self.group);
-        call(node, Request::idempotent("POST", &path, &json!({ "ops": ops }).to_string())).await?;
+        let body = format!(r#"{{"ops":{}}}"#, serde_json::to_string(ops).map_err(failed)?);
+        call(node, Request::idempotent("POST", &path, &body)).await?;
         if order.is_open() {
             self.waiting.borrow_mut().push_back(order);
         }
@@ -211,5 +215,28 @@ async fn call(node: &Pool, request: Request) -> Result<Bytes> {
     match node.call(&request).await {
         Err(WireError::Lost(_)) => Ok(node.call(&request).await?),
         answer => Ok(answer?),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_order_has_the_text_of_its_tree() {
+        let line = |place: u64| {
+            let article = format!("A-{:07}", 5 + place);
+            json!({ "place": place, "article": article, "name": "copper pipe, 15 mm, length 2.5 m", "pieces": 40 })
+        };
+        let tree = json!({
+            "buyer": "p2",
+            "seller": "p1",
+            "item": "plumbing",
+            "quantity": 400,
+            "state": "shipped",
+            "open": true,
+            "lines": Vec::from_iter((1..=10).map(line)),
+        });
+        assert_eq!(Order::in_stock(5).value(), tree.to_string());
     }
 }

@@ -57,7 +57,11 @@ async fn subscribe(url: &str) -> Result<Response> {
 async fn count_writes(mut events: Response, count: watch::Sender<usize>) {
     let mut unread = String::new();
     while let Ok(Some(chunk)) = events.chunk().await {
-        unread.push_str(&String::from_utf8_lossy(&chunk));
+        match str::from_utf8(&chunk) {
+            Ok(text) => unread.push_str(text),
+            // A chunk can end within a character. This reader is several times slower.
+            Err(_) => unread.push_str(&String::from_utf8_lossy(&chunk)),
+        }
         let Some((whole, rest)) = unread.rsplit_once('\n') else { continue };
         let writes = whole.lines().filter(|line| *line == "event: write").count();
         count.send_modify(|count| *count += writes);
