@@ -1,13 +1,13 @@
 //! Finds the commits of the states' files. A node starts a thread for each, also in release 0.5.0.
 
 use std::cell::RefCell;
+use std::collections::HashMap;
 use std::convert::Infallible;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-
-use crate::bench::process_usage::named_threads_ns;
 
 /// The name that `quorate_storage::states` gives that thread.
 const THREAD: &str = "state";
@@ -19,14 +19,37 @@ const GAP: Duration = Duration::from_secs(2);
 #[derive(Default)]
 pub struct Commits(RefCell<Vec<Range<Instant>>>);
 
-fn is_committing(pid: u32) -> bool {
-    named_threads_ns(pid, |name| name == THREAD).is_ok_and(|ns| ns > 0)
+/// How often each thread, by its folder, has had another name than [`THREAD`]. Reading all names at each poll would take
+/// processor time from the nodes.
+#[derive(Default)]
+struct OtherThreads(HashMap<PathBuf, u8>);
+
+impl OtherThreads {
+    /// A new thread has its parent's name until it runs, so one look is not enough.
+    const LOOKS: u8 = 3;
+
+    fn finds_commit(&mut self, pids: &[u32]) -> bool {
+        let (earlier, mut is_committing) = (std::mem::take(&mut self.0), false);
+        let lists =
+            pids.iter().filter_map(|pid| std::fs::read_dir(format!("/proc/{pid}/task")).ok());
+        for thread in lists.flatten().flatten().map(|entry| entry.path()) {
+            let looks = earlier.get(&thread).copied().unwrap_or_default();
+            let name = || std::fs::read_to_string(thread.join("comm"));
+            if looks < Self::LOOKS && name().is_ok_and(|name| name.trim() == THREAD) {
+                is_committing = true;
+            } else {
+                self.0.insert(thread, looks.saturating_add(1));
+            }
+        }
+        is_committing
+    }
 }
 
 impl Commits {
     pub async fn follow(&self, pids: &[u32]) -> Infallible {
+        let mut threads = OtherThreads::default();
         loop {
-            if pids.iter().copied().any(is_committing) {
+            if threads.finds_commit(pids) {
                 self.note(Instant::now());
             }
             sleep(POLL).await;
@@ -63,6 +86,15 @@ impl Commits {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_commit_is_found_at_each_poll_while_its_thread_runs() {
+        let (mut threads, pids) = (OtherThreads::default(), [std::process::id()]);
+        threads.finds_commit(&pids);
+        let polls = move || (0..=2 * OtherThreads::LOOKS).all(|_| threads.finds_commit(&pids));
+        let commit = std::thread::Builder::new().name(THREAD.to_owned()).spawn(polls);
+        assert!(commit.expect("a thread starts").join().expect("it ends"));
+    }
 
     #[test]
     fn close_sightings_are_one_commit_which_touches_each_task_that_is_under_way() {
