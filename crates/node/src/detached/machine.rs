@@ -19,6 +19,13 @@ pub fn clock() -> i64 {
     (now_ms() / 1_000).cast_signed()
 }
 
+/// Whether the driver needs an agenda, although it polls again at `alarm`. Each upload calls the keeper three times, and
+/// waking the driver costs more than such a call.
+fn has_news(agenda: &Agenda, alarm: Option<Duration>, now: Duration) -> bool {
+    let is_woken_by = |time: Duration| alarm.is_some_and(|alarm| now < alarm && alarm <= time);
+    !(agenda.tasks.is_empty() && agenda.wake_at.is_none_or(is_woken_by))
+}
+
 /// A running keeper. Calls that can read much of the state run on blocking threads. The lock is asynchronous, so a
 /// task that waits for such a call does not stop its runtime thread. No task holds the lock while using the disk.
 pub struct Machine {
@@ -27,6 +34,8 @@ pub struct Machine {
     /// The moment from which [`Env::now`] counts.
     pub began: Instant,
     agendas: mpsc::UnboundedSender<Agenda>,
+    /// The [`Agenda::wake_at`] that the driver has got last.
+    alarm: parking_lot::Mutex<Option<Duration>>,
     /// Has [`Keeper::may_serve`], and is sent after each change of the keeper.
     changed: watch::Sender<bool>,
     /// Is sent when the header or a piece of a large blob has arrived from a peer.
@@ -34,7 +43,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Compares the store with the ledger, which blocks. `agendas` gets the result of each poll.
+    /// Compares the store with the ledger, which blocks. `agendas` gets the result of each poll that has news.
     pub fn start(
         store: Arc<BlobStore>,
         key: Address,
@@ -49,6 +58,7 @@ impl Machine {
             keeper: Mutex::new(keeper),
             began: Instant::now(),
             agendas,
+            alarm: parking_lot::Mutex::default(),
             arrivals: watch::Sender::default(),
         }
     }
@@ -61,8 +71,13 @@ impl Machine {
     pub fn call_blocking<T>(&self, call: impl FnOnce(&mut Keeper, &Env<'_>) -> T) -> T {
         let mut keeper = self.keeper.blocking_lock();
         let result = call(&mut keeper, &self.env());
-        // The driver of a closed group takes no more tasks.
-        drop(self.agendas.send(keeper.poll(&self.env())));
+        let (env, mut alarm) = (self.env(), self.alarm.lock());
+        let agenda = keeper.poll(&env);
+        if has_news(&agenda, *alarm, env.now) {
+            *alarm = agenda.wake_at;
+            // The driver of a closed group takes no more tasks.
+            drop(self.agendas.send(agenda));
+        }
         self.changed.send_replace(keeper.may_serve());
         result
     }
@@ -161,5 +176,24 @@ impl Drop for Leased {
         let Some(lease) = self.lease.take() else { return };
         let machine = Arc::clone(&self.machine);
         clean_up(move || machine.call_blocking(|keeper, env| keeper.release(env, lease)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_replica::detached::Task;
+
+    use super::*;
+
+    #[test]
+    fn the_driver_gets_each_task_and_each_time_that_it_would_miss() {
+        let at = Duration::from_secs;
+        let mut agenda = Agenda { tasks: Vec::new(), wake_at: Some(at(20)) };
+        assert!(has_news(&agenda, None, at(10)));
+        let news = [9, 10, 11, 20, 21].map(|alarm| has_news(&agenda, Some(at(alarm)), at(10)));
+        assert_eq!(news, [true, true, false, false, true]);
+        agenda.tasks.push(Task::MakeBlock);
+        assert!(has_news(&agenda, Some(at(20)), at(10)));
+        assert!(!has_news(&Agenda::default(), None, at(10)));
     }
 }
