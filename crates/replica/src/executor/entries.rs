@@ -8,6 +8,8 @@
 //! | ENT-4 | In a private group a trx is refused as a whole if one of its values for an encrypted map is not encrypted to the readers, or if it adds to one. |
 //! | ENT-5 | No block of an earlier format takes a trx with ADD or SET_IF_VERSION, not even with a refusal: to a release without format 5 it is malformed. The states of parallel chains have no entries, so no block takes a SET_IF_VERSION for them. |
 
+use std::collections::BTreeMap;
+
 use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::block::Salting;
 use quorate_ledger::chain::certificate::Owners;
@@ -147,7 +149,7 @@ impl<'a> Entering<'a> {
     /// Reads the keys that these trxs name. It opens the values of the maps that have a rule or an index, and
     /// those that the executor compares with a new reference to a detached value.
     pub(super) fn read_ahead(&self, trxs: &[&Admitted]) -> ReadAhead {
-        let (base, mut last) = (self.base(), ("", false));
+        let (base, mut is_opened) = (self.base(), BTreeMap::new());
         let has_row = |system: &str, map: &str| {
             let start = rule_key(map, &[]);
             base.range(system, &start).next().is_some_and(|(row, _)| row.starts_with(&start))
@@ -157,13 +159,10 @@ impl<'a> Entering<'a> {
             _ => &[],
         });
         let wanted = writes.map(|MapWrite { map, key, value, .. }| {
-            if last.0 != map {
-                last = (
-                    map,
-                    has_row(RULES, map) || has_row(RULES, "*") || has_row(index::INDEXES, map),
-                );
-            }
-            (map.as_str(), key.as_slice(), last.1 || Reference::is_claimed_by(value))
+            let opens = *is_opened.entry(map).or_insert_with(|| {
+                has_row(RULES, map) || has_row(RULES, "*") || has_row(index::INDEXES, map)
+            });
+            (map.as_str(), key.as_slice(), opens || Reference::is_claimed_by(value))
         });
         ReadAhead::of(base, self.ground.keys, wanted)
     }
