@@ -4,6 +4,7 @@ It leaves out `int` of a bool, and `string` of doubles and fractions of seconds,
 arithmetic of an int and a double, which only quorate has.
 """
 
+import hashlib
 import json
 import math
 import random
@@ -13,6 +14,7 @@ import unittest
 from collections.abc import Iterator
 
 from cel_expr_python import cel
+from cel_expr_python.ext import ext_bindings, ext_strings
 
 from harness.node import TESTED
 
@@ -37,6 +39,8 @@ FORMS = {
         "size({string})",
         "({list}).size()",
         "size({map})",
+        "size(({string}).split({string}))",
+        "cel.bind(x, {int}, {INT})",
         "int({double})",
         "int({string})",
         "int({timestamp})",
@@ -79,6 +83,7 @@ FORMS = {
         "({map}).exists(x, {BOOL})",
         "type({any}) == type({any})",
         "bool({string})",
+        "cel.bind(x, {any}, {BOOL})",
     ],
     "null": ["null"],
     "timestamp": ["({timestamp} + {duration})", "({timestamp} - {duration})"],
@@ -86,6 +91,7 @@ FORMS = {
     "list": [
         "[{any}, {any}]",
         "({list} + {list})",
+        "({string}).split({string})",
         "({list}).map(x, {ANY})",
         "({list}).filter(x, {BOOL})",
         "({list}).map(x, {BOOL}, {ANY})",
@@ -114,7 +120,8 @@ def expression(rng: random.Random, kind: str, depth: int, has_x: bool = False) -
 
 def judged(count: int) -> Iterator[tuple[str, object]]:
     """Expressions whose value is a scalar or an error, each with that."""
-    rng, environment = random.Random(1), cel.NewEnv()
+    rng = random.Random(1)
+    environment = cel.NewEnv(extensions=[ext_bindings.ExtBindings(), ext_strings.ExtStrings()])
     for _ in range(count):
         source = expression(rng, rng.choice(["bool", "bool", "int", "double", "string"]), 4)
         result = environment.compile(source, disable_check=True).eval()
@@ -156,3 +163,8 @@ class CelTest(unittest.TestCase):
             # This is true if one of them has a value. Text that does not parse has the exit code 2.
             source = " || ".join(f"size([{source}]) == 1" for source, _ in batch)
             self.assertEqual(evaluate(source).returncode, 1, source)
+
+    def test_hashes_are_those_of_another_implementation(self) -> None:
+        texts = ["", "500:salt", "é😀", *("a" * length for length in (55, 56, 64, 1000))]
+        done = evaluate(f"{json.dumps(texts, ensure_ascii=False)}.map(text, sha256(text))")
+        self.assertEqual(json.loads(done.stdout)["value"], [hashlib.sha256(it.encode()).hexdigest() for it in texts])

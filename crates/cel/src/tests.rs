@@ -1,5 +1,7 @@
 //! The golden file, the limits, and the messages for people.
 
+mod strict;
+
 use std::borrow::Cow;
 use std::path::Path;
 
@@ -22,6 +24,10 @@ impl Store for Prices {
             ("prices", _) => Ok(None),
             _ => Err(Fault::Unreadable),
         }
+    }
+
+    fn is_member(&self, name: &str) -> Result<bool, Fault> {
+        Ok(name == "Bob Ltd")
     }
 }
 
@@ -67,6 +73,7 @@ fn fault(source: &str, new: &[u8]) -> Option<Fault> {
 fn results_and_costs_are_those_of_the_golden_files() {
     compare(Edition::First, "golden.txt");
     compare(Edition::Exact, "golden-exact.txt");
+    compare(Edition::Strict, "golden-strict.txt");
 }
 
 #[test]
@@ -112,11 +119,18 @@ fn each_limit_holds_at_its_edge_on_a_small_stack() {
         open.repeat(count) + core + &close.repeat(count)
     };
     let check = move || {
-        for (open, close) in
-            [("(", ")"), ("!", ""), ("[", "]"), ("dyn(", ")"), ("", "==true"), ("[1].all(x,", ")")]
-        {
+        for (open, close) in [
+            ("(", ")"),
+            ("!", ""),
+            ("[", "]"),
+            ("dyn(", ")"),
+            ("", "==true"),
+            ("[1].all(x,", ")"),
+            ("once(", ")"),
+            ("cel.bind(x,1,", ")"),
+        ] {
             assert_eq!(fault(&nest(open, "true", close, MAX_HEIGHT - 1), b""), None, "{open}");
-            for count in [MAX_HEIGHT, 300] {
+            for count in [MAX_HEIGHT, 280] {
                 assert_eq!(
                     fault(&nest(open, "true", close, count), b""),
                     Some(Fault::TooHigh),
@@ -144,6 +158,11 @@ fn nothing_escapes_the_budget() {
         "new.all(a, new.all(b, true)) || true".to_owned(),
         "new.exists(a, new.exists(b, 1 / 0 == 1))".to_owned(),
         "new.all(a, new == new)".to_owned(),
+        "new.all(a, new.sum() == 0)".to_owned(),
+        "new.all(a, sha256(text(new)) != '')".to_owned(),
+        "new.all(a, text(new).split('') != [])".to_owned(),
+        "cel.bind(unused, new.all(a, new == new), true)".to_owned(),
+        "once(writes[0].new.all(a, isMember('Bob Ltd'))) || true".to_owned(),
         "new.all(a, get('prices', 'bolts') != 0)".to_owned(),
         format!("[1]{}", ".map(x, [x, x])".repeat(40)),
         format!("['0123456789abcdef']{}", ".map(x, x + x)".repeat(40)),

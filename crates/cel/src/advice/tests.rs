@@ -52,6 +52,45 @@ fn types_are_inferred_through_calls_macros_and_writes() {
 }
 
 #[test]
+fn types_are_inferred_through_the_functions_of_the_strict_edition() {
+    for (source, part, words) in [
+        ("sha256(size(new)) == old", "sha256(size(new))", "does not take int"),
+        ("sha256(key) == 1", "sha256(key) == 1", "string and int"),
+        ("key.split('/')[0] == 1", "key.split('/')[0] == 1", "string and int"),
+        ("key.split('/').sum() > 0", "key.split('/').sum()", "adds numbers"),
+        ("isMember(sender)", "isMember(sender)", "does not take map"),
+        ("after('m', key).due > time", "after('m', key).due > time", "timestamp(new.field)"),
+        ("cel.bind(who, sender, who.nam == '')", "who.nam", "no field"),
+        ("cel.bind('x', 1, true)", "cel.bind('x', 1, true)", "takes a name"),
+        ("cel.bind(x, new.a, x.b > 5 && x.b < 3)", "x.b < 3", "no write"),
+        ("once(size(writes) < 0)", "size(writes) < 0", "no write"),
+        ("cel.bind(x, new, once(x > 0))", "once(x > 0)", "bound outside"),
+    ] {
+        let found = review(source, Edition::Strict).expect_err(source);
+        assert!(
+            found.span.of(source) == part && found.to_string().contains(words),
+            "{source}: {found:?}"
+        );
+    }
+    let source = "cel.bind(x, old, x.a == 1) && cel.bind(x, new, x.a == 2) && new.b.sum() / 2 > 1 \
+                  && isMember('A') && cel.bind(who, sender.member, who == 'B')";
+    let found = review(source, Edition::Strict).unwrap();
+    assert_eq!(Vec::from_iter(found.mentions.iter().map(|it| &*it.text)), ["A", "B"]);
+    assert_eq!(
+        Vec::from_iter(found.warnings.iter().map(|it| it.span.of(source))),
+        ["new.b.sum() / 2"]
+    );
+}
+
+#[test]
+fn a_review_follows_no_constant_that_doubles_at_each_level() {
+    for level in ["cel.bind(x, x + x, ", "[x + x].all(x, "] {
+        let source = format!("cel.bind(x, 'ab', {}x != key{}", level.repeat(40), ")".repeat(41));
+        assert!(review(&source, Edition::Strict).is_ok());
+    }
+}
+
+#[test]
 fn only_arithmetic_that_depends_on_the_spelling_gets_a_warning() {
     for (source, exact, first) in [
         ("new.a / new.b <= 0.5", "decimal(a) / b", "double(a)"),
@@ -111,6 +150,10 @@ fn a_refusal_names_the_values_that_have_decided() {
         ("changesOnly([])", "[]", r#"`old` is {"state":"ordered"}; `new` is []"#),
         ("!has(new.x)", r#"{"x": 2}"#, r#"`new` has the field "x""#),
         ("new.all(x, x > 0)", "[1, -2]", "`x` is -2"),
+        ("cel.bind(total, new.sum(), true && total == 4)", "[1, 2]", "`total` is 3"),
+        ("!cel.bind(x, new, x > 0)", "1", "`x` is 1"),
+        ("once(true && size(writes) == 1)", "1", "`size(writes)` is 2"),
+        ("isMember(new.to)", r#"{"to": "Eve"}"#, r#"`new.to` is "Eve""#),
         ("writes.exists(w, w.map == 'a')", "1", "no element of `writes` fits"),
         (
             "sender.member == 'A' && true\n|| new.x",
@@ -171,6 +214,9 @@ fn an_entry_is_named_if_no_write_could_make_it_or_the_rule_fails_on_it() {
         (steps, r#"{"state": "last"}"#, ""),
         ("old == null && new != null", "1", ""),
         ("new > old", "1", ""),
+        ("cel.bind(n, new.sum(), sender.name == 'B' && n < 3)", "[1, 2]", "value: n < 3"),
+        ("cel.bind(n, old.missing, sender.name == 'B' || n > 0)", "{}", ""),
+        ("isMember(new) && after('heads', key) != null && once(size(writes) == 2)", "B", ""),
     ] {
         let found = match obstacle(source, value) {
             Some(Obstacle::Value(error)) => format!("value: {}", error.span.of(source)),
@@ -189,10 +235,11 @@ fn conditions() -> impl Strategy<Value = String> {
         (operand, "==|!=|<|<=|>|>=", operand).prop_map(|(a, is, b)| format!("{a} {is} {b}"));
     let other = "type\\(new\\) [=!]= (int|double|map)|has\\(new\\.a\\)|new in \\[1, 'a'\\]|changesOnly\\(\\['a'\\]\\)";
     prop_oneof![3 => comparison, 1 => other].prop_recursive(3, 12, 3, |inner| {
-        (inner.clone(), inner.clone(), inner, 0..6).prop_map(|(a, b, c, form)| match form {
+        (inner.clone(), inner.clone(), inner, 0..7).prop_map(|(a, b, c, form)| match form {
             0 => format!("({a} || {b})"),
             1 => format!("!({a})"),
             2 => format!("({a} ? {b} : {c})"),
+            3 => format!("cel.bind(old, new.a, {a})"),
             _ => format!("({a} && {b})"),
         })
     })
@@ -204,7 +251,7 @@ proptest! {
     #[test]
     #[ignore = "slow"]
     fn no_finding_is_refuted_by_a_write(source in conditions()) {
-        let is_never_true = contradiction::refuse(&Rule::parse(&source).unwrap().root, Edition::Exact).is_err();
+        let is_never_true = contradiction::refuse(&Rule::parse(&source).unwrap().root, Edition::NEWEST).is_err();
         let values = || VALUES.into_iter().map(Some).chain([None]);
         for (old, new) in values().flat_map(|old| values().map(move |new| (old, new))) {
             if matches!(value_of(&source, old, new), Ok(Value::Bool(true))) {

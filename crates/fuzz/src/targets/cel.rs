@@ -1,6 +1,8 @@
 //! Expressions of rules, and the values that they read.
 
-use quorate_cel::{Budget, Edition, Fault, Rule, Scope, Transaction, Type, Write};
+use quorate_cel::{
+    Budget, Edition, Fault, Rule, Scope, Sender, Transaction, TwoSenders, Type, Write,
+};
 use quorate_replica::limits::MAX_TRX_UNITS;
 use serde_json::Value;
 
@@ -76,6 +78,8 @@ fn check_in(edition: Edition, input: &[u8]) {
     if let Err(refusal) = rule.judge(scope, 0, budget) {
         drop((rule.explain((scope, 0), &refusal, budget), rule.obstacle(scope, budget)));
     }
+    compare_keys(&rule, edition, new);
+    compare_senders(&rule, edition, new);
     let rule = (&rule, edition);
     let (value, units) = evaluate(rule, new, MAX_TRX_UNITS);
     if value != Err(Fault::Budget) {
@@ -88,10 +92,44 @@ fn check_in(edition: Edition, input: &[u8]) {
     }
 }
 
-/// The cases of the golden file, and some that combine many operators.
+/// What a scope keeps from one key, such as the results of `once`, must not change the result for the next key.
+fn compare_keys(rule: &Rule, edition: Edition, new: &[u8]) {
+    let writes = &[
+        Write { map: "m", key: b"k", old: Some(b"7"), new: None },
+        Write { map: "m", key: b"k/1", old: None, new: Some(new) },
+    ];
+    let trx = Transaction { edition, writes, ..Transaction::NONE };
+    let value = |scope: &mut Scope<'_>, place: usize| {
+        let value = rule.evaluate(scope, place, &mut Budget::new(MAX_TRX_UNITS));
+        value.map(|value| value.to_string()).map_err(|error| error.fault)
+    };
+    let alone = value(&mut Scope::new(trx), 1);
+    let shared = &mut Scope::new(trx);
+    if alone != Err(Fault::Budget) && value(shared, 0) != Err(Fault::Budget) {
+        assert_eq!(value(shared, 1), alone);
+    }
+}
+
+/// The check of a member's token must notice each rule that accepts a write from the node's member alone.
+fn compare_senders(rule: &Rule, edition: Edition, new: &[u8]) {
+    let writes = &[Write { map: "m", key: b"k", old: Some(b"7"), new: Some(new) }];
+    let [mut signer, mut asker] = ["a", "b"].map(|name| {
+        let sender = Sender { key: name, name, role: "partner", member: name };
+        Scope::new(Transaction { edition, sender, writes, ..Transaction::NONE })
+    });
+    let budget = &mut Budget::new(MAX_TRX_UNITS);
+    let is_favoured =
+        rule.judge(&mut signer, 0, budget).is_ok() && rule.judge(&mut asker, 0, budget).is_err();
+    let mut both = TwoSenders { signer: &mut signer, asker: &mut asker, knows_new: true, budget };
+    assert!(both.may_favour_signer(rule) || !is_favoured);
+}
+
+/// The cases of the golden files, and some that combine many operators.
 pub fn seeds() -> Vec<Vec<u8>> {
     let golden = String::from_utf8(
-        ["crates/cel/golden.txt", "crates/cel/golden-exact.txt"].map(golden::bytes).concat(),
+        ["crates/cel/golden.txt", "crates/cel/golden-exact.txt", "crates/cel/golden-strict.txt"]
+            .map(golden::bytes)
+            .concat(),
     )
     .expect("it is text");
     let cases = golden.lines().filter_map(|line| line.split_once(" => "));
@@ -99,6 +137,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         "new != null && new >= old || !(key in ['k', \"\\u00e9\"]) ? -0x10 % 3 : 1.5e3 / 2.0\0-500",
         "has(new.a) && new.a.exists_one(x, x == 1) && new.map(k, k + 'x').size() > 0\0{\"a\":[1,2.5e-3,null],\"b\\n\":true}",
         "writes.all(w, get(w.map, w.key) == null) && {1: sender.name}[1].startsWith('')\0plain text",
+        "cel.bind(x, once(sender.name), x == 'a' || isMember(x)) && after('m', key.split('/')[0]).sum() > 1\0[1,2.5]",
         "string(timestamp(new) + duration('1h1.5s')) + string((time - time).getHours())\0\"2024-02-29T23:59:59.5+02:00\"",
     ]
     .map(Vec::from)
