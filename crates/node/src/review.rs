@@ -79,6 +79,9 @@ impl Reviewer {
     /// Its first mistake.
     pub fn review(&self, keys: &Coverage, expression: &str) -> Result<Vec<Warning>, Error> {
         let mut review = Rule::parse(expression)?.review(self.edition_for(keys))?;
+        if let (Some(span), None) = (review.asks_for_member, &self.parties) {
+            return Err(Error { fault: Fault::NoMembers, span });
+        }
         for mention @ Mention { field, text, span, .. } in &review.mentions {
             if *field == "role" && !text.is_empty() && !is_role(text) {
                 let fault = Fault::Syntax(
@@ -153,8 +156,42 @@ pub fn warning_of_index(
     ))
 }
 
+/// The warning before an upgrade, if a stored rule calls a function that `edition` lacks. No node proposes such a rule,
+/// but the owners can have approved one from another program.
+#[must_use]
+pub fn warning_of_upgrade(edition: Edition, keys: &Coverage, expression: &str) -> Option<String> {
+    Rule::parse(expression).ok()?.calls_later_function(edition).then(|| {
+        format!(
+            "the rule for {keys} calls a function that fails at the present revision. After the upgrade the rule can \
+             accept writes that it refuses now, so read it first: `quorate kv rules list`"
+        )
+    })
+}
+
 fn is_role(text: &str) -> bool {
     [Role::Partner, Role::Writer, Role::Reader, Role::Application]
         .iter()
         .any(|role| role.as_str() == text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cft_group_takes_no_rule_that_asks_for_a_member() {
+        let reviewer = Reviewer { edition: cft::rules::EDITION, parties: None };
+        let review =
+            |source: &str| reviewer.review(&Coverage::all(), source).map_err(|it| it.fault);
+        assert_eq!(review("isMember(key)"), Err(Fault::NoMembers));
+        assert_eq!(review("sha256(key) == new"), Ok(Vec::new()));
+    }
+
+    #[test]
+    fn an_upgrade_warns_of_a_rule_whose_error_would_become_a_value() {
+        let warns =
+            |source: &str| warning_of_upgrade(Edition::Exact, &Coverage::all(), source).is_some();
+        assert!(warns("sender.member == 'Alice GmbH' || once(true)"));
+        assert!(!warns("changesOnly(['once']) || new.sum > 0"));
+    }
 }

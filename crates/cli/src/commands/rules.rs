@@ -4,7 +4,9 @@ mod apply;
 mod examples;
 pub(super) mod file;
 
-use quorate_cel::{Budget, Edition, Error, Rule, Scope, Sender, Transaction, Write};
+use std::borrow::Cow;
+
+use quorate_cel::{Budget, Edition, Error, Fault, Rule, Scope, Sender, Store, Transaction, Write};
 use quorate_client::answers::rules::{RefusedEntry, RuleCheck, ValueRule};
 use quorate_client::calls::rules::TestedWrite;
 use quorate_client::{Api, ApiError};
@@ -136,6 +138,19 @@ async fn change(
     made(api, group, &act, flags).await
 }
 
+/// The state for `eval`: it has no values, and its only member is the sender's firm.
+struct OnlyMember<'a>(&'a str);
+
+impl Store for OnlyMember<'_> {
+    fn get(&self, _: &str, _: &[u8]) -> std::result::Result<Option<Cow<'_, [u8]>>, Fault> {
+        Ok(None)
+    }
+
+    fn is_member(&self, name: &str) -> std::result::Result<bool, Fault> {
+        Ok(!name.is_empty() && name == self.0)
+    }
+}
+
 fn eval(EvalArgs { expression, old, new, key, sender }: &EvalArgs) -> Result<Report> {
     #[derive(Serialize)]
     struct Evaluated {
@@ -154,7 +169,8 @@ fn eval(EvalArgs { expression, old, new, key, sender }: &EvalArgs) -> Result<Rep
         .map_or(sender.as_str(), |(sponsor, _)| sponsor);
     let (sender, time_ns) =
         (Sender { key: "", name: sender, role: "", member }, quorate_node::clock::now_ns());
-    let mut scope = Scope::new(Transaction { sender, time_ns, writes, ..Transaction::NONE });
+    let store = &OnlyMember(member);
+    let mut scope = Scope::new(Transaction { sender, time_ns, writes, store, ..Transaction::NONE });
     let mut budget = Budget::new(MAX_TRX_UNITS);
     let value = rule.evaluate(&mut scope, 0, &mut budget);
     let text = value.map_err(|error| marked(ErrorKind::Failed, expression, &error))?.to_string();

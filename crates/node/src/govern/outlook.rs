@@ -96,6 +96,7 @@ impl Governance {
         let mut outlook = self.lasting_outlook(proposal);
         outlook.warnings = self.warnings_of_rules(proposal, true);
         outlook.warnings.extend(self.warnings_of_naming(proposal));
+        outlook.warnings.extend(self.warnings_of_upgrade(proposal));
         if let Some(absent) = self.absent.as_ref().filter(|_| changes_members(proposal)) {
             self.add_reach(proposal, absent, &mut outlook);
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_cel::Rule;
 use quorate_crypto::member::MemberPublicKey;
+use quorate_ledger::chain::consensus_change::Contract;
 use quorate_ledger::encoding::ids::Address;
 use quorate_ledger::encoding::proto::WritersItem;
 use quorate_ledger::governance::maps::RULES;
@@ -13,7 +14,7 @@ use quorate_replica::executor::values::{self, located};
 use quorate_replica::executor::writers;
 
 use super::Governance;
-use crate::review::{Reviewer, warning_of_index};
+use crate::review::{Reviewer, warning_of_index, warning_of_upgrade};
 
 /// So many rules a warning names. `quorate kv rules export` shows all.
 const NAMED_RULES: usize = 20;
@@ -92,6 +93,19 @@ impl Governance {
         }
         warnings.truncate(NAMED_RULES);
         warnings
+    }
+
+    /// The rules that can accept more once a proposal has raised the revision.
+    pub(super) fn warnings_of_upgrade(&self, proposal: &Proposal) -> Vec<String> {
+        let asked = proposal.change().map(|request| Contract::of(request).asked_revision());
+        if asked.is_none_or(|asked| asked <= governance::revision(&self.state)) {
+            return Vec::new();
+        }
+        let edition = values::edition(&self.state);
+        governance::rules(&self.state)
+            .filter_map(|(keys, source)| warning_of_upgrade(edition, &keys, &source))
+            .take(NAMED_RULES)
+            .collect()
     }
 
     /// The rules that name a member which a proposal removes, or a key which it replaces.

@@ -98,7 +98,11 @@ impl Chain {
             Writer::Key(key) => key,
             Writer::Own(_) => group.keys().member.public(),
         };
-        self.with_terms(rows(group, &self.title, sender).await?, sender, now_ns()).await
+        let title = self.title.clone();
+        let rows =
+            read_main(group, move |main| Ok(Past::for_drafts(main.state(), &title, &sender)))
+                .await?;
+        self.with_terms(rows, sender, now_ns()).await
     }
 
     async fn with_terms(

@@ -28,7 +28,7 @@ use quorate_ledger::state::{Maps, StateView};
 
 use super::{Denied, Scene, names, protection};
 use crate::executor::committee::Roster;
-use crate::executor::parallel::terms::note_member;
+use crate::executor::parallel::terms::{note_member, note_removal};
 use crate::executor::{authority, committee, gate, layout};
 use crate::limits::MAX_USERS;
 
@@ -218,6 +218,7 @@ pub(super) fn remove(
         }
     }
     for member in leaving.into_iter().chain([member]) {
+        note_removal(state, scene.place(), &member)?;
         let removed = Member { removed: Some(scene.position.block), ..member };
         state.put(MEMBERS, removed.key.address(), removed.to_bare_bytes())?;
     }

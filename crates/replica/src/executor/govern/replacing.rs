@@ -26,7 +26,7 @@ use quorate_ledger::state::{Maps, StateView};
 
 use super::{Denied, Scene};
 use crate::executor::committee::{self, Roster};
-use crate::executor::parallel::terms::note_member;
+use crate::executor::parallel::terms::{note_member, note_removal};
 use crate::executor::{authority, gate, layout};
 
 fn needs_upgrade(what: &str) -> Denied {
@@ -57,6 +57,7 @@ pub(super) fn check_revision(state: &dyn Maps, message: &Message) -> Result<(), 
 }
 
 fn mark_removed(scene: Scene<'_>, state: &mut StateView<'_>, old: &Member) -> Result<(), Denied> {
+    note_removal(state, scene.place(), old)?;
     let removed = Member { removed: Some(scene.position.block), ..old.clone() };
     Ok(state.put(MEMBERS, old.key.address(), removed.to_bare_bytes())?)
 }

@@ -14,8 +14,10 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::map_write::WriteError;
 use quorate_ledger::encoding::ids::{Address, BlockId, TrxId};
 use quorate_ledger::encoding::proto::ParallelPart;
-use quorate_ledger::governance::maps::{GROUP, MEMBERS, REVISION, RULES, SPELLINGS, rule_key};
-use quorate_ledger::governance::{self, Coverage, spellings};
+use quorate_ledger::governance::maps::{
+    GROUP, MEMBERS, NAMES, REVISION, RULES, SPELLINGS, rule_key,
+};
+use quorate_ledger::governance::{self, Coverage, Member, spellings, sponsors};
 use quorate_ledger::parallel::Title;
 use quorate_ledger::parallel::derive::Terms;
 use quorate_ledger::state::{Maps, State, StateView, Value, WriteSet};
@@ -61,6 +63,19 @@ pub(in crate::executor) fn note_member(
     address: &Address,
 ) -> Result<(), WriteError> {
     if is_used(state) { note(state, place, (MEMBER, address)) } else { Ok(()) }
+}
+
+/// Call it before the trx at `place` removes a member, or replaces its key. Only `isMember` asks for that, and only
+/// about firms.
+pub(in crate::executor) fn note_removal(
+    state: &mut StateView<'_>,
+    place: Place,
+    member: &Member,
+) -> Result<(), WriteError> {
+    if member.sponsor.is_some() || !governance::revision(state).has_strict_rules() {
+        return Ok(());
+    }
+    note_member(state, place, &member.key.address())
 }
 
 /// Call it before the end of a block raises the revision, which decides on the language of the rules.
@@ -128,6 +143,17 @@ impl<'a> Past<'a> {
         Past::since(state, title, end).rows((end, 0), [sender])
     }
 
+    /// [`Self::present`] with all that a further rule could read, also if the chain has no rule yet.
+    #[must_use]
+    pub fn for_drafts(state: &dyn Maps, title: &Title, sender: &MemberPublicKey) -> State {
+        let end = (BlockId(u64::MAX), 0);
+        let past = Past::since(state, title, end.0);
+        let mut rows = past.read_rules(end);
+        rows.apply(&past.senders(end, [sender]));
+        past.add_firms(end, &mut rows);
+        rows
+    }
+
     /// The terms for those trxs of a block that the chain takes, each given with its place and its sender.
     pub fn terms(&mut self, block: BlockId, trxs: &[(u32, TrxId, MemberPublicKey)]) -> Vec<Terms> {
         let changed = |place| self.changes_before((block, place));
@@ -165,6 +191,20 @@ impl<'a> Past<'a> {
         if rows.is_empty() {
             return rows;
         }
+        rows.apply(&self.senders(place, senders));
+        // Reading all firms for each block would slow down the chains whose rules never ask for them.
+        if governance::rules(&rows).any(|(_, source)| source.contains("isMember")) {
+            self.add_firms(place, &mut rows);
+        }
+        rows
+    }
+
+    /// The revision, and the rows of these senders and of their sponsors.
+    fn senders<'k>(
+        &self,
+        place: Place,
+        senders: impl IntoIterator<Item = &'k MemberPublicKey>,
+    ) -> WriteSet {
         let mut members = WriteSet::new();
         if let Some(revision) = self.value(place, OF_GROUP, REVISION) {
             members.put(GROUP, REVISION, revision).expect("the state has had it");
@@ -173,19 +213,43 @@ impl<'a> Past<'a> {
             let address = sender.address();
             let sponsor = governance::standing(self.state, &address).and_then(|it| it.sponsor);
             for address in sponsor.into_iter().chain([address]) {
-                if let Some(member) = self.value(place, MEMBER, &address) {
-                    members.put(MEMBERS, address, member).expect("the state has had it");
-                    // A spelling is as old as its member and never changes, so it needs no past.
-                    if let Some(key) = spellings::key(self.state, &address)
-                        && let Some(spelling) = self.state.get(SPELLINGS, key.as_bytes())
-                    {
-                        members.put(SPELLINGS, key, spelling).expect("the state has it");
-                    }
-                }
+                self.add_member(place, address, &mut members);
             }
         }
-        rows.apply(&members);
-        rows
+        members
+    }
+
+    fn add_member(&self, place: Place, address: Address, members: &mut WriteSet) {
+        let Some(member) = self.value(place, MEMBER, &address) else { return };
+        members.put(MEMBERS, address, member).expect("the state has had it");
+        // A spelling is as old as its member and never changes, so it needs no past.
+        if let Some(key) = spellings::key(self.state, &address)
+            && let Some(spelling) = self.state.get(SPELLINGS, key.as_bytes())
+        {
+            members.put(SPELLINGS, key, spelling).expect("the state has it");
+        }
+    }
+
+    /// Adds what `isMember` reads: the firms, and the names of those that are members at this place.
+    fn add_firms(&self, place: Place, rows: &mut State) {
+        // A key that was replaced since then no longer has the firm's name, but its row has a past.
+        let changed = self.replaced.keys().filter(|(kind, _)| *kind == MEMBER);
+        let changed = changed.filter_map(|(_, row)| row.first_chunk().copied());
+        let is_firm = |address: &Address| {
+            governance::standing(self.state, address).is_some_and(|it| it.sponsor.is_none())
+        };
+        for address in changed.filter(is_firm).chain(sponsors::firm_addresses(self.state)) {
+            let mut firm = WriteSet::new();
+            self.add_member(place, address, &mut firm);
+            rows.apply(&firm);
+            if !governance::is_removed(&*rows, &address)
+                && let Some(skeleton) = spellings::key(&*rows, &address)
+            {
+                let mut name = WriteSet::new();
+                name.put(NAMES, skeleton, address).expect("the state has had it");
+                rows.apply(&name);
+            }
+        }
     }
 
     fn read_rules(&self, place: Place) -> State {

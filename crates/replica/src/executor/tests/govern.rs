@@ -18,6 +18,7 @@ use crate::executor::committee::Roster;
 mod batches;
 mod chains;
 mod detached;
+mod functions;
 mod gate;
 mod key_checks;
 mod members;

@@ -11,7 +11,7 @@ use quorate_ledger::encoding::proto::MapWrite;
 use quorate_ledger::governance::{self, Owners, privacy, rule_expression, visible};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::sealed::is_encrypted;
-use quorate_ledger::state::{SYSTEM, StateView, Value, WriteSet, index};
+use quorate_ledger::state::{Maps, SYSTEM, StateView, Value, WriteSet, index};
 use smallvec::SmallVec;
 
 use super::act::located;
@@ -100,6 +100,13 @@ impl Store for Case<'_> {
 
     fn indexed_fields(&self, map: &str) -> Vec<String> {
         index::fields_of(self.state, map).into_iter().filter_map(Option::<String>::from).collect()
+    }
+
+    fn is_member(&self, name: &str) -> Result<bool, Fault> {
+        if !Maps::has_rows(self.state, governance::maps::NAMES) {
+            return Err(Fault::NoMembers);
+        }
+        Ok(governance::detached::account_named(self.state, name).is_some())
     }
 }
 

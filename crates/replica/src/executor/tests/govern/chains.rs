@@ -214,3 +214,33 @@ fn the_groups_part_waits_for_the_rules_of_the_chain_and_a_discarded_one_has_its_
     assert_eq!(found, [None, None, None, breach, None, None]);
     assert_eq!(discarded::by_key(frozen)[1].key, b"frozen");
 }
+
+#[test]
+fn early_and_late_members_know_the_firms_at_the_place_of_a_trx() {
+    let mut main = Main { firms: Firms::new(Encryption::Public).revised(), blocks: Vec::new() };
+    let create = main.act(ParallelAction::Create, "store", &[0]);
+    main.block(&[main.agreed(vec![rule("store/m", "", Some("isMember(new)")), create])]);
+    let pay = |main: &Main| ["Firm d", "Firm e", "Firm f"].map(|name| main.put(0, "m", name));
+    main.block(&pay(&main));
+    let at_first = [None, None, is_false(0, 0)];
+    assert_eq!(main.breaches(1), at_first);
+
+    let replacement = (0, TrxType::Govern, main.firms.replacement(3, 7).to_bytes());
+    assert_eq!(main.block(&[replacement]), [TrxResult::Done]);
+    for act in [Act::Remove(key(4).address()), admit_as(5, Role::Writer)] {
+        assert_eq!(main.block(&[main.agreed(main.firms.with_key(vec![act]))]), [TrxResult::Done]);
+    }
+    assert!(governance::is_removed(main.firms.state(), &key(3).address()));
+    main.block(&pay(&main));
+    assert_eq!(main.breaches(1), at_first);
+    assert_eq!(main.breaches(2), [None, is_false(0, 0), None]);
+}
+
+#[test]
+fn a_draft_for_a_chain_without_rules_sees_the_revision_the_sender_and_the_firms() {
+    let firms = Firms::new(Encryption::Public).revised();
+    let rows = Past::for_drafts(firms.state(), &store(), &key(1));
+    assert_eq!(governance::revision(&rows), Revision::NEWEST);
+    assert_eq!(governance::name_of(&rows, &key(1).address()).as_deref(), Some("Firm b"));
+    assert!(governance::detached::account_named(&rows, "Firm e").is_some());
+}

@@ -33,6 +33,15 @@ impl Firms {
         Vote::of_successor(&Join::sign(self.group(), &member(SECRET), &member(new), encrypt_key()))
     }
 
+    /// The replacement of a key, as the owners 0 and 1 agree on it.
+    pub(super) fn replacement(&self, old: u64, new: u64) -> Message {
+        let proposal = self.draft(0, self.with_key(vec![replacing(old)]));
+        with_votes(
+            &proposal,
+            [approving(&proposal, &[0, 1], new), vec![self.consent(new)]].concat(),
+        )
+    }
+
     /// Hands in a replacement of the first voter with the approvals of all, and the consent of the new key.
     fn replace(&mut self, (old, new): (u64, u64), voters: &[u64]) -> Result<Status, Reason> {
         let proposal = self.draft(voters[0], self.with_key(vec![replacing(old)]));

@@ -45,7 +45,7 @@ fn is_false(write: u16, scope: u16) -> Outcome {
 
 impl Firms {
     /// The founder owns it alone.
-    fn ruled(encryption: Encryption, rules: &[(&str, &str, &str)]) -> Self {
+    pub(super) fn ruled(encryption: Encryption, rules: &[(&str, &str, &str)]) -> Self {
         let mut firms = Self::open(encryption, Protocol::Bft);
         let acts =
             rules.iter().map(|(map, prefix, expression)| rule(map, prefix, Some(expression)));
@@ -53,7 +53,7 @@ impl Firms {
         firms
     }
 
-    fn writes(&mut self, entries: Vec<MapWrite>) -> Outcome {
+    pub(super) fn writes(&mut self, entries: Vec<MapWrite>) -> Outcome {
         self.block(0, &[batch(entries)]).remove(0)
     }
 
