@@ -7,6 +7,7 @@
 //! | `model` | compares a ledger with both |
 //! | `deals` | what honest members write |
 //! | `cheats` | what they must not get away with |
+//! | `invoices` | the invoices, which need revision 2 |
 //! | `market` | when they do what |
 //!
 //! Nothing here uses the evaluator or the executor.
@@ -15,6 +16,7 @@ mod books;
 mod cheats;
 mod deals;
 mod invariants;
+mod invoices;
 mod market;
 mod model;
 #[cfg(test)]
@@ -39,7 +41,9 @@ const PAYMENTS: &str = "payments";
 const STOCK: &str = "public:stock";
 /// Notes that never change.
 const AUDIT: &str = "audit";
-const MAPS: [&str; 5] = [ACCOUNTS, AUDIT, BOOK, PAYMENTS, STOCK];
+/// Heads and lines of invoices.
+const INVOICES: &str = "invoices";
+const MAPS: [&str; 6] = [ACCOUNTS, AUDIT, BOOK, INVOICES, PAYMENTS, STOCK];
 
 const GOODS: &str = "bolts";
 /// How the seller's notes begin.
@@ -114,6 +118,8 @@ pub struct Parties {
     pub collector: String,
     /// The expression for the key of a sender's account.
     pub holder: &'static str,
+    /// Whether the group knows its members by name, as a consortium does.
+    pub has_members: bool,
     /// The map in which the group keeps its rules.
     pub rules_map: &'static str,
 }
@@ -149,6 +155,7 @@ impl Parties {
             (STOCK, "", "type(new) == int && new >= 0".to_owned()),
             (AUDIT, "", "old == null && new != null".to_owned()),
             (AUDIT, SALES, format!(r#"sender.name == "{seller}""#)),
+            (INVOICES, "", invoices::rule(self)),
         ];
         let covering = |(map, prefix, rule): (&str, &str, String)| {
             (Coverage { map: map.to_owned(), prefix: prefix.to_owned() }, rule)

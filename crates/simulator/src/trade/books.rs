@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ACCOUNTS, AUDIT, BOOK, GRANT, LONGEST_KEY, PAYMENTS, PRICE, Parties, SALES, STOCK, Trader,
+    ACCOUNTS, AUDIT, BOOK, GRANT, INVOICES, LONGEST_KEY, PAYMENTS, PRICE, Parties, SALES, STOCK,
+    Trader, invoices,
 };
 
 /// An order with more pairs of a spare and a part exhausts the budget. No order comes near it from either side.
@@ -189,6 +190,7 @@ impl Batch<'_> {
             ACCOUNTS => self.account(key, old, number(new)?)?,
             BOOK => self.order(key, old, &Order::read(new)?)?,
             PAYMENTS => old.is_none() && self.payment(key, number(new)?)?,
+            INVOICES => old.is_none() && self.invoice(key)?,
             STOCK => number(new)? >= 0,
             AUDIT => old.is_none() && (is_seller || !key.starts_with(SALES)),
             _ => false,
@@ -227,6 +229,13 @@ impl Batch<'_> {
             _ => false,
         };
         Some(is_step && old.count == *count && old.parts == *parts)
+    }
+
+    fn invoice(&self, key: &str) -> Option<bool> {
+        let effects = self.effects.iter().filter(|((map, _), _)| *map == INVOICES);
+        let written =
+            effects.map(|((_, key), effect)| Some((key.as_str(), effect.new.as_deref()?)));
+        invoices::allows(key, &written.collect::<Option<BTreeMap<_, _>>>()?, self.sender)
     }
 
     fn payment(&self, key: &str, amount: i64) -> Option<bool> {

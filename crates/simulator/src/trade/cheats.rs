@@ -3,7 +3,8 @@
 use super::books::{Order, Step};
 use super::deals::{Desk, Move, note, put, write};
 use super::{
-    ACCOUNTS, AUDIT, BOOK, Change, GOODS, GRANT, LONGEST_KEY, PAYMENTS, SALES, STOCK, Write,
+    ACCOUNTS, AUDIT, BOOK, Change, GOODS, GRANT, INVOICES, LONGEST_KEY, PAYMENTS, SALES, STOCK,
+    Write,
 };
 
 type Batch = Option<Vec<Write>>;
@@ -57,6 +58,13 @@ pub const CHEATS: &[(&str, Move)] = &[
     ("pay_less", pay_less),
     ("take_a_payment_back", |desk| first_of(desk, PAYMENTS, vec![Change::Delete])),
     ("change_a_payment", |desk| first_of(desk, PAYMENTS, vec![Change::Add(-1)])),
+    ("invoice_more_than_the_lines", |desk| desk.invoice(|head| head.total += 1)),
+    ("invoice_for_a_stranger", |desk| desk.invoice(|head| head.payee.push('.'))),
+    ("invoice_with_another_seal", |desk| desk.invoice(|head| head.seal = "0".repeat(64))),
+    ("add_a_line_later", |desk| {
+        let (id, _) = desk.books.of(INVOICES).next()?;
+        Some(vec![put(INVOICES, &format!("{id}/9"), 1)])
+    }),
     ("rewrite_a_note", |desk| first_of(desk, AUDIT, vec![Change::Put("nothing".into())])),
     ("delete_a_note", |desk| first_of(desk, AUDIT, vec![Change::Delete])),
     ("delete_and_put", |desk| first_of(desk, AUDIT, vec![Change::Delete, Change::Put("1".into())])),

@@ -5,9 +5,10 @@ use rand::seq::IteratorRandom as _;
 use rand_chacha::ChaCha8Rng;
 
 use super::books::{Order, Step, number};
+use super::invoices::{self, Head};
 use super::{
-    ACCOUNTS, AUDIT, BOOK, Books, Change, GOODS, GRANT, PAYMENTS, PRICE, Parties, RIVALS, SALES,
-    STOCK, Trader, Write,
+    ACCOUNTS, AUDIT, BOOK, Books, Change, GOODS, GRANT, INVOICES, PAYMENTS, PRICE, Parties, RIVALS,
+    SALES, STOCK, Trader, Write,
 };
 
 /// What a member knows when it makes a batch.
@@ -18,7 +19,7 @@ pub struct Desk<'a> {
     pub parties: &'a Parties,
     /// The member.
     pub me: &'a Trader,
-    /// Whether the rules mind how a number is spelled, as they do from revision 2 on.
+    /// Whether the rules mind how a number is spelled and can check an invoice, as from revision 2 on.
     pub has_strict_rules: bool,
     /// Its choices.
     pub rng: &'a mut ChaCha8Rng,
@@ -40,6 +41,7 @@ pub const HONEST: &[(&str, Move)] = &[
     ("collect", collect),
     ("note", note),
     ("note_the_stock", note_the_stock),
+    ("invoice", invoice),
 ];
 
 /// Steps that leave something for each cheat: a note of the seller, and an order in each state. The moves of one step do
@@ -47,7 +49,7 @@ pub const HONEST: &[(&str, Move)] = &[
 pub const OPENING: &[&[(&str, Move)]] = &[
     &[("restock", restock), ("note", note), ("transfer_by_version", transfer_by_version)],
     &[("place_order", place_order), ("place_order", place_order), ("place_order", place_order)],
-    &[("ship", ship), ("transfer_by_add", transfer_by_add)],
+    &[("ship", ship), ("transfer_by_add", transfer_by_add), ("invoice", invoice)],
     &[("ship", ship), ("collect", collect), ("transfer_by_comparison", transfer_by_comparison)],
 ];
 
@@ -111,6 +113,13 @@ impl Desk<'_> {
     /// `Some` if the group obeys key checks, which have the same revision as strict rules.
     fn with_key_checks(&self) -> Option<()> {
         self.has_strict_rules.then_some(())
+    }
+
+    /// A new invoice whose head `edit` has changed.
+    pub(super) fn invoice(&mut self, edit: fn(&mut Head)) -> Option<Vec<Write>> {
+        let id = self.has_strict_rules.then(|| self.fresh_key())?;
+        let entries = invoices::entries(&id, self.me, &mut *self.rng, edit);
+        Some(entries.iter().map(|(key, value)| put(INVOICES, key, value)).collect())
     }
 
     /// `Some` if the member has this name.
@@ -177,6 +186,10 @@ fn ship(desk: &mut Desk<'_>) -> Option<Vec<Write>> {
 fn collect(desk: &mut Desk<'_>) -> Option<Vec<Write>> {
     desk.acting_as(&desk.parties.collector)?;
     desk.advance(Step::Shipped, Step::Paid)
+}
+
+fn invoice(desk: &mut Desk<'_>) -> Option<Vec<Write>> {
+    desk.invoice(|_| {})
 }
 
 /// Adds to the audit map, which no other write can prevent. The text `null` is a value like any other.

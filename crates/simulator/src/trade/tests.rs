@@ -17,6 +17,7 @@ fn parties() -> Parties {
         carrier: "b".into(),
         collector: "c".into(),
         holder: "sender.name",
+        has_members: false,
         rules_map: "rules",
     }
 }

@@ -66,6 +66,7 @@ impl Trading {
             carrier,
             collector,
             holder: "sender.name",
+            has_members: false,
             rules_map: RULES,
         });
         Self { model, deals: Vec::new(), open: BTreeMap::new(), followed: 0 }

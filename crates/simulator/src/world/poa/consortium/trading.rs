@@ -71,6 +71,7 @@ impl Trading {
             carrier,
             collector,
             holder: "sender.member",
+            has_members: true,
             rules_map: RULES,
         });
         Self { model, deals: BTreeMap::new() }
