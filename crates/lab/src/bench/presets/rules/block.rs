@@ -11,19 +11,22 @@ use quorate_ledger::chain::group::{Encryption, GroupDescriptor};
 use quorate_ledger::chain::result::TrxResult;
 use quorate_ledger::chain::trx::{self, Sender};
 use quorate_ledger::chain::view::{Producer, Protocol, View};
+use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::{BlockId, Epoch, GroupId, TrxId, ViewNumber};
 use quorate_ledger::encoding::limits::{MAX_CONTENT, MAX_TRXS};
 use quorate_ledger::encoding::proto::{MapWriteBatch, Trx, TrxType};
-use quorate_ledger::governance::maps::{GROUP, REVISION, RULES, rule_key};
-use quorate_ledger::governance::rule_value;
+use quorate_ledger::governance::maps::{
+    GROUP, MEMBERS, NAMES, REVISION, RULES, SPELLINGS, rule_key,
+};
+use quorate_ledger::governance::{Member, Role, rule_value};
 use quorate_ledger::state::{State, StateView, WriteSet};
 use quorate_replica::executor::values::{Case, Judge, edition};
 use quorate_replica::executor::{self, Admitted, Executed, Payload, Position, RuleContext};
 use quorate_replica::limits::{MAX_BLOCK_UNITS, MAX_TRX_UNITS};
 use serde::Serialize;
 
-use super::extremes::{self, Extreme, MAP};
+use super::extremes::{self, Extreme, FIRM, MAP};
 use crate::bench::measured::{median, timed};
 use crate::bench::report::Figures;
 
@@ -120,7 +123,9 @@ impl Stage {
             extreme.rules.iter().map(|(prefix, it)| (RULES, rule_key(MAP, prefix), rule_value(it)));
         let values = extreme.stored.iter().map(|(key, value)| (MAP, key.clone(), value.clone()));
         let revision = (GROUP, REVISION.to_vec(), vec![extreme.revision.0]);
-        for (map, key, value) in rules.chain(values).chain([revision]) {
+        let asks_for_member = extreme.rules.iter().any(|(_, rule)| rule.contains("isMember"));
+        let firm = asks_for_member.then(firm_rows).into_iter().flatten();
+        for (map, key, value) in rules.chain(values).chain([revision]).chain(firm) {
             rows.put(map, key, value).expect("it is within the limits");
         }
         let mut block = Prepared { state: State::new(), trxs: Vec::new(), admitted: Vec::new() };
@@ -187,6 +192,20 @@ impl Stage {
             rules_ms,
         }
     }
+}
+
+/// The map, key and value of each row that `isMember` reads of [`FIRM`].
+fn firm_rows() -> [(&'static str, Vec<u8>, Vec<u8>); 3] {
+    const ENCRYPT_KEY: &str = "age1zd7ehw55e780ll8m2nuyz9275k5hzpu6h0mr2vl5dxt6ymsdsutqnusd0w";
+    let key = MemberKey::from_bytes(&[2; 32]).expect("a key").public();
+    let encrypt_key = ENCRYPT_KEY.parse().expect("a key");
+    let firm = Member::new(key, encrypt_key, Role::Writer, FIRM.parse().expect("a name"));
+    let skeleton = firm.name.skeleton().into_bytes();
+    [
+        (MEMBERS, key.address().to_vec(), firm.to_bare_bytes()),
+        (NAMES, skeleton.clone(), key.address().to_vec()),
+        (SPELLINGS, skeleton, FIRM.into()),
+    ]
 }
 
 pub fn measure(rounds: u16) -> Figures {

@@ -7,6 +7,8 @@ use quorate_replica::limits::{MAX_RULE_BYTES, MAX_RULE_PREFIX};
 
 /// The encrypted map of all rules, values and writes.
 pub const MAP: &str = "m";
+/// The name of a member. It is long, and needs a row for its spelling.
+pub const FIRM: &str = "Müller, Söhne & Töchter Förder- und Lüftungstechnik GmbH";
 /// Bytes of the longest expression.
 const SOURCE: usize = 4096;
 /// So near the middle between 0 and the least double that only long arithmetic can round it.
@@ -140,8 +142,39 @@ pub fn all() -> Vec<Extreme> {
         reading("JSON with decimals", array(1_000, "1.5")),
         reading("JSON with long decimals", array(100, HARD_DOUBLE)),
     ];
-    let exact = exact.map(|it| Extreme { revision: Revision::NEWEST, ..it });
-    of_all_revisions().into_iter().chain(exact).collect()
+    let newest = exact
+        .into_iter()
+        .chain(of_revision_2())
+        .map(|it| Extreme { revision: Revision::NEWEST, ..it });
+    of_all_revisions().into_iter().chain(newest).collect()
+}
+
+fn of_revision_2() -> Vec<Extreme> {
+    let text = |text: &str| format!("{text:?}");
+    let many_once = vec!["once(true)"; SOURCE / 12].join("&&");
+    let each_write = "writes.all(w,after(w.map,w.key)==1)";
+    // Only the first edition takes this part, so the parser makes the tree for each edition in turn.
+    let too_high = format!("decimal(1{})", "+1".repeat(47));
+    let brackets = array(200, "[[[[[[[[x]]]]]]]]");
+    vec![
+        operation("hashes of short texts", r#"sha256("")"#),
+        looping("hashes of long texts", "sha256(it)", text(&"a".repeat(4_000))),
+        looping("totals of ints", "it.sum()", array(1_000, "1")),
+        looping("totals of decimals", "it.sum()", array(500, "1e-30,1234.56789012345")),
+        looping("totals of ints and a decimal", "it.sum()", format!("[1e-31{}]", ",1".repeat(999))),
+        operation("totals of doubles", "[1.7976931348623157e308].sum()"),
+        operation("splits of short texts", r#""aaaaaaaaaaaaaaa".split("aaaaaab")"#),
+        looping("splits into characters", r#"it.split("")"#, text(&"a".repeat(4_000))),
+        operation("bound errors", "cel.bind(x,y,x)"),
+        long_rules("first results of `once`", &many_once, 1),
+        long_rules("reused results of `once`", &many_once, 10),
+        operation("`after` of a written key", r#"after("m","k")"#),
+        operation("`after` of a stored key", r#"after("m","v")"#),
+        overwriting("`after` in batches", each_write, MAX_MAP_WRITES),
+        looping("names of members", "isMember(it)", text(FIRM)),
+        looping("names that may be keys", "!isMember(it)", text(&format!("Ag{}", "B".repeat(42)))),
+        long_rules("parsing in each edition", &format!("true||{brackets}=={too_high}"), 1),
+    ]
 }
 
 fn of_all_revisions() -> Vec<Extreme> {
