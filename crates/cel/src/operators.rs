@@ -185,8 +185,12 @@ impl Operator {
     }
 }
 
-/// As in CEL's extension for strings, an empty separator gives the characters.
+/// As in CEL's extension for strings, an empty separator gives the characters, and an empty text has one part.
 fn split(text: &str, separator: &str, budget: &mut Budget) -> Result<Value, Fault> {
+    if text.is_empty() {
+        budget.charge(PART)?;
+        return Value::list(vec![text.into()]);
+    }
     let parts = text.split(separator).filter(|part| !(separator.is_empty() && part.is_empty()));
     let paid = parts.map(|part| budget.charge(PART).map(|()| Value::from(part)));
     Value::list(paid.collect::<Result<_, _>>()?)

@@ -32,7 +32,7 @@ pub enum Value {
     Decimal(Arc<Decimal>),
     /// A text. A short one needs no memory of its own, and copies share a long one.
     String(SmolStr),
-    /// A key or a stored value that is not UTF-8. Only `==`, `!=` and `size` take it.
+    /// A key or a stored value that is not UTF-8. Only `==`, `!=`, `size` and `sha256` take it.
     Bytes(Arc<[u8]>),
     /// A list.
     List(Arc<Nested<Value>>),
