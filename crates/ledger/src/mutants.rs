@@ -304,6 +304,11 @@ mutants! {
         /// Fewer than `n - f` signed heads are enough.
         HeadsTooFew,
     }
+    /// Those of the check of a page.
+    PAGES {
+        /// The rows of a page may have any order.
+        PageOrderUnchecked,
+    }
     /// Those of the nodes of a group of format 5.
     PROVER {
         /// The root of a frontier has its subtrees in reverse.

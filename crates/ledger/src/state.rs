@@ -24,6 +24,7 @@ mod key;
 pub mod legacy;
 mod merged;
 pub mod number;
+pub mod page;
 pub mod part;
 mod postings;
 pub mod records;

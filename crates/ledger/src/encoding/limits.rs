@@ -295,6 +295,12 @@ pub const MAX_AHEAD_BYTES: usize = 16 << 20;
 /// Longest name of an index's field, in bytes.
 pub const MAX_FIELD: usize = 128;
 
+/// Most rows of a page. With the first row of the next page they fit into [`MAX_CLAIMED_KEYS`].
+pub const MAX_PAGE_ROWS: usize = 1000;
+
+/// How many bytes of a field's text decide its place in a page. They bound a cursor, and hold each number that a rule takes.
+pub const MAX_SORTED_TEXT: usize = 1024;
+
 /// Most indexes of one map. A write changes at most two counts for each, and a block's write records have a limit.
 pub const MAX_MAP_INDEXES: usize = 4;
 

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 pub use self::counting::{Counted, close};
+use self::json::Numbers;
 use super::postings::CountKey;
 use super::{Key, MAX_MAP_NAME, Maps, SYSTEM, Value, sealed};
 use crate::encoding::limits::MAX_FIELD;
@@ -74,6 +75,11 @@ impl Field {
         Some(self.0.as_str()).filter(|name| !name.is_empty())
     }
 
+    /// What a page compares in a plain value: its term, or the text of any other number.
+    pub(crate) fn text<'a>(&self, value: &'a [u8]) -> Option<Cow<'a, str>> {
+        json::find(value, self.name().into_iter(), Numbers::All).pop()?
+    }
+
     /// The term of a key with this plain value, if it has one.
     #[must_use]
     pub fn term<'a>(&self, key: &'a [u8], value: &'a [u8]) -> Option<Cow<'a, [u8]>> {
@@ -86,7 +92,8 @@ impl Field {
         key: &'a [u8],
         value: &'a [u8],
     ) -> SmallVec<[Option<Cow<'a, [u8]>>; 4]> {
-        let mut found = json::find(value, fields.iter().filter_map(|it| it.name())).into_iter();
+        let mut found =
+            json::find(value, fields.iter().filter_map(|it| it.name()), Numbers::Whole).into_iter();
         let terms = fields.iter().map(|field| {
             if field.name().is_none() {
                 return memchr::memchr(b'/', key).map(|end| Cow::Borrowed(&key[..end]));
@@ -291,6 +298,10 @@ pub struct Filter {
 }
 
 impl Filter {
+    /// Why no index counts the entries of a filter without a [sole condition](Self::sole_condition).
+    pub const UNCOUNTED: &str = "an index counts the entries that meet one condition: give one FIELD=VALUE, or a prefix \
+                                 that ends with its first `/`";
+
     /// Whether it takes a key with this plain value.
     #[must_use]
     pub fn takes(&self, key: &[u8], value: &[u8]) -> bool {
@@ -306,6 +317,15 @@ impl Filter {
             .iter()
             .cloned()
             .chain(first.map(|value| Condition { field: Field::PREFIX, value }))
+    }
+
+    /// The one condition that takes exactly what it takes.
+    #[must_use]
+    pub fn sole_condition(&self) -> Option<Condition> {
+        let mut implied = self.implied();
+        let first = implied.next().filter(|_| implied.next().is_none())?;
+        let covered = if self.conditions.is_empty() { first.value.len() + 1 } else { 0 };
+        (self.prefix.len() == covered).then_some(first)
     }
 
     /// Of the conditions with a ready index in `state`, the one with the fewest entries.

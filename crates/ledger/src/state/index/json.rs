@@ -8,9 +8,18 @@ use std::borrow::Cow;
 
 use smallvec::SmallVec;
 
+/// Which numbers the scanner finds.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Numbers {
+    /// Those without fraction and exponent, which alone are terms.
+    Whole,
+    All,
+}
+
 struct Scanner<'a> {
     text: &'a str,
     at: usize,
+    numbers: Numbers,
 }
 
 impl<'a> Scanner<'a> {
@@ -85,7 +94,7 @@ impl<'a> Scanner<'a> {
             self.pass(b"+-");
             self.digits()?;
         }
-        Some((self.at == whole).then(|| &self.text[start..whole]))
+        Some((self.at == whole || self.numbers == Numbers::All).then(|| &self.text[start..self.at]))
     }
 }
 
@@ -160,17 +169,18 @@ impl<'a> Sought<'a, '_> {
 pub(super) fn find<'a, 'p>(
     text: &'a [u8],
     paths: impl Iterator<Item = &'p str>,
+    numbers: Numbers,
 ) -> SmallVec<[Option<Cow<'a, str>>; 4]> {
     let mut sought: SmallVec<[Sought<'a, 'p>; 4]> = paths
         .map(|path| Sought { path: path.split('.').collect(), on_path: 0, found: None })
         .collect();
-    let is_json = !sought.is_empty() && scan(text, &mut sought).is_some();
+    let is_json = !sought.is_empty() && scan(text, &mut sought, numbers).is_some();
     sought.iter().map(|field| field.found.filter(|_| is_json).map(unescaped)).collect()
 }
 
 /// Shows each name and each scalar to all fields. `None` if the text is no JSON.
-fn scan<'a>(text: &'a [u8], sought: &mut [Sought<'a, '_>]) -> Option<()> {
-    let mut scanner = Scanner { text: str::from_utf8(text).ok()?, at: 0 };
+fn scan<'a>(text: &'a [u8], sought: &mut [Sought<'a, '_>], numbers: Numbers) -> Option<()> {
+    let mut scanner = Scanner { text: str::from_utf8(text).ok()?, at: 0, numbers };
     // The bytes that close the objects and lists around the present value.
     let mut open = SmallVec::<[u8; 16]>::new();
     loop {
