@@ -109,6 +109,8 @@ class Document(unittest.TestCase):
         self.call(f"{GROUP}/proof", nonce="07" * 32, **key)
         self.call(f"{GROUP}/app/kv", prove=True, **key)
         self.call(f"{GROUP}/proof", status=400, key="k")
+        self.call(f"{GROUP}/proof/page", map="m", sort="date", descending=True)
+        self.call(f"{GROUP}/proof/count", status=409, map="m", prefix="eu/")
 
     def test_a_consortium(self):
         self.create("bft", consortium=True, member_name="Alice GmbH")

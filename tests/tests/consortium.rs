@@ -23,6 +23,7 @@ mod links;
 mod losses;
 mod offline;
 mod outsiders;
+mod pages;
 mod proofs;
 mod protection;
 mod recipes;

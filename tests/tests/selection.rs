@@ -20,6 +20,7 @@ const GUARDS: &[&str] = &[
     "consortium::links::the_only_relay_must_not_stop_until_a_second_one_serves",
     "consortium::members_come_and_go_and_no_scheme_succeeds",
     "consortium::offline::owners_whose_keys_are_offline_govern_by_files",
+    "consortium::pages::a_node_chooses_a_page_but_forges_no_row_no_order_and_no_count",
     "consortium::proofs::with_an_anchor_a_lying_node_changes_nothing_that_a_command_prints_or_writes",
     "consortium::returns::two_partners_of_an_idle_group_return_to_snapshots_one_after_the_other",
     "consortium::two_or_three_partners_survive_the_loss_of_one",

@@ -14,6 +14,7 @@ mod incident;
 mod indexes;
 mod kv;
 mod ledger;
+mod list;
 mod node;
 mod para;
 mod peer;
@@ -60,6 +61,7 @@ pub use self::kv::{
     CodePage, ColumnFlags, GroupFlag, KvCommand, KvImportArgs, TxCommand, WriteFlags,
 };
 pub use self::ledger::{LedgerCommand, ShowArgs};
+pub use self::list::ChoiceFlags;
 pub use self::node::{
     BootstrapCommand, DoctorArgs, KeysCommand, KeystoreArgs, NodeCommand, RunArgs,
 };

@@ -42,6 +42,9 @@ pub const MAX_WAIT_FOR_ROOM: Duration = Duration::from_secs(30);
 /// How many proofs of whole maps or of long chains of views the node makes at once. Further requests wait.
 pub const MAX_LARGE_PROOFS: usize = 2;
 
+/// How many pages the node chooses at once, each on a thread of its own. Further requests wait.
+pub const MAX_PAGE_SCANS: usize = 2;
+
 /// Size in bytes at which the current file of the audit log replaces the previous one. A file holds
 /// some 15,000 records, and both are small enough to be part of every backup.
 pub const MAX_AUDIT_FILE: u64 = 4 << 20;

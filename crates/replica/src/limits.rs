@@ -607,6 +607,13 @@ pub const MAX_PROVED_KEYS: usize = 65_536;
 /// Most bytes of keys and values in one proof, and also of its links. In base64 the answer then fits the node's budget.
 pub const MAX_PROVED_BYTES: usize = 16 * 1024 * 1024;
 
+/// Most entries that a node reads to choose the rows of one page. It keeps a request to seconds of one core.
+pub const MAX_PAGE_SCAN_ENTRIES: usize = 250_000;
+
+/// Most bytes that it reads for them. A value counts once for each field in the query, so 100,000 orders of 1 KB fit
+/// with five fields.
+pub const MAX_PAGE_SCAN_BYTES: usize = 512 << 20;
+
 /// Most links that the group's thread adds to a proof between two turns. It may read a block for each.
 pub const MAX_LINKS_AT_ONCE: u64 = 32;
 

@@ -149,9 +149,12 @@ fn an_idle_group_finishes_an_index_that_proves_nothing_before() {
         guarded(|| PoaWorld::<PoaTraitor<KeyedGeneration>>::new(1, plan).run_indexing()),
     ] {
         assert_eq!(outcome.violation, None);
-        for kind in
-            ["list_of_an_index_that_is_not_ready", "list_with_a_repeated_entry", "audited_query"]
-        {
+        for kind in [
+            "list_of_an_index_that_is_not_ready",
+            "list_with_a_repeated_entry",
+            "audited_query",
+            "audited_page",
+        ] {
             assert!(outcome.faults.0.contains_key(kind), "no {kind} in {:?}", outcome.faults);
         }
     }

@@ -24,14 +24,14 @@ fn import(firms: &Consortium, count: usize) {
     firms.at("p1", "kv import orders orders.jsonl --key key");
 }
 
-fn keys(list: &Value) -> String {
+pub(super) fn keys(list: &Value) -> String {
     Vec::from_iter(
         list["entries"].as_array().expect("entries").iter().map(|entry| field(entry, "key")),
     )
     .join(" ")
 }
 
-async fn ready(firms: &Consortium, node: &str, count: usize) {
+pub(super) async fn ready(firms: &Consortium, node: &str, count: usize) {
     let api = firms.net.api(node);
     let all = async || api.indexes(&firms.id).await.map(|it| it.answer.indexes);
     wait_ok("the indexes", all, |all| all.len() == count && all.iter().all(|index| index.ready))

@@ -2,11 +2,10 @@
 
 use std::path::PathBuf;
 
-use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::builder::{ArgPredicate, PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum};
 use quorate_client::calls::kv::Consistency;
 use quorate_ledger::chain::map_write::Version;
-use quorate_ledger::state::index::Condition;
 
 use super::ReadFlags;
 use crate::input::time;
@@ -251,14 +250,13 @@ pub enum KvCommand {
     Watch(super::WatchArgs),
     /// Print every value that a key has had.
     History(super::HistoryArgs),
-    /// List keys in their order.
+    /// List keys in their order, show a sorted page, or count entries.
     List {
         /// Map.
         map: String,
-        /// Only entries whose JSON value has this in a field, such as `state=open` or `customer.id=17`. All conditions
-        /// must hold. With --anchor or --prove one of them needs an index.
-        #[arg(long = "where", value_name = "FIELD=VALUE")]
-        conditions: Vec<Condition>,
+        /// Which entries, and in which order.
+        #[command(flatten)]
+        choice: Box<super::ChoiceFlags>,
         /// Only keys that begin with this text.
         #[arg(long, value_name = "TEXT")]
         prefix: Option<String>,
@@ -268,9 +266,14 @@ pub enum KvCommand {
         /// Stop before this key.
         #[arg(long, value_name = "KEY", conflicts_with = "anchor")]
         to: Option<String>,
-        /// Maximum number of keys.
-        #[arg(long, default_value_t = 100, conflicts_with = "anchor", value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=1000))]
-        limit: usize,
+        /// Maximum number of keys. With --anchor there is no default, and a limit gives a page.
+        #[arg(
+            long,
+            default_value = "100",
+            default_value_if("anchor", ArgPredicate::IsPresent, None)
+        )]
+        #[arg(value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=1000))]
+        limit: Option<usize>,
         /// List the whole map, or all entries that meet one condition, and write a proof that none is missing, for
         /// `quorate verify`. Needs block format 5.
         #[arg(long, value_name = "FILE", conflicts_with_all = ["from", "to", "limit"], group = "proof_file")]

@@ -159,7 +159,7 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
         }
         KvCommand::List {
             map,
-            conditions,
+            choice,
             prefix,
             from,
             to,
@@ -168,12 +168,11 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
             flags,
             consistency,
             target,
-        } if Reader::takes(flags, &prove) || prove.is_some() || !conditions.is_empty() => {
+        } => {
             let range =
                 KeyRange { prefix: prefix.as_deref(), from: from.as_deref(), to: to.as_deref() };
-            Reader { api, group: target.group, flags, consistency, file: prove }
-                .list(&map, (range, conditions), limit)
-                .await?
+            let reader = Reader { api, group: target.group, flags, consistency, file: prove };
+            super::list::run(&reader, &map, range, *choice, limit).await?
         }
         KvCommand::History(args) if args.anchor.is_some() || args.prove.is_some() => {
             let flags = ReadFlags {
@@ -292,13 +291,6 @@ pub async fn run(api: &Api, command: KvCommand, format: Format) -> Result<Option
         KvCommand::History(args) => {
             super::changes::history(api, &args, format).await?;
             return Ok(None);
-        }
-        KvCommand::List { map, prefix, from, to, limit, consistency, target: args, .. } => {
-            let kv = kv(&args.group);
-            let range =
-                KeyRange { prefix: prefix.as_deref(), from: from.as_deref(), to: to.as_deref() };
-            let listed = kv.list(&map, range, limit, consistency).await.map_err(explain)?;
-            list(&map, &listed)
         }
     };
     Ok(Some(report))

@@ -30,6 +30,7 @@ pub(crate) mod join;
 mod keys;
 mod kv;
 mod leave;
+mod list;
 mod manual;
 mod member;
 mod names;

@@ -102,7 +102,7 @@ impl Reader<'_> {
         flags.at.is_some() || (flags.anchor.is_some() && file.is_none())
     }
 
-    fn kv(&self) -> KvApi {
+    pub(super) fn kv(&self) -> KvApi {
         KvApi::new(self.api.clone(), self.group.as_deref())
     }
 
@@ -243,7 +243,7 @@ impl Reader<'_> {
             ));
         };
         let condition =
-            sole_condition(filter).filter(|_| self.flags.at.is_none()).ok_or_else(|| {
+            filter.sole_condition().filter(|_| self.flags.at.is_none()).ok_or_else(|| {
                 CliError::usage(
                     "a file shows all entries that meet one condition after the last block",
                 )
@@ -397,7 +397,7 @@ impl Reader<'_> {
         Ok(Served { block: block.id.0, facts, standing: Some(standing), json })
     }
 
-    fn open(&self) -> Result<(Group, Anchor)> {
+    pub(super) fn open(&self) -> Result<(Group, Anchor)> {
         let anchor = self.flags.anchor.expect("without a file, only an anchor leads here");
         if self.group.as_ref().is_some_and(|group| *group != anchor.group.to_string()) {
             let hint = "leave out --group, and unset QUORATE_GROUP: the anchor names its group";
@@ -495,13 +495,6 @@ impl Reader<'_> {
     }
 }
 
-/// The one condition that takes exactly what a filter takes.
-pub(super) fn sole_condition(filter: &Filter) -> Option<Condition> {
-    let (mut implied, Filter { conditions, prefix }) = (filter.implied(), filter);
-    let first = implied.next().filter(|_| implied.next().is_none())?;
-    (prefix.len() == if conditions.is_empty() { first.value.len() + 1 } else { 0 }).then_some(first)
-}
-
 fn save(file: &Path, json: &Value, demand: &str) -> Result<()> {
     proof_file::write(file, json)?;
     let name = file.display();
@@ -561,7 +554,7 @@ fn of_proof(error: ApiError) -> CliError {
     }
 }
 
-fn unverified(error: group::Error) -> CliError {
+pub(super) fn unverified(error: group::Error) -> CliError {
     match error {
         group::Error::Node(error) => of_proof(error),
         group::Error::Proof(error) => error.into(),

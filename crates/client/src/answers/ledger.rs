@@ -59,8 +59,19 @@ pub struct ServedProof {
     /// Why the conditions may miss entries that the caller expects, as `price=30.40` misses the number 30.40.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub caveats: Vec<String>,
+    /// Only in the proof of a page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chosen_by: Option<ChosenBy>,
 }
 described_by!(ServedProof, schemas::ProofFile);
+
+/// On whose word the rows of a page are the first ones that meet its conditions.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ChosenBy {
+    /// The node's. It could have left out entries.
+    Node,
+}
 
 /// A block and its certificate in canonical bytes.
 #[derive(Serialize, Deserialize, ToSchema)]

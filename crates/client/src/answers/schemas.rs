@@ -257,6 +257,8 @@ pub struct ProofFile {
     pub query: Option<Query>,
     /// Why the conditions may miss entries that the caller expects, as `price=30.40` misses the number 30.40.
     pub caveats: Option<Vec<String>>,
+    /// `node` in the proof of a page: each row is proved, but the node could have left out entries.
+    pub chosen_by: Option<String>,
     /// A signed note with the cosignatures of witnesses.
     pub checkpoint: Option<String>,
     /// The path of the claim's block in that checkpoint.

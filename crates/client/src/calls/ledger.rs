@@ -6,13 +6,15 @@ use std::str::FromStr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::MemberKey;
 use quorate_ledger::chain::anchor::Anchor;
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::encoding::ids::GroupId;
 use quorate_ledger::encoding::proto::{Trx, TrxType};
-use quorate_ledger::state::index::Filter;
+use quorate_ledger::state::index::{Field, Filter};
+use quorate_ledger::state::page::PageQuery;
 use serde_json::json;
 
 use super::kv::{conditions, escape};
@@ -44,6 +46,10 @@ pub enum Claimed<'a> {
     History(&'a str, &'a [u8], Option<Version>, usize),
     /// The entries of a map that meet one of a filter's conditions, which has an index: all of them, or a page.
     Listing(&'a str, &'a Filter, Option<Paging<'a>>),
+    /// How many entries of a map meet a filter's sole condition, which has an index.
+    Count(&'a str, &'a Filter),
+    /// The rows that the node chooses for a page of a map.
+    Page(&'a str, &'a PageQuery),
 }
 
 /// A page of a [`Claimed::Listing`].
@@ -64,7 +70,9 @@ impl<'a> Claimed<'a> {
             | Self::Value(map, _)
             | Self::Past(map, ..)
             | Self::History(map, ..)
-            | Self::Listing(map, ..) => Some(map),
+            | Self::Listing(map, ..)
+            | Self::Count(map, _)
+            | Self::Page(map, _) => Some(map),
             Self::Head | Self::Block(_) | Self::Trx(_) | Self::Write(..) => None,
         }
     }
@@ -158,18 +166,10 @@ impl fmt::Display for ProofRequest<'_> {
                 write!(f, "{}&history=true&limit={limit}", place(map, key))?;
                 from.iter().try_for_each(|version| write!(f, "&version={version}"))
             }
-            Claimed::Listing(map, Filter { conditions: all, prefix }, paging) => {
-                write!(f, "&map={}{}", escape(map), conditions(all))?;
-                if !prefix.is_empty() {
-                    write!(
-                        f,
-                        "&prefix={}",
-                        percent_encoding::percent_encode(
-                            prefix,
-                            percent_encoding::NON_ALPHANUMERIC
-                        )
-                    )?;
-                }
+            Claimed::Count(map, filter) => write_filter(f, map, filter),
+            Claimed::Page(map, query) => write_page(f, map, query),
+            Claimed::Listing(map, filter, paging) => {
+                write_filter(f, map, filter)?;
                 paging.iter().try_for_each(|paging| write!(f, "&page={}", paging.limit))?;
                 let mut rest = paging.and_then(|paging| paging.rest).into_iter();
                 rest.try_for_each(|(block, last)| {
@@ -188,6 +188,27 @@ impl fmt::Display for ProofRequest<'_> {
             (true, count) => write!(f, "&checkpoint=true&min_cosignatures={count}"),
         }
     }
+}
+
+fn write_filter(f: &mut fmt::Formatter<'_>, map: &str, filter: &Filter) -> fmt::Result {
+    write!(f, "&map={}{}", escape(map), conditions(&filter.conditions))?;
+    if !filter.prefix.is_empty() {
+        write!(f, "&prefix={}", percent_encode(&filter.prefix, NON_ALPHANUMERIC))?;
+    }
+    Ok(())
+}
+
+fn write_page(f: &mut fmt::Formatter<'_>, map: &str, query: &PageQuery) -> fmt::Result {
+    let PageQuery { filter, comparisons, order, limit, after } = query;
+    write_filter(f, map, filter)?;
+    for comparison in comparisons {
+        write!(f, "&compare={}", escape(&comparison.to_string()))?;
+    }
+    if let Some(name) = order.field.as_ref().and_then(Field::name) {
+        write!(f, "&sort={}", escape(name))?;
+    }
+    write!(f, "&descending={}&limit={limit}", order.descending)?;
+    after.iter().try_for_each(|cursor| write!(f, "&after={cursor}"))
 }
 
 fn digits(bytes: &[u8]) -> String {
@@ -224,7 +245,12 @@ impl Api {
         request: &ProofRequest<'_>,
     ) -> Result<Received<ServedProof>, ApiError> {
         let query = request.to_string();
-        self.get(&format!("/api/v1/group/{group}/proof?{}", query.trim_start_matches('&'))).await
+        let path = match request.claim {
+            Claimed::Count(..) => "proof/count",
+            Claimed::Page(..) => "proof/page",
+            _ => "proof",
+        };
+        self.get(&format!("/api/v1/group/{group}/{path}?{}", query.trim_start_matches('&'))).await
     }
 
     /// A block with its certificate.

@@ -250,7 +250,9 @@ impl Trail {
                 false => Trust { nonce, ..self.trust.clone() },
             };
             let proved = match claim {
-                Claimed::Listing(.., Some(_)) => served.file.check_page(&trust)?,
+                Claimed::Listing(.., Some(_)) | Claimed::Count(..) => {
+                    served.file.check_page(&trust)?
+                }
                 _ => served.file.check(&trust)?,
             };
             if proved.standing.level == Level::Signed && proved.header.id.0 < floor {

@@ -9,7 +9,9 @@ use std::time::Duration;
 use quorate_ledger::chain::heads::Heads;
 use quorate_replica::blocks::api::CommandError;
 use quorate_replica::blocks::query::prover::Draft;
-pub use quorate_replica::blocks::query::prover::{Listing, ProveError, Proven, Question, Subject};
+pub use quorate_replica::blocks::query::prover::{
+    Listing, PageError, ProveError, Proven, Question, Subject,
+};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -19,7 +21,7 @@ use super::past::Unread;
 use super::{blocks, deadline};
 use crate::groups::AskError;
 use crate::groups::blocks::Group;
-use crate::limits::MAX_LARGE_PROOFS;
+use crate::limits::{MAX_LARGE_PROOFS, MAX_PAGE_SCANS};
 
 /// How long a node waits for an anchor's head. The caller may have it from a node that is a moment ahead.
 pub(super) const CATCH_UP: Duration = Duration::from_secs(1);
@@ -29,6 +31,9 @@ const FRESH_ATTEMPTS: usize = 3;
 
 /// Proofs of whole maps and of long chains of views take a permit while they are made.
 static LARGE: Semaphore = Semaphore::const_new(MAX_LARGE_PROOFS);
+
+/// Pages have permits of their own, so that no other proof waits for their scans.
+static SCANS: Semaphore = Semaphore::const_new(MAX_PAGE_SCANS);
 
 /// Why a node gives no proof.
 #[derive(Debug, thiserror::Error)]
@@ -71,7 +76,14 @@ async fn prove_in_steps(
         }
         draft => draft?,
     };
-    let permit = if draft.is_large() { LARGE.acquire().await.ok() } else { None };
+    let is_page = matches!(question.subject, Subject::Page { .. });
+    let permit = if is_page {
+        SCANS.acquire().await.ok()
+    } else if draft.is_large() {
+        LARGE.acquire().await.ok()
+    } else {
+        None
+    };
     while draft.lacks_links() {
         draft = group.read(move |ledger| Ok(ledger.add_links(draft))).await??;
     }

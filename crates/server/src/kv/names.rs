@@ -4,6 +4,9 @@
 //! shells lose the zero byte with which it ends, and a caller without it would get the same keys for ever. Such a
 //! text could be taken for a plain key. So it ends with a [`MARK`], by which the server recognises it.
 
+use std::fmt::Display;
+use std::str::FromStr;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::percent_decode_str;
@@ -62,20 +65,35 @@ pub fn end_of(prefix: &[u8]) -> Option<Vec<u8>> {
     Some(next)
 }
 
-/// The parameters `where` and `prefix`. An empty `where` is refused: an unset variable in a script must not list all.
+/// The parameters `where` and `prefix` of a list. It refuses those of a page, which the list would not obey.
 pub fn filter_of(query: &str) -> Result<Filter, Refusal> {
+    if let Some((name, _)) =
+        pairs(query).find(|(name, _)| ["sort", "descending", "compare"].contains(name))
+    {
+        return Err(Refusal::parameter(format!("this path does not obey the parameter `{name}`")).hint(
+            "GET /api/v1/group/{group_id}/proof/page sorts and compares in a poa or bft group, but in no parallel chain",
+        ));
+    }
+    Ok(Filter {
+        conditions: conditions_of(query, "where")?,
+        prefix: bytes_of(query, "prefix").unwrap_or_default(),
+    })
+}
+
+/// The conditions in all parameters with a name. An empty one is refused: an unset variable in a script must not list all.
+pub fn conditions_of<T: FromStr<Err: Display>>(query: &str, name: &str) -> Result<Vec<T>, Refusal> {
     let read = |(_, text): (&str, &str)| {
         let bytes = Vec::from_iter(percent_decode_str(&text.replace('+', " ")));
-        let text =
-            String::from_utf8(bytes).map_err(|_| Refusal::parameter("where is not UTF-8"))?;
-        text.parse().map_err(|error| Refusal::parameter(format!("where: {error}")))
+        let text = String::from_utf8(bytes)
+            .map_err(|_| Refusal::parameter(format!("{name} is not UTF-8")))?;
+        text.parse::<T>().map_err(|error| Refusal::parameter(format!("{name}: {error}")))
     };
     let conditions: Vec<_> =
-        pairs(query).filter(|(name, _)| *name == "where").map(read).collect::<Result<_, _>>()?;
+        pairs(query).filter(|(known, _)| *known == name).map(read).collect::<Result<_, _>>()?;
     if conditions.len() > MAX_CONDITIONS {
         return Err(Refusal::parameter(format!("a list has at most {MAX_CONDITIONS} conditions")));
     }
-    Ok(Filter { conditions, prefix: bytes_of(query, "prefix").unwrap_or_default() })
+    Ok(conditions)
 }
 
 /// The name of a map in a query.

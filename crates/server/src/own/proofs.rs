@@ -1,8 +1,12 @@
 //! Anchors, and the proofs that need no secret.
 
+mod pages;
+
+use std::sync::Arc;
+
 use axum::extract::{Path, RawQuery, State};
 use axum::{Extension, Json};
-use quorate_client::answers::ledger::{GroupAnchor, ServedProof};
+use quorate_client::answers::ledger::{ChosenBy, GroupAnchor, ServedProof};
 use quorate_client::calls::ledger::Cosignatures;
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::proofs::Encoded;
@@ -17,7 +21,7 @@ use crate::http::group::PathGroup;
 use crate::http::input::{Params, anchor_of, block_id_of, trx_id_of};
 use crate::http::policy::Term;
 use crate::http::refusal::Refusal;
-use crate::http::route::Kind::{Boolean, Integer, Key, Text};
+use crate::http::route::Kind::{Boolean, Integer, Key, Text, Texts};
 use crate::http::route::{Endpoint, Field, endpoint, may};
 use crate::kv::names::{bytes_of, filter_of};
 use crate::kv::routes::{AT, WHERE};
@@ -61,6 +65,13 @@ pub fn endpoints() -> Vec<Endpoint> {
              discloses nothing else", PARAMETERS;
             strict().obeys(&[Term::Session, Term::Consistency, Term::Past]).refusals(&[409])
             .note("the file that `quorate verify` checks")),
+        endpoint!(GET "/api/v1/group/{gid}/proof/page", Read, pages::page,
+            "Proves the first entries of a map in the order of the field `sort`, or of the keys. Each `where` is \
+             FIELD=VALUE, and each `compare` is such as `total>=100`", pages::PAGE;
+            strict().refusals(&[409]).note("each row is proved, but their choice is the node's word")),
+        endpoint!(GET "/api/v1/group/{gid}/proof/count", Read, pages::count,
+            "Proves by an index how many entries meet one condition, and shows none of them", pages::COUNT;
+            strict().refusals(&[409])),
     ]
 }
 
@@ -80,8 +91,19 @@ async fn proof(
     RawQuery(query): RawQuery,
     params: Params,
 ) -> Result<Json<ServedProof>, ApiError> {
-    let query = Query::read(query.as_deref().unwrap_or_default())?;
+    let query = Query::read(query.as_deref().unwrap_or_default(), PARAMETERS)?;
     let subject = query.subject()?;
+    serve(&ctx, group, &query, &params, subject).await
+}
+
+/// Proves a subject from the request's anchor, with all else that the request demands.
+async fn serve(
+    ctx: &Context,
+    group: Arc<Group>,
+    query: &Query<'_>,
+    params: &Params,
+    subject: Subject,
+) -> Result<Json<ServedProof>, ApiError> {
     let continued = query.text("block_id")?.filter(|_| matches!(subject, Subject::Listing(_)));
     let continued = continued.as_deref().map(block_id_of).transpose()?;
     let links = query
@@ -124,9 +146,11 @@ async fn proof(
             }
             let caveats = match &subject {
                 Subject::Listing(listing) => listing.filter.caveats(),
+                Subject::Page { query, .. } => query.filter.caveats(),
                 _ => Vec::new(),
             };
-            Ok(Json(ServedProof { file, more, caveats }))
+            let chosen_by = matches!(subject, Subject::Page { .. }).then_some(ChosenBy::Node);
+            Ok(Json(ServedProof { file, more, caveats, chosen_by }))
         }
         Err(error) => Err(explain(&group, &subject, error).await),
     }
@@ -144,9 +168,9 @@ fn nonce_of(text: &str) -> Result<[u8; 32], ApiError> {
 struct Query<'a>(&'a str);
 
 impl<'a> Query<'a> {
-    fn read(query: &'a str) -> Result<Self, ApiError> {
+    fn read(query: &'a str, fields: &[Field]) -> Result<Self, ApiError> {
         let names = || query.split('&').filter_map(|pair| pair.split('=').next());
-        let mut single = PARAMETERS.iter().filter(|field| field.name != WHERE.name);
+        let mut single = fields.iter().filter(|field| !matches!(field.kind, Texts));
         match single.find(|field| names().filter(|name| *name == field.name).count() > 1) {
             Some(field) => Err(ApiError::invalid(format!("{} is given twice", field.name))),
             None => Ok(Self(query)),

@@ -52,3 +52,15 @@ fn every_bug_of_the_verifier_is_caught() {
         super::hunt(mutant, 20, &[caught_by], |seed| audited(seed, calm(producers)));
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn every_bug_of_pages_is_caught() {
+    for mutant in Mutant::PAGES {
+        super::hunt(mutant, 2, &["proofs_bind"], |seed| {
+            let _memory = quorate_testbed::signatures::stand_in();
+            let plan = AuditPlan::FOUNDED.of(Plan { protocol: Protocol::Bft, ..Plan::quiet(4) });
+            guarded(|| PoaWorld::<BlockTraitor<KeyedGeneration>>::new(seed, plan).run_indexing())
+        });
+    }
+}

@@ -208,7 +208,8 @@ fn require_query<'a>(facts: &'a Facts, expected: &WrittenArgs) -> Result<Option<
         conditions: Vec::from_iter(condition.clone()),
         prefix: prefix.clone().unwrap_or_default().into(),
     };
-    let wanted = crate::commands::past::sole_condition(&filter)
+    let wanted = filter
+        .sole_condition()
         .ok_or_else(|| CliError::usage("a proved prefix ends with its first `/`"))?;
     match found {
         Some(found) if found.query == Query::new(map, wanted) => Ok(Some(found)),

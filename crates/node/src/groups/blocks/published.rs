@@ -42,7 +42,10 @@ impl Group {
         question: &Question,
     ) -> Result<Result<Draft, ProveError>, AskError> {
         self.reach_anchor().await?;
-        let wants_values = matches!(question.subject, Subject::Values(_) | Subject::Listing(_));
+        let wants_values = matches!(
+            question.subject,
+            Subject::Values(_) | Subject::Listing(_) | Subject::Page { .. }
+        );
         if wants_values {
             self.port.published.unused.store(0, Relaxed);
         }

@@ -35,6 +35,7 @@ pub async fn parties(
         }
     };
     let is_large = query.is_some()
+        || matches!(&proof.claim, Claim::Values { keys, .. } if keys.len() > 1)
         || matches!(proof.claim, Claim::Map { .. } | Claim::Past(_) | Claim::History(_));
     let _permit = if is_large { LARGE.acquire().await.ok() } else { None };
     let later = proof.basis.block().id;

@@ -8,13 +8,14 @@
 //! | or in its place [`HeadCopy::draft_proof`] | any thread | the same, if it needs nothing from the journal |
 //! | [`BlockLedger::add_links`], as often as needed | the group's thread | a bounded number of the links after the anchor |
 //! | for the past: [`Draft::plan`]; [`BlockLedger::add_blocks`] and [`Draft::decode`], as often as needed | the second on the group's thread | a few blocks, of about a megabyte together |
-//! | [`Draft::finish`] | any thread | decodes the block, cuts the state tree, derives the keys that the proof discloses |
+//! | [`Draft::finish`] | any thread | decodes the block, chooses the rows of a page, cuts the state tree, derives the keys that the proof discloses |
 //!
 //! The first step fixes the answer: it takes the state of the head, and certified blocks and links never change.
 
 mod basis;
 mod claim;
 mod listing;
+mod page;
 mod parties;
 mod past;
 mod source;
@@ -32,10 +33,12 @@ use quorate_ledger::governance::index_words;
 use quorate_ledger::proofs::anchored::{Goal, Proof, Query};
 use quorate_ledger::state::State;
 use quorate_ledger::state::index::Indexed;
+use quorate_ledger::state::page::PageQuery;
 
 use self::basis::Route;
 use self::claim::{Keys, Material};
 pub use self::listing::{Listing, Pinned};
+pub use self::page::PageError;
 pub use self::parties::Present;
 pub use self::source::HeadCopy;
 pub(super) use self::source::Source;
@@ -75,6 +78,13 @@ pub enum Subject {
     },
     /// The entries of a map that meet a condition with an index, after the last block or the [pinned](Question::pinned) one.
     Listing(Listing),
+    /// The rows of a page after the last block, and the first row of the next page. Without rows, only that block.
+    Page {
+        /// The map.
+        map: String,
+        /// Which rows.
+        query: Box<PageQuery>,
+    },
 }
 
 /// A request for a proof.
@@ -192,6 +202,9 @@ pub enum ProveError {
     /// The only index for a listing does not count all keys yet, or this node has not made its table.
     #[error("the index on {} is still being built", index_words(.0))]
     IndexNotReady(Indexed),
+    /// The node cannot choose the rows of a page.
+    #[error(transparent)]
+    Page(#[from] PageError),
     /// No proof can have the subject.
     #[error("{0}")]
     Invalid(&'static str),

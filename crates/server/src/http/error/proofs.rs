@@ -5,7 +5,7 @@ use quorate_client::answers::error::Cause;
 use quorate_ledger::state::index::Indexed;
 use quorate_node::kv::Error;
 use quorate_node::kv::past::Unread;
-use quorate_node::kv::prover::{ProveError, Unproved};
+use quorate_node::kv::prover::{PageError, ProveError, Unproved};
 use serde_json::json;
 
 use super::UPGRADE;
@@ -64,6 +64,15 @@ impl From<Unproved> for ApiError {
             ProveError::IndexNotReady(_) => {
                 conflict("index_not_ready").hint("ask again when `quorate kv index list` shows it as ready")
             }
+            ProveError::Page(PageError::OverBudget) => conflict("page_over_budget").hint(
+                "narrow the page by a prefix, or by a condition FIELD=VALUE that has an index (`quorate kv index add MAP \
+                 FIELD`); or copy the map to PostgreSQL with `quorate sink`",
+            ),
+            ProveError::Page(PageError::Large) => conflict("page_too_large").hint("lower the limit"),
+            ProveError::Page(PageError::Unreadable) => conflict("page_unreadable")
+                .hint("ask the node of a member that reads all values, or narrow the page by a prefix"),
+            ProveError::Page(PageError::Detached) => conflict("page_unreadable")
+                .hint("page this map by its keys alone, or keep the fields in a map that is not detached"),
             ProveError::Invalid(_) => Self::invalid(message),
             ProveError::LargeMap { .. } | ProveError::LargePast => conflict("proof_too_large").hint("prove single keys"),
             ProveError::ManyLinks => {

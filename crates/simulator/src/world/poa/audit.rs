@@ -1,6 +1,7 @@
 //! An auditor takes anchors at random times and asks random nodes for proofs, while clients write what it asks about.
 //! Against each anchor, all who have ever had a key forge what they can.
 
+mod pages;
 mod queries;
 
 use std::any::type_name;

@@ -15,12 +15,14 @@ use quorate_ledger::chain::receipt::{ItemClaim, ItemPaths};
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::encoding::proto::TrxType;
 use quorate_ledger::proofs::anchored::{Claim, Gatherer, WriteClaim};
-use quorate_ledger::state::entry::Discloser;
+use quorate_ledger::state::entry::{Discloser, open_stored};
+use quorate_ledger::state::page::PageQuery;
 use quorate_ledger::state::records::SkimmedWrites;
 use quorate_ledger::state::{SYSTEM, State, StateTree, sealed};
 
 use super::super::{BlockLedger, Location, block_bytes, certificate, storage};
 use super::listing::Planned;
+use super::page::{self, Budget, PageError};
 use super::past::Stored;
 use super::{Pinned, ProveError, Question, Source, Subject};
 use crate::api::QueryError;
@@ -37,6 +39,7 @@ pub(super) enum Material {
     Write { map: String, key: Vec<u8>, version: Version, writes: Arc<[u8]> },
     Past { gatherer: Box<Gatherer>, replaced_after: Option<BlockId>, undecoded: Vec<Stored> },
     Listing(Box<Planned>),
+    Page { map: String, query: Box<PageQuery>, state: State, tree: StateTree },
 }
 
 /// The keys with which this node's member reads.
@@ -130,6 +133,15 @@ impl Source<'_> {
                 let header = BlockHeader::clone(&pinned.header);
                 return Ok((header, Material::Listing(Box::new(Planned::new(listing, pinned)?))));
             }
+            Subject::Page { map, query } => {
+                check_place(&map, &query.filter.prefix)?;
+                query.validate().map_err(ProveError::Invalid)?;
+                if map.starts_with(SYSTEM) {
+                    return Err(ProveError::Invalid("the group's own maps have no pages"));
+                }
+                let (state, tree) = present()?;
+                (head, Material::Page { map, query, state, tree })
+            }
             Subject::Past { map, goal } => (head, self.material_of_past(map, goal)?),
             Subject::Write { map, key, version } => {
                 check_place(&map, &key)?;
@@ -216,6 +228,18 @@ impl Material {
                 check_size(keys.len(), places().map(|(map, key)| key.len() + stored(map, key)))?;
                 let part = tree.part(&state, places(), &secrets.discloser());
                 (Claim::Values { keys, part }, Some(state))
+            }
+            Self::Page { map, query, state, tree } => {
+                let rows = page::choose(&state, &map, &query, Budget::FULL, |key, stored| {
+                    open_stored(&secrets.group, secrets.own.as_ref(), &map, key, stored)
+                })?;
+                let keys = Vec::from_iter(rows.into_iter().map(|key| (map.clone(), key)));
+                let material =
+                    if keys.is_empty() { Self::Block } else { Self::Values { keys, state, tree } };
+                match material.into_claim(secrets) {
+                    Err(ProveError::LargeMap { .. }) => return Err(PageError::Large.into()),
+                    claim => claim?,
+                }
             }
             Self::Map { map, state, tree } => {
                 let sizes =

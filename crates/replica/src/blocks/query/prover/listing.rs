@@ -22,7 +22,7 @@ pub struct Listing {
     pub filter: Filter,
     /// The first key.
     pub from: Vec<u8>,
-    /// Most entries of a page. `None`: the proof has all.
+    /// Most entries of a page. `None`: the proof has all. With 0 it proves only their count.
     pub limit: Option<usize>,
 }
 
@@ -74,7 +74,7 @@ impl Planned {
 
     /// Whether the proof can be as large as that of a whole map.
     pub(super) const fn is_large(&self) -> bool {
-        self.narrowest.count > 1000
+        self.narrowest.count > 1000 && !matches!(self.listing.limit, Some(0))
     }
 
     /// The claim with its query, and the state if further pages follow.
@@ -102,7 +102,7 @@ impl Planned {
         Ok((
             query.claim(&index, &shown, (state, tree), discloser),
             query,
-            has_more.then_some(pinned),
+            (has_more && !shown.is_empty()).then_some(pinned),
         ))
     }
 }

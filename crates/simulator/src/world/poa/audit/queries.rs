@@ -4,7 +4,7 @@ use prost::Message as _;
 use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, TrxType};
 use quorate_ledger::governance;
 use quorate_ledger::proofs::Trust;
-use quorate_ledger::proofs::anchored::{Proof, ProofFile, Query};
+use quorate_ledger::proofs::anchored::{Facts, Proof, ProofFile, Query};
 use quorate_ledger::state::entry::Discloser;
 use quorate_ledger::state::index::{Condition, Filter, INDEXES, Index, Indexed, count_of};
 use quorate_ledger::state::{Key, StateTree};
@@ -118,22 +118,35 @@ impl<C: ObservedCore> PoaWorld<C> {
             Query::new(&map, condition.clone()),
             Filter { conditions: vec![condition], ..Filter::default() },
         );
-        self.ask(place, Subject::Listing(Listing { map, filter, from: Vec::new(), limit: None }));
+        self.ask(
+            place,
+            Subject::Listing(Listing {
+                map,
+                filter: filter.clone(),
+                from: Vec::new(),
+                limit: None,
+            }),
+        );
         let Some(trust) = self.any_trust() else { return };
         let Some(head) =
             self.answer(place, Question { anchor: trust.anchor, ..Question::about(Subject::Head) })
         else {
             return;
         };
+        let trust = Trust { allow_takeover: true, ..trust };
         for (lie, file) in self.lists(place, &query, &head.proof) {
-            let proved = file.check(&Trust { allow_takeover: true, ..trust.clone() });
+            let proved = file.check(&trust);
             // Without an index no list may pass, not even a true one.
             if proved
-                .is_ok_and(|proved| lie != "true_list" || !self.audit().truth.confirms(&proved))
+                .as_ref()
+                .is_ok_and(|proved| lie != "true_list" || !self.audit().truth.confirms(proved))
             {
                 return self.fail("proofs_bind", format!("{lie} passes for {query:?}"));
             }
             self.counts.add(lie);
+            if let Ok(Facts::Query(all)) = proved.map(|proved| proved.facts) {
+                self.ask_pages(place, &query.map, &filter, &all.entries, &trust);
+            }
         }
     }
 

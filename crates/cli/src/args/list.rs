@@ -1,0 +1,75 @@
+//! The arguments of `kv list` that choose, order and count entries.
+
+use clap::Args;
+use quorate_ledger::state::index::{Condition, Field};
+use quorate_ledger::state::page::{Comparison, Cursor};
+
+/// One `--where`.
+#[derive(Clone, Debug)]
+enum Where {
+    Equal(Condition),
+    Compared(Comparison),
+}
+
+/// A text that is a condition of equality stays one, also with `<` or `>` in its field or value.
+fn where_flag(text: &str) -> Result<Where, String> {
+    match text.parse::<Condition>() {
+        Ok(condition) => Ok(Where::Equal(condition)),
+        Err(_) if text.contains(['<', '>']) => {
+            text.parse::<Comparison>().map(Where::Compared).map_err(|error| error.to_string())
+        }
+        Err(error) => Err(format!("{error}. A comparison needs the shell's quotes: 'total>=100'")),
+    }
+}
+
+/// Which entries `kv list` shows, and in which order.
+#[derive(Args, Clone, Debug)]
+pub struct ChoiceFlags {
+    /// Only entries whose JSON value has this in a field, such as `state=open` or `customer.id=17`. All conditions
+    /// must hold. To prove a list complete, one of them needs an index. A comparison such as `total>=100` gives a page.
+    #[arg(long = "where", value_name = "FIELD=VALUE", value_parser = where_flag)]
+    conditions: Vec<Where>,
+    /// Show a page in the order of this field. The node proves each row, but their choice is its word.
+    #[arg(long, value_name = "FIELD")]
+    pub sort: Option<Field>,
+    /// Show a page that begins with the greatest value, or without --sort with the last key.
+    #[arg(long)]
+    pub descending: bool,
+    /// Go on after the page that has printed this cursor.
+    #[arg(long, value_name = "CURSOR")]
+    pub after: Option<Cursor>,
+    /// Print only how many entries meet one condition, which needs an index. --anchor verifies the number.
+    #[arg(long, conflicts_with_all = ["sort", "descending", "after", "limit"])]
+    pub count: bool,
+}
+
+impl ChoiceFlags {
+    /// The conditions of equality.
+    #[must_use]
+    pub fn conditions(&self) -> Vec<Condition> {
+        let equal = |one: &Where| match one {
+            Where::Equal(condition) => Some(condition.clone()),
+            Where::Compared(_) => None,
+        };
+        self.conditions.iter().filter_map(equal).collect()
+    }
+
+    /// The other conditions.
+    #[must_use]
+    pub fn comparisons(&self) -> Vec<Comparison> {
+        let compared = |one: &Where| match one {
+            Where::Equal(_) => None,
+            Where::Compared(comparison) => Some(comparison.clone()),
+        };
+        self.conditions.iter().filter_map(compared).collect()
+    }
+
+    /// Whether only a page can obey them.
+    #[must_use]
+    pub fn needs_page(&self) -> bool {
+        self.sort.is_some()
+            || self.descending
+            || self.after.is_some()
+            || !self.comparisons().is_empty()
+    }
+}

@@ -1,0 +1,117 @@
+//! Chooses the rows of a page. It reads one entry at a time, and keeps only the places of the best ones.
+
+#[cfg(test)]
+mod tests;
+
+use std::borrow::Cow;
+use std::collections::BinaryHeap;
+
+use quorate_ledger::governance::privacy;
+use quorate_ledger::state::page::{Cursor, PageQuery, Place};
+use quorate_ledger::state::{Key, State, Value, sealed};
+
+use crate::limits::{MAX_PAGE_SCAN_BYTES, MAX_PAGE_SCAN_ENTRIES, MAX_PROVED_BYTES};
+
+/// How many entries a value of a private group counts in the budget. Opening it takes a key exchange for each reader.
+const PRIVATE_WEIGHT: usize = 50;
+
+/// Why a node makes no page.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum PageError {
+    /// The budget has ended before the choice was certain.
+    #[error(
+        "choosing this page takes more than the node's budget of {MAX_PAGE_SCAN_ENTRIES} entries and {} MiB",
+        MAX_PAGE_SCAN_BYTES >> 20
+    )]
+    OverBudget,
+    /// The rows do not fit into one proof.
+    #[error("the rows of this page have more than {} MiB", MAX_PROVED_BYTES >> 20)]
+    Large,
+    /// A value that may belong on the page is encrypted to other members.
+    #[error("this node's member cannot read a value that may belong on the page")]
+    Unreadable,
+    /// The query names a field, and the map has only references.
+    #[error("the values of this map are detached, so the ledger has none of their fields")]
+    Detached,
+}
+
+/// What the choice of a page may still read.
+#[derive(Clone, Copy)]
+pub(super) struct Budget {
+    entries: usize,
+    bytes: usize,
+}
+
+impl Budget {
+    pub(super) const FULL: Self =
+        Self { entries: MAX_PAGE_SCAN_ENTRIES, bytes: MAX_PAGE_SCAN_BYTES };
+
+    fn spend(&mut self, entries: usize, bytes: usize) -> Result<(), PageError> {
+        self.entries = self.entries.checked_sub(entries).ok_or(PageError::OverBudget)?;
+        self.bytes = self.bytes.checked_sub(bytes).ok_or(PageError::OverBudget)?;
+        Ok(())
+    }
+}
+
+/// The stored entries among which the rows of a page are.
+struct Candidates<'a> {
+    entries: Box<dyn Iterator<Item = (Key, Value)> + 'a>,
+    /// Whether they come in the page's order, so that the first matches are the rows.
+    is_sorted: bool,
+}
+
+fn candidates<'a>(state: &'a State, map: &'a str, query: &'a PageQuery) -> Candidates<'a> {
+    let PageQuery { filter, order, after, .. } = query;
+    let prefix = filter.prefix.as_slice();
+    let narrowest = filter.narrowest(state, map).filter(|_| state.has_postings());
+    // A state can walk backwards only from the end of a map.
+    if order.field.is_none() && order.descending && narrowest.is_none() && prefix.is_empty() {
+        return Candidates { entries: Box::new(state.iter_from(map, &[]).rev()), is_sorted: true };
+    }
+    let is_sorted = order.field.is_none() && !order.descending;
+    let from = after.as_ref().filter(|_| is_sorted).map_or(prefix, Cursor::key).max(prefix);
+    let all: Box<dyn Iterator<Item = (Key, Value)> + 'a> = match narrowest {
+        Some(it) => {
+            let keys = state.keys_with(&it.index, it.condition.value.as_bytes(), from);
+            Box::new(keys.filter_map(move |key| state.get(map, &key).map(|value| (key, value))))
+        }
+        None => Box::new(state.iter_from(map, from)),
+    };
+    let entries = Box::new(all.take_while(move |(key, _)| key.starts_with(prefix)));
+    Candidates { entries, is_sorted }
+}
+
+/// The keys of a page in their order, and then the first key of the next page if there is one. `open` gives the plain
+/// value for a key and its stored value.
+pub(super) fn choose(
+    state: &State,
+    map: &str,
+    query: &PageQuery,
+    mut budget: Budget,
+    open: impl for<'v> Fn(&[u8], &'v [u8]) -> Option<Cow<'v, [u8]>>,
+) -> Result<Vec<Vec<u8>>, PageError> {
+    if query.fields_read() > 0 && privacy::is_detached(state, map) {
+        return Err(PageError::Detached);
+    }
+    let Candidates { entries, is_sorted } = candidates(state, map, query);
+    let start = query.start();
+    let wanted = query.limit + 1;
+    let mut best = BinaryHeap::new();
+    for (key, stored) in entries {
+        let is_private = sealed::is_encrypted(map) && sealed::is_for_readers(&stored);
+        let weight = if is_private { PRIVATE_WEIGHT } else { 1 };
+        budget.spend(weight, key.len() + stored.len() * query.fields_read().max(1))?;
+        let value = open(&key, &stored).ok_or(PageError::Unreadable)?;
+        let place = query.place(&key, &value);
+        if place > start {
+            best.extend(place);
+        }
+        if best.len() > wanted {
+            best.pop();
+        }
+        if is_sorted && best.len() == wanted {
+            break;
+        }
+    }
+    Ok(best.into_sorted_vec().into_iter().map(Place::into_key).collect())
+}
