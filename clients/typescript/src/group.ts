@@ -15,6 +15,7 @@ import { Indexes } from "./indexes.js";
 import { askedWrite, bytesOf, shareIn, valueOf } from "./input.js";
 import { SYSTEM_MAP, type Ledger, type Step } from "./ledger.js";
 import { postMany } from "./many.js";
+import { countOf, pageOf } from "./pages.js";
 import { momentIn, valueAt } from "./past.js";
 import { placed, textOf } from "./position.js";
 import { entriesOf, exportedProof, historyOf, mapsOf, startsWith } from "./reads.js";
@@ -28,6 +29,8 @@ import type {
   Change,
   Condition,
   Copies,
+  Count,
+  CountOptions,
   DetachedWrite,
   EntriesOptions,
   EraseOptions,
@@ -35,6 +38,8 @@ import type {
   HistoryOptions,
   Json,
   MapSummary,
+  Page,
+  PageOptions,
   PendingPost,
   Post,
   PastOption,
@@ -170,6 +175,19 @@ export class Group {
    */
   async *entries(map: string, prefix: Bytes = "", options: EntriesOptions = {}): AsyncGenerator<Value, void> {
     yield* entriesOf(this.#ledger, map, bytesOf(prefix), options);
+  }
+
+  /**
+   * The first entries in the order of a field, or of the keys. It needs no index. Each row is verified, but the choice
+   * is the node's word. A node that would have to read too many entries refuses with the code `page_over_budget`.
+   */
+  async page(map: string, options: PageOptions = {}): Promise<Page> {
+    return pageOf(this.#ledger, map, options);
+  }
+
+  /** How many entries meet one condition, verified without their rows. It needs an index. */
+  async count(map: string, options: CountOptions): Promise<Count> {
+    return countOf(this.#ledger, map, options);
   }
 
   /** The writes to a key, oldest first. In block format 5 none can be missing. Elsewhere the node could omit blocks. */

@@ -19,6 +19,8 @@ import type { GroupKeys } from "./keys.js";
 import { positionAt, textOf, type Position } from "./position.js";
 import { randomBytes } from "./random.js";
 
+/** In a query, the name of what follows `/proof` in the path. It is not sent as a parameter. */
+export const SUBPATH = "/";
 /** Links in one answer. With four producers that is about 1 MB. */
 const LINKS = "1024";
 /** Former heads whose hashes the client remembers, so that calls that overlap rarely need a further request. */
@@ -114,8 +116,12 @@ export class Prover {
 
   /** The node's answer. The anchor that the client has sent decides what the node's refusal means. */
   async fetch(call: Call, from: Anchor | undefined, query: Query): Promise<Answer> {
+    const { [SUBPATH]: subpath = "", ...parameters } = query;
     try {
-      return await call.get(`${this.path}/proof`, { ...query, ...(from && { anchor: textOf(from) }) });
+      return await call.get(`${this.path}/proof${String(subpath)}`, {
+        ...parameters,
+        ...(from && { anchor: textOf(from) }),
+      });
     } catch (error) {
       const [code, head] = [error instanceof NodeError && error.code, Number(from?.head)];
       if (code === "other_history") throw new VerificationFailed(anotherHistory(head));
@@ -137,7 +143,8 @@ export class Prover {
       nonce: isStep ? undefined : nonce,
     };
     const trust = { ...this.trust, ...demands, anchor: from };
-    const proven = await this.keys.opening(call, () => checkProof(answer.json, trust, "page" in query));
+    const isPartial = "page" in query || query[SUBPATH] === "/count";
+    const proven = await this.keys.opening(call, () => checkProof(answer.json, trust, isPartial));
     ensure(
       proven.standing.level !== "signed",
       "the proof does not show that its history passes through the client's anchor",

@@ -101,6 +101,19 @@ export const GROUP: Signatures<Group> = {
       where: definite,
     }),
   },
+  page: {
+    map: definite,
+    options: optionsOf<types.PageOptions>({
+      prefix: optional,
+      where: definite,
+      compare: listOf(listOf(definite)),
+      sort: optional,
+      descending: optional,
+      limit: optional,
+      after: optional,
+    }),
+  },
+  count: { map: definite, options: objectOf<types.CountOptions>({ prefix: definite, where: definite }) },
   history: { ...place, options: optionsOf<types.HistoryOptions>({ newestFirst: optional, signal: optional }) },
   exportProof: {
     subject: objectOf({

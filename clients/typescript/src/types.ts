@@ -1,4 +1,5 @@
 /**
+import type { Decimal } from "./json.js";
  * What callers pass and get. In a `cft` group, `block` is the sequence number of a transaction. A `position` is a text
  * to store and to pass as `after`. `verified` is false where a part is just the node's word: with `allowUnverified`, and
  * for a post through a node that ignores idempotency keys.
@@ -109,6 +110,54 @@ export interface EntriesOptions extends PastOption {
    * `false` elsewhere.
    */
   complete?: boolean | undefined;
+}
+
+/** Numbers, and strings that spell one, compare exactly. Other strings compare by their bytes. */
+export type Comparison = readonly [
+  field: string,
+  operator: "<" | "<=" | ">" | ">=",
+  bound: string | number | bigint | Decimal,
+];
+
+export interface PageOptions {
+  prefix?: Bytes | undefined;
+  where?: Where;
+  compare?: readonly Comparison[];
+  /** The field of the order. Without one the key alone decides. */
+  sort?: string | undefined;
+  descending?: boolean | undefined;
+  /** The most rows, from 1 to 1000. Default: 100. */
+  limit?: number | undefined;
+  /** The `next` of the page before. */
+  after?: string | undefined;
+}
+
+/** Some entries of a map after one block. The client has verified each row, its conditions and the order. */
+export interface Page {
+  rows: Value[];
+  /** As `after`, it gives the next page. `undefined` if the node shows no further row. */
+  next: string | undefined;
+  block: number;
+  basis: Basis;
+  /** Why the page may not be what the caller expects. */
+  caveats: string[];
+  /** The choice is the node's word: it could have left out entries. `entries` proves a list complete. */
+  chosenBy: "node";
+}
+
+/** One field in `where`, or a prefix that ends with its first `/`. */
+export interface CountOptions {
+  where?: Where;
+  prefix?: Bytes;
+}
+
+/** How many entries of a map meet a condition after one block, verified. */
+export interface Count {
+  count: number;
+  block: number;
+  basis: Basis;
+  /** Why the condition may miss entries that the caller expects. */
+  caveats: string[];
 }
 
 /**

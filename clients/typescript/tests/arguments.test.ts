@@ -24,6 +24,7 @@ const VALID: Record<string, Record<string, unknown[]>> = {
     openGroup: ["trade"],
   },
   Group: {
+    page: [M], count: [M],
     head: [], post: [{}], postMany: [[{}]], submit: [{}], getPost: [TRX], wait: [TRX, 0], get: [M, "k"], maps: [],
     entries: [M, ""], history: [M, "k"], exportProof: [{ map: M, key: "k" }], put: [M, "k", "v"], delete: [M, "k"],
     add: [M, "k", 1], write: [[{ map: M, key: "k", value: "v" }]], follow: [], posts: [], watch: [M], rows: [],

@@ -11,6 +11,7 @@ const SPACE = /[ \t\n\r]*/y;
 /** A string is matched piece by piece, because engines limit the repetitions of a group. */
 const PIECE = /[ !#-[\]-\uffff]+|\\["\\/bfnrt]|\\u[0-9a-fA-F]{4}/y;
 const TERM = /^(?:"|(?:-?\d+|true|false)$)/;
+const TEXT = /^(?!null)/;
 
 export const isText = (text: string): boolean => !/\p{Surrogate}/u.test(text);
 
@@ -53,7 +54,7 @@ class Scanner {
   }
 }
 
-function find(text: string, path: string[]): string | undefined {
+function find(text: string, path: string[], kinds: RegExp): string | undefined {
   // What closes the objects and lists around the present value, and how many of these are on the path.
   const [scanner, ends] = [new Scanner(text), new Array<string>()];
   let onPath = 0;
@@ -70,7 +71,7 @@ function find(text: string, path: string[]): string | undefined {
       const token = scanner.scalar();
       if (!token) return undefined;
       if (onPath === ends.length && onPath === path.length)
-        found = TERM.test(token) ? contentOf(token) : undefined;
+        found = kinds.test(token) ? contentOf(token) : undefined;
     } else if (!scanner.take(end)) {
       ends.push(end);
       continue;
@@ -93,6 +94,14 @@ export function strictText(bytes: Uint8Array): string | undefined {
 /** The text of a field in a JSON value, or with `null` the part of the key before its first `/`. */
 export function termOf(field: string | null, key: Uint8Array, value: Uint8Array): Uint8Array | undefined {
   if (field === null) return key.includes(SLASH) ? key.subarray(0, key.indexOf(SLASH)) : undefined;
-  const found = find(strictText(value) ?? "", field.split("."));
+  return foundIn(field, value, TERM);
+}
+
+/** What a page compares: the term, or the text of any other number. */
+export const textIn = (field: string, value: Uint8Array): Uint8Array | undefined =>
+  foundIn(field, value, TEXT);
+
+function foundIn(field: string, value: Uint8Array, kinds: RegExp): Uint8Array | undefined {
+  const found = find(strictText(value) ?? "", field.split("."), kinds);
   return found === undefined ? undefined : utf8ToBytes(found);
 }

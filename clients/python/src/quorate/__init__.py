@@ -35,6 +35,7 @@ from .governance import Governance
 from .group import Group
 from .indexes import Index, Indexes
 from .offline import check_proof
+from .pages import Count, Page
 from .results import (
     ANY,
     Change,
@@ -82,6 +83,7 @@ __all__ = [
     "ClientClosed",
     "ConditionFailed",
     "Copies",
+    "Count",
     "Coverage",
     "Detached",
     "Erased",
@@ -106,6 +108,7 @@ __all__ = [
     "NotFinal",
     "NotJson",
     "Owners",
+    "Page",
     "Parties",
     "PendingPost",
     "Post",

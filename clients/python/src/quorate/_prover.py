@@ -21,6 +21,8 @@ from .verify.trust import Trust
 from .verify.view import View
 
 UPGRADE = "let the owner run `quorate group upgrade GROUP`"
+SUBPATH = "/"
+"""In a query, the name of what follows `/proof` in the path. It is not sent as a parameter."""
 _LINKS = 1024
 """Links in one answer: about a megabyte, and a second of the client's time."""
 
@@ -92,7 +94,9 @@ class Prover:
     def fetch(self, query: Query, anchor: Anchor | None) -> object:
         try:
             named = {"anchor": str(anchor)} if anchor else {}
-            return self._http.get(f"/api/v1/group/{self._trust.group}/proof", {**query, **named})
+            parameters = {**query, **named}
+            subpath = str(parameters.pop(SUBPATH, ""))
+            return self._http.get(f"/api/v1/group/{self._trust.group}/proof{subpath}", parameters)
         except NodeError as error:
             raise _translated(error, anchor) from None
 
@@ -106,7 +110,8 @@ class Prover:
         has_more = isinstance(file, dict) and file.get("more") is True
         if has_more:
             trust, nonce = replace(trust, witnesses=()), None
-        proof = self._keys.opening(lambda: read_proof(file, trust, nonce, "page" in query))
+        is_partial = "page" in query or query.get(SUBPATH) == "/count"
+        proof = self._keys.opening(lambda: read_proof(file, trust, nonce, is_partial))
         if proof.basis.level == "signed":
             kind = StaleAnswer if proof.block.id < anchor.head else VerificationFailed
             raise kind(f"the proof of block {proof.block.id} is not tied to block {anchor.head}, the anchor's head")

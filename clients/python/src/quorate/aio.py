@@ -211,6 +211,8 @@ class Group(_Face[group.Group]):
     get = _call(group.Group.get)
     maps = _stream(group.Group.maps)
     entries = _stream(group.Group.entries)
+    page = _call(group.Group.page)
+    count = _call(group.Group.count)
     history = _stream(group.Group.history)
     export_proof = _call(group.Group.export_proof)
     put = _call(group.Group.put)

@@ -22,6 +22,7 @@ from ._ledger import Ledger, Step
 from ._listing import Keys, listed, maps_of
 from ._many import ManyPosts
 from ._matching import Filter, Where, complete_list
+from ._order import Order
 from ._past import Moment, proved_at, value_at, with_proofs
 from ._position import Position, given_anchor
 from ._posts import PendingPost, PostKeys
@@ -32,6 +33,7 @@ from .detached import Copies, Detached
 from .errors import InvalidInput, StaleAnswer, Unverifiable
 from .governance import Governance
 from .indexes import Indexes
+from .pages import Comparisons, Count, Page, PageQuery, count_of
 from .results import ANY, Anything, Change, MapSummary, Post, Progress, Receipt, Value, Write
 from .rows import RowChange, RowGap, recorded
 from .rules import Rules
@@ -204,6 +206,34 @@ class Group:
             yield value
         if is_empty:
             wanted.explain_empty_list()
+
+    def page(
+        self,
+        map: str,
+        prefix: str | bytes = b"",
+        *,
+        where: Where | None = None,
+        compare: Comparisons = (),
+        sort: str | None = None,
+        descending: bool = False,
+        limit: int = 100,
+        after: str | None = None,
+    ) -> Page:
+        """The first entries in the order of the field `sort`, or of the keys. It needs no index.
+
+        Each row is verified, but the choice is the node's word: it could leave out entries. `where` is as for
+        `entries`, `compare` is such as `[("total", ">=", 100)]`, and `after` is the `next` of the page before.
+        Raises NodeError with the code `page_over_budget` if the node would have to read too many entries.
+        """
+        wanted = Filter.given(given_map(map), where, given_bytes(prefix))
+        return PageQuery(wanted, compare, Order(sort, descending), limit, after).read(self._ledger)
+
+    def count(self, map: str, prefix: str | bytes = b"", *, where: Where | None = None) -> Count:
+        """How many entries meet one condition, verified without their rows. Without an index it raises Unverifiable.
+
+        The condition is one field in `where`, or a prefix that ends with its first `/`.
+        """
+        return count_of(self._ledger, Filter.given(given_map(map), where, given_bytes(prefix)))
 
     def history(self, map: str, key: str | bytes, *, newest_first: bool = False) -> Iterator[Change]:
         """The writes to a key, each verified.

@@ -13,6 +13,7 @@ _TOKEN = re.compile(
     r"|-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?|true|false|null|[{}\[\]:,]|\Z)"
 )
 _TERM = re.compile(r'"|(?:-?[0-9]+|true|false)\Z')
+_TEXT = re.compile(r"(?!null)")
 SURROGATE = re.compile(r"[\ud800-\udfff]")
 _ENDS = {"{": "}", "[": "]"}
 
@@ -35,7 +36,7 @@ def _content(token: str) -> str:
     return SURROGATE.sub("\ufffd", json.loads(token)) if token.startswith('"') else token
 
 
-def _find(text: str, path: list[str]) -> str | None:
+def _find(text: str, path: list[str], kinds: re.Pattern[str]) -> str | None:
     tokens, found = _tokens(text), None
     # What closes the objects and lists around the present value, and how many of these are on the path.
     ends, on_path = list[str](), 0
@@ -58,7 +59,7 @@ def _find(text: str, path: list[str]) -> str | None:
         elif token in ("", "?", "}", "]", ":", ","):
             return None
         elif on_path == len(ends) == len(path):
-            found = _content(token) if _TERM.match(token) else None
+            found = _content(token) if kinds.match(token) else None
         while ends and take(ends[-1]):
             ends.pop()
         if not ends:
@@ -71,8 +72,17 @@ def term_of(field: str | None, key: bytes, value: bytes) -> bytes | None:
     """The text of a field in a JSON value, or with None the part of the key before its first `/`."""
     if field is None:
         return key.partition(b"/")[0] if b"/" in key else None
+    return _found(field, value, _TERM)
+
+
+def text_of(field: str, value: bytes) -> bytes | None:
+    """What a page compares: the term, or the text of any other number."""
+    return _found(field, value, _TEXT)
+
+
+def _found(field: str, value: bytes, kinds: re.Pattern[str]) -> bytes | None:
     try:
-        found = _find(value.decode(), field.split("."))
+        found = _find(value.decode(), field.split("."), kinds)
     except UnicodeDecodeError:
         return None
     return None if found is None else found.encode()
