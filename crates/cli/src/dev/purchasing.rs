@@ -12,7 +12,8 @@ use crate::cluster::{Cluster, Consortium, Desk};
 use crate::error::{CliError, Result};
 use crate::wait::{look, until};
 
-const RULES: &str = include_str!("../../../../examples/purchasing/rules.toml");
+/// The file is a symbolic link to that of the example.
+const RULES: &str = include_str!("purchasing/rules.toml");
 const INVOICE: &[u8] = include_bytes!("purchasing/invoice.pdf");
 /// The keys of the first order's papers.
 const INVOICE_KEY: &str = "1001/invoice";
@@ -242,7 +243,7 @@ impl Firms {
     async fn forge(&self) -> Result<((), String)> {
         for firm in [CAROL, BOB] {
             let forged = self.upload(firm, ALICE, INVOICE_KEY, b"Pay to another account.").await?;
-            refusal(self.write(firm, &[forged]).await, "papers", "final")?;
+            refusal(self.write(firm, &[forged]).await, "*", "final")?;
         }
         Ok(((), format!("neither {} nor the seller can replace that invoice", FIRMS[CAROL])))
     }
