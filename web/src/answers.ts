@@ -1,4 +1,5 @@
 /** What the API answers, as far as the page reads it (docs: "The HTTP API of a node"). */
+import type { FailedCheck } from "./checks";
 
 export interface Unreachable {
   group_id: string;
@@ -191,6 +192,7 @@ export interface TxStatus {
   /** Not of `cft` groups. */
   block?: number | null;
   reason?: string | null;
+  refused?: { check?: FailedCheck } | null;
 }
 
 export interface MapInfo {
@@ -204,6 +206,7 @@ export interface WriterRule {
   /** `*`: all maps. */
   map: string;
   prefix: string;
+  /** Keys. One that ends with `/*` stands for a firm and its applications. */
   writers: string[];
   everyone: boolean;
 }

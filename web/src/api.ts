@@ -1,4 +1,5 @@
 /** Calls the API of the node that serves the page, and of no other. */
+import type { FailedCheck } from "./checks";
 import { SESSION_ENDED, token } from "./token";
 import { toHex } from "./verify/bytes";
 
@@ -14,7 +15,7 @@ export class Problem extends Error {
     readonly hint = "",
     /** Tells errors with one code apart. */
     override readonly cause = "",
-    readonly details: { transaction_id?: string; at?: number } = {},
+    readonly details: { transaction_id?: string; at?: number; check?: FailedCheck } = {},
   ) {
     super(message);
   }
@@ -49,7 +50,7 @@ async function problem(response: Response): Promise<Problem> {
       said.message ?? "the node refused",
       said.hint,
       said.cause,
-      said.details,
+      said.details ?? {},
     );
   } catch {
     return new Problem(

@@ -3,6 +3,7 @@ import { createContext } from "preact";
 
 import type { Status } from "./answers";
 import { get, path, Problem } from "./api";
+import type { Check } from "./checks";
 import { plural } from "./format";
 import { useLive, type Polled } from "./use";
 
@@ -60,6 +61,18 @@ export interface Outlook {
   warnings: string[];
 }
 
+/** What an act changes of a rule or a list of writers. */
+export interface ActDifference {
+  act: number;
+  title: string;
+  /** Each line begins with its mark: `-`, `+` or a space. */
+  lines: string[];
+  /** The parts of the proposed rule, if it has named checks. */
+  checks?: Check[];
+  /** The same of the rule that it replaces. */
+  checks_before?: Check[];
+}
+
 export interface Proposal extends Outlook {
   proposal_id: string;
   status: "open" | "done" | "rejected" | "withdrawn" | "failed" | "expired";
@@ -68,8 +81,7 @@ export interface Proposal extends Outlook {
   stored: boolean;
   proposer: NamedKey;
   words: string[];
-  /** For the acts about rules and writers. Each line begins with its mark: `-`, `+` or a space. */
-  differences: { act: number; title: string; lines: string[] }[];
+  differences: ActDifference[];
   memo: string;
   expires_at: string;
   votes: (NamedKey & { verdict: Verdict; stored: boolean; for_key?: string })[];

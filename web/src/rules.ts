@@ -1,6 +1,7 @@
 /** The rules for values, as the API answers them, and how pages get them. */
 import type { Status } from "./answers";
 import { get, path, type Problem } from "./api";
+import type { Check } from "./checks";
 import { startsWith, versionOf, type Place } from "./maps";
 import { useLive, type Polled } from "./use";
 import { utf8ToBytes } from "./verify/bytes";
@@ -9,6 +10,8 @@ import { ALL_MAPS, type Coverage } from "./verify/rules";
 
 export interface Rule extends Coverage {
   expression: string;
+  /** All its parts, if it has named checks. */
+  checks?: Check[];
 }
 
 /** One page of the entries that a draft would refuse. */

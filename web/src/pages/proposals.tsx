@@ -19,7 +19,7 @@ import { Dialog } from "../parts/dialog";
 import { Awaited, Named, OwnersFact, Warnings } from "../parts/owners";
 import { usePage } from "../parts/payload";
 import { save } from "../files";
-import { Difference } from "../parts/rule";
+import { Difference } from "../parts/difference";
 import { Needs } from "../parts/token";
 import { Writing } from "../parts/write";
 import { useLacks } from "../session";
@@ -72,7 +72,7 @@ export function Words({ proposal }: { proposal: Proposal }): JSX.Element {
           return (
             <li key={place}>
               <Foreign>{difference?.title ?? sentence}</Foreign>
-              {difference && <Difference lines={difference.lines} />}
+              {difference && <Difference of={difference} />}
             </li>
           );
         })}
@@ -187,15 +187,21 @@ function Buttons({ proposal, vote }: Pick<CardProps, "proposal" | "vote">): JSX.
   );
 }
 
-/** A proposal in a few lines, so that its buttons are in sight on a phone. The dialog of a vote has all its words. */
+/**
+ * A proposal in a few lines, so that its buttons are in sight on a phone. The dialog of a vote has all its words.
+ * A change of rules appears in full, because its title does not say what changes.
+ */
 function Brief({ group, proposal, vote }: Omit<CardProps, "own">): JSX.Element {
   const { proposal_id: id, proposer, words, differences, warnings } = proposal;
-  const titles = words.map((all, place) => differences.find(({ act }) => act === place)?.title ?? all);
   return (
     <li class="proposal" aria-label={`Proposal ${short(id)}`}>
-      <p class="gist">
-        <Foreign>{titles.join(" ")}</Foreign>
-      </p>
+      {differences.length > 0 ? (
+        <Words proposal={proposal} />
+      ) : (
+        <p class="gist">
+          <Foreign>{words.join(" ")}</Foreign>
+        </p>
+      )}
       <p class="small">
         Proposed by <Key value={proposer.key} name={proposer.name} />
         <State mood="plain">{tally(proposal)}</State>{" "}

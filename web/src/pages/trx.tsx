@@ -5,7 +5,19 @@ import { useContext, useEffect, useState } from "preact/hooks";
 import type { Trx, TxStatus } from "../answers";
 import { isDropped, path } from "../api";
 import { Names } from "../consortium";
-import { Asking, Facts, Foreign, Key, Part, Prose, Said, Trouble, When, Whole } from "../parts/basics";
+import {
+  Asking,
+  CheckSays,
+  Facts,
+  Foreign,
+  Key,
+  Part,
+  Prose,
+  Said,
+  Trouble,
+  When,
+  Whole,
+} from "../parts/basics";
 import { Payload, typeName, useContent } from "../parts/payload";
 import { Prove } from "../parts/prove";
 import { Scope } from "../parts/rule";
@@ -72,6 +84,10 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
   const { data: opened, problem: closed } = useContent(proof || unproved ? trx : undefined, group, block);
   const { content, stored } = opened ?? {};
   const refusal = content && refusalIn(result, content);
+  const { data: outcome } = useApi<TxStatus>(
+    refusal ? path`api/v1/group/${group.group_id}/app/tx?transaction_id=${id}` : undefined,
+  );
+  const check = outcome?.refused?.check;
   const names = useContext(Names);
   return (
     <>
@@ -129,6 +145,7 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
                 </a>,
               ],
               refusal && ["Because", CAUSES[refusal.cause]],
+              check && ["The node says", <CheckSays check={check} />],
             ]}
           />
           {(opened || closed) && (

@@ -3,6 +3,7 @@ import { Fragment, type ComponentChildren, type JSX } from "preact";
 import { useContext, useEffect, useState } from "preact/hooks";
 
 import type { Problem } from "../api";
+import type { FailedCheck } from "../checks";
 import { Names } from "../consortium";
 import { duration, PROTOCOLS, short } from "../format";
 import { pattern } from "../text";
@@ -206,7 +207,12 @@ export function Trouble({
 }): JSX.Element {
   return (
     <div class="trouble" role="alert">
-      <p>
+      {problem.details.check && (
+        <p>
+          <CheckSays check={problem.details.check} />
+        </p>
+      )}
+      <p class={problem.details.check && "small"}>
         <Said>{problem.message}</Said>
       </p>
       {children}
@@ -216,6 +222,18 @@ export function Trouble({
         </p>
       )}
     </div>
+  );
+}
+
+/** The message of the check that has refused a write. The group's owners have written it. */
+export function CheckSays({ check: { name, message } }: { check: FailedCheck }): JSX.Element {
+  return (
+    <>
+      <strong>
+        <Foreign>{message}</Foreign>
+      </strong>{" "}
+      (check <Foreign>{name}</Foreign>)
+    </>
   );
 }
 

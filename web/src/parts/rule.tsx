@@ -1,6 +1,7 @@
 /** The keys that a rule covers, and its expression. Others have written both. */
 import type { JSX } from "preact";
 
+import type { Rule } from "../rules";
 import { utf8ToBytes } from "../verify/bytes";
 import { ALL_MAPS, APPEND_ONLY, partsOf, WRITE_ONCE, type Coverage } from "../verify/rules";
 import { Foreign, State } from "./basics";
@@ -34,14 +35,20 @@ export function Scope({ rule: { map, prefix } }: { rule: Coverage }): JSX.Elemen
   );
 }
 
+export function CheckName({ name }: { name: string }): JSX.Element {
+  if (name === "") return <>The part without a name</>;
+  return (
+    <>
+      Check{" "}
+      <code>
+        <Foreign>{name}</Foreign>
+      </code>
+    </>
+  );
+}
+
 /** It is never cut off or scrolled, because line breaks could then hide its end. */
-export function Expression({
-  rule,
-  children,
-}: {
-  rule: Coverage & { expression: string };
-  children?: JSX.Element | false;
-}): JSX.Element {
+export function Expression({ rule, children }: { rule: Rule; children?: JSX.Element | false }): JSX.Element {
   const { isDetached, further } = partsOf(rule);
   const [preset] = PRESETS.get(further) ?? [];
   return (
@@ -56,27 +63,30 @@ export function Expression({
       {isDetached && (
         <p class="small">The map takes only attachments. Nodes send no clear value to the ledger.</p>
       )}
-      {further !== "" && (
+      {rule.checks && (
+        <div class="checks">
+          <ul aria-label="Checks">
+            {rule.checks.map((check) => (
+              <li key={check.name}>
+                <p class="small">
+                  <CheckName name={check.name} />
+                </p>
+                <p>
+                  <Foreign>{check.message}</Foreign>
+                </p>
+                <pre class="expression">
+                  <Foreign>{check.rule}</Foreign>
+                </pre>
+              </li>
+            ))}
+          </ul>
+        </div>
+      )}
+      {!rule.checks && further !== "" && (
         <pre class="expression">
           <Foreign>{further}</Foreign>
         </pre>
       )}
     </>
-  );
-}
-
-/** A rule or a list of writers beside the one that it replaces. The marks stay in the text, for those who see no colours. */
-export function Difference({ lines }: { lines: readonly string[] }): JSX.Element {
-  return (
-    <pre class="expression difference">
-      {lines.map((line, place) => {
-        const Line = line.startsWith("+") ? "ins" : line.startsWith("-") ? "del" : "span";
-        return (
-          <Line key={place}>
-            <Foreign>{line}</Foreign>
-          </Line>
-        );
-      })}
-    </pre>
   );
 }

@@ -7,7 +7,7 @@ import { path, Problem, write } from "../../api";
 import { number, short } from "../../format";
 import { keyLink, rulesLink, trxLink } from "../../links";
 import { sameValue, type Place } from "../../maps";
-import { Foreign, Prose } from "../../parts/basics";
+import { CheckSays, Foreign, Prose } from "../../parts/basics";
 import { Reading } from "../../parts/record";
 import { Writing } from "../../parts/write";
 import { shapeOf } from "../../shape";
@@ -90,7 +90,7 @@ export const refusalLinks =
 
 /** Follows a write until it is final. */
 export function Outcome({ group, sent, verb }: { group: string; sent: TxStatus; verb: string }): JSX.Element {
-  const [{ status, block, reason }, setKnown] = useState(sent);
+  const [{ status, block, reason, refused }, setKnown] = useState(sent);
   const id = sent.transaction_id;
   const final = status === "Committed" || status === "Invalid";
   const { data } = useApi<TxStatus>(
@@ -106,7 +106,11 @@ export function Outcome({ group, sent, verb }: { group: string; sent: TxStatus; 
     return (
       <p class="banner bad">
         Nothing was written by {link}:{" "}
-        <Foreign>{reason ? (REASONS[reason] ?? reason) : "it was lost in an election"}</Foreign>
+        {refused?.check ? (
+          <CheckSays check={refused.check} />
+        ) : (
+          <Foreign>{reason ? (REASONS[reason] ?? reason) : "it was lost in an election"}</Foreign>
+        )}
       </p>
     );
   return (

@@ -7,7 +7,7 @@ import { get, path } from "../../api";
 import { GroupOwners } from "../../consortium";
 import { plural } from "../../format";
 import { isSystem, ruleFor, type Place } from "../../maps";
-import { Asking, Keys, Prose, Table } from "../../parts/basics";
+import { Asking, Key, Keys, Prose, Table } from "../../parts/basics";
 import { Scope } from "../../parts/rule";
 import { useLive, type Polled } from "../../use";
 
@@ -29,7 +29,20 @@ function useWriters({ group, version }: Props): Polled<Writers> {
 
 function Allowed({ rule, own }: { rule: WriterRule; own: string }): JSX.Element {
   if (rule.everyone) return <>every member</>;
-  return rule.writers.length > 0 ? <Keys values={rule.writers} own={own} /> : <>no member</>;
+  if (rule.writers.length === 0) return <>no member</>;
+  return (
+    <span class="keys">
+      {rule.writers.map((writer) => {
+        const key = writer.replace(/\/\*$/, "");
+        return (
+          <span key={writer}>
+            <Key value={key} own={key === own} />
+            {key !== writer && " and its applications"}
+          </span>
+        );
+      })}
+    </span>
+  );
 }
 
 function WhoDecides({ writers: { votes_needed: votes } }: { writers: Writers }): JSX.Element {

@@ -3,6 +3,7 @@ import type { JSX } from "preact";
 import { useContext, useEffect, useRef, useState } from "preact/hooks";
 
 import { path, problemOf, write } from "../../api";
+import { flawOf, joined, type Check } from "../../checks";
 import { GroupOwners, tally, type Proposal } from "../../consortium";
 import { number, plural } from "../../format";
 import { proposalLink } from "../../links";
@@ -14,6 +15,7 @@ import { Writing } from "../../parts/write";
 import { aroundMistake, type Rule, type RuleCheck } from "../../rules";
 import { useApi } from "../../use";
 import { ALL_MAPS, canBeDetached, guarded, partsOf, type Coverage } from "../../verify/rules";
+import { CheckFields } from "./checks";
 
 /** Pages of a thousand entries that a trial reads. `quorate kv rules check` reads all. */
 const TRIED_PAGES = 10;
@@ -73,7 +75,7 @@ export function RemoveRule({
 }): JSX.Element {
   const { isDetached } = partsOf(rule);
   const send = async (): Promise<undefined> => {
-    close(await propose(group, { ...rule, expression: null }, isDetached));
+    close(await propose(group, { map: rule.map, prefix: rule.prefix, expression: null }, isDetached));
   };
   return (
     <Writing
@@ -139,24 +141,32 @@ function marked(expression: string, error: unknown): JSX.Element {
   );
 }
 
+const namedChecks = (rule: Rule | undefined): Check[] =>
+  rule?.checks?.filter(({ name }) => name !== "") ?? [];
+
 interface FormProps {
   group: string;
+  /** The rules in force. */
+  rules: readonly Rule[];
   /** Fills the form whenever it is another object. */
   from: Rule | undefined;
   /** Whether the group has detached values. */
   hasDetached: boolean;
 }
 
-export function RuleForm({ group, from, hasDetached }: FormProps): JSX.Element {
-  const [typed, setTyped] = useState<Rule>({ map: "", prefix: "", expression: "" });
+export function RuleForm({ group, rules, from, hasDetached }: FormProps): JSX.Element {
+  const [typed, setTyped] = useState({ map: "", prefix: "", expression: "" });
+  const [checks, setChecks] = useState<Check[]>([]);
   const [preset, setPreset] = useState("");
   const [wantsDetached, setWantsDetached] = useState(false);
   const first = useRef<HTMLInputElement>(null);
   useEffect(() => {
     if (!from) return;
     const { isDetached, further } = partsOf(from);
-    setTyped({ ...from, expression: further });
-    setPreset(PRESETS.has(further) ? further : "");
+    const unnamed = from.checks ? (from.checks.find(({ name }) => name === "")?.rule ?? "") : further;
+    setTyped({ map: from.map, prefix: from.prefix, expression: unnamed });
+    setChecks(namedChecks(from));
+    setPreset(PRESETS.has(unnamed) ? unnamed : "");
     setWantsDetached(isDetached);
     first.current?.focus();
   }, [from]);
@@ -164,16 +174,21 @@ export function RuleForm({ group, from, hasDetached }: FormProps): JSX.Element {
   const isDetached = offersDetached && wantsDetached;
   const wasDetached = offersDetached && from?.map === typed.map && partsOf(from).isDetached;
   const endsPrivacy = wasDetached && !isDetached;
-  const further = preset || typed.expression;
+  const replaced = rules.find(({ map, prefix }) => map === typed.map && prefix === typed.prefix);
+  const lost = namedChecks(replaced).filter(({ name }) => !checks.some((check) => check.name === name));
+  const further = joined(preset || typed.expression, checks);
   const draft = { ...typed, expression: isDetached ? guarded(further) : further };
-  const field = (name: keyof Rule) => ({
+  const field = (name: keyof typeof typed) => ({
     value: typed[name],
     spellcheck: false,
     onInput: (event: { currentTarget: { value: string } }) =>
       setTyped({ ...typed, [name]: event.currentTarget.value }),
   });
-  const marking = (job: () => Promise<JSX.Element>) => () =>
-    job().catch((error: unknown) => marked(draft.expression, error));
+  const marking = (job: () => Promise<JSX.Element>) => async () => {
+    const flaw = flawOf(checks);
+    if (flaw !== undefined) throw new Error(flaw);
+    return job().catch((error: unknown) => marked(draft.expression, error));
+  };
   const send = marking(async () => {
     const id = await propose(group, draft, endsPrivacy);
     return <Proposed key={id} group={group} id={id} done="The rule is in force." />;
@@ -231,7 +246,7 @@ export function RuleForm({ group, from, hasDetached }: FormProps): JSX.Element {
           <label>
             Each write must satisfy
             <textarea
-              required={!isDetached}
+              required={!isDetached && checks.length === 0}
               class="code"
               rows={4}
               placeholder="type(new) == int && new >= 0"
@@ -242,6 +257,13 @@ export function RuleForm({ group, from, hasDetached }: FormProps): JSX.Element {
             <Prose text="A subset of CEL. It sees `old` and `new` (`null`: no value), `key`, `sender`, `time`, `writes` and `get(map, key)`." />
           </p>
         </>
+      )}
+      <CheckFields checks={checks} set={setChecks} />
+      {lost.length > 0 && (
+        <p class="banner warn">
+          This removes {plural(lost.length, "check")} of the present rule:{" "}
+          <Foreign>{lost.map(({ name }) => name).join(", ")}</Foreign>.
+        </p>
       )}
     </Writing>
   );

@@ -71,7 +71,7 @@ export function RulesPage({ group, status }: GroupProps): JSX.Element {
       </Part>
       <Part title="Set a rule">
         {isOwner ? (
-          <RuleForm group={id} from={edited} hasDetached={hasDetached(group, status)} />
+          <RuleForm group={id} rules={rules ?? []} from={edited} hasDetached={hasDetached(group, status)} />
         ) : (
           <p class="note">Only an owner sets and removes rules, and this node's member is none.</p>
         )}
