@@ -18,7 +18,19 @@ from flask_bootstrap import Bootstrap5  # type: ignore[import-untyped]
 from werkzeug.exceptions import HTTPException
 from werkzeug.serving import make_server
 
-from quorate import Change, Client, Detached, NotDetached, NotJson, QuorateError, Rejected, Signer, Value, Write
+from quorate import (
+    Change,
+    Client,
+    Detached,
+    InvalidInput,
+    NotDetached,
+    NotJson,
+    QuorateError,
+    Rejected,
+    Signer,
+    Value,
+    Write,
+)
 
 node = Client(os.environ["QUORATE_API"], token=os.environ.get("QUORATE_TOKEN"))
 group = node.open_group("trade", anchor_file="trade.anchor", signer=Signer.load("app.key"))
@@ -48,6 +60,10 @@ def restrict(response: Any) -> Any:
 def explain(error: QuorateError | HTTPException) -> Page:
     if isinstance(error, HTTPException):
         return render_template("base.html", error=error.description), error.code or 400
+    if isinstance(error, InvalidInput):
+        return render_template("base.html", error=error.message), 400
+    if isinstance(error, Rejected) and error.check:
+        return render_template("base.html", error=error.check.message, check=error.check.name), 409
     status = 409 if isinstance(error, Rejected) else getattr(error, "status", 502)
     doubt = ". Your change may still take effect: look before you repeat it." if error.trx_id and status >= 500 else ""
     return render_template("base.html", error=error.message + doubt), status
@@ -73,10 +89,14 @@ def paper(id: int, name: str) -> Detached | None:
 
 @app.get("/")
 def orders() -> Page:
-    is_open = "closed" not in request.args
-    mine = [one for side in ("buyer", "seller") for one in group.entries("orders", where={side: me, "open": is_open})]
+    side = "seller" if request.args.get("side") == "seller" else "buyer"
+    shown = "closed" if request.args.get("shown") == "closed" else "open"
+    where: dict[str, str | bool] = {side: me, "open": shown == "open"}
+    page = group.page("orders", where=where, sort="placed", descending=True, limit=20, after=request.args.get("after"))
+    total = group.count("orders", where={side: me}).count
     firms = [one.name for one in group.governance.owners().owners if one.name != me]
-    return render_template("orders.html", orders=mine, is_open=is_open, firms=firms, id=1 + secrets.randbelow(10**9))
+    id = 1 + secrets.randbelow(10**9)
+    return render_template("orders.html", page=page, side=side, shown=shown, total=total, firms=firms, id=id)
 
 
 @app.get("/orders/<int:id>")
@@ -95,7 +115,7 @@ def place(id: int) -> Page:
         abort(400, "Give a price such as 250.10, and a contact of up to 120 characters.")
     new = {"buyer": me, "seller": seller, "item": item, "quantity": request.form.get("quantity", type=int)}
     writes = [
-        Write("orders", str(id), new | {"state": "ordered", "open": True}, expected=None),
+        Write("orders", str(id), new | {"state": "ordered", "open": True, "placed": int(time.time())}, expected=None),
         Write("papers", f"{id}/price", detached={"eur": Decimal(price)}, readers=[seller]),
         Write("papers", f"{id}/contact", detached={"name": contact}, readers=[seller]),
     ]

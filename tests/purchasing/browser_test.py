@@ -55,12 +55,17 @@ class Firm(NamedTuple):
         return self.page.request.post(self.url + path, headers=headers, form={**form}).status
 
 
-class Size(unittest.TestCase):
-    def test_the_whole_example_has_fewer_than_400_lines(self) -> None:
-        files = [one for one in EXAMPLE.rglob("*") if one.is_file() and one.suffix != ".pyc"]
+class Files(unittest.TestCase):
+    def test_the_application_beside_its_rules_has_fewer_than_400_lines(self) -> None:
+        files = [one for one in EXAMPLE.rglob("*") if one.is_file() and one.suffix not in (".pyc", ".toml")]
         lines = [line for file in files for line in file.read_text().splitlines()]
         self.assertLess(len(lines), 400)
         self.assertEqual([line for line in lines if len(line) > 120], [])
+
+    def test_each_check_refuses_an_example(self) -> None:
+        tested = Program().run("kv", "rules", "test", EXAMPLE / "rules.toml")
+        self.assertGreater(tested["examples"], 0)
+        self.assertEqual(tested["failed_examples"] + tested["warnings"], [])
 
 
 class Purchasing(unittest.TestCase):
@@ -100,7 +105,7 @@ class Purchasing(unittest.TestCase):
 
     def test_an_order_outlasts_a_killed_node_and_new_rules(self) -> None:
         alice, bob, carol, dave = self.alice, self.bob, self.carol, self.dave
-        bob.page.goto(bob.url)
+        bob.page.goto(f"{bob.url}/?side=seller")
         bob.page.get_by_label("Item").fill("half typed")
         alice.orders(500)
         alice.shows(PRICE)
@@ -120,7 +125,8 @@ class Purchasing(unittest.TestCase):
         dave.shows("no answer from")
         (invoice := self.folder / "sent.pdf").write_bytes(INVOICE)
         bob.page.get_by_label("Invoice").set_input_files(invoice)
-        self.agree((EXAMPLE / "rules.toml").read_text().replace("<= 1000", "<= 100"))
+        rules = (EXAMPLE / "rules.toml").read_text()
+        self.agree(rules.replace("<= 1000", "<= 100").replace("1,000", "<b>100</b>"))
         self.look(bob, "shipped")
         bob.click("Mark as invoiced")
         bob.shows("invoiced by")
@@ -135,7 +141,8 @@ class Purchasing(unittest.TestCase):
         carol.page.goto(carol.url)
         carol.shows("There are none")
         carol.orders(500)
-        carol.shows("new.quantity <= 100")
+        expect(carol.page.get_by_role("alert")).to_have_text("An order has 1 to <b>100</b> pieces.")
+        carol.shows("the check quantity")
         self.look(carol, "refused")
 
         bob.click("Mark as paid")
@@ -149,8 +156,9 @@ class Purchasing(unittest.TestCase):
         self.look(bob, "erased")
         alice.page.goto(alice.url)
         alice.shows("There are none")
-        alice.click("Closed")
+        alice.click("Closed purchases")
         alice.shows(ITEM)
+        self.check_pages()
         self.check_malformed_values()
 
         self.start.terminate()
@@ -178,11 +186,32 @@ class Purchasing(unittest.TestCase):
             (self.alice, new, Write("papers", "8/price", detached="1", readers=["Carol SA"])),
             (self.bob, new, Write("papers", "8/price", detached="1", readers=["Alice GmbH"])),
             (self.bob, Write("papers", f"{self.number}/invoice", quorate.ERASED)),
+            (self.bob, Write("papers", f"{self.number}/invoice", None)),
+            (self.carol, Write("papers", f"{self.number}/invoice", detached="1", readers=["Alice GmbH"])),
             (self.bob, Write("papers", f"{self.number}/price", detached="1", readers=["Alice GmbH"])),
         ):
             self.assertRaises(quorate.RefusedByRule, firm.group.write, writes)
         with self.assertRaisesRegex(quorate.QuorateError, "no rule lets it erase"):
             self.carol.group.erase("papers", f"{self.number}/contact")
+
+    def check_pages(self) -> None:
+        """The newest orders come first, whatever their numbers are."""
+        carol = self.carol
+        order = {"buyer": carol.name, "seller": "Alice GmbH", "item": "nuts", "state": "ordered", "open": True}
+        writes = []
+        for age in range(1, 24):
+            writes.append(Write("orders", str(100 + age), order | {"quantity": age, "placed": 1010 - age}))
+            writes.append(Write("papers", f"{100 + age}/price", detached="1", readers=["Alice GmbH"]))
+        carol.group.write(writes)
+        carol.page.goto(carol.url)
+        rows = carol.page.locator("#orders b")
+        expect(rows).to_have_text([f"{age} × nuts" for age in range(1, 21)])
+        carol.shows("23 in all")
+        self.look(carol, "page")
+        carol.click("Older orders")
+        expect(rows).to_have_text([f"{age} × nuts" for age in range(21, 24)])
+        expect(carol.page.get_by_text("Older orders")).to_have_count(0)
+        self.assertEqual(carol.page.request.get(f"{carol.url}/?after=nonsense").status, 400)
 
     def check_malformed_values(self) -> None:
         self.agree('[map.orders]\nindexes = ["buyer", "seller"]\n[map.papers]')
@@ -196,7 +225,7 @@ class Purchasing(unittest.TestCase):
                 Write("papers", "9/contact", detached=[1]),
             ]
         )
-        for path in "/", "/orders/9":
+        for path in "/?side=seller", "/orders/9":
             self.bob.page.goto(self.bob.url + path)
             self.bob.shows("W" * 800)
             self.look(self.bob, "malformed")
