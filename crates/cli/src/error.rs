@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use quorate_ledger::governance::FailedCheck;
 use quorate_ledger::proofs::ProofError;
 use quorate_node::memory::ScratchError;
 use serde::Serialize;
@@ -90,6 +91,16 @@ impl CliError {
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
+        self
+    }
+
+    /// Begins the error with the message of the check that has refused a write, if one has.
+    #[must_use]
+    pub fn by_check(mut self, check: Option<&FailedCheck>) -> Self {
+        if let Some(check) = check {
+            self.message = crate::output::inline(&check.before(&self.message));
+            self.partial.insert("check".to_owned(), crate::output::to_json(check));
+        }
         self
     }
 

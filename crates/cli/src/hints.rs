@@ -3,6 +3,8 @@
 use quorate_client::ApiError;
 use quorate_client::answers::error::{Cause, see};
 use quorate_client::stream::FollowError;
+use quorate_ledger::governance::FailedCheck;
+use serde::Deserialize as _;
 
 use crate::error::{CliError, ErrorKind};
 use crate::output::Detail;
@@ -60,8 +62,10 @@ impl From<ApiError> for CliError {
                 let advice = tls.map(|failure| failure.advice("SSL_CERT_FILE=FILE"));
                 Self::new(ErrorKind::Unreachable, message).hint(advice.as_deref().unwrap_or(usual))
             }
-            ApiError::Refused { status, code, cause, hint, .. } => {
+            ApiError::Refused { status, code, cause, hint, details, .. } => {
+                let check = details.and_then(|it| FailedCheck::deserialize(it.get("check")?).ok());
                 let error = Self::new(ErrorKind::Refused, message)
+                    .by_check(check.as_ref())
                     .with(Detail::Status(status))
                     .with(Detail::Reason(&code));
                 match cause.map_or_else(|| hint_for_code(status, &code), hint_for_cause) {

@@ -42,7 +42,7 @@ use quorate_ledger::chain::group::{Encryption, GroupDescriptor};
 pub use quorate_ledger::chain::result::BreachCause;
 use quorate_ledger::chain::seed::{Seed, SeedError};
 use quorate_ledger::encoding::ids::GroupId;
-pub use quorate_ledger::governance::RuleRefusal;
+pub use quorate_ledger::governance::{FailedCheck, RuleRefusal};
 use quorate_ledger::proofs::Trust;
 pub use quorate_ledger::proofs::tlog::WitnessPolicy;
 pub use quorate_ledger::proofs::{Level, Parties, Party, Standing, WrittenBy};

@@ -26,6 +26,7 @@ mod binding;
 pub mod committee;
 pub mod detached;
 mod draft;
+mod failed_check;
 mod file;
 pub mod inviting;
 pub mod keys;
@@ -48,10 +49,12 @@ pub mod sponsors;
 pub mod threshold;
 mod voting;
 mod words;
+mod writers;
 
 pub use self::act::{Act, OwnerItem, WrappedKey};
 pub use self::binding::BindingError;
 pub use self::draft::Draft;
+pub use self::failed_check::FailedCheck;
 pub use self::file::{FileError, ProposalFile};
 pub use self::member::{Invitation, Member, Role, RoleError, Standing};
 pub use self::message::{Application, Join, Message};
@@ -70,6 +73,7 @@ pub use self::replaced::{present_address, present_standing, replaced_by, replace
 pub use self::rule::{Coverage, rule_expression, rule_value, rules};
 pub use self::sponsors::applications;
 pub use self::words::{Alone, Names, index_words, replacement_warning, words};
+pub use self::writers::ListedWriter;
 pub use crate::chain::certificate::Owners;
 use crate::encoding::codec::{Canonical, CodecError, Reader};
 pub use crate::encoding::limits::{

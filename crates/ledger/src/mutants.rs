@@ -420,6 +420,8 @@ mutants! {
         RulesSpareOwners,
         /// An application has the name of its sponsor.
         RulesSponsorsName,
+        /// A list of writers that names one firm with its applications admits those of all firms.
+        WritersAnyApplication,
         /// The sum of an `ADD` wraps around.
         AddWraps,
         /// A write that expects another version takes effect.

@@ -324,3 +324,9 @@ pub const MAX_SURVEYED_ROWS: usize = 100_000;
 
 /// Assets that one sentence of that list names.
 pub const MAX_NAMED_ASSETS: usize = 8;
+
+/// Blocks whose writes a node reads to find the values that a refused trx has met. Past that it names no check.
+pub const MAX_EXPLAINING_READS: usize = 64;
+
+/// How often a node judges that trx again with the values that it has found so far.
+pub const MAX_EXPLAINING_ROUNDS: usize = 8;

@@ -38,6 +38,7 @@ pub mod proposal;
 mod quotas;
 pub mod revising;
 mod rules;
+pub mod trial;
 pub mod users;
 pub mod values;
 pub mod writers;

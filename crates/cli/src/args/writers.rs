@@ -36,7 +36,7 @@ pub enum WritersCommand {
         /// Which keys.
         #[command(flatten)]
         rule: RuleArgs,
-        /// Name or key of a member that may write (repeat for several).
+        /// Name or key of a member that may write (repeat for several). `NAME/*` includes the firm's applications.
         #[arg(long, value_name = "KEY", group = "who")]
         member: Vec<String>,
         /// Let all members write, as an exception to a wider rule.

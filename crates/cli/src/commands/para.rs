@@ -159,7 +159,8 @@ async fn result(
             (Some(_), _) => Code::RefusedByRule.hint(),
             _ => "a condition did not hold, a value was no number, or the balance was too low",
         };
-        return Err(CliError::failed(human).with(&found).hint(hint));
+        let check = found.refused.as_ref().and_then(|refused| refused.check.as_ref());
+        return Err(CliError::failed(human).by_check(check).with(&found).hint(hint));
     }
     Ok(Report::of(&found, human))
 }

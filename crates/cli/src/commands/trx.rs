@@ -179,6 +179,7 @@ impl From<WithoutEffect<'_>> for CliError {
             None => trx.result.to_string(),
         };
         Self::failed(format!("trx {} is in a block, but {why}", trx.trx_id))
+            .by_check(trx.refused.as_ref().and_then(|refused| refused.check.as_ref()))
             .with(trx)
             .hint("it will never take effect; read the present state, and send a new trx")
     }

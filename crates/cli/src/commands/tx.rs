@@ -95,9 +95,9 @@ async fn status(kv: &KvApi, id: &str, wait: Option<Duration>) -> Result<Report> 
         TxStatus::Invalid => "dropped by an election, for ever: it has changed nothing",
     };
     if wait.is_some() && found != TxStatus::Committed {
-        return Err(
-            CliError::failed(format!("transaction {id} is {}: {words}", found.name())).with(tx)
-        );
+        return Err(CliError::failed(format!("transaction {id} is {}: {words}", found.name()))
+            .by_check(tx.refused.as_ref().and_then(|refused| refused.check.as_ref()))
+            .with(tx));
     }
     Ok(Report::of(&tx, format!("{}: {words}", found.name())))
 }

@@ -1,9 +1,13 @@
 //! Answers about the rules for the values of maps, and about their indexes.
 
+use quorate_cel::checks::{Check, Parts};
 use quorate_ledger::chain::result::BreachCause;
-use quorate_ledger::governance::{Coverage, RuleRefusal};
-use serde::{Deserialize, Serialize};
+use quorate_ledger::governance::privacy::RuleParts;
+use quorate_ledger::governance::{Coverage, FailedCheck, RuleRefusal};
+use serde::{Deserialize, Serialize, Serializer};
 use utoipa::ToSchema;
+
+use super::schemas;
 
 /// A rule in force.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -14,6 +18,49 @@ pub struct ValueRule {
     pub prefix: String,
     /// What each write must satisfy, in CEL.
     pub expression: String,
+}
+
+/// A part of a rule. A write must satisfy all parts.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ShownCheck {
+    /// Empty for the part without a name, which comes first.
+    pub name: String,
+    /// What a refusal says. Empty for the part without a name.
+    pub message: String,
+    /// Its expression.
+    pub rule: String,
+}
+
+impl ShownCheck {
+    /// The parts of the rule for these keys, without the first line of a detached map; none if no part has a name.
+    #[must_use]
+    pub fn all(keys: &Coverage, expression: &str) -> Vec<Self> {
+        let further = RuleParts::of(keys, expression).further;
+        let parts = further.map(Parts::split).filter(|parts| !parts.checks.is_empty());
+        let Parts { unnamed, checks } = parts.unwrap_or_default();
+        let unnamed =
+            unnamed.map(|rule| Self { name: String::new(), message: String::new(), rule });
+        let named =
+            checks.into_iter().map(|Check { name, rule, message }| Self { name, message, rule });
+        unnamed.into_iter().chain(named).collect()
+    }
+}
+
+/// A rule in force, with the checks in its expression.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ListedRule {
+    #[serde(flatten)]
+    rule: ValueRule,
+    /// Absent if the rule has no named check.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    checks: Vec<ShownCheck>,
+}
+
+fn with_checks<S: Serializer>(rules: &[ValueRule], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(rules.iter().map(|rule| {
+        let keys = Coverage { map: rule.map.clone(), prefix: rule.prefix.clone() };
+        ListedRule { checks: ShownCheck::all(&keys, &rule.expression), rule: rule.clone() }
+    }))
 }
 
 /// The keys that a rule covers.
@@ -37,19 +84,23 @@ pub struct RefusedWrite {
     /// `false`, `error` or `budget`.
     #[schema(value_type = String)]
     pub cause: BreachCause,
+    /// The rule's named check that has failed, by the node's word.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<schemas::FailedCheck>)]
+    pub check: Option<FailedCheck>,
 }
 
 impl From<RefusedWrite> for RuleRefusal {
-    fn from(RefusedWrite { map, key, rule, cause }: RefusedWrite) -> Self {
+    fn from(RefusedWrite { map, key, rule, cause, check }: RefusedWrite) -> Self {
         let rule = rule.map(|RuleKeys { map, prefix }| Coverage { map, prefix });
-        Self { map, key: key.into_bytes(), rule, cause }
+        Self { map, key: key.into_bytes(), rule, cause, check }
     }
 }
 
 impl From<RuleRefusal> for RefusedWrite {
-    fn from(RuleRefusal { map, key, rule, cause }: RuleRefusal) -> Self {
+    fn from(RuleRefusal { map, key, rule, cause, check }: RuleRefusal) -> Self {
         let rule = rule.map(|rule| RuleKeys { map: rule.map, prefix: rule.prefix });
-        Self { map, key: String::from_utf8_lossy(&key).into_owned(), rule, cause }
+        Self { map, key: String::from_utf8_lossy(&key).into_owned(), rule, cause, check }
     }
 }
 
@@ -57,6 +108,8 @@ impl From<RuleRefusal> for RefusedWrite {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ValueRules {
     /// By map and prefix.
+    #[serde(serialize_with = "with_checks")]
+    #[schema(value_type = Vec<ListedRule>)]
     pub rules: Vec<ValueRule>,
     /// Whether the rules for the group's own maps keep all digits of numbers, and have the functions of revision 1.
     #[serde(default)]
@@ -102,10 +155,14 @@ pub struct WritersEdit {
 /// What the rules would say to a write in this node's state.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct RuleTest {
-    /// Whether all accept it.
+    /// Whether the sender's role, the lists of writers and all rules accept it.
     pub accepted: bool,
     /// Otherwise the rule, the key, and the part of the expression that has decided.
     pub message: Option<String>,
+    /// The named check that refuses it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<schemas::FailedCheck>)]
+    pub check: Option<FailedCheck>,
 }
 
 /// An entry that a draft would refuse.

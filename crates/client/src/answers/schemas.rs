@@ -111,6 +111,14 @@ pub enum ResultStatus {
     RefusedByRule,
 }
 
+/// The named part of a rule that has refused a write.
+#[derive(ToSchema)]
+pub struct FailedCheck {
+    pub name: String,
+    /// What the owners have written for the person whose write it refuses.
+    pub message: String,
+}
+
 /// A block. The genesis block has no BlockId and no Quorate.
 #[derive(ToSchema)]
 #[schema(rename_all = "PascalCase")]

@@ -251,6 +251,7 @@ impl Group {
                 required => required?,
             }
         }
+        let mut sentences = Vec::new();
         let items = if let Some(signer) = self.signer.clone() {
             let (_, id) = self.batch_id(&signer, key)?;
             let repeated = keys.is_given.then(|| id.item(0));
@@ -269,7 +270,13 @@ impl Group {
             let kv = KvApi::new(self.api.clone(), Some(&self.id.to_string()));
             match kv.write_all(lines, PATIENCE, Some(key)).await.map_err(Error::from) {
                 Err(error) if goes_alone(&error) => return Ok(None),
-                answers => self.items_of(answers?).await?,
+                answers => {
+                    let answers = answers?;
+                    for line in &answers {
+                        sentences.push(line.error.as_ref().map(|error| error.body.message.clone()));
+                    }
+                    self.items_of(answers).await?
+                }
             }
         };
         let mut outcomes = Vec::new();
@@ -283,7 +290,7 @@ impl Group {
                 }
             }));
         }
-        self.explain_last(outcomes.iter().zip(batches)).await;
+        self.explain_all(&mut outcomes, &sentences).await;
         Ok(Some(outcomes))
     }
 

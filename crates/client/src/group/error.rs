@@ -2,6 +2,7 @@
 
 use quorate_ledger::chain::result::{Reason, TrxResult};
 use quorate_ledger::chain::seed::SeedError;
+use quorate_ledger::governance::FailedCheck;
 use quorate_ledger::proofs::ProofError;
 
 use super::RefusedByRule;
@@ -70,6 +71,23 @@ impl Error {
     #[must_use]
     pub const fn is_refused_by_rule(&self) -> bool {
         matches!(self, Self::RefusedByRule(_))
+    }
+
+    /// The named check that has refused a write. This is the node's word.
+    #[must_use]
+    pub fn check(&self) -> Option<&FailedCheck> {
+        let Self::RefusedByRule(refused) = self else { return None };
+        refused.refusal.check.as_ref()
+    }
+
+    /// Whether the sender may not write one of the keys, for example because a list of writers does not name it.
+    #[must_use]
+    pub const fn is_not_a_writer(&self) -> bool {
+        matches!(
+            self,
+            Self::Failed(TrxResult::Refused { reason: Reason::NotAWriter })
+                | Self::Node(ApiError::Refused { cause: Some(Cause::NotAWriter), .. })
+        )
     }
 
     /// Whether an erasure has left detached values of other members. This is the node's word.

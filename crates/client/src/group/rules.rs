@@ -23,7 +23,7 @@ use crate::calls::rules::TestedWrite;
 /// A write that a rule has refused.
 #[derive(Clone, Debug, thiserror::Error)]
 pub struct RefusedByRule {
-    /// The rule, the map, the key and the cause.
+    /// The rule, the map, the key, the cause and the check.
     pub refusal: RuleRefusal,
     /// The receipt that proves it. Without one it is only the node's word: the node has refused the write before a block
     /// had it, or the group is a `cft` group. A signer also refuses a clear value for a detached map itself.
@@ -34,17 +34,27 @@ impl RefusedByRule {
     pub(super) fn proved(refusal: RuleRefusal, receipt: Committed) -> Error {
         Error::RefusedByRule(Box::new(Self { refusal, receipt: Some(receipt) }))
     }
+
+    /// Takes the check from a node's sentence about this refusal, and returns all that the sentence adds.
+    fn explain(&mut self, sentence: &str) -> Option<String> {
+        let part = sentence.strip_prefix(&self.refusal.to_string())?.trim();
+        self.refusal = self.refusal.clone().explained_by(sentence);
+        (!part.is_empty()).then(|| part.to_owned())
+    }
 }
 
 impl fmt::Display for RefusedByRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.receipt {
-            Some(receipt) => write!(f, "{} in block {}", self.refusal, receipt.position.block),
-            None => write!(
-                f,
+        let sentence = match &self.receipt {
+            Some(receipt) => format!("{} in block {}", self.refusal, receipt.position.block),
+            None => format!(
                 "{}; this is the node's word or the signer's own check, without a receipt",
                 self.refusal
             ),
+        };
+        match &self.refusal.check {
+            Some(check) => f.write_str(&check.before(&sentence)),
+            None => f.write_str(&sentence),
         }
     }
 }
@@ -77,12 +87,12 @@ pub(super) fn typed(error: Error, writes: &[Write]) -> Error {
 }
 
 fn claimed(details: &Value, writes: &[Write]) -> Option<RuleRefusal> {
-    let RefusedWrite { map, key, rule, cause } = RefusedWrite::deserialize(details).ok()?;
+    let RefusedWrite { map, key, rule, cause, check } = RefusedWrite::deserialize(details).ok()?;
     // The node shows a key as text, which loses bytes that are no UTF-8.
     let write =
         writes.iter().find(|it| it.map == map && String::from_utf8_lossy(&it.key) == key)?;
     let rule = rule.map_or_else(Coverage::all, |it| Coverage { map: it.map, prefix: it.prefix });
-    Some(RuleRefusal::new(&map, &write.key, rule, cause))
+    Some(RuleRefusal { check, ..RuleRefusal::new(&map, &write.key, rule, cause) })
 }
 
 /// A proposal to set or remove a rule. With a single owner it has taken effect.
@@ -109,28 +119,33 @@ impl Group {
         self.ask::<TransactionStatus>(&format!("app/tx?transaction_id={id}")).await.ok()?.message
     }
 
-    /// Keeps the objection to the last of these writes that a block has refused.
-    pub(super) async fn explain_last(
+    /// Adds the node's word to each of these writes that a block has refused, and keeps the objection to the last.
+    /// `sentences` has what the node has said already, line by line.
+    pub(super) async fn explain_all(
         &mut self,
-        outcomes: impl DoubleEndedIterator<Item = (&Result<Committed, Error>, &Vec<Write>)>,
+        outcomes: &mut [Result<Committed, Error>],
+        sentences: &[Option<String>],
     ) {
-        let last = outcomes.rev().find_map(|(outcome, writes)| {
-            let Err(error @ Error::RefusedByRule(refused)) = outcome else { return None };
-            Some((TrxId::from_canonical(&refused.receipt.as_ref()?.transaction_id)?, error, writes))
-        });
-        if let Some((id, error, writes)) = last {
-            self.objection = self.asked_objection(id).await;
-            self.explained(error.clone(), writes);
+        let mut is_answering = true;
+        for (line, outcome) in outcomes.iter_mut().enumerate() {
+            let Err(Error::RefusedByRule(refused)) = outcome else { continue };
+            let id =
+                refused.receipt.as_ref().and_then(|it| TrxId::from_canonical(&it.transaction_id));
+            let mut sentence = sentences.get(line).cloned().flatten();
+            if let Some(id) = id.filter(|_| sentence.is_none() && is_answering) {
+                sentence = self.asked_objection(id).await;
+                is_answering = sentence.is_some();
+            }
+            self.objection = sentence.and_then(|sentence| refused.explain(&sentence));
         }
     }
 
     /// As [`typed`]. It keeps what the node's sentence adds to the refusal.
     pub(super) fn explained(&mut self, error: Error, writes: &[Write]) -> Error {
         let sentence = self.objection.take().or_else(|| said(&error));
-        let error = typed(error, writes);
-        if let (Error::RefusedByRule(refused), Some(sentence)) = (&error, sentence) {
-            let part = sentence.strip_prefix(&refused.refusal.to_string()).map(str::trim);
-            self.objection = part.filter(|part| !part.is_empty()).map(str::to_owned);
+        let mut error = typed(error, writes);
+        if let (Error::RefusedByRule(refused), Some(sentence)) = (&mut error, sentence) {
+            self.objection = refused.explain(&sentence);
         }
         error
     }

@@ -79,6 +79,9 @@ super::format::properties! {
         /// Whether a member can erase detached values without a write to their key, and one version alone.
         erases_by_request,
 
+        /// Whether a list of writers can name a firm together with its applications.
+        lists_applications,
+
         /// Whether the entries of detached values, which no member can delete, share the allowance of deleted keys.
         spares_detached_entries,
 

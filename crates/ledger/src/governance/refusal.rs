@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Coverage, quoted};
+use super::{Coverage, FailedCheck, quoted};
 use crate::chain::result::{Breach, BreachCause};
 use crate::encoding::proto::MapWrite;
 use crate::parallel::Title;
@@ -19,6 +19,8 @@ pub struct RuleRefusal {
     pub rule: Option<Coverage>,
     /// Why.
     pub cause: BreachCause,
+    /// The rule's named check, if a node has said which has failed. No proof covers it.
+    pub check: Option<FailedCheck>,
 }
 
 impl RuleRefusal {
@@ -26,7 +28,20 @@ impl RuleRefusal {
     #[must_use]
     pub fn new(map: &str, key: &[u8], rule: Coverage, cause: BreachCause) -> Self {
         let is_known = cause != BreachCause::Budget || rule != Coverage::all();
-        Self { map: map.to_owned(), key: key.to_vec(), rule: is_known.then_some(rule), cause }
+        Self {
+            map: map.to_owned(),
+            key: key.to_vec(),
+            rule: is_known.then_some(rule),
+            cause,
+            check: None,
+        }
+    }
+
+    /// The same with the check that a node's sentence about this refusal names.
+    #[must_use]
+    pub fn explained_by(self, sentence: &str) -> Self {
+        let check = sentence.strip_prefix(&format!("{self} ")).and_then(FailedCheck::of_clause);
+        Self { check, ..self }
     }
 
     /// For a write to a parallel chain: with the names that the main group has for its maps.

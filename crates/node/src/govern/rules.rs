@@ -8,7 +8,9 @@ use quorate_ledger::chain::consensus_change::Contract;
 use quorate_ledger::encoding::ids::Address;
 use quorate_ledger::encoding::proto::WritersItem;
 use quorate_ledger::governance::maps::RULES;
-use quorate_ledger::governance::{self, Act, Coverage, Proposal, quoted, rule_value};
+use quorate_ledger::governance::{
+    self, Act, Coverage, ListedWriter, OwnerItem, Proposal, quoted, rule_value,
+};
 use quorate_ledger::state::index;
 use quorate_replica::executor::values::{self, located};
 use quorate_replica::executor::writers;
@@ -52,7 +54,49 @@ impl Governance {
             }
         }
         warnings.extend(self.warnings_of_indexes(proposal, is_open));
+        warnings.extend(self.warnings_of_lists(proposal));
         warnings
+    }
+
+    /// The firms with applications of which a list of writers names none.
+    fn warnings_of_lists(&self, proposal: &Proposal) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for act in &proposal.acts {
+            let Act::Item(item) = act else { continue };
+            let OwnerItem::Writers(list) = &**item else { continue };
+            let keys = Coverage { map: list.map.clone(), prefix: list.prefix.clone() }.words();
+            for name in self.firms_without_applications(list) {
+                let remedy = if governance::revision(&self.state).lists_applications() {
+                    format!(
+                        "{} includes them",
+                        quoted(&format!("{name}{}", ListedWriter::WITH_APPLICATIONS))
+                    )
+                } else {
+                    "name each that needs to".to_owned()
+                };
+                warnings.push(format!(
+                    "{} may write {keys}, but its applications may not: {remedy}",
+                    quoted(&name)
+                ));
+            }
+        }
+        warnings.truncate(NAMED_RULES);
+        warnings
+    }
+
+    fn firms_without_applications(&self, list: &WritersItem) -> Vec<String> {
+        let account = |key: &MemberPublicKey| governance::account(&self.state, &key.address());
+        let (mut firms, mut served) = (Vec::new(), BTreeSet::new());
+        for ListedWriter { key, with_applications } in ListedWriter::all(list).unwrap_or_default() {
+            let Some(member) = governance::member_by_key(&self.state, &key) else { continue };
+            if with_applications || member.sponsor.is_some() {
+                served.insert(account(&key));
+            } else if !governance::applications(&self.state, &member.name).is_empty() {
+                firms.push(member);
+            }
+        }
+        firms.retain(|firm| !served.contains(&account(&firm.key)));
+        firms.iter().map(|firm| firm.name.to_string()).collect()
     }
 
     /// The warnings about the pairs of a rule and an index of which a proposal sets at least one.

@@ -1,6 +1,7 @@
 //! Applies the rules for values to this node's state: for drafts, for early refusals, and to explain a refusal.
 
 pub mod chains;
+mod earlier;
 
 use std::cell::RefCell;
 use std::sync::{Arc, Weak};
@@ -20,18 +21,22 @@ use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::encoding::proto::{MapWrite, TrxType};
 use quorate_ledger::governance::maps::RULES;
 use quorate_ledger::governance::privacy::{self, RuleParts};
-use quorate_ledger::governance::{self, Act, Coverage, RuleRefusal, detached, rule_value};
+use quorate_ledger::governance::{
+    self, Act, Coverage, FailedCheck, RuleRefusal, detached, rule_value,
+};
 use quorate_ledger::parallel::Title;
 use quorate_ledger::proofs::ProvedItem;
 use quorate_ledger::service::stamp;
 use quorate_ledger::state::{Maps, State, StateView, WriteSet, number};
 use quorate_replica::cft::rules::{self as cft, Stated};
+use quorate_replica::executor::trial::{self, Rejection};
 use quorate_replica::executor::values::{self, Asker, Case, Judge, Objection, Signer, located};
 use quorate_replica::kv::BrokenRule;
 use quorate_replica::limits::{MAX_BLOCK_UNITS, MAX_TRX_UNITS};
 use quorate_replica::parallel::rules::Ruled;
 
 use self::chains::Chain;
+pub(super) use self::earlier::Moment;
 use crate::clock::{now_ms, now_ns};
 use crate::groups::blocks::{Group, Permissions};
 use crate::groups::{AskError, Hosted};
@@ -70,12 +75,12 @@ impl Refused {
         Self { message: format!("{} {}", refused.message, privacy::OBJECTION), ..refused }
     }
 
-    /// The rule and the key, with the names that the group has for their maps.
+    /// The rule, the key and the check, with the names that the group has for their maps.
     #[must_use]
     pub fn names(&self) -> RuleRefusal {
         let (map, key) = &self.write;
         let names = RuleRefusal::new(map, key, self.breach.coverage(map, key), self.breach.cause);
-        self.chain.iter().fold(names, RuleRefusal::in_chain)
+        self.chain.iter().fold(names, RuleRefusal::in_chain).explained_by(&self.message)
     }
 
     fn new(
@@ -237,7 +242,7 @@ impl Present {
     async fn explain(self, entries: Vec<MapWrite>, breach: Breach) -> Refused {
         let plain = Refused::new(self.title(), breach, &entries, None);
         let explained = self.run(move |present| {
-            let objection = present.objection(&entries, None);
+            let objection = present.objection(&entries);
             let objection = objection.filter(|it| it.breach(&entries) == breach);
             Refused::new(present.title(), breach, &entries, objection.as_ref())
         });
@@ -283,18 +288,42 @@ impl Present {
         }
     }
 
-    fn objection(&self, entries: &[MapWrite], draft: Option<&Draft>) -> Option<Objection> {
+    fn objection(&self, entries: &[MapWrite]) -> Option<Objection> {
+        self.view(|state| {
+            let writes = net_effect(&state, entries)?;
+            Judge::explaining().objection(&self.case(&state), &writes, MAX_TRX_UNITS)
+        })
+    }
+
+    /// Why a write would be refused. `main` has the roles and lists of a group with blocks.
+    fn rejection(
+        &self,
+        main: Option<&Permissions>,
+        write: MapWrite,
+        draft: Option<&Draft>,
+    ) -> Option<Rejection> {
+        let signer = match &self.sender {
+            Resolved::Signer(signer) if main.is_some() => Some(signer),
+            _ => None,
+        };
         self.view(|mut state| {
             if let Some(Draft { coverage, rule }) = draft {
                 state
                     .put(RULES, coverage.row(), rule_value(rule.source()))
                     .expect("a draft is small");
             }
-            Judge::explaining().objection(
-                &self.case(&state),
-                &net_effect(&state, entries)?,
-                MAX_TRX_UNITS,
-            )
+            let Some(writes) = net_effect(&state, &[write]) else {
+                let sentence = Reason::NotANumber.to_string();
+                return Some(Rejection { sentence, rule: None, check: None });
+            };
+            let case = self.case(&state);
+            match self.title() {
+                Some(title) => {
+                    let main = main.map(|known| known.state() as &dyn Maps);
+                    trial::refusal_in_chain(&case, title, main.zip(signer), &writes)
+                }
+                None => trial::refusal(&case, signer, &writes),
+            }
         })
     }
 
@@ -349,7 +378,7 @@ pub async fn list(group: &Hosted) -> Result<ValueRules, AskError> {
     Ok(ValueRules { rules, exact: edition.is_exact(), strict: edition.is_strict() })
 }
 
-/// What the rules would say to a write that is within the limits of the state. A draft takes the place of the rule
+/// What lists and rules would say to a write that is within the limits of the state. A draft takes the place of the rule
 /// for the same keys. A write to a `chain` names its map as the chain does.
 pub async fn test(
     (group, chain): (&Hosted, Option<Chain>),
@@ -358,18 +387,19 @@ pub async fn test(
     draft: Option<Draft>,
 ) -> Result<RuleTest, AskError> {
     let present = Present::of_ledger(group, chain, writer).await?;
-    let tested = present.run(move |present| {
-        let entries = [write];
-        if present.view(|state| net_effect(&state, &entries)).is_none() {
-            return RuleTest { accepted: false, message: Some(Reason::NotANumber.to_string()) };
+    let main = match group {
+        Hosted::Group(group) => group.permissions(),
+        Hosted::Cft(_) => None,
+    };
+    let tested =
+        present.run(move |present| present.rejection(main.as_deref(), write, draft.as_ref()));
+    Ok(match tested.await? {
+        None => RuleTest { accepted: true, message: None, check: None },
+        Some(Rejection { sentence, check, .. }) => {
+            let check = check.map(|check| FailedCheck { name: check.name, message: check.message });
+            RuleTest { accepted: false, message: Some(sentence), check }
         }
-        let refused = |it: Objection| {
-            Refused::new(present.title(), it.breach(&entries), &entries, Some(&it)).message
-        };
-        let message = present.objection(&entries, draft.as_ref()).map(refused);
-        RuleTest { accepted: message.is_none(), message }
-    });
-    tested.await
+    })
 }
 
 /// One page of the entries from the key `from` on with which a draft is at odds.
@@ -382,38 +412,38 @@ pub async fn check(
     present.run(move |present| present.view(|state| present.check(&state, &draft, &from))).await
 }
 
-/// Names the rule and the key if a rule has refused this trx, which is in one of the group's blocks.
-#[must_use]
-pub fn refusal_of(group: &Group, mut item: ProvedItem) -> Option<RefusedWrite> {
-    item.result.filter(|result| matches!(result, TrxResult::RefusedByRule(_)))?;
+/// If a rule has refused this trx of one of the group's blocks: the rule, the key and the check, and for a write to the
+/// group's own maps also the sentence.
+pub async fn refusal_of(
+    group: &Group,
+    mut item: ProvedItem,
+) -> Option<(RefusedWrite, Option<String>)> {
+    let Some(TrxResult::RefusedByRule(breach)) = item.result else { return None };
     item.plaintext = item.open(&group.key_ring().at(item.block().id));
-    item.refusal().map(RefusedWrite::from)
-}
-
-/// The sentence about a write to the group's own maps that a block has refused.
-pub(super) async fn sentence_of(group: &Group, item: &ProvedItem) -> Option<String> {
-    let (Some(TrxResult::RefusedByRule(breach)), Some(Sender::Key(sender))) =
-        (item.result, item.trx.sender())
-    else {
-        return None;
+    let payload =
+        item.plaintext.as_deref().filter(|_| item.trx.trx_type() == Some(TrxType::MapWrite));
+    let Some(batch) = payload.and_then(|payload| read_map_writes(payload).ok()) else {
+        return Some((item.refusal()?.into(), None));
     };
-    item.trx.trx_type().filter(|kind| *kind == TrxType::MapWrite)?;
-    let payload = item.open(&group.key_ring().at(item.block().id))?;
-    let entries = read_map_writes(&payload).ok()?.entries;
-    Some(explain(group, Some(sender), entries, breach).await.message)
+    let moment = Moment::new(item.block(), item.place);
+    let refused = explain(group, moment, item.trx.sender(), &batch.entries, breach).await;
+    Some((refused.names().into(), Some(refused.message)))
 }
 
-/// Explains what a block records about these writes. The part of the expression is that which refuses them now.
+/// Explains what a block records about these writes, by the rules and values of that moment.
 pub(super) async fn explain(
     group: &Group,
-    sender: Option<MemberPublicKey>,
-    entries: Vec<MapWrite>,
+    moment: Moment,
+    sender: Option<Sender>,
+    entries: &[MapWrite],
     breach: Breach,
 ) -> Refused {
-    match Present::of_blocks(group, sender).await {
-        Ok(present) => present.explain(entries, breach).await,
-        Err(_) => Refused::new(None, breach, &entries, None),
-    }
+    let objection = match sender {
+        Some(sender) => Box::pin(earlier::objection(group, moment, sender, entries)).await,
+        None => None,
+    };
+    let objection = objection.filter(|it| it.breach(entries) == breach);
+    Refused::new(None, breach, entries, objection.as_ref())
 }
 
 /// The refusal of writes that the rules accept in no state, unless an open proposal may change the rules first.

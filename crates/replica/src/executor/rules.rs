@@ -311,6 +311,9 @@ pub fn admit(
     }
     permit(ground, &trx.sender, trx.kind)?;
     let admitted = trx.open(ground.descriptor, ground.keys)?;
+    if let Payload::Writers(item) = &admitted.payload {
+        writers::check_revision(ground.state, item)?;
+    }
     if let Payload::User(item) = &admitted.payload
         && let Err(error) = users::member(ground, ground.state, &item.user_pubkey)
     {

@@ -145,17 +145,17 @@ impl BlockRules {
         self.judge.borrow_mut().objection(&case, writes, units)
     }
 
-    /// DET-3: whether the rules for these maps permit a write. Their cost goes out of `units`.
-    pub(super) fn permits(
+    /// DET-3: whether the rules for `erase:MAP` permit this write of the mark. Their cost goes out of `units`.
+    pub(super) fn permits_erasure(
         &self,
         state: &StateView<'_>,
         sender: &Sender,
-        asked: (&[String], Write<'_>),
+        write: Write<'_>,
         units: &mut u64,
     ) -> bool {
         let Self { edition, private, time_ns, .. } = *self;
         let case = Case { edition, state, private, time_ns, sender: sender.into() };
-        self.judge.borrow_mut().permits(&case, asked, units)
+        self.judge.borrow_mut().permits_erasure(&case, write, units)
     }
 
     /// VAL-2: the result of a batch whose net effect is `writes`.

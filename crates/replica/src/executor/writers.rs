@@ -6,6 +6,7 @@
 //! | WRT-2 | A MAP_WRITE trx, or a WRITE to chains, is refused as a whole if its sender may not write one of its keys ([`super::access`]). |
 //! | WRT-3 | One WRITERS trx of the owner sets or removes a rule. In a `bft` group, equal trxs of `n - f` present producers do so, too. |
 //! | WRT-4 | A producer has one vote for each map and prefix, and its latest [`MAX_RULE_VOTES`] count. A change of a rule ends all votes about it. |
+//! | WRT-5 | From revision 2 on a rule can name a firm [with its applications](ListedWriter), whenever it registers them and whichever keys both have by then. No block of an earlier revision takes such a rule. |
 //!
 //! | map | key | value |
 //! |---|---|---|
@@ -24,7 +25,8 @@ use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::chain::view::{MAX_COMMITTEE, View};
 use quorate_ledger::encoding::proto::{TrxType, WritersItem};
 use quorate_ledger::governance::maps::{WRITERS as RULES, rule_key as row};
-use quorate_ledger::governance::{self, Names};
+use quorate_ledger::governance::{self, ListedWriter, Names};
+use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::{MAX_MAP_NAME, Maps, StateView, Value};
 
 use super::access::Target;
@@ -125,6 +127,16 @@ fn names_other_key(state: &dyn Maps, rule: &WritersItem, sender: &Sender) -> boo
     first != own && writers.any(|key| governance::first_address(state, &key.address()) == first)
 }
 
+/// WRT-5: whether a rule names the sender's firm with its applications.
+fn names_firm(state: &dyn Maps, rule: &WritersItem, sender: &Sender) -> bool {
+    let own = governance::address_of(sender);
+    let account = governance::account(state, &own);
+    ListedWriter::firms(rule).any(|firm| {
+        governance::first_address(state, &firm.address()) == account
+            || (mutated(Mutant::WritersAnyApplication) && account != own)
+    })
+}
+
 /// A rule that does not name a sender. Its text is the subject of a sentence.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Excluded {
@@ -152,7 +164,11 @@ pub fn permit<'a>(
     for (at, rule) in targets.filter_map(|target| rule_for(state, target)) {
         if checked.insert(at) {
             let rule: WritersItem = decode(&rule);
-            if !rule.everyone && !names(&rule, sender) && !names_other_key(state, &rule, sender) {
+            let is_named = rule.everyone
+                || names(&rule, sender)
+                || names_firm(state, &rule, sender)
+                || names_other_key(state, &rule, sender);
+            if !is_named {
                 return Err(Excluded { map: rule.map, prefix: rule.prefix });
             }
         }
@@ -179,14 +195,24 @@ pub(super) fn check(item: &WritersItem) -> Result<(), Refusal> {
         format!("a rule names at most {MAX_RULE_WRITERS} writers")
     } else if kinds.into_iter().filter(|set| *set).count() > 1 {
         "writers, everyone and remove exclude each other".to_owned()
-    } else if !writers.is_sorted_by(|a, b| a < b)
-        || writers.iter().any(|writer| MemberPublicKey::from_bytes(writer).is_err())
-    {
+    } else if !writers.is_sorted() || ListedWriter::all(item).is_none() {
         "the writers are keys in ascending order".to_owned()
     } else {
         return Ok(());
     };
     Err(Refusal::Payload { kind: TrxType::Writers.as_str_name(), why })
+}
+
+/// WRT-5. Release 0.5.0 refuses such an item as malformed, so a block must not even record its refusal.
+pub(super) fn check_revision(parent: &dyn Maps, item: &WritersItem) -> Result<(), Refusal> {
+    if governance::revision(parent).lists_applications()
+        || ListedWriter::firms(item).next().is_none()
+    {
+        return Ok(());
+    }
+    let text =
+        "a writer such as `FIRM/*` needs revision 2: `quorate group upgrade` raises the revision";
+    Err(Refusal::Govern(Reason::InvalidAct, text.to_owned()))
 }
 
 /// WRT-3: checks a WRITERS trx against the view and the state. It `decides` if it has the owners' consent.

@@ -448,7 +448,8 @@ impl From<AskError> for ApiError {
             AskError::Cft(kv::Error { message, broken: Some(broken), .. }) => {
                 let BrokenRule { map, key, breach } = *broken;
                 let rule = breach.coverage(&map, &key);
-                Self::refused_by_rule(message, RuleRefusal::new(&map, &key, rule, breach.cause))
+                let names = RuleRefusal::new(&map, &key, rule, breach.cause).explained_by(&message);
+                Self::refused_by_rule(message, names)
             }
             AskError::Cft(error) if is_invalid => {
                 Self::invalid(error.message).hint(error.code.hint())

@@ -275,6 +275,9 @@ impl From<Error> for Refusal {
                 let (rule, details) = (refused.breach.coverage(map, key), refusal.details.get_or_insert_default());
                 details["rule"] = json!({ "map": rule.map, "prefix": rule.prefix });
                 details["cause"] = json!(refused.breach.cause);
+                if let Some(check) = refused.names().check {
+                    details["check"] = json!(check);
+                }
                 (details["map"], details["key"]) = (json!(map), json!(String::from_utf8_lossy(key)));
                 refusal
             }

@@ -12,7 +12,7 @@ use quorate_client::answers::consortium::{OwnersAct, ProposalFile, Proposed};
 use quorate_client::answers::error::Cause;
 use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::trx::{Sender, TrxType};
-use quorate_ledger::governance::{DEFAULT_LIFETIME_NS, MAX_LIFETIME_NS};
+use quorate_ledger::governance::{DEFAULT_LIFETIME_NS, ListedWriter, MAX_LIFETIME_NS};
 use quorate_node::govern::{self, Departure, Governance, Operation};
 use quorate_node::groups::{AskError, Hosted};
 use quorate_node::kv;
@@ -221,12 +221,12 @@ impl Directory {
 
     /// The keys of these members, as a list of writers has them.
     pub fn writers(&self, named: Vec<String>) -> Result<Vec<Vec<u8>>, ApiError> {
-        let mut writers = std::collections::BTreeSet::new();
-        for text in named {
-            let key: MemberPublicKey = self.resolve(text)?.parse().map_err(|_| no_keys())?;
-            writers.insert(key.as_bytes().to_vec());
-        }
-        Ok(writers.into_iter().collect())
+        let listed = |text: String| -> Result<ListedWriter, ApiError> {
+            let (member, with_applications) = ListedWriter::split(&text);
+            let key = self.resolve(member.to_owned())?.parse().map_err(|_| no_keys())?;
+            Ok(ListedWriter { key, with_applications })
+        };
+        Ok(ListedWriter::encode(named.into_iter().map(listed).collect::<Result<Vec<_>, _>>()?))
     }
 
     /// The text with a name replaced by its key. In a group without names every text stays as it is, so that the

@@ -103,7 +103,8 @@ pub async fn receipt(
         Ok(receipt) => {
             let sender = &receipt.trx.sender_pubkey;
             let sender_name = group.permissions().and_then(|known| name_in(known.state(), sender));
-            let refused = refusal_of(&group, ProvedItem::of_receipt(&receipt, None));
+            let refused = refusal_of(&group, ProvedItem::of_receipt(&receipt, None)).await;
+            let refused = refused.map(|(names, _)| names);
             Ok(Json(EncodedReceipt {
                 encoded: Encoded::new(&receipt),
                 receipt,

@@ -8,8 +8,8 @@ use axum::{Extension, Json};
 use prost::Message as _;
 use quorate_client::answers::error::Cause;
 use quorate_client::answers::own::{Writers, WritersChange, WritersRule, WritersVote};
-use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::encoding::proto::{TrxType, WritersItem};
+use quorate_ledger::governance::ListedWriter;
 use quorate_node::govern::Governance;
 use quorate_node::groups::{AskError, Hosted};
 use quorate_replica::blocks::api::CommandError;
@@ -41,8 +41,8 @@ pub fn endpoints() -> Vec<Endpoint> {
 }
 
 fn rule(item: WritersItem) -> WritersRule {
-    let WritersItem { map, prefix, writers, everyone, .. } = item;
-    let writers = strings(writers.iter().filter_map(|key| MemberPublicKey::from_bytes(key).ok()));
+    let writers = strings(ListedWriter::all(&item).iter().flatten());
+    let WritersItem { map, prefix, everyone, .. } = item;
     WritersRule { map, prefix, writers, everyone }
 }
 
@@ -70,7 +70,15 @@ async fn list(PathGroup(group): PathGroup) -> Result<Json<Writers>, ApiError> {
     let owner = governance.first_owner().to_string();
     let named =
         rules.iter().chain(votes.iter().map(|vote| &vote.rule)).flat_map(|rule| &rule.writers);
-    let names = governance.names(named.chain([&owner]));
+    let keys = named.clone().chain([&owner]).map(|text| ListedWriter::split(text).0);
+    let mut names = governance.names(keys);
+    for text in named {
+        if let (key, true) = ListedWriter::split(text)
+            && let Some(firm) = names.get(key).cloned()
+        {
+            names.insert(text.clone(), firm + ListedWriter::WITH_APPLICATIONS);
+        }
+    }
     // Producers cannot stand in for several owners.
     let votes_needed = votes_needed(&view).filter(|_| governance.owners().needed() == 1);
     Ok(Json(Writers { rules, votes, owner, votes_needed, names }))

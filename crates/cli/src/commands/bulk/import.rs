@@ -97,7 +97,7 @@ pub async fn run(api: &Api, args: KvImportArgs) -> Result<Report> {
         let tally = done.expect("no task panics")?;
         (written, unchanged) = (written + tally.written, unchanged + tally.unchanged);
         for (Record { line, key, .. }, error) in tally.refused {
-            let message = inline(&error.to_string());
+            let message = inline(&CliError::from(error).message);
             bar.suspend(|| print_note(&format!("line {line} is refused: {message}")));
             refused += 1;
             if listed.len() < LISTED_REFUSALS {

@@ -1,13 +1,13 @@
 //! What an act changes of a rule or of a list of writers, line by line.
 
 use prost::Message as _;
+use quorate_cel::checks::{Check, Parts};
 use quorate_crypto::hash::sha256;
-use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::encoding::proto::WritersItem;
 use quorate_ledger::governance::maps::{RULES, WRITERS};
 use quorate_ledger::governance::privacy::RuleParts;
 use quorate_ledger::governance::{
-    self, Act, Coverage, Names, OwnerItem, Proposal, rule_expression, visible,
+    self, Act, Coverage, ListedWriter, Names, OwnerItem, Proposal, rule_expression, visible,
 };
 use quorate_ledger::state::index::Indexed;
 use quorate_ledger::state::{Maps, Value};
@@ -15,8 +15,10 @@ use serde::{Deserialize, Serialize};
 use similar::{Algorithm, ChangeTag};
 use utoipa::ToSchema;
 
+use crate::answers::rules::ShownCheck;
+
 /// A rule or a list of writers, beside the one that it replaces.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Difference {
     /// The place of its act in the proposal, from 0.
     pub act: usize,
@@ -24,6 +26,12 @@ pub struct Difference {
     pub title: String,
     /// All lines of both. Each begins with `- ` if it goes, `+ ` if it comes, or two spaces if it stays.
     pub lines: Vec<String>,
+    /// The parts of the new rule. Absent if it has no named check.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<ShownCheck>,
+    /// The same for the rule that it replaces.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checks_before: Vec<ShownCheck>,
 }
 
 /// Who may write some keys, in words.
@@ -37,11 +45,10 @@ pub enum WriterList {
 impl WriterList {
     /// `None` for an item that removes a list.
     fn of(item: &WritersItem, names: &Names<'_>) -> Option<Self> {
-        let named = |key: &Vec<u8>| match MemberPublicKey::from_bytes(key) {
-            Ok(key) => names.key(&key),
-            Err(_) => "no key".to_owned(),
-        };
-        let only = Self::Only(item.writers.iter().map(named).collect());
+        let named =
+            |listed: Vec<ListedWriter>| Vec::from_iter(listed.iter().map(|it| it.words(names)));
+        let only =
+            Self::Only(ListedWriter::all(item).map_or_else(|| vec!["no key".to_owned()], named));
         (!item.remove).then_some(if item.everyone { Self::Everyone } else { only })
     }
 
@@ -82,7 +89,24 @@ impl Difference {
             };
             format!("{mark} {}", line.value())
         });
-        Self { act: 0, title: format!("{verb} {what}."), lines: lines.collect() }
+        Self { title: format!("{verb} {what}."), lines: lines.collect(), ..Self::default() }
+    }
+
+    /// A rule for people: its setting, its unnamed part, and each check with its expression below it.
+    #[must_use]
+    pub fn rule_lines(keys: &Coverage, expression: &str) -> Vec<String> {
+        let RuleParts { is_detached, further } = RuleParts::of(keys, expression);
+        let Parts { unnamed, checks } = further.map(Parts::split).unwrap_or_default();
+        let mut lines = Vec::from_iter(is_detached.then(|| "detached = true".to_owned()));
+        for line in unnamed.as_deref().map(lines_of).unwrap_or_default() {
+            // A line within a string must not pass for a check.
+            lines.push(if line.starts_with("check ") { format!("    {line}") } else { line });
+        }
+        for Check { name, rule, message } in checks {
+            lines.push(format!("check {name}: {message}"));
+            lines.extend(lines_of(&rule).iter().map(|line| format!("    {line}")));
+        }
+        lines
     }
 
     /// That of a rule for values. `None` stands for no rule.
@@ -90,15 +114,15 @@ impl Difference {
     pub fn of_rule(keys: &Coverage, before: Option<&str>, after: Option<&str>) -> Self {
         let limit = if *keys == Coverage::all() { " but those of parallel chains" } else { "" };
         let what = format!("the rule for {}{limit}", keys.words());
-        let before = before.map(|rule| RuleParts::of(keys, rule));
-        let after = after.map(|rule| RuleParts::of(keys, rule));
-        let lines = |parts: RuleParts<'_>| -> Vec<String> {
-            let setting = parts.is_detached.then(|| "detached = true".to_owned());
-            setting.into_iter().chain(parts.further.into_iter().flat_map(lines_of)).collect()
+        let lines = |rule: &str| Self::rule_lines(keys, rule);
+        let checks = |rule: &str| ShownCheck::all(keys, rule);
+        let is_detached = |rule: &str| RuleParts::of(keys, rule).is_detached;
+        let mut difference = Self {
+            checks: after.map(checks).unwrap_or_default(),
+            checks_before: before.map(checks).unwrap_or_default(),
+            ..Self::new(&what, before.map(lines), after.map(lines))
         };
-        let mut difference = Self::new(&what, before.map(lines), after.map(lines));
-        difference.title += match [before, after].map(|rule| rule.is_some_and(|it| it.is_detached))
-        {
+        difference.title += match [before, after].map(|rule| rule.is_some_and(is_detached)) {
             [false, true] => " The map then takes only detached values.",
             [true, false] => {
                 " The map is then no longer detached: every member can read a clear value for ever."
@@ -127,7 +151,7 @@ impl Difference {
             if adds { "Add" } else { "Remove" },
             governance::index_words(indexed)
         );
-        Self { act: 0, title, lines: Vec::new() }
+        Self { title, ..Self::default() }
     }
 
     /// Those of a proposal, for a node with this state. Only an open proposal replaces what the state has.
@@ -185,5 +209,33 @@ impl Difference {
             Some(Self { act: place, ..shown })
         };
         proposal.acts.iter().enumerate().filter_map(difference).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_ledger::governance::privacy::guarded;
+
+    use super::*;
+
+    #[test]
+    fn a_difference_shows_a_changed_expression_under_its_unchanged_message() {
+        let rule = |limit: u32| {
+            let (name, message) = ("size".to_owned(), "At most 5 €.".to_owned());
+            let checks = vec![Check { name, rule: format!("new < {limit}"), message }];
+            let parts = Parts { unnamed: Some("old == null".to_owned()), checks };
+            guarded(Some(&parts.join().expect("a rule")))
+        };
+        let keys = Coverage { map: "files".to_owned(), prefix: String::new() };
+        let shown = Difference::of_rule(&keys, Some(&rule(5)), Some(&rule(500)));
+        let expected = [
+            "  detached = true",
+            "  old == null",
+            "  check size: At most 5 €.",
+            "-     new < 5",
+            "+     new < 500",
+        ];
+        assert_eq!(shown.lines, expected);
+        assert_eq!([&shown.checks_before[1].rule, &shown.checks[1].rule], ["new < 5", "new < 500"]);
     }
 }

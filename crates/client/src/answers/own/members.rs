@@ -101,6 +101,7 @@ pub struct WritersChange {
 pub struct WritersRule {
     pub map: String,
     pub prefix: String,
+    /// Their keys. `KEY/*` is a firm together with its applications.
     pub writers: Vec<String>,
     pub everyone: bool,
 }

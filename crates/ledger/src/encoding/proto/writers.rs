@@ -10,7 +10,8 @@ pub struct WritersItem {
     /// The rule covers the keys that begin with this text.
     #[prost(string, tag = "2")]
     pub prefix: String,
-    /// Keys of the members that may write, 33 bytes each, in ascending order.
+    /// Keys of the members that may write, 33 bytes each, in ascending order. From revision 2 on a key can
+    /// stand twice, and then includes the applications of its firm.
     #[prost(bytes = "vec", repeated, tag = "3")]
     pub writers: Vec<Vec<u8>>,
     /// Whether all members may write, as an exception to a wider rule.

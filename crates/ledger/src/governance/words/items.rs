@@ -1,7 +1,6 @@
 //! The words of act 0.
 
 use prost::Message as _;
-use quorate_crypto::member::MemberPublicKey;
 
 use super::{Names, list};
 use crate::encoding::ids::GroupId;
@@ -10,7 +9,7 @@ use crate::encoding::proto::{
     ChainSendTrxRuleListItem, CommitteeAction, CommitteeItem, ParallelItem, SetTrxAuthModeItem,
     TrxAuthMode, TrxType, UpdGroupUserItem, WritersItem,
 };
-use crate::governance::{OwnerItem, quoted};
+use crate::governance::{ListedWriter, OwnerItem, quoted};
 use crate::parallel::{Item, Payment, read_item};
 
 /// The executor refuses each item for which the functions below have no words.
@@ -147,14 +146,13 @@ fn parallel(item: &ParallelItem, group: GroupId, names: &Names<'_>) -> Option<St
 }
 
 fn writers(item: &WritersItem, names: &Names<'_>) -> Option<String> {
-    let WritersItem { map, prefix, writers, everyone, remove } = item;
+    let WritersItem { map, prefix, everyone, remove, .. } = item;
     let scope = match (map.as_str(), prefix.as_str()) {
         ("*", "") => "all maps".to_owned(),
         (_, "") => format!("the map {}", quoted(map)),
         _ => format!("the keys of the map {} that begin with {}", quoted(map), quoted(prefix)),
     };
-    let named = |key: &Vec<u8>| MemberPublicKey::from_bytes(key).ok().map(|key| names.key(&key));
-    let writers: Vec<_> = writers.iter().map(named).collect::<Option<_>>()?;
+    let writers: Vec<_> = ListedWriter::all(item)?.iter().map(|it| it.words(names)).collect();
     Some(match (writers.is_empty(), everyone, remove) {
         (true, false, true) => format!("Remove the rule about who may write {scope}."),
         (true, true, false) => format!("Let every member write {scope}."),

@@ -19,7 +19,7 @@ use quorate_replica::kv::{Op, Wait};
 use super::{read, values};
 use crate::govern::quota_words;
 use crate::groups::blocks::Group;
-use crate::kv::rules::{self, Refused};
+use crate::kv::rules::{self, Moment, Refused};
 use crate::kv::{Current, Error, Found, TxStatus, deadline};
 
 /// The result of an ordered trx.
@@ -67,7 +67,7 @@ pub async fn require_effect(
     block: &Block,
     place: usize,
 ) -> Result<(), Error> {
-    let sender = || item_at(block, place).sender_text().parse().ok();
+    let moment = Moment::new(&block.header, place as u32);
     let signer = || Sender::parse(&item_at(block, place).sender_text());
     let (effect, block) = (effect(group, id, block, place).await?, block.header.id);
     if let Effect::Refused(reason) = effect
@@ -86,7 +86,8 @@ pub async fn require_effect(
         Effect::Refused(Reason::Quota) => Err(over_quota(group, signer(), id, block)),
         Effect::Refused(reason) => Err(Error::NoEffect { id, block, reason }),
         Effect::RefusedByRule(breach) => {
-            let refused = rules::explain(group, sender(), values::entries(ops)?, breach).await;
+            let refused =
+                rules::explain(group, moment, signer(), &values::entries(ops)?, breach).await;
             Err(Error::Rule(Box::new(Refused { ordered: Some((id, block)), ..refused })))
         }
         Effect::ConditionFailed(entry) => {
@@ -164,8 +165,9 @@ pub async fn status(group: &Group, id: TrxId, wait: Wait) -> Result<TransactionS
                 Effect::RefusedByRule(_) => {
                     let item = ProvedItem::of_item(&block.header, &item_at(&block, place), None);
                     found.reason = Some("refused_by_rule".to_owned());
-                    found.message = rules::sentence_of(group, &item).await;
-                    found.refused = rules::refusal_of(group, item);
+                    if let Some((refused, sentence)) = rules::refusal_of(group, item).await {
+                        (found.refused, found.message) = (Some(refused), sentence);
+                    }
                 }
                 // Only its serialized form has the name of a reason.
                 Effect::Refused(reason) => {

@@ -12,10 +12,11 @@ use quorate_ledger::governance::maps::RULES;
 use quorate_ledger::parallel::Title;
 use quorate_ledger::parallel::derive::{MainBlock, Terms};
 use quorate_ledger::state::State;
+use quorate_replica::blocks::query::progress::Progress;
 use quorate_replica::executor::parallel::terms::Past;
 use quorate_replica::executor::parallel::{discarded, final_height};
 
-use super::{Present, Refused, Resolved, Writer, certain_objection, may_change};
+use super::{Moment, Present, Refused, Resolved, Writer, certain_objection, may_change};
 use crate::clock::now_ns;
 use crate::groups::parallel::{Follower, read_main};
 use crate::groups::{AskError, Hosted};
@@ -177,14 +178,16 @@ impl Chain {
 
     async fn failure_in_main(&self, hosted: &Hosted, id: TrxId) -> Option<Ending> {
         let Hosted::Group(group) = hosted else { return None };
-        let found = group.read(move |ledger| Ok((ledger.trx(id)?, ledger.trx_with_result(id)?.1)));
-        let ((trx, block), result) = found.await.ok()?;
-        let (TrxResult::RefusedByRule(breach), Some(Sender::Key(sender))) = (result?, trx.sender())
-        else {
-            return Some(Ending { message: Some(result?.to_string()), ..Ending::default() });
+        let progress = group.read(move |ledger| ledger.progress(id)).await.ok()?;
+        let Progress::Ordered(block, place) = progress else { return None };
+        let result = *block.results.get(place)?;
+        let TrxResult::RefusedByRule(breach) = result else {
+            return Some(Ending { message: Some(result.to_string()), ..Ending::default() });
         };
-        let entries = own_writes(&self.main_block(hosted, block.0).await?, id)?;
-        Some(super::explain(group, Some(sender), entries, breach).await.into())
+        let sender = Sender::parse(&block.item_at(place as u32)?.sender_text());
+        let entries = own_writes(&self.main_block(hosted, block.header.id.0).await?, id)?;
+        let moment = Moment::new(&block.header, place as u32);
+        Some(super::explain(group, moment, sender, &entries, breach).await.into())
     }
 
     /// Whether the group has discarded its part of a trx that has taken effect at a final height of the chain.

@@ -11,10 +11,10 @@ use quorate_ledger::chain::map_write::{Version, WriteError};
 use quorate_ledger::chain::result::{Reason, TrxResult};
 use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::proto::{MapWriteBatch, TrxType};
+use quorate_ledger::governance;
 use quorate_ledger::governance::detached::{
-    self, ERASED, ERASING, Entry, Erase, Erasure, Readers, Reference, Series,
+    self, ERASED, Entry, Erase, Erasure, Readers, Reference, Series,
 };
-use quorate_ledger::governance::{self, Coverage};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::{Maps, StateView, WriteSet};
 
@@ -88,8 +88,7 @@ fn is_permitted(
     let old = Reference { commitment, size, writer, readers, after: 0, until: 0 }.encode();
     let write =
         Write { map: &last.map, key: &last.key, old: Some(old.as_bytes()), new: Some(ERASED) };
-    let maps = [Coverage::ALL_MAPS, &last.map].map(|map| format!("{ERASING}{map}"));
-    rules.permits(state, sender, (&maps, write), units)
+    rules.permits_erasure(state, sender, write, units)
 }
 
 /// DET-7: what the rules of the map say to the write of the mark.

@@ -184,6 +184,7 @@ fn owner_item(
             execute::setting(state, &payload).map(|()| TrxResult::Done)?
         }
         Payload::Writers(item) => {
+            writers::check_revision(ground.state, item)?;
             writers::admit(true, view, state, sender, item)?;
             writers::execute(true, view, state, sender, item).map(|()| TrxResult::Done)?
         }

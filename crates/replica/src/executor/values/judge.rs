@@ -4,11 +4,15 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_cel::{Budget, Edition, Error, Fault, Rule, Scope, Store, Transaction, Write};
+use quorate_cel::checks::{Check, Parts};
+use quorate_cel::{Budget, Edition, Error, Fault, Rule, Scope, Span, Store, Transaction, Write};
 use quorate_ledger::chain::result::{Breach, BreachCause};
 use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::proto::MapWrite;
-use quorate_ledger::governance::{self, Owners, privacy, rule_expression, visible};
+use quorate_ledger::governance::detached::ERASING;
+use quorate_ledger::governance::{
+    self, Coverage, FailedCheck, Owners, privacy, rule_expression, visible,
+};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::sealed::is_encrypted;
 use quorate_ledger::state::{Maps, SYSTEM, StateView, Value, WriteSet, index};
@@ -164,7 +168,20 @@ impl Objection {
         (&self.map, &self.key)
     }
 
-    /// The part of the expression that has decided, with its place, its fault and the values that have led to it.
+    /// The named check that has decided. A budget ends in any check, whose message would mislead.
+    #[must_use]
+    pub fn check(&self) -> Option<Check> {
+        let (rule, error) =
+            self.failed.as_ref().filter(|(_, error)| error.fault != Fault::Budget)?;
+        let source = rule.source();
+        let further = source.strip_prefix(privacy::GUARD).unwrap_or(source);
+        let guard = source.len() - further.len();
+        let span =
+            Span { start: error.span.start.checked_sub(guard)?, end: error.span.end - guard };
+        Parts::split(further).at(span)?.0.cloned()
+    }
+
+    /// The part of the expression that has decided, with its check, its place, its fault and the values that have led to it.
     #[must_use]
     pub fn part(&self) -> Option<String> {
         let (rule, error) = self.failed.as_ref()?;
@@ -173,7 +190,10 @@ impl Objection {
         if is_of_guard && error.fault == Fault::False {
             return Some(privacy::OBJECTION.to_owned());
         }
-        let part = located(rule.source(), error.span, error);
+        let mut part = located(rule.source(), error.span, error);
+        if let Some(Check { name, message, .. }) = self.check() {
+            part = format!("{} {part}", FailedCheck { name, message }.clause());
+        }
         Some(match &self.reasons[..] {
             [] => part,
             reasons => format!("{part}, because {}", visible(&reasons.join(", and "))),
@@ -240,13 +260,14 @@ impl Judge {
         found
     }
 
-    /// Whether a rule of these maps covers the key of a write to another map, and all such rules accept that write.
-    pub(super) fn permits(
+    /// Whether a rule for `erase:MAP` or `erase:*` covers the key of a write of the mark, and all such rules accept that write.
+    pub(in crate::executor) fn permits_erasure(
         &mut self,
         case: &Case<'_>,
-        (maps, write): (&[String], Write<'_>),
+        write: Write<'_>,
         units: &mut u64,
     ) -> bool {
+        let maps = [Coverage::ALL_MAPS, write.map].map(|map| format!("{ERASING}{map}"));
         let (mut budget, mut search) = (Budget::new(*units), Search::new(case.state));
         let found =
             maps.iter().map(|map| search.covering(case.state, (map, write.key), &mut budget));

@@ -3,7 +3,7 @@
 use quorate_crypto::recipient::EncryptPublicKey;
 use quorate_ledger::encoding::limits::MAX_APPLICATION_REPLACEMENTS;
 use quorate_ledger::encoding::proto::WritersItem;
-use quorate_ledger::governance::Application;
+use quorate_ledger::governance::{Application, ListedWriter};
 
 use super::values::{rule, write};
 use super::*;
@@ -233,4 +233,47 @@ fn a_sponsor_gives_its_application_a_new_key_under_the_same_name() {
     let row = [&key(8).address()[..], &MAX_APPLICATION_REPLACEMENTS.to_be_bytes()].concat();
     firms.world.store(|state| state.put(maps::PRESENT_KEYS, key(6).address(), row).expect("a row"));
     assert_eq!(reason(firms.replace_application(3, 9, "till")), Reason::TooManyMembers);
+}
+
+/// The payload of a list that names firm 2 with its applications, and firm 3 alone.
+fn list_with_applications() -> Vec<u8> {
+    let listed = [2, 3].map(|it| ListedWriter { key: key(it), with_applications: it == 2 });
+    let (map, writers) = ("public:m".to_owned(), ListedWriter::encode(listed));
+    WritersItem { map, writers, ..WritersItem::default() }.encode_to_vec()
+}
+
+#[test]
+fn a_list_admits_the_applications_of_a_firm_under_all_keys_until_its_removal() {
+    let mut firms = Firms::new(Encryption::Public).revised();
+    firms.agree_on(Act::of_trx(TrxType::Writers, &list_with_applications()).expect("an item"));
+    assert_eq!(firms.register(2, 6, "till"), DONE);
+    assert_eq!(firms.register(3, 5, "till"), DONE);
+    for listed in [2, 3, 6] {
+        assert_eq!(firms.put(listed), DONE);
+    }
+    for other in [0, 5] {
+        assert_eq!(firms.put(other), Ok(TrxResult::Refused { reason: Reason::NotAWriter }));
+    }
+
+    assert_eq!(firms.replace((2, 7), &[0, 1]), Ok(Status::Done));
+    assert_eq!(firms.register(7, 8, "shop"), DONE);
+    assert_eq!(firms.replace_application(7, 9, "shop"), DONE);
+    assert_eq!((firms.put(7), firms.put(9)), (DONE, DONE));
+    assert_eq!([firms.put(2), firms.put(8)].map(reason), [Reason::NotAMember; 2]);
+
+    let removal = firms.with_key(vec![Act::Remove(key(7).address())]);
+    assert_eq!(firms.decide(removal, &[0, 1]), Ok(Status::Done));
+    assert_eq!([firms.put(7), firms.put(9)].map(reason), [Reason::NotAMember; 2]);
+}
+
+#[test]
+fn no_block_of_revision_1_takes_a_list_with_applications() {
+    let mut firms = Firms::new(Encryption::Public);
+    firms.world.store(|state| {
+        state.put(maps::GROUP, maps::REVISION, [Revision::LASTING.0]).expect("it fits");
+    });
+    let act = Act::of_trx(TrxType::Writers, &list_with_applications()).expect("an item");
+    assert_eq!(firms.decide(vec![act], &[0, 1]), Err(Reason::InvalidAct));
+    let direct = firms.send(0, TrxType::Writers, list_with_applications());
+    assert!(matches!(direct, Err(Refusal::Govern(Reason::InvalidAct, _))), "{direct:?}");
 }
