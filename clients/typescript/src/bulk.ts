@@ -11,6 +11,7 @@ import { mayPass, type Call } from "./call.js";
 import { NodeError, RefusedByRule, type QuorateError } from "./errors.js";
 import { errorIn, type Query } from "./http.js";
 import { Finals } from "./items.js";
+import type { Objection } from "./objection.js";
 import { NO_LAST_DAY, signedBatch } from "./signed.js";
 import { accepted, answeredId, isNotAccepted, nodeWait, sendSigned } from "./writes.js";
 
@@ -31,7 +32,7 @@ export const postLine = (json: string): Line => ({ text: json, payload: () => ut
 /** A line that the node says it has accepted. `said` is its sentence about a rule. */
 export interface Taken {
   trxId: string;
-  said?: string | undefined;
+  said?: Objection | undefined;
 }
 
 /** What the node says of one line. With `isRefused` the line has not taken effect, and never will. */
@@ -175,7 +176,7 @@ export class BulkRequest {
     // What a block has, or may still get, is decided by its receipt.
     if (details?.has("transaction_id") && (details.has("block") || (mayPass(error) && !isRefused))) {
       const trxId = answeredId(ledger, details, "transaction_id");
-      return { trxId, said: error instanceof RefusedByRule ? error.bare : undefined };
+      return { trxId, said: error instanceof RefusedByRule ? error.objection : undefined };
     }
     return { error, isRefused };
   }

@@ -16,6 +16,7 @@ import { copiesOf } from "./detached.js";
 import { InvalidInput, NodeError, RefusedByRule, VersionsRemain } from "./errors.js";
 import type { Query } from "./http.js";
 import type { Ledger } from "./ledger.js";
+import type { Objection } from "./objection.js";
 import { RequestKey } from "./request-key.js";
 import type { EraseOptions, Receipt } from "./types.js";
 import { accepted, answeredId, keyed, keyOf, naming, nodeWait, requireEffect } from "./writes.js";
@@ -77,7 +78,7 @@ async function byNode(
   const query = { ...place, ...(version !== undefined && { version }) };
   return naming(identity, async () => {
     await ledger.beforeWrite(call);
-    let objection = "";
+    let objection: Objection | undefined;
     try {
       const answer = await call.repeat(
         () => call.post(`${ledger.path}/app/erasures`, "", { ...query, ...nodeWait(call) }, requestKey.headers),
@@ -89,7 +90,7 @@ async function byNode(
     } catch (error) {
       if (lacksPath(error) && version === undefined) return undefined;
       // If a block has refused the erasure, its receipt decides.
-      if (error instanceof RefusedByRule && error.isOrdered) objection = error.bare;
+      if (error instanceof RefusedByRule && error.isOrdered) objection = error.objection;
       else if (!(error instanceof NodeError && error.status === 412)) throw error;
     }
     const { receipt, item } = await accepted(identity.trxId, ledger.final(call, identity.trxId));

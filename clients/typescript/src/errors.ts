@@ -1,5 +1,6 @@
 /** The errors of this package. */
-import type { Coverage, Refusal } from "./types.js";
+import { wordsOf, type Objection } from "./objection.js";
+import type { Coverage, FailedCheck, Refusal } from "./types.js";
 
 /** Base of all errors. `hint` says what to do, and is also the end of the message. */
 export class QuorateError extends Error {
@@ -64,6 +65,13 @@ export class NodeError extends QuorateError {
   }
 }
 
+/** The node says that the sender may not write one of the keys. It is also an instance of `Rejected`. */
+export class NotAWriter extends NodeError {
+  // Programs tell a node's refusals by this name.
+  override name = "NodeError";
+  readonly verified = false;
+}
+
 /** An answer contradicts its proof, the question, the seed, the anchor or an earlier answer. */
 export class VerificationFailed extends QuorateError {
   constructor(
@@ -113,6 +121,13 @@ export class NotFinal extends QuorateError {
 export class Rejected extends QuorateError {
   /** @internal Whether an election has undone the write. */
   isUndone = false;
+  /** The named check of a rule that has refused the write, by the node's word. */
+  check: FailedCheck | undefined;
+
+  /** @internal A class has only one parent, and that of `NotAWriter` is `NodeError`. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    return super[Symbol.hasInstance](value) || (this === Rejected && value instanceof NotAWriter);
+  }
 
   constructor(
     message: string,
@@ -145,9 +160,13 @@ export class RefusedByRule extends Rejected implements Refusal {
   override readonly cause: Refusal["cause"];
   /** @internal Whether the node says that a block has the write. */
   isOrdered = false;
+  /** @internal */
+  readonly objection: Objection;
 
-  constructor(message: string, { map, key, rule, cause }: Refusal, verified: boolean) {
-    super(message, "rules.list() shows the rules, and rules.test() tries a write", verified);
+  constructor(message: string, { map, key, rule, cause }: Refusal, verified: boolean, check?: FailedCheck) {
+    const objection = { sentence: message, check };
+    super(wordsOf(objection), "rules.list() shows the rules, and rules.test() tries a write", verified);
+    [this.objection, this.check] = [objection, check];
     [this.map, this.key, this.rule, this.cause] = [map, key, rule, cause];
   }
 }

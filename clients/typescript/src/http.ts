@@ -7,11 +7,13 @@ import {
   InvalidInput,
   MissingHistory,
   NodeError,
+  NotAWriter,
   QuotaExceeded,
   QuorateError,
   RefusedByRule,
   Unreachable,
 } from "./errors.js";
+import { checkIn } from "./objection.js";
 import type { Bytes, ClientOptions } from "./types.js";
 
 /** Bytes of an answer or event. The largest are view chains, which grow with each change of the producers. */
@@ -116,7 +118,7 @@ function refusedByRule(message: string, details: Answer): RefusedByRule {
   const rule = { map: named.text("map"), prefix: named.text("prefix") };
   const [map, key] = [details.text("map"), utf8ToBytes(details.text("key"))];
   const isKnown = cause !== "budget" || rule.map !== ALL_MAPS;
-  const error = new RefusedByRule(message, { map, key, cause, rule: isKnown ? rule : null }, false);
+  const error = new RefusedByRule(message, { map, key, cause, rule: isKnown ? rule : null }, false, checkIn(details.json));
   return Object.assign(error, { isOrdered: details.has("block") });
 }
 
@@ -134,7 +136,8 @@ function typedError(error: Answer, status: number): QuorateError {
   if (cause === "over_quota") return new QuotaExceeded(message, false);
   const hint = status === 401 ? TOKEN_HINT : error.text("hint");
   if (cause === "refused_by_rule") return refusedByRule(message, error.object("details"));
-  const refused = new NodeError(message, hint, status, error.text("code"), cause ? { cause } : {});
+  const Kind = cause === "not_a_writer" ? NotAWriter : NodeError;
+  const refused = new Kind(message, hint, status, error.text("code"), cause ? { cause } : {});
   refused.offersOpenKeys = status === 403 && error.has("details") && error.object("details").has("open_keys");
   return refused;
 }

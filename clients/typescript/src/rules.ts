@@ -11,6 +11,7 @@ import { VerificationFailed } from "./errors.js";
 import { amountOf, utf8Of } from "./input.js";
 import type { Ledger } from "./ledger.js";
 import { countOf, LISTINGS, systemValue } from "./members.js";
+import { checkIn } from "./objection.js";
 import { act, fieldsOf, proposalOf, requireOnly } from "./proposals.js";
 import { RULES as RULE_CALLS } from "./signatures.js";
 import type {
@@ -96,7 +97,8 @@ export class Rules {
     const change = isAdd ? { add: String(amountOf(value.add)) } : value !== null && { value: utf8Of(value) };
     const write = { map, key: utf8Of(key), ...change };
     const answer = await this.#ask(new Call(this.#ledger.http), "test", { ...write, expression, prefix, sender });
-    return { accepted: answer.has("accepted"), message: answer.has("message") ? answer.text("message") : null };
+    const [message, check] = [answer.has("message") ? answer.text("message") : null, checkIn(answer.json)];
+    return { accepted: answer.has("accepted"), message, ...(check && { check }) };
   }
 
   /** The entries that no write could make under a draft, and those on which it fails. */

@@ -598,11 +598,19 @@ export interface MapSummary {
   system: boolean;
 }
 
+/** The named part of a rule that has refused a write. No block records it, so it is the node's word. */
+export interface FailedCheck {
+  name: string;
+  /** What the owners have written for the person whose write it refuses. */
+  message: string;
+}
+
 /** What the rules would say to a write, by the node's word. */
 export interface RuleTest {
   accepted: boolean;
   /** Otherwise the rule, the key, and the part of the expression that has decided. */
   message: string | null;
+  check?: FailedCheck;
 }
 
 /** An entry that a draft would refuse, by the node's word. */

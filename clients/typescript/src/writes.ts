@@ -25,6 +25,7 @@ import {
 } from "./errors.js";
 import { errorIn, wasNotSent, type Http, type Query } from "./http.js";
 import type { AskedWrite, Confirmed, Ledger } from "./ledger.js";
+import { checkIn, type Objection } from "./objection.js";
 import { isOpen } from "./open-keys.js";
 import { randomBytes } from "./random.js";
 import { readersOf } from "./readers.js";
@@ -155,28 +156,30 @@ export async function sendSigned(
 }
 
 /** The node's sentence about a write that a rule has refused. The receipt proves the refusal, so silence is no error. */
-export async function objectionTo(ledger: Ledger, call: Call, { refusal, trxId }: Receipt): Promise<string> {
-  if (!refusal) return "";
+export async function objectionTo(ledger: Ledger, call: Call, { refusal, trxId }: Receipt): Promise<Objection | undefined> {
+  if (!refusal) return undefined;
   try {
-    return (await call.get(`${ledger.path}/app/tx`, { transaction_id: trxId })).text("message");
+    const status = await call.get(`${ledger.path}/app/tx`, { transaction_id: trxId });
+    return { sentence: status.text("message"), check: checkIn(status.json["refused"]) };
   } catch (error) {
-    if (error instanceof QuorateError) return "";
+    if (error instanceof QuorateError) return undefined;
     throw error;
   }
 }
 
 /** Throws unless a transaction has taken effect. `said` is the node's sentence about a rule, which may add a part of it. */
-export function requireEffect(receipt: Receipt, said = ""): void {
+export function requireEffect(receipt: Receipt, said?: Objection): void {
   const { status, reason, refusal, block, trxId, verified } = receipt;
   if (status === "condition_failed") throw new ConditionFailed(verified);
   if (status !== "refused") return;
   const refuses = `block ${block} refuses transaction ${trxId}`;
   if (refusal) {
-    const part = OBJECTION.exec(said)?.[1] ?? "";
+    const part = OBJECTION.exec(said?.sentence ?? "")?.[1] ?? "";
     throw new RefusedByRule(
       `${refuses}: ${describeRefusal(refusal)}${part && `; the node adds: ${part}`}`,
       refusal,
       true,
+      said?.check,
     );
   }
   const message = `${refuses}: ${reason === undefined ? "a rule does not accept a write" : describeReason(reason)}`;
@@ -271,7 +274,7 @@ export async function write(
     const hasConditions = asked.some(({ expected }) => expected !== undefined);
     const byReceipt = !hides && closed.length === 0 && hasConditions && (await ledger.provesConditions(call));
     // What the node has said of a rule, and its results.
-    let [said, results]: [string?, Answer[]?] = [];
+    let [said, results]: [Objection?, Answer[]?] = [];
     const outcome = async ({ receipt, left }: Confirmed): Promise<Receipt> => {
       const isClaimed = requestKey.isOnlyClaimed(receipt.trxId);
       const unverified = { ...receipt, verified: false, basis: null };
@@ -301,7 +304,7 @@ export async function write(
       const named = error instanceof QuorateError ? error.namedTrxId : undefined;
       if (ownId && named && ledger.idPattern.test(named) && requestKey.mayHave(named)) adopt(named);
       if (error instanceof RefusedByRule && ownId && (error.isOrdered || (await isFinal(ledger, sending, ownId)))) {
-        said = error.bare;
+        said = error.objection;
         return;
       }
       if (!(error instanceof NodeError)) throw error;

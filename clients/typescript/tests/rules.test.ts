@@ -8,7 +8,9 @@ import {
   Client,
   ConditionFailed,
   InvalidInput,
+  NodeError,
   RefusedByRule,
+  Rejected,
   Signer,
   text,
   type Group,
@@ -181,4 +183,33 @@ test("no write goes out without the condition or the number that its caller has 
   ])
     await rejects(write, InvalidInput);
   equal(text((await group.get(M, "k")).value), "1");
+});
+
+forBoth("a refusal begins with the message of its check, also among writes that go together", async (group, isBft) => {
+  const checks = [
+    { name: "sign", message: 'No "debts" in €.', rule: "new >= 0", value: "-1" },
+    { name: "rises", message: "The stock only rises.", rule: "old == null || new > old", value: "1" },
+  ];
+  const parts = checks.map(({ name, message, rule }) => `// check "${name}": ${message}\n(\n${rule}\n)`);
+  await group.rules.set(M, parts.join(" &&\n"));
+  await group.put(M, "bolts", "5");
+  const signed = isBft ? [await node.group(group.seed, { signer: Signer.generate() })] : [];
+  for (const writer of [group, ...signed]) {
+    const tried = [...checks, ...checks].map(async ({ name, message, value }) => {
+      const error = await refused(writer.put(M, "bolts", value));
+      deepEqual(error.check, { name, message });
+      ok(error.message.startsWith(message) && !error.message.includes("by check"), error.message);
+      deepEqual((await writer.rules.test(M, "bolts", value)).check, error.check);
+    });
+    await Promise.all(tried);
+  }
+});
+
+test("a refusal by a list of writers is Rejected, and still an error of the node", async () => {
+  const group = await node.createGroup("a test");
+  await group.writers.set(M, []);
+  const write = group.put(M, "bolts", "5");
+  await rejects(write, { name: "NodeError", status: 403, cause: "not_a_writer", verified: false });
+  const error = await write.catch((error: unknown) => error);
+  deepEqual([Rejected, NodeError, ConditionFailed].map((kind) => error instanceof kind), [true, true, false]);
 });

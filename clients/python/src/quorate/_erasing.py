@@ -6,7 +6,7 @@ from dataclasses import replace
 from ._blocks import BlockLedger
 from ._http import Query
 from ._ledger import Ledger
-from ._refusals import claimed_refusal, require_effect
+from ._refusals import Objection, claimed_refusal, require_effect
 from ._request import Request, until_committed
 from .detached import copies
 from .errors import ConditionFailed, InvalidInput, NodeError, QuorateError, VersionsRemain
@@ -71,7 +71,7 @@ def _by_node(ledger: BlockLedger, request: Request, mark: MapWrite, version: Ver
         if error.cause == "refused_by_rule":
             if not ledger.is_final(request.trx_id):
                 raise claimed_refusal(error, [mark]) from None
-            request.objection = error.message
+            request.objection = Objection.of(error)
         elif error.status != 412:
             raise
     receipt, item = ledger.final(request.trx_id)

@@ -2,9 +2,10 @@
 
 import re
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from .errors import NodeError, NotANumber, QuotaExceeded, RefusedByRule, Rejected, VerificationFailed
-from .results import Receipt
+from .results import FailedCheck, Receipt
 from .verify.block import CAUSES
 from .verify.codec import member
 from .verify.maps import MapWrite
@@ -15,11 +16,37 @@ _OVER_QUOTA, _NOT_A_MEMBER, _NOT_A_NUMBER = 27, 28, 29
 """Reasons for which a block refuses a transaction."""
 _OBJECTION = re.compile(r'the rule.*? key "(?:\\.|[^"\\])*" of map "(?:\\.|[^"\\])*" (.+)', re.DOTALL)
 """A node's sentence about a rule. It ends with the part of the expression that has decided, which no receipt has."""
+_CLAUSE = re.compile(r' by check "[\w-]+" \("(?:\\.|[^"\\])*"\)')
+"""The part of that sentence which repeats the check."""
 
 
-def _by_rule(message: str, refusal: Refusal, receipt: Receipt | None) -> RefusedByRule:
+def check_in(fields: object) -> FailedCheck | None:
+    """The field `check` of an answer. It only explains a refusal, so a malformed one hides no proved outcome."""
+    match fields:
+        case {"check": {"name": str(name), "message": str(message)}}:
+            return FailedCheck(name, message)
+    return None
+
+
+class Objection(NamedTuple):
+    """What a node says about a write that a rule refuses."""
+
+    sentence: str
+    check: FailedCheck | None
+
+    @classmethod
+    def of(cls, error: NodeError) -> "Objection":
+        return cls(error.message, check_in(error.details))
+
+
+def _by_rule(
+    message: str, refusal: Refusal, receipt: Receipt | None, check: FailedCheck | None = None
+) -> RefusedByRule:
+    if check:
+        message = f'{check.message} (check "{check.name}": {_CLAUSE.sub("", message, count=1)})'
     error = RefusedByRule(message, verified=bool(receipt and receipt.verified))
     (error.map, error.key, error.rule, error.cause), error.receipt = refusal, receipt
+    error.check = check
     return error
 
 
@@ -35,7 +62,8 @@ def claimed_refusal(error: NodeError, writes: Sequence[MapWrite]) -> RefusedByRu
     said = details.get("rule")
     rule = ALL_MAPS if said is None else Coverage(member(said, "map", str), member(said, "prefix", str))
     refusal = Refusal.by(rule, write, cause)
-    return _by_rule(f"{error.message}; this is only the node's word, without a receipt", refusal, None)
+    message = f"{error.message}; this is only the node's word, without a receipt"
+    return _by_rule(message, refusal, None, check_in(details))
 
 
 def refusal_by_detached_map(write: MapWrite) -> RefusedByRule:
@@ -46,14 +74,15 @@ def refusal_by_detached_map(write: MapWrite) -> RefusedByRule:
     return error
 
 
-def require_effect(receipt: Receipt, objection: str = "") -> None:
-    """Raises Rejected if the block has refused the transaction. `objection` is the node's sentence about a rule."""
+def require_effect(receipt: Receipt, objection: Objection | None = None) -> None:
+    """Raises Rejected if the block has refused the transaction."""
     if receipt.status != "refused":
         return
     refuses = f"block {receipt.block} refuses transaction {receipt.trx_id}"
     if receipt.refusal:
-        added = f"; the node adds: {part[1]}" if (part := _OBJECTION.fullmatch(objection)) else ""
-        raise _by_rule(f"{refuses}: {receipt.refusal}{added}", receipt.refusal, receipt)
+        sentence, check = objection or ("", None)
+        added = f"; the node adds: {part[1]}" if (part := _OBJECTION.fullmatch(sentence)) else ""
+        raise _by_rule(f"{refuses}: {receipt.refusal}{added}", receipt.refusal, receipt, check)
     reason = receipt.reason
     message = f"{refuses}: {REASONS[reason]}" if reason is not None and reason < len(REASONS) else refuses
     if reason == _NOT_A_MEMBER:

@@ -16,6 +16,7 @@ from ._http import Http, Query, checked_timeout, did_nothing, may_pass
 from ._ledger import Ledger, Meanwhile
 from ._open_keys import NEEDS_KEYS, USED_WITH_KEYS, as_open, is_open
 from ._process import PerProcess
+from ._refusals import Objection
 from ._sent import signed_request
 from ._shared import SharedProofs
 from .errors import InvalidInput, NodeError, QuorateError, Unreachable
@@ -65,7 +66,7 @@ class Request:
         """False if the node ignores the key, and chooses the id."""
         self.trx_id = ledger.id_of(self.key)
         self.meanwhile: Meanwhile = None
-        self.objection = ""
+        self.objection: Objection | None = None
         """The node's sentence, if it has said that a rule refuses the write."""
         self.is_in_doubt = False
         """Whether an attempt that has failed may have reached the node."""

@@ -9,7 +9,7 @@ from ._blocks import BlockLedger
 from ._collector import Collector
 from ._http import Query
 from ._own_batch import Line, refusal_of_line
-from ._refusals import claimed_refusal, refusal_by_detached_map, require_effect
+from ._refusals import Objection, check_in, claimed_refusal, refusal_by_detached_map, require_effect
 from ._request import ITEM_KEY, Request, readers_of, submit_signed, until_committed
 from ._sent import added_to, check_writes, payload_of, read_sum
 from ._service import ServiceLedger
@@ -80,7 +80,7 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
             # A node refuses early what no state lets pass. If a block has refused the write, the receipt decides.
             if not isinstance(ledger, BlockLedger) or not ledger.is_final(request.trx_id):
                 raise
-            request.objection = error.message
+            request.objection = Objection.of(error)
             return None
         if error.status != 412 and error.code != "NotANumber":
             raise
@@ -106,10 +106,14 @@ def _done_alone(request: Request, writes: list[MapWrite], by_receipt: bool) -> t
     for _ in request.ledger.http.attempts():
         answer = _submit_writes(request, writes, by_receipt)
         # An election in a `cft` group may undo a write before it is committed.
-        with suppress(Rejected):
+        try:
             if request.shares and isinstance(request.ledger, ServiceLedger):
                 return request.ledger.confirm_shared(request.trx_id, writes, request.key), answer
             return request.ledger.confirm(request.trx_id, writes, request.key, request.meanwhile), answer
+        except Rejected as error:
+            # The node's refusal of a signed write that the client has sent again is no such undoing.
+            if isinstance(error, NodeError):
+                raise
     raise Rejected(f"an election has undone transaction {request.trx_id}", "send the write again")
 
 
@@ -141,7 +145,7 @@ def _ask_for_objection(request: Request, receipt: Receipt) -> None:
     ledger = request.ledger
     with suppress(QuorateError):
         status = ledger.http.get(f"{ledger.path}/app/tx", {"transaction_id": receipt.trx_id})
-        request.objection = member(status, "message", str)
+        request.objection = Objection(member(status, "message", str), check_in(status.get("refused")))
 
 
 def _require_privacy(request: Request, writes: list[MapWrite]) -> None:

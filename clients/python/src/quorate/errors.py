@@ -3,7 +3,7 @@
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from .results import Receipt
+    from .results import FailedCheck, Receipt
     from .verify.block import Cause
     from .verify.rules import Coverage
 
@@ -102,6 +102,8 @@ class Rejected(QuorateError):
     """A write has changed nothing. `verified` says whether a receipt proves that."""
 
     hint = "the group's rules do not allow this write: ask the group's owner"
+    check: "FailedCheck | None" = None
+    """The named check of a rule that has refused the write, by the node's word."""
 
     def __init__(self, message: str, hint: str | None = None, verified: bool = False) -> None:
         super().__init__(message, hint)
@@ -147,9 +149,14 @@ class NoUpload(NodeError, Rejected):
     """The node has refused a reference whose upload it lacks, or whose upload has expired. Nothing was written."""
 
 
+class NotAWriter(NodeError, Rejected):
+    """The node says that the sender may not write one of the keys, for example by a list of writers."""
+
+
 def node_error(message: str, hint: str, status: int, code: str, cause: str) -> NodeError:
     """The error for a node's refusal with this code."""
-    return (NoUpload if code == "NoUpload" else NodeError)(message, hint, status, code, cause)
+    kind = NoUpload if code == "NoUpload" else NotAWriter if cause == "not_a_writer" else NodeError
+    return kind(message, hint, status, code, cause)
 
 
 class NotDetached(QuorateError):

@@ -343,10 +343,20 @@ class MapSummary:
 
 
 @dataclass(frozen=True)
+class FailedCheck:
+    """The named part of a rule that has refused a write. No block records it, so it is the node's word."""
+
+    name: str
+    message: str
+    """What the owners have written for the person whose write it refuses."""
+
+
+@dataclass(frozen=True)
 class RuleTest:
     accepted: bool
     message: str | None
     """Otherwise the rule, the key, and the part of the expression that has decided."""
+    check: FailedCheck | None = None
 
 
 @dataclass(frozen=True)

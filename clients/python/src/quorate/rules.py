@@ -8,6 +8,7 @@ from ._arguments import given_amount, given_map, given_text
 from ._blocks import BlockLedger
 from ._checked import checked_calls
 from ._ledger import Ledger
+from ._refusals import check_in
 from .errors import InvalidInput, VerificationFailed
 from .governance import Governance
 from .results import ANY, Anything, Proposal, RefusedEntry, Rule, RuleTest
@@ -81,7 +82,7 @@ class Rules:
         with self._ledger.http.call():
             answer = self._ask("test", body | _coverage(map, prefix)._asdict())
         accepted = member(answer, "accepted", bool)
-        return RuleTest(accepted, None if accepted else member(answer, "message", str))
+        return RuleTest(accepted, None if accepted else member(answer, "message", str), check_in(answer))
 
     def check(self, map: str, expression: str, *, prefix: str = "") -> Iterator[RefusedEntry]:
         """The node's word on the entries that no write could make under a draft, and those on which it fails."""
