@@ -207,6 +207,8 @@ pub struct ConsortiumModel {
     boards: BTreeMap<BlockId, Board>,
     quotas: usage::Quotas,
     settings: BTreeMap<Vec<u8>, String>,
+    /// The encoding of the only list of writers that the owners ever approve.
+    list: Option<Vec<u8>>,
     generations: usize,
     /// The last one that enough producers have held.
     in_force: usize,
@@ -234,12 +236,19 @@ impl ConsortiumModel {
             secrecy,
             quotas: usage::Quotas::new(),
             settings: BTreeMap::new(),
+            list: None,
             generations: 0,
             in_force: 0,
             holders: BTreeSet::new(),
             change: None,
             usage: BTreeMap::new(),
         }
+    }
+
+    /// Whether the owners have set a list of writers.
+    #[must_use]
+    pub const fn has_list(&self) -> bool {
+        self.list.is_some()
     }
 
     /// The role of a key that is a member now.
@@ -537,11 +546,13 @@ impl ConsortiumModel {
             self.invitations.end_all();
         }
         match act {
-            Act::Item(item) => {
-                if let OwnerItem::AppConfig(item) = *item {
+            Act::Item(item) => match *item {
+                OwnerItem::AppConfig(item) => {
                     self.settings.insert(item.name.into_bytes(), item.value);
                 }
-            }
+                OwnerItem::Writers(item) => self.list = Some(item.encode_to_vec()),
+                _ => {}
+            },
             Act::Change(request) => self.change = Some(*request),
             Act::Invite { key, invitation } => {
                 if newcomer.is_some() {
@@ -674,7 +685,7 @@ impl ConsortiumModel {
             ("quotas", governance::quotas(state).eq(self.quotas.clone())),
             ("settings", settings.eq(self.settings.clone())),
             ("generations", state.len(KEYS) == self.generations),
-            ("rules", state.len(WRITERS) == 0),
+            ("rules", state.iter(WRITERS).map(|(_, list)| list.to_vec()).eq(self.list.clone())),
         ];
         let differs = same.into_iter().find(|(_, is_same)| !is_same);
         differs.map_or(Ok(()), |(what, _)| {

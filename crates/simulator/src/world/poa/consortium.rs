@@ -22,6 +22,7 @@ mod clocks;
 mod detached;
 mod intrusions;
 mod inviting;
+mod listing;
 mod losses;
 mod operators;
 mod recovering;
@@ -258,6 +259,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
         if self.plan.rules {
             self.open_trade()?;
+            self.open_list()?;
         }
         if self.plan.intrigues { self.reach(Goal::Quota) } else { Some(()) }
     }
@@ -329,6 +331,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.await_ends();
         if self.plan.rules {
             self.close_trade();
+            self.close_list();
         }
         self.check_outsiders();
         self.check_revision();

@@ -76,6 +76,8 @@ pub(super) enum Goal {
     Rule(usize),
     /// The group has the chain [`CHAIN`].
     Chain,
+    /// The group has a list of writers that names a firm with its applications.
+    List,
 }
 
 /// What the operators think of a proposal.
@@ -177,6 +179,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 model.has_rule(&model.parties.rules()[place].1)
             }
             Goal::Chain => parallel::chains(state).any(|(title, _)| title.as_str() == CHAIN),
+            Goal::List => self.consortium().model.has_list(),
         }
     }
 
@@ -319,6 +322,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 Intent::Rule { map: coverage.map, prefix: coverage.prefix, expression: Some(rule) }
             }
             Goal::Chain => self.chain_founding(),
+            Goal::List => self.listing(),
         };
         self.tell(|| format!("n{node} proposes {goal:?}"));
         // The other seeds leave it to the replica to miss a producer.

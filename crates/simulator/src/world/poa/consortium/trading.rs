@@ -166,7 +166,7 @@ impl<C: ObservedCore> PoaWorld<C> {
     }
 
     /// Runs until all that nodes have accepted has ended.
-    fn await_deals(&mut self) {
+    pub(super) fn await_deals(&mut self) {
         let end = self.now + self.plan.heal_ms * MS;
         while self.violation.is_none() {
             self.pass(100);
