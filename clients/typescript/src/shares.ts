@@ -11,6 +11,7 @@ import type { Call } from "./call.js";
 import { copyOf } from "./copy.js";
 import { InvalidInput } from "./errors.js";
 import type { Finals } from "./items.js";
+import type { Objection } from "./objection.js";
 import type { Identity } from "./writes.js";
 
 const LINE_KEY = /^quorate-line:([\w-]{22}):(\d{1,4})(?::([\w-]{22}))?$/;
@@ -18,7 +19,7 @@ const LINE_KEY = /^quorate-line:([\w-]{22}):(\d{1,4})(?::([\w-]{22}))?$/;
 const MAX_KEPT = 32 * 2 ** 20;
 
 export type Share =
-  | { identity: Identity; said?: string | undefined; final: (call: Call) => Promise<Final> }
+  | { identity: Identity; said?: Objection | undefined; final: (call: Call) => Promise<Final> }
   | { identity: Identity; error: unknown };
 
 function identityOf(key: string, line: number, trxId = ""): Identity {

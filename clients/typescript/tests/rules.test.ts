@@ -193,7 +193,7 @@ forBoth("a refusal begins with the message of its check, also among writes that 
   const parts = checks.map(({ name, message, rule }) => `// check "${name}": ${message}\n(\n${rule}\n)`);
   await group.rules.set(M, parts.join(" &&\n"));
   await group.put(M, "bolts", "5");
-  const signed = isBft ? [await node.group(group.seed, { signer: Signer.generate() })] : [];
+  const signed = isBft ? [node.group(group.seed, { signer: await Signer.generate() })] : [];
   for (const writer of [group, ...signed]) {
     const tried = [...checks, ...checks].map(async ({ name, message, value }) => {
       const error = await refused(writer.put(M, "bolts", value));

@@ -71,3 +71,62 @@ async fn rules_and_their_refusals_are_proved() {
     own.put("stock", "bolts", "-5").await.expect("no rule");
     world.cluster.stop().await;
 }
+
+const STOCK: &str = r#"// check "sign": No "debts" in €.
+(
+new >= 0
+) &&
+// check "rises": The stock only rises.
+(
+old == null || new > old
+) &&
+// check "step": Add at most 10.
+(
+old == null || new <= old + 10
+)"#;
+
+fn failed_check<T: std::fmt::Debug>(outcome: Result<T, Error>) -> String {
+    let error = outcome.expect_err("a check refuses it");
+    let check = error.check().unwrap_or_else(|| panic!("{error}"));
+    assert!(error.to_string().starts_with(&check.message), "{error}");
+    check.name.clone()
+}
+
+#[tokio::test]
+async fn a_refusal_keeps_its_check_on_every_way_and_after_later_writes() {
+    let mut world = World::of(peers(1).await, "bft", Some(5)).await;
+    let api = world.cluster.api("p1");
+    let created = api.create_consortium("trade", "test", "Alice").await.expect("a group").answer;
+    let anchor = created.anchor.expect("an anchor");
+    let (signer, mut own) = (Signer::generate(), world.open(&anchor, Options::default()));
+    own.register(&signer, "shop".parse().expect("a name")).await.expect("an application");
+    let mut shop = world.open(&anchor, Options { signer: Some(signer), ..Options::default() });
+    own.set_rule("stock", "", STOCK).await.expect("a rule");
+
+    for (group, key) in [(&mut own, "bolts"), (&mut shop, "nuts")] {
+        let put = |value: &str| vec![Write::put("stock", key, value)];
+        assert_eq!(failed_check(group.batch(&put("-1"), None).await), "sign");
+        group.batch(&put("1"), None).await.expect("a first value");
+        assert_eq!(failed_check(group.batch(&put("15"), Some(key)).await), "step");
+        // After the first of these writes the rule would accept 15, and after the second another check would fail.
+        for later in ["10", "20"] {
+            group.batch(&put(later), None).await.expect("a small step");
+            assert_eq!(failed_check(group.batch(&put("15"), Some(key)).await), "step");
+        }
+        let outcomes = group.write_all(&[put("2"), put("99")], None).await;
+        assert_eq!(Vec::from_iter(outcomes.into_iter().map(failed_check)), ["rises", "step"]);
+    }
+
+    let (map, key, value) = ("prices".into(), "bolts".into(), Some("5".into()));
+    let sender = Some("Alice/shop".into());
+    let write = TestedWrite { map, key, value, add: None, sender, expression: None, prefix: None };
+    for (writer, admits) in [("Alice", false), ("Alice/*", true)] {
+        world
+            .cluster
+            .at("p1", &["kv", "writers", "set", "prices", "--member", writer, "--group", "trade"]);
+        assert_eq!(own.test_rules(&write).await.expect("an answer").accepted, admits);
+        let refusal = shop.put("prices", "bolts", "5").await.err();
+        assert_eq!(refusal.map(|error| error.is_not_a_writer()), (!admits).then_some(true));
+    }
+    world.cluster.stop().await;
+}

@@ -1,5 +1,6 @@
 //! Expressions of rules, and the values that they read.
 
+use quorate_cel::checks::{Check, Parts};
 use quorate_cel::{
     Budget, Edition, Fault, Rule, Scope, Sender, Transaction, TwoSenders, Type, Write,
 };
@@ -46,6 +47,27 @@ pub fn check(input: &[u8]) {
     for edition in [Edition::First, Edition::Exact, Edition::Strict] {
         check_in(edition, input);
     }
+    if let Ok(text) = str::from_utf8(input) {
+        let (source, message) = text.split_once('\0').unwrap_or((text, "A message."));
+        named_checks(source, message);
+    }
+}
+
+/// No expression or message gets lost in a rule with checks, or switches another check off.
+fn named_checks(source: &str, message: &str) {
+    assert_eq!(Parts::split(source).join().as_deref(), Ok(source));
+    let checks = [("first", source), ("never", "false"), ("last", source)].map(|(name, rule)| {
+        Check { name: name.to_owned(), rule: rule.to_owned(), message: message.to_owned() }
+    });
+    let parts = Parts { unnamed: None, checks: checks.into() };
+    let Ok(joined) = parts.join() else { return };
+    assert_eq!(Parts::split(&joined), parts);
+    let rule = Rule::parse(&joined).expect("joined checks parse");
+    let (value, _) = evaluate((&rule, Edition::NEWEST), b"1", MAX_TRX_UNITS);
+    assert!(
+        value == Ok((Type::Bool, "false".to_owned())) || value == Err(Fault::Budget),
+        "{value:?}"
+    );
 }
 
 fn check_in(edition: Edition, input: &[u8]) {

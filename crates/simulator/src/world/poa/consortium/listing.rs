@@ -71,7 +71,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                     value: b"1".to_vec(),
                     ..MapWrite::default()
                 };
-                MapWriteBatch { entries: vec![write], ..MapWriteBatch::default() }.encode_to_vec()
+                MapWriteBatch { entries: vec![write] }.encode_to_vec()
             };
             let application = self.consortium().firms[firm].application.clone();
             let signed = self.trx_of(&application, kind, &payload(true));
