@@ -1,9 +1,9 @@
 /**
-import type { Decimal } from "./json.js";
  * What callers pass and get. In a `cft` group, `block` is the sequence number of a transaction. A `position` is a text
  * to store and to pass as `after`. `verified` is false where a part is just the node's word: with `allowUnverified`, and
  * for a post through a node that ignores idempotency keys.
  */
+import type { Decimal } from "./json.js";
 import type { Signer } from "./signer.js";
 
 /** A key or value. Texts are written as UTF-8. */
