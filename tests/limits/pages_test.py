@@ -22,7 +22,15 @@ OF_OWNERS = "crates/server/src/tests/consortium.rs tests it"
 OF_PACKETS = "it bounds packets between nodes, which these cases do not make"
 OF_FORMAT = "it is a limit of the format, which the tests of crates/ledger and crates/replica try"
 OF_RULES = "it bounds expressions and their values; crates/cel tests it"
+OF_RULES_FILE = "crates/cli/src/commands/rules/tests.rs tests it"
 NOT_TRIED = [
+    ("rules-file.md", "at most 1 MiB", OF_RULES_FILE),
+    ("rules-file.md", "up to 256 firms", OF_RULES_FILE),
+    ("rules-file.md", "has 1 to 1,000 pieces", NO_INPUT),
+    ("rules-file.md", "up to 64 ASCII letters", OF_RULES),
+    ("rules-file.md", "up to 200 characters", OF_RULES),
+    ("rules-file.md", "at most 4,096 bytes", OF_RULES),
+    ("rules-file.md", "up to 16 firms", "tests/tests/dev_run.rs tests it"),
     ("rules.md", "more than 48 levels", OF_RULES),
     ("rules.md", "more than 900 characters", OF_RULES),
     ("rules.md", "more than 19 digits", "it is a cost, which crates/cel/golden.txt pins"),

@@ -97,6 +97,62 @@ fn four_firms_share_their_orders() {
     assert_nothing_left(tmp.path());
 }
 
+#[test]
+fn a_program_uses_the_consortium_of_a_file_of_rules() {
+    use std::io::BufRead as _;
+
+    let tmp = tempfile::tempdir().expect("a directory");
+    let rules = "members = ['Nord A/S', 'Bob Ltd/shop']\n[map.stock]\nwriters = ['Bob Ltd', 'Bob Ltd/shop']\n\
+                 [map.stock.check.positive]\nmessage = 'The stock is positive.'\nrule = 'new > 0'";
+    std::fs::write(tmp.path().join("rules.toml"), rules).expect("a file");
+    let mut command =
+        dev(tmp.path(), &words("--consortium --rules rules.toml --keep data --output json"));
+    command.current_dir(tmp.path()).stdout(Stdio::piped());
+    let mut child = command.spawn().expect("quorate starts");
+    let mut lines = std::io::BufReader::new(child.stdout.take().expect("a pipe")).lines();
+    let report = lines
+        .next()
+        .and_then(|line| serde_json::from_str::<Value>(&line.ok()?).ok())
+        .unwrap_or_default();
+    let put = |firm: usize, value: &str| {
+        let api = report["firms"][firm]["api"].as_str()?;
+        Command::new(binary())
+            .env_clear()
+            .args(["kv", "put", "stock", "a", value, "--api", api])
+            .output()
+            .ok()
+    };
+    let outcomes = [put(1, "1"), put(1, "0"), put(0, "1")];
+    signal(&child, "-TERM");
+    assert!(child.wait().expect("it ends").success(), "{report}");
+    assert!(lines.next().is_none(), "the command prints one object");
+
+    let [honest, zero, unlisted] = outcomes.map(|outcome| outcome.expect("a firm"));
+    assert!(honest.status.success(), "{}", honest.errors());
+    assert!(zero.errors().contains("The stock is positive."), "{}", zero.errors());
+    assert_eq!(unlisted.status.code(), Some(4), "{}", unlisted.errors());
+    let key_file = report["applications"][0]["key_file"].as_str().expect("a path");
+    quorate_client::group::Signer::load(key_file).expect("a key");
+    let saved = std::fs::read(tmp.path().join("data/network.json")).expect("the file");
+    assert_eq!(serde_json::from_slice::<Value>(&saved).expect("JSON")["firms"], report["firms"]);
+}
+
+#[test]
+fn no_node_starts_for_a_file_that_fails_or_has_too_many_firms() {
+    let tmp = tempfile::tempdir().expect("a directory");
+    let firms = Vec::from_iter((0..17).map(|number| format!("Firm {number}")));
+    let many = format!("members = {firms:?}\n[map.a]");
+    let failing = "[map.a]\nrule = 'new > 0'\n[[example]]\nname = 'e'\nput.a.k = '0'";
+    for (rules, said) in [(many.as_str(), "at most 16"), (failing, "must pass")] {
+        std::fs::write(tmp.path().join("rules.toml"), rules).expect("a file");
+        let mut command =
+            dev(tmp.path(), &words("--consortium --rules rules.toml --keep data --exit"));
+        let output = command.current_dir(tmp.path()).output().expect("quorate starts");
+        assert!(!output.status.success() && output.errors().contains(said), "{}", output.errors());
+        assert!(!tmp.path().join("data").exists());
+    }
+}
+
 /// Processes whose command line names a directory.
 fn processes_in(dir: &Path) -> Vec<u32> {
     let dir = dir.to_str().expect("a path");

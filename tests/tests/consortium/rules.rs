@@ -41,20 +41,27 @@ async fn no_firm_breaks_the_order_book_of_the_page() {
     let printed = run_page(&firms, "docs/start/rules.md");
     let shown = "      -   : changesOnly([\"state\"])\n      +   : changesOnly([\"state\", \"tracking\"])\n";
     assert!(printed.starts_with("false\n") && printed.contains(shown), "{printed}");
+    assert!(printed.contains("\n    check count: The stock is a whole number"), "{printed}");
     assert_eq!(crate::documents::jargon_in(&printed), None, "{printed}");
     firms.level(&[]).await;
     for (key, value) in [
         ("stock bolts", "70"),
-        ("orders 2001", r#"{"state": "paid", "amount": 250.10}"#),
+        ("orders 2001", r#"{"state": "paid", "amount": 250.10, "currency": "EUR"}"#),
         ("payments 2001", "250.10"),
-        ("orders 2002", r#"{"state": "shipped", "amount": 80, "tracking": "X7"}"#),
+        (
+            "orders 2002",
+            r#"{"state": "shipped", "amount": 80, "tracking": "X7", "currency": "EUR"}"#,
+        ),
         ("audit 0001", "order 2001 is paid"),
     ] {
         assert_eq!(firms.read("p2", &format!("kv get {key}")).trim_end(), value);
     }
 
     // The founder's own node does not refuse this one, so the block does, and a receipt proves that.
-    let sent = firms.at("p1", r#"kv put orders 2001 '{"state": "paid", "amount": 1}' --early"#);
+    let sent = firms.at(
+        "p1",
+        r#"kv put orders 2001 '{"state": "paid", "amount": 1, "currency": "EUR"}' --early"#,
+    );
     let id = field(&sent, "transaction_id");
     let status = firms.read("p1", &format!("tx status {id} --wait"));
     let waited = firms.refused("p1", &format!("trx get trade {id} --wait"));
@@ -71,6 +78,34 @@ async fn no_firm_breaks_the_order_book_of_the_page() {
         json!({ "map": "orders", "key": "2001", "rule": rule, "cause": "false" })
     );
     assert_eq!(firms.at("p1", &format!("trx get trade {id}"))["refused"], receipt["refused"]);
+}
+
+#[test]
+fn the_file_of_the_manual_is_tested_without_a_node() {
+    let page =
+        std::fs::read_to_string(root().join("docs/reference/rules-file.md")).expect("the page");
+    let file =
+        String::from_iter(page.split("```").filter_map(|block| block.strip_prefix("toml\n")));
+    let dir = tempfile::tempdir().expect("a directory");
+    let untested = format!("{file}[map.other]\nrule = 'new > 0'");
+    for (text, flags, code) in [
+        (&file, "--strict", 0),
+        (&untested, "", 0),
+        (&untested, "--strict", 1),
+        (&file.replace("<= 1000", "<= 9000"), "", 1),
+        (&file.replace("<= 1000", "<="), "", 2),
+        (&file, "--group trade", 2),
+        (&file, "--delete", 2),
+        (&file, "key", 2),
+    ] {
+        std::fs::write(dir.path().join("rules.toml"), text).expect("a file");
+        let mut command = Command::new(binary());
+        // Any request would fail, because no server can have port 0.
+        command.env_clear().env("QUORATE_API", "http://127.0.0.1:0").env("QUORATE_GROUP", "trade");
+        command.args(["kv", "rules", "test", "rules.toml"]).args(flags.split_whitespace());
+        let output = command.current_dir(dir.path()).output().expect("quorate starts");
+        assert_eq!(output.status.code(), Some(code), "{flags}: {}", output.errors());
+    }
 }
 
 #[tokio::test]
@@ -105,6 +140,10 @@ async fn partners_see_what_a_file_of_rules_changes_before_they_vote() {
     }
     let warned = firms.at("p1", &apply("[map.a]\nrule = 'sender.name != \"alice\"'", "--check"));
     assert!(warned["warnings"][0].to_string().contains("Alice GmbH"), "{warned}");
+    let of_others = "[map.ordres]\nrule = 'new > 0'\n[[example]]\nname = 'e'\nsender = 'Erin'\nput.orders.a = '1'";
+    assert!(firms.refused("p1", &apply(of_others, "--check")).contains("no member has the name"));
+    let warned = firms.read("p1", &apply(&format!("members = ['Erin']\n{of_others}"), "--check"));
+    assert!(warned.contains("no example reaches") && warned.contains("has no member"), "{warned}");
     assert_eq!(firms.at("p1", "proposal list trade")["proposals"], json!([]));
 
     firms.agree(&apply(&file(10), ""));

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 
 use super::{GroupFlag, OwnerFlags};
 
@@ -71,13 +71,16 @@ pub struct EvalArgs {
 
 /// `quorate kv rules test`.
 #[derive(Args, Clone, Debug)]
+#[command(group(ArgGroup::new("change").args(["value", "delete", "add"]).requires("key")))]
 pub struct RuleTestArgs {
-    /// Map. That of a parallel chain is `TITLE/MAP`.
+    /// A file of rules, or with KEY a map. That of a parallel chain is `TITLE/MAP`.
+    #[arg(value_name = "FILE|MAP")]
     pub map: String,
-    /// Key.
-    pub key: String,
+    /// The key of a single write.
+    #[arg(requires = "change")]
+    pub key: Option<String>,
     /// The new value.
-    #[arg(required_unless_present_any = ["delete", "add"], allow_negative_numbers = true)]
+    #[arg(allow_negative_numbers = true)]
     pub value: Option<String>,
     /// Try to delete the key.
     #[arg(long, conflicts_with = "value")]
@@ -86,14 +89,17 @@ pub struct RuleTestArgs {
     #[arg(long, value_name = "NUMBER", allow_negative_numbers = true, conflicts_with_all = ["value", "delete"])]
     pub add: Option<i64>,
     /// A draft for the map. It takes the place of the rule with the same prefix.
-    #[arg(long, value_name = "EXPRESSION")]
+    #[arg(long, value_name = "EXPRESSION", requires = "key")]
     pub rule: Option<String>,
     /// The prefix of the draft.
     #[arg(long, value_name = "TEXT", requires = "rule")]
     pub prefix: Option<String>,
     /// Name or key of the member that would write; in a cft group `local` or `token:NAME`. Default: this node's, or the caller.
-    #[arg(long, value_name = "MEMBER")]
+    #[arg(long, value_name = "MEMBER", requires = "key")]
     pub sender: Option<String>,
+    /// Exit with 1 if the file gets a warning, such as for a rule that no example reaches.
+    #[arg(long, conflicts_with_all = ["key", "delete", "add", "rule", "prefix", "sender"])]
+    pub strict: bool,
     /// The group.
     #[command(flatten)]
     pub target: GroupFlag,
@@ -160,7 +166,7 @@ pub enum RulesCommand {
     },
     /// Print the value of an expression. It needs no node.
     Eval(EvalArgs),
-    /// Try a write against the rules, or a draft, in the node's state. Nothing is written.
+    /// Run the examples of a file without a node, or try one write in a node's state. Nothing is written.
     Test(RuleTestArgs),
     /// List the stored entries that no write could make under a draft, and those on which it fails.
     Check {

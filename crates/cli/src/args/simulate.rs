@@ -12,6 +12,9 @@ pub struct DevArgs {
     /// Play four firms that share purchase orders, instead of the tour of a protocol.
     #[arg(long, conflicts_with_all = ["protocol", "nodes", "no_consortium", "interval"])]
     pub consortium: bool,
+    /// Start the firms and applications of this file of rules instead, with its rules agreed and no data.
+    #[arg(long, value_name = "FILE", requires = "consortium", conflicts_with_all = ["protocol", "nodes", "no_consortium", "interval"])]
+    pub rules: Option<PathBuf>,
     /// The ordering protocol. `para` is a poa group with a parallel chain of four members, one of
     /// which is faulty.
     #[arg(long, default_value = "poa", value_parser = ["poa", "bft", "cft", "para"])]

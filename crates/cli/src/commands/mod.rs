@@ -64,7 +64,7 @@ mod writers;
 use quorate_client::Api;
 use quorate_node::NodeKind;
 
-// For the fuzzer.
+// For `quorate dev`, the benchmarks and the fuzzer.
 #[doc(hidden)]
 pub use self::{bulk::rows::read as read_rows, rules::file::RulesFile};
 use crate::args::{Cli, Command, LedgerCommand, Verify};

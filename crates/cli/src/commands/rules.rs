@@ -1,12 +1,22 @@
 //! `quorate kv rules`: shows, tries and changes the rules for the values of maps.
 
 mod apply;
+mod bench;
 mod examples;
 pub(super) mod file;
+mod parties;
+mod reach;
+mod set;
+mod testing;
+#[cfg(test)]
+mod tests;
+mod written;
 
 use std::borrow::Cow;
+use std::path::Path;
 
 use quorate_cel::{Budget, Edition, Error, Fault, Rule, Scope, Sender, Store, Transaction, Write};
+use quorate_client::answers::consortium::Difference;
 use quorate_client::answers::rules::{RefusedEntry, RuleCheck, ValueRule};
 use quorate_client::calls::rules::TestedWrite;
 use quorate_client::{Api, ApiError};
@@ -89,9 +99,10 @@ async fn note_chains(api: &Api, CoveredArgs { map, prefix, target }: CoveredArgs
 
 /// Each line of the expression is indented, so that it cannot pass for another rule.
 fn shown(ValueRule { map, prefix, expression }: ValueRule) -> String {
-    let lines =
-        expression.lines().map(|line| format!("\n    {}", inline(&line.replace('\t', " "))));
-    format!("{}:{}", Coverage { map, prefix }, String::from_iter(lines))
+    let keys = Coverage { map, prefix };
+    let lines = Difference::rule_lines(&keys, &expression);
+    let lines = lines.iter().map(|line| format!("\n    {}", inline(line)));
+    format!("{keys}:{}", String::from_iter(lines))
 }
 
 /// An error with the line of the expression that has it, and a mark below the part.
@@ -180,13 +191,22 @@ fn eval(EvalArgs { expression, old, new, key, sender }: &EvalArgs) -> Result<Rep
 }
 
 async fn test(api: &Api, args: RuleTestArgs) -> Result<Report> {
-    let RuleTestArgs { map, key, value, add, rule, prefix, sender, target, .. } = args;
+    let RuleTestArgs { map, key, value, add, rule, prefix, sender, strict, target, .. } = args;
+    let Some(key) = key else {
+        if target.group.is_some() {
+            return Err(CliError::usage("the test of a file uses no group")
+                .hint("`quorate kv rules apply FILE --check` runs the examples for a group"));
+        }
+        return testing::run(Path::new(&map), strict);
+    };
     rule.as_deref().map(checked).transpose()?;
     let add = add.map(|amount| amount.to_string());
     let write = TestedWrite { map, key, value, add, sender, expression: rule, prefix };
     let answer = api.test_rules(&group_of(api, &target).await?, &write).await?;
     match &answer.message {
-        Some(message) => Err(CliError::failed(inline(message)).with(&answer)),
+        Some(message) => {
+            Err(CliError::failed(inline(message)).by_check(answer.check.as_ref()).with(&answer))
+        }
         None => Ok(Report::of(&answer, "the rules accept this write")),
     }
 }

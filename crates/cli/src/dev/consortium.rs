@@ -39,24 +39,29 @@ pub async fn run(cluster: &Cluster, steps: &mut Steps) -> Result<String> {
 
 /// Runs the steps that make a partner of each node.
 pub async fn form(nodes: &[Api], steps: &mut Steps) -> Result<Consortium> {
-    let mut firms = steps.run("found-consortium", found(&nodes[0])).await?;
-    steps.run("invite-partners", firms.invite(&nodes[1..])).await?;
+    form_named(nodes, &FIRMS, steps).await
+}
+
+/// As [`form`], with a name for each node's firm.
+pub async fn form_named(nodes: &[Api], names: &[&str], steps: &mut Steps) -> Result<Consortium> {
+    let mut firms = steps.run("found-consortium", found(&nodes[0], names[0])).await?;
+    steps.run("invite-partners", firms.invite(nodes, names)).await?;
     Ok(firms)
 }
 
-async fn found(founder: &Api) -> Result<(Consortium, String)> {
-    let firms = Consortium::found(founder, GROUP, FIRMS[0]).await?;
-    let what = format!("{} founds the closed group {GROUP}, {}", FIRMS[0], firms.id);
+async fn found(founder: &Api, name: &str) -> Result<(Consortium, String)> {
+    let firms = Consortium::found(founder, GROUP, name).await?;
+    let what = format!("{name} founds the closed group {GROUP}, {}", firms.id);
     Ok((firms, what))
 }
 
 impl Consortium {
-    async fn invite(&mut self, nodes: &[Api]) -> Result<((), String)> {
-        for (node, name) in nodes.iter().zip(&FIRMS[1..]) {
+    async fn invite(&mut self, nodes: &[Api], names: &[&str]) -> Result<((), String)> {
+        for (node, name) in nodes.iter().zip(names).skip(1) {
             self.admit(node, name, true).await?;
         }
         let owners = self.partners[self.partners.len() - 1].owners(&self.id).await?;
-        let (names, needed) = (FIRMS[..self.partners.len()].join(", "), owners.threshold);
+        let (names, needed) = (names[..self.partners.len()].join(", "), owners.threshold);
         Ok(((), format!("{names} order and own it; {needed} must approve an act")))
     }
 

@@ -5,13 +5,14 @@
 //! restarted. The command then compares the blocks of all nodes, and verifies a block and the proof
 //! of the change offline. [`scenario`] has these steps. Then the first nodes found a [`consortium`].
 //! [`cft`] has the steps of `--protocol cft`, and [`parallel`] those of `--protocol para`.
-//! [`purchasing`] is the scene of `--consortium`.
+//! [`purchasing`] is the scene of `--consortium`, and [`rules`] starts the firms of a file instead.
 
 mod cft;
 mod consortium;
 mod keys;
 mod parallel;
 mod purchasing;
+mod rules;
 mod scenario;
 mod steps;
 
@@ -29,6 +30,16 @@ pub use steps::{StepReport, Steps};
 
 /// Runs the command.
 pub async fn run(args: &DevArgs, format: Format) -> Result<Option<Report>> {
+    if let Some(path) = &args.rules {
+        let plan = rules::Plan::read(path)?;
+        let run = async |_: &DevArgs,
+                         cluster: &mut Cluster,
+                         steps: &mut Steps,
+                         network: &mut rules::Network| {
+            plan.run(cluster, steps, network).await
+        };
+        return play(args, format, &[], run, rules::Network::next_commands).await;
+    }
     match args.protocol.as_str() {
         _ if args.consortium => {
             play(args, format, &[], purchasing::run, purchasing::Scene::next_commands).await
@@ -60,13 +71,20 @@ async fn play<O: Default + Serialize>(
     cluster.set_log(&args.log);
     cluster.set_settings(settings);
     let mut outcome = O::default();
+    // One listener serves the whole run, so that it misses no signal between the last step and the wait.
+    let mut stop = std::pin::pin!(signals::stop());
     let result = tokio::select! {
         result = run(args, &mut cluster, &mut steps, &mut outcome) => result,
-        () = signals::stop() => Err(CliError::new(ErrorKind::Interrupted, "stopped by a signal")),
+        () = &mut stop => Err(CliError::new(ErrorKind::Interrupted, "stopped by a signal")),
     };
+    // A program that uses the network needs the report while the nodes run.
+    let reports_early = args.rules.is_some() && format == Format::Json && !args.exit;
     if result.is_ok() && !args.exit {
+        if reports_early {
+            Report::of(&Played { outcome: &outcome, steps: steps.done() }, "").print(format);
+        }
         let next = next_commands(&outcome, &cluster) + &by_name(&binary);
-        stay(&cluster, &steps, &next).await;
+        stay(&cluster, &steps, &next, stop).await;
     }
     if result.is_err() && !steps.done().is_empty() {
         show_logs(&cluster, &steps);
@@ -78,6 +96,7 @@ async fn play<O: Default + Serialize>(
     drop(cluster);
     let played = Played { outcome, steps: steps.done() };
     match result.and(stopped) {
+        Ok(()) if reports_early => Ok(None),
         Ok(()) => {
             let seconds = steps.elapsed().as_secs_f32();
             let human = format!("every step held; everything ended after {seconds:.1} s");
@@ -88,12 +107,17 @@ async fn play<O: Default + Serialize>(
 }
 
 /// Keeps the network up until a signal arrives.
-async fn stay(cluster: &Cluster, steps: &Steps, next_commands: &str) {
+async fn stay(
+    cluster: &Cluster,
+    steps: &Steps,
+    next_commands: &str,
+    stop: impl Future<Output = ()>,
+) {
     steps.say(&nodes_table(cluster));
     steps.say(&dashboard(cluster));
     steps.say(next_commands);
     steps.say("\nThe network is up. Ctrl-C ends it and removes everything.");
-    signals::stop().await;
+    stop.await;
     steps.say("\nending");
 }
 

@@ -179,7 +179,7 @@ pub const fn flag_of(command: &mut Command) -> Option<&mut GroupFlag> {
             | RulesCommand::Set { keys: CoveredArgs { target, .. }, .. }
             | RulesCommand::Remove { keys: CoveredArgs { target, .. }, .. }
             | RulesCommand::Check { keys: CoveredArgs { target, .. }, .. }
-            | RulesCommand::Test(RuleTestArgs { target, .. }),
+            | RulesCommand::Test(RuleTestArgs { key: Some(_), target, .. }),
         ))
         | Command::Kv(KvCommand::Index(
             IndexCommand::Add(IndexArgs { target, .. })

@@ -9,18 +9,20 @@ use quorate_client::Api;
 use quorate_client::answers::consortium::Difference;
 use quorate_client::answers::rules::{IndexChange, RuleChange, ValueRule, WritersEdit};
 use quorate_client::calls::kv::KvApi;
-use quorate_ledger::governance::{Coverage, privacy, quoted};
+use quorate_ledger::governance::{Coverage, ListedWriter, privacy, quoted};
 use quorate_ledger::state::index::Indexed;
 use quorate_node::review::{Party, Reviewer, warning_of_index};
 use serde::Serialize;
 
-use super::examples::Bench;
-use super::file::{Keys, RuleSet, RulesFile, Writers, coverage, plain};
+use super::file::RulesFile;
+use super::parties;
+use super::set::{Keys, RuleSet, Writers, coverage, plain};
+use super::testing::Tested;
 use crate::args::ApplyArgs;
 use crate::commands::proposal::{difference, made, options, warn};
 use crate::error::{CliError, Result};
 use crate::input;
-use crate::output::{Report, count, inline, print_for_people};
+use crate::output::{Report, inline, print_for_people};
 
 /// So many entries that a rule is at odds with the text names. `kv rules check` lists all.
 const SHOWN_ENTRIES: usize = 10;
@@ -81,6 +83,52 @@ impl Present {
             present.filter_map(|it| Some(Party { key: it.key, name: it.name?, role: it.role? }));
         Ok(Reviewer { edition: self.edition, parties: Some(parties.collect()) })
     }
+
+    /// Refuses a list of writers that the group cannot have.
+    fn check_list(&self, reviewer: &Reviewer, list: &Writers) -> Result<(), String> {
+        if self.is_cft {
+            return Err(
+                "a cft group has no lists of writers: let a rule compare `sender`".to_owned()
+            );
+        }
+        for entry in list.entries() {
+            let (name, with_applications) = ListedWriter::split(entry);
+            if parties::key(reviewer, name).is_none() {
+                return Err(format!("no member has the name {}", quoted(name)));
+            }
+            if with_applications && !self.edition.is_strict() {
+                return Err(format!(
+                    "{} needs revision 2: `quorate group upgrade` raises the revision",
+                    quoted(entry)
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs the examples under the rules `next`. If they are written for other firms, they run as without a node.
+    fn test(&self, file: &RulesFile, next: &RuleSet, reviewer: &Reviewer) -> Result<Tested> {
+        let mut members = file.members.iter().flatten();
+        let Some(stranger) = members.find(|name| parties::find(reviewer, name.get_ref()).is_none())
+        else {
+            return file.run_examples(next, reviewer, self.private);
+        };
+        let at = stranger.span().start;
+        if self.is_cft {
+            return Err(file.mistake(
+                at,
+                "a cft group has no members: its senders are \"local\" and \"token:NAME\"",
+            ));
+        }
+        let own = Reviewer { edition: self.edition, parties: file.parties()? };
+        let mut tested = file.run_examples(&file.wanted, &own, self.private)?;
+        let warning = format!(
+            "the group has no member {}, so the examples ran with the members and the rules of the file alone",
+            quoted(stranger.get_ref())
+        );
+        tested.warnings.push(file.finding(at, &warning));
+        Ok(tested)
+    }
 }
 
 pub async fn export(api: &Api, group: &str, path: Option<&Path>) -> Result<Report> {
@@ -134,17 +182,11 @@ fn changed<'a, T: PartialEq>(
 }
 
 impl Findings {
-    fn review(&mut self, file: &RulesFile, reviewer: &Reviewer) -> Result<()> {
-        for keys in file.wanted.rules.keys() {
-            let Some(rule) = file.expression(keys) else { continue };
-            let warnings = reviewer.review(&coverage(keys), rule);
-            let warnings =
-                warnings.map_err(|it| file.mistake(file.place(keys, it.span), &it.to_string()))?;
-            self.warnings.extend(
-                warnings.iter().map(|it| file.finding(file.place(keys, it.span), &it.text)),
-            );
+    fn review_lists(&mut self, file: &RulesFile, reviewer: &Reviewer) {
+        for (keys, list) in &file.wanted.writers {
+            let warnings = parties::lockouts(reviewer, list);
+            self.warnings.extend(warnings.iter().map(|it| file.finding(file.lists[keys], it)));
         }
-        Ok(())
     }
 
     fn review_indexes(&mut self, set: &RuleSet, edition: Edition) {
@@ -218,7 +260,8 @@ pub async fn apply(api: &Api, group: &str, args: &ApplyArgs) -> Result<Report> {
     let (file, mut found) = (RulesFile::read(&args.file)?, Findings::default());
     let present = Present::of(api, group).await?;
     let reviewer = present.reviewer(api, group).await?;
-    found.review(&file, &reviewer)?;
+    found.warnings = file.review(&reviewer)?;
+    found.review_lists(&file, &reviewer);
     let (now, mut next) = (&present.set, present.set.clone());
     next.rules.retain(|(map, _), _| !file.maps.contains(map));
     next.writers.retain(|(map, _), _| !file.maps.contains(map));
@@ -228,8 +271,6 @@ pub async fn apply(api: &Api, group: &str, args: &ApplyArgs) -> Result<Report> {
     next.writers.extend(file.wanted.writers.clone());
     found.review_indexes(&next, present.edition);
 
-    let mut bench =
-        Bench::new(&next, &reviewer, present.private).map_err(|why| file.mistake(0, &why))?;
     let (mut rules, mut lists) = (Vec::new(), Vec::new());
     for (keys @ (map, prefix), was, rule) in changed(&now.rules, &next.rules) {
         found.differences.push(Difference::of_rule(
@@ -249,16 +290,10 @@ pub async fn apply(api: &Api, group: &str, args: &ApplyArgs) -> Result<Report> {
         } else {
             None
         };
-        if present.is_cft {
-            return Err(file.mistake(
-                file.lists[keys],
-                "a cft group has no lists of writers: let a rule compare `sender`",
-            ));
-        }
-        if let Some(name) = names.iter().flatten().find(|name| bench.key(name).is_none()) {
-            return Err(
-                file.mistake(file.lists[keys], &format!("no member has the name {}", quoted(name)))
-            );
+        if let Some(list) = list {
+            present
+                .check_list(&reviewer, list)
+                .map_err(|why| file.mistake(file.lists[keys], &why))?;
         }
         found.differences.push(Difference::of_writers(
             &coverage(keys),
@@ -293,27 +328,22 @@ pub async fn apply(api: &Api, group: &str, args: &ApplyArgs) -> Result<Report> {
     }
     found.differences.iter_mut().enumerate().for_each(|(act, it)| it.act = act);
 
-    (found.examples, found.failed_examples) = (file.examples.len(), bench.run(&file)?);
-    if !found.failed_examples.is_empty() {
+    let tested = present.test(&file, &next, &reviewer)?;
+    found.examples = tested.examples;
+    found.failed_examples.clone_from(&tested.failed_examples);
+    found.warnings.extend_from_slice(&tested.warnings);
+    let passed = tested.verdict().map_err(|error| {
         warn(&found.warnings);
-        let (failed, all) = (found.failed_examples.len(), count(found.examples as u64, "example"));
-        return Err(CliError::failed(format!(
-            "{failed} of {all} failed:\n  {}",
-            found.failed_examples.join("\n  ")
-        ))
-        .with(&found));
-    }
+        error.with(&found)
+    })?;
     for change in &rules {
         found.check_entries(api, (group, present.private), change).await?;
     }
-    let passed = format!("{} passed", count(found.examples as u64, "example"));
     let changes = String::from_iter(found.differences.iter().map(difference));
     let is_stopped = !found.refused.is_empty() && !args.force;
     let proposes = !is_stopped && !args.check && !found.differences.is_empty();
-    // The node repeats the warnings with a proposal.
-    if !proposes {
-        warn(&found.warnings);
-    }
+    // The node repeats the other warnings with a proposal, but it knows no examples.
+    warn(if proposes { &tested.warnings } else { &found.warnings });
     if is_stopped {
         print_for_people(&format!("{passed}; the file would change this:{changes}"));
         return Err(CliError::failed(found.entries())

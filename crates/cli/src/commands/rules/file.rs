@@ -4,53 +4,27 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use quorate_cel::Span;
-use quorate_ledger::governance::privacy::{self, RuleParts};
-use quorate_ledger::governance::{Coverage, quoted, visible};
+use quorate_ledger::governance::{privacy, visible};
 use quorate_ledger::state::index::{Field, Indexed};
 use quorate_replica::executor::values;
 use serde::Deserialize;
 use toml::{Spanned, Value};
 
 use super::examples::Example;
-use crate::args::{APPEND_ONLY, WRITE_ONCE};
+use super::set::{EVERYONE, Keys, RuleSet, Writers, coverage};
+use super::written::{CheckTable, WrittenRule};
 use crate::error::{CliError, Result};
 use crate::input;
 
-/// The words that stand for an expression.
-const PRESETS: [(&str, &str); 2] = [("append-only", APPEND_ONLY), ("write-once", WRITE_ONCE)];
-const EVERYONE: &str = "everyone";
-
-/// A map and a prefix.
-pub type Keys = (String, String);
-
-pub fn coverage((map, prefix): &Keys) -> Coverage {
-    Coverage { map: map.clone(), prefix: prefix.clone() }
-}
-
-/// Who may write some keys.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Writers {
-    Everyone,
-    /// Names, or the keys of those who have none.
-    Only(BTreeSet<String>),
-}
-
-/// The rules, the lists of writers and the indexes of a group, or of a file.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct RuleSet {
-    pub rules: BTreeMap<Keys, String>,
-    pub writers: BTreeMap<Keys, Writers>,
-    pub indexes: BTreeSet<Indexed>,
-}
-
-/// An expression without what an editor may add to it.
-pub fn plain(expression: &str) -> String {
-    expression.replace("\r\n", "\n").trim_start_matches('\n').trim_end().to_owned()
-}
+/// Most bytes of a file. The parser of TOML keeps about 50 bytes for each token.
+const MAX_BYTES: usize = 1 << 20;
+/// Most characters of a file that can open a table. The parser allocates about a kilobyte for each table.
+const MAX_TABLE_MARKS: usize = 50_000;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Toml {
+    members: Option<Vec<Spanned<String>>>,
     #[serde(default)]
     map: BTreeMap<Spanned<String>, Table>,
     #[serde(default)]
@@ -62,6 +36,8 @@ struct Toml {
 struct Table {
     detached: Option<Spanned<bool>>,
     rule: Option<Spanned<String>>,
+    #[serde(default)]
+    check: BTreeMap<Spanned<String>, CheckTable>,
     writers: Option<Spanned<Value>>,
     #[serde(default)]
     indexes: Vec<Spanned<String>>,
@@ -71,16 +47,34 @@ struct Table {
     prefix: BTreeMap<Spanned<String>, Table>,
 }
 
+/// What to do about a line that the parser refuses, if its author can hardly see the cause.
+fn advice(line: &str) -> Option<&'static str> {
+    let line = line.trim_start_matches([' ', '\t']);
+    if line.starts_with("```") {
+        Some("remove the code fences of Markdown")
+    } else if line.contains(['\u{a0}', '\u{202f}', '\u{200b}', '\u{feff}']) {
+        Some("the line has a no-break or zero-width space: type a plain one")
+    } else if line.contains(['\u{2018}', '\u{2019}', '\u{201c}', '\u{201d}', '\u{201e}']) {
+        Some("the line has typographic quotes: a string stands between straight ones")
+    } else if line.starts_with("members") {
+        Some("`members` is a list of names that stands before the first table")
+    } else {
+        None
+    }
+}
+
 #[derive(Default)]
 pub struct RulesFile {
     name: String,
-    text: String,
+    pub text: String,
+    /// The firms and applications of the examples, if the file lists them.
+    pub(super) members: Option<Vec<Spanned<String>>>,
     /// The maps that it names. It decides on all their rules, writers and indexes, and on no others.
     pub maps: BTreeSet<String>,
     pub wanted: RuleSet,
     pub examples: Vec<Example>,
-    /// The bytes of the text with the string of each rule.
-    strings: BTreeMap<Keys, std::ops::Range<usize>>,
+    /// The rules of `wanted`, with their places in the text.
+    pub(super) written: BTreeMap<Keys, WrittenRule>,
     /// The byte at which each list of writers begins.
     pub lists: BTreeMap<Keys, usize>,
 }
@@ -91,10 +85,9 @@ impl RulesFile {
     }
 
     pub fn parse(name: String, text: &str) -> Result<Self> {
-        let mut file = Self { name, text: text.replace("\r\n", "\n"), ..Self::default() };
-        let Toml { map: maps, example } = toml::from_str(&file.text).map_err(|error| {
-            file.mistake(error.span().map_or(0, |it| it.start), error.message())
-        })?;
+        let text = text.replace("\r\n", "\n").replace('\r', "\n");
+        let mut file = Self { name, text, ..Self::default() };
+        let Toml { members, map: maps, example } = file.tables()?;
         for (map, mut table) in maps {
             for (prefix, table) in std::mem::take(&mut table.prefix) {
                 let at = prefix.span().start;
@@ -111,11 +104,33 @@ impl RulesFile {
         if file.maps.is_empty() {
             return Err(file.mistake(0, "the file names no map"));
         }
-        Ok(Self { examples: example, ..file })
+        Ok(Self { members, examples: example, ..file })
+    }
+
+    fn tables(&self) -> Result<Toml> {
+        if self.text.len() > MAX_BYTES
+            || self.text.matches(['.', '[', '{']).count() > MAX_TABLE_MARKS
+        {
+            let message = format!(
+                "{} is too large: a file of rules has at most {} MiB, and {MAX_TABLE_MARKS} dots and opening brackets",
+                self.name,
+                MAX_BYTES >> 20
+            );
+            return Err(CliError::usage(message)
+                .hint("divide the maps or the examples among several files"));
+        }
+        toml::from_str(&self.text).map_err(|error| {
+            let at = error.span().map_or(0, |span| span.start);
+            let (line, _) = Span { start: at, end: at }.line_and_column(&self.text);
+            match self.text.lines().nth(line - 1).and_then(advice) {
+                Some(advice) => self.mistake(at, &format!("{}; {advice}", error.message())),
+                None => self.mistake(at, error.message()),
+            }
+        })
     }
 
     fn add(&mut self, keys: Keys, table: Table, at: usize) -> Result<()> {
-        let Table { detached, rule, writers, indexes, prefix_index, .. } = table;
+        let Table { detached, rule, check, writers, indexes, prefix_index, .. } = table;
         let named = indexes.iter().map(|name| (name.get_ref().parse::<Field>(), name.span().start));
         for (field, at) in named.chain(prefix_index.then_some((Ok(Field::PREFIX), at))) {
             let indexed = Indexed {
@@ -130,14 +145,25 @@ impl RulesFile {
             }
             self.wanted.indexes.insert(indexed);
         }
-        if let Some(rule) = rule {
-            values::check(&coverage(&keys), false).map_err(|why| self.mistake(at, &why))?;
-            let preset = PRESETS.iter().find(|(word, _)| word == rule.get_ref());
-            self.wanted.rules.insert(keys.clone(), plain(preset.map_or(rule.get_ref(), |it| it.1)));
-            self.strings.insert(keys.clone(), rule.span());
+        if let Some(detached) = &detached
+            && !privacy::can_be_detached(&coverage(&keys))
+        {
+            let why = "`detached` is for one whole map of the group: not for a prefix, `*`, `erase:MAP` or a chain's map";
+            return Err(self.mistake(detached.span().start, why));
         }
-        if let Some(detached) = detached {
-            self.set_detached(&keys, &detached)?;
+        let is_detached = detached.is_some_and(Spanned::into_inner);
+        if is_detached || rule.is_some() || !check.is_empty() {
+            values::check(&coverage(&keys), false).map_err(|why| self.mistake(at, &why))?;
+            let written = WrittenRule::new(&self.text, at, rule.as_ref(), check)
+                .map_err(|(at, why)| self.mistake(at, &why))?;
+            let expression = written.expression.as_str();
+            let stored = if is_detached {
+                privacy::guarded(Some(expression))
+            } else {
+                expression.to_owned()
+            };
+            self.wanted.rules.insert(keys.clone(), stored);
+            self.written.insert(keys.clone(), written);
         }
         let Some(writers) = writers else { return Ok(()) };
         let list = match writers.get_ref() {
@@ -158,26 +184,6 @@ impl RulesFile {
         Ok(())
     }
 
-    /// Puts the guard before the rule of a map with `detached = true`.
-    fn set_detached(&mut self, keys: &Keys, detached: &Spanned<bool>) -> Result<()> {
-        let at = detached.span().start;
-        if !privacy::can_be_detached(&coverage(keys)) {
-            let why = "`detached` is for one whole map of the group: not for a prefix, `*`, `erase:MAP` or a chain's map";
-            return Err(self.mistake(at, why));
-        }
-        if *detached.get_ref() {
-            values::check(&coverage(keys), false).map_err(|why| self.mistake(at, &why))?;
-            let rule = privacy::guarded(self.wanted.rules.get(keys).map(String::as_str));
-            self.wanted.rules.insert(keys.clone(), rule);
-        }
-        Ok(())
-    }
-
-    /// The expression that the file has for some keys, without the guard of a detached map.
-    pub fn expression(&self, keys: &Keys) -> Option<&str> {
-        RuleParts::of(&coverage(keys), self.wanted.rules.get(keys)?).further
-    }
-
     /// A finding about the part of the text that begins at this byte.
     pub fn finding(&self, at: usize, what: &str) -> String {
         let (line, column) = Span { start: at, end: at }.line_and_column(&self.text);
@@ -188,89 +194,13 @@ impl RulesFile {
         CliError::usage(self.finding(at, what))
             .hint("docs/reference/rules-file.md describes the file")
     }
-
-    /// The byte of the text for a part of [`Self::expression`]. With escapes in its string, that is where the string begins.
-    pub fn place(&self, keys: &Keys, part: Span) -> usize {
-        let string = &self.strings[keys];
-        let rule = self.expression(keys).unwrap_or_default();
-        let within = self.text.get(string.clone()).and_then(|text| text.find(rule));
-        string.start + within.map_or(0, |start| start + part.start)
-    }
-}
-
-/// A string of TOML. One of several lines keeps them.
-fn string(text: &str) -> String {
-    let is_plain = !text.contains("'''")
-        && !text.contains(|it: char| it.is_control() && it != '\n' && it != '\t');
-    if is_plain && text.contains('\n') {
-        format!("'''\n{text}\n'''")
-    } else {
-        Value::from(text).to_string()
-    }
-}
-
-fn key(text: &str) -> String {
-    let is_bare = !text.is_empty()
-        && text.bytes().all(|it| it.is_ascii_alphanumeric() || b"_-".contains(&it));
-    // Each string of JSON is one of TOML, if DEL is escaped.
-    if is_bare {
-        text.to_owned()
-    } else {
-        serde_json::Value::from(text).to_string().replace('\x7f', "\\u007f")
-    }
-}
-
-impl RuleSet {
-    /// The text of a file.
-    pub fn to_toml(&self) -> String {
-        let indexed = Vec::from_iter(self.indexes.iter().map(|it| (it.map.clone(), String::new())));
-        let tables =
-            BTreeSet::from_iter(self.rules.keys().chain(self.writers.keys()).chain(&indexed));
-        let table = |keys @ (map, prefix): &Keys| {
-            let below =
-                if prefix.is_empty() { String::new() } else { format!(".prefix.{}", key(prefix)) };
-            let mut text = format!("[map.{}{below}]\n", key(map));
-            let parts = self.rules.get(keys).map(|rule| RuleParts::of(&coverage(keys), rule));
-            if parts.is_some_and(|parts| parts.is_detached) {
-                text += "detached = true\n";
-            }
-            if let Some(rule) = parts.and_then(|parts| parts.further) {
-                let preset = PRESETS.iter().find(|(_, expression)| *expression == rule);
-                text += &format!("rule = {}\n", string(preset.map_or(rule, |it| it.0)));
-            }
-            text.extend(self.writers.get(keys).map(|writers| match writers {
-                Writers::Everyone => format!("writers = \"{EVERYONE}\"\n"),
-                Writers::Only(names) => {
-                    format!("writers = {}\n", Value::from(Vec::from_iter(names.iter().cloned())))
-                }
-            }));
-            let fields = self
-                .indexes
-                .iter()
-                .filter(|it| it.map == *map && prefix.is_empty())
-                .map(|it| it.field.name());
-            let names = Vec::from_iter(fields.clone().flatten());
-            text.extend((!names.is_empty()).then(|| format!("indexes = {}\n", Value::from(names))));
-            text.extend(fields.filter(Option::is_none).map(|_| "prefix_index = true\n"));
-            text
-        };
-        Vec::from_iter(tables.into_iter().map(table)).join("\n")
-    }
-}
-
-impl From<&Writers> for quorate_client::answers::consortium::WriterList {
-    fn from(writers: &Writers) -> Self {
-        match writers {
-            Writers::Everyone => Self::Everyone,
-            Writers::Only(names) => Self::Only(names.iter().map(|name| quoted(name)).collect()),
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
+    use super::super::set::plain;
     use super::*;
 
     #[test]
@@ -295,7 +225,7 @@ mod tests {
         }
         let file = RulesFile::parse("f".to_owned(), "[map.a]\nrule = '''\ntrue &&\n  x\n'''")
             .expect("a file");
-        let at = file.place(&("a".to_owned(), String::new()), Span { start: 10, end: 11 });
+        let at = file.written[&("a".to_owned(), String::new())].place(Span { start: 10, end: 11 });
         assert_eq!(file.finding(at, "x"), "f, line 4, column 3: x");
     }
 
@@ -304,7 +234,7 @@ mod tests {
         let text = "[map.a]\ndetached = true\n\n[map.b]\ndetached = true\nrule = \"old == x\"\n";
         let file = RulesFile::parse("f".to_owned(), text).expect("a file");
         assert_eq!(file.wanted.to_toml(), text);
-        let at = file.place(&("b".to_owned(), String::new()), Span { start: 7, end: 8 });
+        let at = file.written[&("b".to_owned(), String::new())].place(Span { start: 7, end: 8 });
         assert_eq!(file.finding(at, "x"), "f, line 6, column 16: x");
     }
 

@@ -1,0 +1,200 @@
+//! The firms and applications that send the examples: those of a group, or stand-ins for the names in a file.
+
+use quorate_client::answers::consortium::MemberRole;
+use quorate_crypto::hash::sha256;
+use quorate_crypto::member::{MemberKey, MemberPublicKey};
+use quorate_crypto::recipient::EncryptKey;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::governance::maps::{MEMBERS, NAMES, SPELLINGS};
+use quorate_ledger::governance::{ListedWriter, Member, Name, NameError, Role, quoted};
+use quorate_ledger::service::stamp::Caller;
+use quorate_node::review::{Party, Reviewer};
+
+use super::file::RulesFile;
+use super::set::Writers;
+use crate::error::Result;
+
+/// Most firms and applications of a file. Each example searches them.
+const MAX_PARTIES: usize = 256;
+
+/// The party with this name or key.
+pub fn find<'a>(group: &'a Reviewer, name: &str) -> Option<&'a Party> {
+    group.parties.iter().flatten().find(|party| party.name == name || party.key == name)
+}
+
+/// The key of the party with this name, or the key that the text is.
+pub fn key(group: &Reviewer, name: &str) -> Option<MemberPublicKey> {
+    find(group, name).map_or(name, |party| &party.key).parse().ok()
+}
+
+fn is_key(text: &str) -> bool {
+    text.parse::<MemberPublicKey>().is_ok()
+}
+
+/// What a rule sees of a sender. `None` for a stranger among named members, because the refusal of a mistyped sender
+/// would prove nothing.
+pub fn sender<'a>(group: &'a Reviewer, name: &'a str) -> Option<quorate_cel::Sender<'a>> {
+    let has_names = group.parties.as_ref().is_some_and(|parties| !parties.is_empty());
+    Some(match find(group, name) {
+        Some(party) => quorate_cel::Sender {
+            key: &party.key,
+            name: &party.name,
+            role: party.role.name(),
+            member: party.member(),
+        },
+        None if has_names && !name.is_empty() => return None,
+        None if is_key(name) => quorate_cel::Sender { key: name, name: "", role: "", member: "" },
+        None => quorate_cel::Sender { key: "", name, role: "", member: "" },
+    })
+}
+
+/// A warning for each firm that has applications, and that a list names without any of them.
+pub fn lockouts(group: &Reviewer, list: &Writers) -> Vec<String> {
+    let entries = list.entries();
+    let is_listed =
+        |party: &Party| entries.iter().any(|entry| *entry == party.name || *entry == party.key);
+    let all = || group.parties.iter().flatten();
+    let warning =
+        |firm: &Party| {
+            let applications = Vec::from_iter(
+                all().filter(|it| it.role == MemberRole::Application && it.member() == firm.name),
+            );
+            let first = applications.first()?;
+            let whole = format!("{}/*", firm.name);
+            let is_intended =
+                entries.contains(&whole.as_str()) || applications.iter().copied().any(is_listed);
+            (!is_intended).then(|| format!(
+            "the list names {} without its applications, so {} cannot write: {} includes them",
+            quoted(&firm.name), quoted(&first.name), quoted(&whole)
+        ))
+        };
+    all().filter(|&party| is_listed(party)).filter_map(warning).collect()
+}
+
+/// The name of a party without its sponsor's, and its key in [`NAMES`].
+fn own_name(party: &Party) -> Result<(Name, String), NameError> {
+    let firm: Name = party.member().parse()?;
+    let Some(own) = party.name[party.member().len()..].strip_prefix('/') else {
+        let skeleton = firm.skeleton();
+        return Ok((firm, skeleton));
+    };
+    let own: Name = own.parse()?;
+    let skeleton = own.skeleton_under(&firm);
+    Ok((own, skeleton))
+}
+
+/// Map, key and value of the rows from which the executor learns the parties' names, roles and sponsors.
+pub fn rows(group: &Reviewer) -> Vec<(&'static str, Vec<u8>, Vec<u8>)> {
+    // The row of a firm needs such a key, and no example uses it.
+    let unused_key = EncryptKey::generate(&mut rand::rng()).public();
+    let member_of = |party: &Party| {
+        let (name, skeleton) = own_name(party).ok()?;
+        let (role, sponsor) = match party.role {
+            MemberRole::Partner => (Role::Partner, None),
+            MemberRole::Writer => (Role::Writer, None),
+            MemberRole::Reader => (Role::Reader, None),
+            MemberRole::Application => {
+                (Role::Application, Some(key(group, party.member())?.address()))
+            }
+        };
+        let encrypt_key = sponsor.is_none().then_some(unused_key);
+        let member = Member {
+            key: party.key.parse().ok()?,
+            encrypt_key,
+            role,
+            sponsor,
+            name,
+            removed: None,
+        };
+        Some((member, skeleton.into_bytes()))
+    };
+    let mut rows = Vec::new();
+    for (member, skeleton) in group.parties.iter().flatten().filter_map(member_of) {
+        let address = member.key.address();
+        if !member.name.is_plain() {
+            rows.push((SPELLINGS, skeleton.clone(), member.name.as_str().as_bytes().to_vec()));
+        }
+        rows.push((NAMES, skeleton, address.to_vec()));
+        rows.push((MEMBERS, address.to_vec(), member.to_bare_bytes()));
+    }
+    rows
+}
+
+/// Adds a stand-in for a name, after one for its sponsor. Its key is the same in every run.
+fn admit(parties: &mut Vec<Party>, name: &str) -> Result<(), String> {
+    if parties.iter().any(|party| party.name == name) {
+        return Ok(());
+    }
+    // The name of a firm can have a word like `A/S`.
+    let role =
+        if name.parse::<Name>().is_ok() { MemberRole::Partner } else { MemberRole::Application };
+    let key = MemberKey::from_bytes(sha256(name.as_bytes()).as_bytes())
+        .expect("one hash in 2^127 is no key");
+    let party = Party { key: key.public().to_string(), name: name.to_owned(), role };
+    let (_, skeleton) = own_name(&party).map_err(|error| {
+        let why = NameError::hint(name).unwrap_or_else(|| error.to_string());
+        format!("{} is no name of a firm or an application: {why}", quoted(name))
+    })?;
+    if role == MemberRole::Application {
+        admit(parties, party.member())?;
+    }
+    if let Some(twin) =
+        parties.iter().find(|other| own_name(other).is_ok_and(|(_, it)| it == skeleton))
+    {
+        return Err(format!(
+            "{} looks like {}, and no group has both",
+            quoted(name),
+            quoted(&twin.name)
+        ));
+    }
+    if parties.len() == MAX_PARTIES {
+        return Err(format!("a file names at most {MAX_PARTIES} firms and applications"));
+    }
+    parties.push(party);
+    Ok(())
+}
+
+impl RulesFile {
+    /// The names in the lists of writers and in the examples, each after its place, in the order of the file.
+    fn used_names(&self) -> Vec<(usize, &str)> {
+        let mut names = Vec::new();
+        for (keys, list) in &self.wanted.writers {
+            let listed = list.entries().into_iter().map(|entry| ListedWriter::split(entry).0);
+            names.extend(listed.map(|name| (self.lists[keys], name)));
+        }
+        for example in &self.examples {
+            names.extend(example.names().map(|name| (example.name.span().start, name)));
+        }
+        names.retain(|(_, name)| !is_key(name));
+        names.sort_by_key(|(at, _)| *at);
+        names
+    }
+
+    /// Stand-ins for the `members`, or else for the names that the file uses. `None` if these are the callers of a `cft`
+    /// group.
+    pub fn parties(&self) -> Result<Option<Vec<Party>>> {
+        let used = self.used_names();
+        let is_cft = self.lists.is_empty()
+            && !used.is_empty()
+            && used.iter().all(|(_, name)| Caller::from_text(name) != Caller::Unknown);
+        let names: Vec<_> = match &self.members {
+            Some(members) => {
+                members.iter().map(|name| (name.span().start, name.get_ref().as_str())).collect()
+            }
+            None if is_cft => return Ok(None),
+            None => used.clone(),
+        };
+        let mut parties = Vec::new();
+        for (at, name) in names {
+            admit(&mut parties, name).map_err(|why| self.mistake(at, &why))?;
+        }
+        for (at, name) in used {
+            if parties.iter().all(|party| party.name != name) {
+                return Err(
+                    self.mistake(at, &format!("the file's `members` lack {}", quoted(name)))
+                );
+            }
+        }
+        Ok(Some(parties))
+    }
+}

@@ -1,0 +1,98 @@
+//! Finds the rules, checks and lists of writers that no example of a file tests.
+
+use std::collections::BTreeSet;
+
+use quorate_ledger::governance::detached::ERASING;
+use quorate_ledger::governance::{Coverage, quoted};
+use quorate_ledger::state::WriteSet;
+use quorate_replica::executor::trial::Rejection;
+
+use super::file::RulesFile;
+use super::set::{Keys, coverage};
+
+/// Keys, each after the name of its map.
+#[derive(Default)]
+struct KeySet(BTreeSet<(String, Vec<u8>)>);
+
+impl KeySet {
+    fn add(&mut self, writes: &WriteSet) {
+        for (map, key, _) in writes.iter() {
+            self.0.extend([map, Coverage::ALL_MAPS].map(|map| (map.to_owned(), key.to_vec())));
+        }
+    }
+
+    fn has_any_of(&self, (map, prefix): &Keys) -> bool {
+        let first = self.0.range((map.clone(), prefix.as_bytes().to_vec())..).next();
+        first.is_some_and(|(its_map, key)| its_map == map && key.starts_with(prefix.as_bytes()))
+    }
+}
+
+/// What the examples have tested so far.
+#[derive(Default)]
+pub struct Reach {
+    /// The keys of all examples.
+    tried: KeySet,
+    /// The keys whose rules have run. A refusal can come before the other rules of its transaction.
+    judged: KeySet,
+    refusing_rules: BTreeSet<Keys>,
+    refusing_checks: BTreeSet<(Keys, String)>,
+}
+
+impl Reach {
+    /// Records the outcome of an example.
+    pub fn note(&mut self, writes: &WriteSet, outcome: Option<&Rejection>) {
+        self.tried.add(writes);
+        match outcome {
+            None => self.judged.add(writes),
+            Some(Rejection { rule: Some(rule), check, .. }) => {
+                let keys = (rule.map.clone(), rule.prefix.clone());
+                self.refusing_checks
+                    .extend(check.iter().map(|check| (keys.clone(), check.name.clone())));
+                self.refusing_rules.insert(keys);
+            }
+            Some(_) => {}
+        }
+    }
+
+    /// Records that the rules for `erase:MAP` have judged the erasure of another firm's value.
+    pub fn note_foreign_erasure(&mut self, map: &str, key: &[u8]) {
+        let maps = [map, Coverage::ALL_MAPS];
+        self.judged.0.extend(maps.map(|map| (format!("{ERASING}{map}"), key.to_vec())));
+    }
+
+    /// The warnings, in the order of the file. They leave out the maps of parallel chains, which no example can write.
+    pub fn warnings(&self, file: &RulesFile) -> Vec<String> {
+        let mut gaps = Vec::new();
+        for (keys, rule) in file.written.iter().filter(|(keys, _)| coverage(keys).chain().is_none())
+        {
+            let covered = coverage(keys);
+            if !self.judged.has_any_of(keys) && !self.refusing_rules.contains(keys) {
+                gaps.push((rule.at, format!("no example reaches the rule for {covered}")));
+                continue;
+            }
+            // A rule for erasures only grants a right, so no refusal names its checks.
+            if covered.map.starts_with(ERASING) {
+                continue;
+            }
+            for (name, at) in rule.checks() {
+                if !self.refusing_checks.contains(&(keys.clone(), name.to_owned())) {
+                    gaps.push((
+                        at,
+                        format!("the check {} of {covered} refuses no example", quoted(name)),
+                    ));
+                }
+            }
+        }
+        for (keys, at) in &file.lists {
+            let covered = coverage(keys);
+            if covered.chain().is_none() && !self.tried.has_any_of(keys) {
+                gaps.push((*at, format!("no example reaches the list of writers for {covered}")));
+            }
+        }
+        if file.examples.is_empty() && !gaps.is_empty() {
+            return vec![file.finding(0, "the file has no example that tests its rules")];
+        }
+        gaps.sort();
+        gaps.iter().map(|(at, what)| file.finding(*at, what)).collect()
+    }
+}

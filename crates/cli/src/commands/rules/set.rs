@@ -1,0 +1,151 @@
+//! The rules, lists of writers and indexes of a group or a file, and their text in TOML.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_cel::checks::{Check, Parts};
+use quorate_ledger::governance::privacy::RuleParts;
+use quorate_ledger::governance::{Coverage, quoted};
+use quorate_ledger::state::index::Indexed;
+use toml::Value;
+
+use crate::args::{APPEND_ONLY, WRITE_ONCE};
+
+/// The words that stand for an expression.
+const PRESETS: [(&str, &str); 2] = [("append-only", APPEND_ONLY), ("write-once", WRITE_ONCE)];
+pub const EVERYONE: &str = "everyone";
+
+/// A map and a prefix.
+pub type Keys = (String, String);
+
+pub fn coverage((map, prefix): &Keys) -> Coverage {
+    Coverage { map: map.clone(), prefix: prefix.clone() }
+}
+
+/// Who may write some keys.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Writers {
+    Everyone,
+    /// Names, or the keys of those who have none.
+    Only(BTreeSet<String>),
+}
+
+impl Writers {
+    /// The entries of the list, such as `Alice GmbH` or `Alice GmbH/*`.
+    pub fn entries(&self) -> Vec<&str> {
+        match self {
+            Self::Everyone => Vec::new(),
+            Self::Only(names) => names.iter().map(String::as_str).collect(),
+        }
+    }
+}
+
+/// The rules, the lists of writers and the indexes of a group, or of a file.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct RuleSet {
+    pub rules: BTreeMap<Keys, String>,
+    pub writers: BTreeMap<Keys, Writers>,
+    pub indexes: BTreeSet<Indexed>,
+}
+
+/// An expression without what an editor may add to it.
+pub fn plain(expression: &str) -> String {
+    let lines = Vec::from_iter(expression.split('\n').map(|line| line.trim_end_matches('\r')));
+    lines.join("\n").trim_start_matches('\n').trim_end().to_owned()
+}
+
+/// The expression for which the string of a field `rule` stands.
+pub fn expanded(rule: &str) -> String {
+    let preset = PRESETS.iter().find(|(word, _)| *word == rule.trim());
+    plain(preset.map_or(rule, |(_, expression)| *expression))
+}
+
+/// The reverse of [`expanded`], as a line of the file.
+fn rule_line(rule: &str) -> String {
+    let preset = PRESETS.iter().find(|(_, expression)| *expression == rule);
+    format!("rule = {}\n", string(preset.map_or(rule, |(word, _)| *word)))
+}
+
+/// The parts of a rule. It stays in one piece if reading the parts would tidy them, and so make another rule.
+fn exported_parts(expression: &str) -> Parts {
+    let parts = Parts::split(expression);
+    let mut rules = parts.unnamed.iter().chain(parts.checks.iter().map(|check| &check.rule));
+    let is_tidy = rules.all(|rule| expanded(rule) == *rule)
+        && parts.checks.iter().all(|check| check.message.trim() == check.message);
+    if is_tidy { parts } else { Parts { unnamed: Some(expression.to_owned()), checks: Vec::new() } }
+}
+
+/// A string of TOML. One of several lines keeps them.
+fn string(text: &str) -> String {
+    let is_plain = !text.contains("'''")
+        && !text.contains(|it: char| it.is_control() && it != '\n' && it != '\t');
+    if is_plain && text.contains('\n') {
+        format!("'''\n{text}\n'''")
+    } else {
+        Value::from(text).to_string()
+    }
+}
+
+fn key(text: &str) -> String {
+    let is_bare = !text.is_empty()
+        && text.bytes().all(|it| it.is_ascii_alphanumeric() || b"_-".contains(&it));
+    // Each string of JSON is one of TOML, if DEL is escaped.
+    if is_bare {
+        text.to_owned()
+    } else {
+        serde_json::Value::from(text).to_string().replace('\x7f', "\\u007f")
+    }
+}
+
+impl RuleSet {
+    /// The text of a file.
+    pub fn to_toml(&self) -> String {
+        let indexed = Vec::from_iter(self.indexes.iter().map(|it| (it.map.clone(), String::new())));
+        let tables =
+            BTreeSet::from_iter(self.rules.keys().chain(self.writers.keys()).chain(&indexed));
+        let table = |keys @ (map, prefix): &Keys| {
+            let below =
+                if prefix.is_empty() { String::new() } else { format!(".prefix.{}", key(prefix)) };
+            let path = format!("map.{}{below}", key(map));
+            let mut text = format!("[{path}]\n");
+            let parts = self.rules.get(keys).map(|rule| RuleParts::of(&coverage(keys), rule));
+            if parts.is_some_and(|parts| parts.is_detached) {
+                text += "detached = true\n";
+            }
+            let Parts { unnamed, checks } =
+                parts.and_then(|parts| parts.further).map(exported_parts).unwrap_or_default();
+            text.extend(unnamed.as_deref().map(rule_line));
+            text.extend(self.writers.get(keys).map(|writers| match writers {
+                Writers::Everyone => format!("writers = \"{EVERYONE}\"\n"),
+                Writers::Only(names) => {
+                    format!("writers = {}\n", Value::from(Vec::from_iter(names.iter().cloned())))
+                }
+            }));
+            let fields = self
+                .indexes
+                .iter()
+                .filter(|it| it.map == *map && prefix.is_empty())
+                .map(|it| it.field.name());
+            let names = Vec::from_iter(fields.clone().flatten());
+            text.extend((!names.is_empty()).then(|| format!("indexes = {}\n", Value::from(names))));
+            text.extend(fields.filter(Option::is_none).map(|_| "prefix_index = true\n"));
+            text.extend(checks.iter().map(|Check { name, rule, message }| {
+                format!(
+                    "\n[{path}.check.{name}]\nmessage = {}\n{}",
+                    string(message),
+                    rule_line(rule)
+                )
+            }));
+            text
+        };
+        Vec::from_iter(tables.into_iter().map(table)).join("\n")
+    }
+}
+
+impl From<&Writers> for quorate_client::answers::consortium::WriterList {
+    fn from(writers: &Writers) -> Self {
+        match writers {
+            Writers::Everyone => Self::Everyone,
+            Writers::Only(names) => Self::Only(names.iter().map(|name| quoted(name)).collect()),
+        }
+    }
+}

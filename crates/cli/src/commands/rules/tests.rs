@@ -1,0 +1,239 @@
+//! Files of rules, from their text to the outcome of their examples.
+
+use quorate_cel::Edition;
+use quorate_cel::checks::{Check, Parts};
+use quorate_node::review::Reviewer;
+
+use super::file::RulesFile;
+use super::parties;
+use super::set::{RuleSet, Writers};
+use super::testing::Tested;
+
+/// The order of its checks is not that of their names.
+const STOCK: &str = r#"[map.stock]
+rule = "new != null"
+
+[map.stock.check.positive]
+message = "The stock is positive."
+rule = "new > 0"
+
+[map.stock.check.even]
+message = "Shoes come in pairs."
+rule = "new % 2 == 0"
+"#;
+
+fn read(text: &str) -> RulesFile {
+    RulesFile::parse("f".to_owned(), text).expect("a file")
+}
+
+fn example(sender: &str, fields: &str) -> String {
+    format!("\n[[example]]\nname = 'e'\nsender = '{sender}'\n{fields}\n")
+}
+
+/// Tests a file of these tables and these examples, each with its sender.
+fn tested(tables: &str, examples: &[(&str, &str)]) -> Tested {
+    let examples =
+        String::from_iter(examples.iter().map(|(sender, fields)| example(sender, fields)));
+    read(&format!("{tables}{examples}")).test().expect("no mistake")
+}
+
+#[track_caller]
+fn assert_clean(tested: &Tested) {
+    assert!(tested.failed_examples.is_empty() && tested.warnings.is_empty(), "{tested:#?}");
+}
+
+#[track_caller]
+fn assert_mistake(text: &str, words: &str) {
+    let error =
+        RulesFile::parse("f".to_owned(), text).and_then(|file| file.test()).expect_err(words);
+    assert!(error.message.contains(words), "{error}");
+}
+
+#[test]
+fn checks_are_exported_as_they_were_written() {
+    let detached = STOCK.replace("rule = \"new != null\"", "detached = true");
+    let preset = STOCK.replace("new > 0", "append-only");
+    for text in
+        [STOCK.to_owned(), STOCK.replace("map.stock", "map.a.prefix.\"b/\""), detached, preset]
+    {
+        assert_eq!(read(&text).wanted.to_toml(), text);
+    }
+}
+
+#[test]
+fn an_export_keeps_the_untidy_checks_that_a_client_has_set() {
+    for (rule, message) in [("new > 0 ", "Positive."), ("new > 0", " Positive.")] {
+        let check =
+            Check { name: "a".to_owned(), rule: rule.to_owned(), message: message.to_owned() };
+        let rule = Parts { unnamed: None, checks: vec![check] }.join().expect("a rule");
+        let set = RuleSet {
+            rules: [(("a".to_owned(), String::new()), rule)].into(),
+            ..RuleSet::default()
+        };
+        assert_eq!(read(&set.to_toml()).wanted, set);
+    }
+}
+
+#[test]
+fn a_mistake_in_a_check_names_its_line() {
+    for (right, wrong, words) in [
+        ("new > 0", "new > zero", "line 6, column 15"),
+        ("new > 0", "true) || (true", "line 6, column 13"),
+        ("new % 2 == 0", "size(new) > '3'", "line 10, column 9"),
+        ("new != null", "new != nul", "line 2, column 16"),
+        ("Shoes come in pairs.", "", "line 9, column 11: the message"),
+        ("check.even", "check.'a b'", "line 8, column 18: the name"),
+        ("check.even", "check.positive", "line 8"),
+        ("message = \"Shoes come in pairs.\"", "", "missing field `message`"),
+    ] {
+        assert_mistake(&STOCK.replace(right, wrong), words);
+    }
+}
+
+#[test]
+fn a_rule_that_the_guard_makes_too_long_is_a_mistake() {
+    let text = format!("[map.a]\ndetached = true\nrule = 'key != \"{}\"'", "x".repeat(4080));
+    assert_mistake(&(text + &example("Alice", "delete.a = ['k']")), "with `detached = true`");
+}
+
+#[test]
+fn an_example_pins_the_check_that_refuses_it() {
+    assert_clean(&tested(
+        STOCK,
+        &[
+            ("Alice", "put.stock.a = '-1'\nrefused_by = 'positive'"),
+            ("Alice", "put.stock.a = '1'\nrefused_by = 'stock.even'\nrefused = 'in pairs'"),
+        ],
+    ));
+    for (value, check) in [(-1, "even"), (1, "eve"), (1, "other.even"), (2, "even")] {
+        let fields = format!("put.stock.a = '{value}'\nrefused_by = '{check}'");
+        assert_eq!(tested(STOCK, &[("Alice", &fields)]).failed_examples.len(), 1, "{fields}");
+    }
+}
+
+#[test]
+fn what_no_example_reaches_gets_a_warning() {
+    let tables = format!(
+        "{STOCK}[map.ordres]\nrule = 'new > 0'\n[map.stock.prefix.b]\nwriters = []\n[map.locked]\nwriters = []\nrule = 'new > 0'"
+    );
+    let outcome = tested(
+        &tables,
+        &[
+            ("Alice", "put.orders.a = '1'"),
+            ("Alice", "put.stock.a = '-1'\nrefused = true"),
+            ("Alice", "put.locked.a = '-1'\nrefused = true"),
+        ],
+    );
+    assert_eq!(
+        outcome.warnings,
+        [
+            r#"f, line 8, column 18: the check "even" of map "stock" refuses no example"#,
+            r#"f, line 11, column 6: no example reaches the rule for map "ordres""#,
+            r#"f, line 14, column 11: no example reaches the list of writers for map "stock" and prefix "b""#,
+            r#"f, line 15, column 6: no example reaches the rule for map "locked""#,
+        ]
+    );
+    assert!(tested(STOCK, &[]).warnings[0].contains("the file has no example"));
+}
+
+#[test]
+fn lists_and_rules_know_the_firms_and_applications_of_the_file() {
+    let tables = "members = ['Müller A/S/shop', 'Bob/shop', 'Carol']\n[map.a]\nwriters = ['Müller A/S/*', 'Bob']\nrule = 'isMember(key) && key != sender.member'";
+    let outcome = tested(
+        tables,
+        &[
+            ("Müller A/S/shop", "put.a.Carol = '1'"),
+            ("Müller A/S/shop", "put.a.'Müller A/S' = '1'\nrefused = 'sender.member'"),
+            ("Bob", "put.a.'Müller A/S' = '1'"),
+            ("Bob", "put.a.Dave = '1'\nrefused = 'isMember'"),
+            ("Bob/shop", "put.a.Carol = '1'\nrefused = 'among its writers'"),
+            ("", "put.a.Carol = '1'\nrefused = 'among its writers'"),
+        ],
+    );
+    assert_clean(&outcome);
+    assert_eq!(outcome.members, ["Müller A/S", "Müller A/S/shop", "Bob", "Bob/shop", "Carol"]);
+}
+
+#[test]
+fn the_callers_of_a_cft_group_need_no_members() {
+    let tables = "[map.a]\nrule = 'sender.name == \"token:shop\"'";
+    assert_clean(&tested(
+        tables,
+        &[("token:shop", "put.a.k = '1'"), ("local", "put.a.k = '1'\nrefused = true")],
+    ));
+}
+
+#[test]
+fn a_mistyped_name_is_a_mistake() {
+    let cheat = example("Alise", "put.stock.a = '1'\nrefused = true");
+    assert_mistake(&format!("members = ['Alice']\n{STOCK}{cheat}"), "`members` lack \"Alise\"");
+    for (names, words) in [
+        ("'Alice', 'alice'", "column 21: \"alice\" looks like \"Alice\""),
+        ("'Bob\u{a0}Ltd'", "U+00A0"),
+        ("'Mu\u{308}ller'", "NFC"),
+        ("'Bob/'", "is no name"),
+    ] {
+        assert_mistake(&format!("members = [{names}]\n{STOCK}"), words);
+    }
+}
+
+#[test]
+fn only_a_list_that_omits_all_applications_of_a_firm_locks_them_out() {
+    let file = read("members = ['Alice/shop', 'Alice/web', 'Bob']\n[map.a]");
+    let group = Reviewer { edition: Edition::NEWEST, parties: file.parties().expect("names") };
+    for (names, warnings) in
+        [("Alice Bob", 1), ("Alice/*", 0), ("Alice Alice/*", 0), ("Alice Alice/web", 0)]
+    {
+        let list = Writers::Only(names.split(' ').map(str::to_owned).collect());
+        assert_eq!(parties::lockouts(&group, &list).len(), warnings, "{names}");
+    }
+}
+
+#[test]
+fn a_value_is_erased_by_its_firm_or_with_the_leave_of_a_rule() {
+    let tables = "[map.a]\ndetached = true\nrule = 'erased(new) ? key != \"kept\" : old == null || new == old'\n[map.'erase:a']\nrule = 'sender.member == \"Bob\"'";
+    assert_clean(&tested(
+        tables,
+        &[
+            ("Alice/shop", "detached.a = { one = {}, two = {}, kept = {} }"),
+            ("Alice", "detached.a.one = {}\nrefused = 'the rule for map'"),
+            ("Carol", "erase.a = ['one']\nrefused = 'may erase'"),
+            ("Alice", "erase.a = ['none']\nrefused = 'may erase'"),
+            ("Alice", "erase.a = ['kept']\nrefused = 'the rule for map'"),
+            ("Alice", "erase.a = ['one']"),
+            ("Bob", "erase.a = ['two']"),
+        ],
+    ));
+}
+
+#[test]
+fn a_file_has_a_bounded_number_of_members() {
+    let names = Vec::from_iter((0..257).map(|number| format!("Firm {number}")));
+    assert_mistake(&format!("members = {names:?}\n[map.a]"), "at most 256");
+}
+
+#[test]
+fn a_time_needs_no_quotes() {
+    let time = |text: &str| {
+        let file = read(&format!("[map.a]{}", example("", &format!("time = {text}"))));
+        file.examples[0].time_ns().expect("a time")
+    };
+    assert_eq!(time("2027-01-31T12:00:00Z"), time("'2027-01-31T12:00:00Z'"));
+}
+
+#[test]
+fn a_copied_file_reads_the_same_or_its_error_names_the_cause() {
+    for line_end in ["\r\n", "\r", "  \n", " # checked\n"] {
+        assert_eq!(read(&STOCK.replace('\n', line_end)).wanted, read(STOCK).wanted);
+    }
+    assert_mistake(&format!("```toml\n{STOCK}```"), "code fences");
+    assert_mistake(&STOCK.replace("rule = ", "rule =\u{a0}"), "no-break");
+    assert_mistake("[map.a]\nrule = \u{201c}true\u{201d}", "typographic quotes");
+    assert_mistake("[map.a]\nmembers = ['Alice']", "before the first table");
+}
+
+#[test]
+fn a_file_that_would_fill_the_memory_is_refused_unparsed() {
+    assert_mistake(&"\n".repeat(2 << 20), "too large");
+    assert_mistake(&"a.".repeat(100_000), "too large");
+}
