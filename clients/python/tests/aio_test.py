@@ -17,6 +17,7 @@ from together import patient
 
 SHORT = (
     "liar_test.",
+    "test_a_conflict_runs_the_function_again",
     "test_clients_that_share_a_file",
     "test_a_dripping_answer",
     "test_closing_ends",

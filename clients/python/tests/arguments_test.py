@@ -43,6 +43,7 @@ class Arguments(Case):
             group.submit({}),
             trade.get_detached("files", "key"),
             quorate.Signer.generate(),
+            quorate.Transaction(group),
         )
         kinds = {type(one._face._core if isinstance(one, Blocking) else one) for one in things}
         exported = [getattr(quorate, name) for name in quorate.__all__]
@@ -50,7 +51,14 @@ class Arguments(Case):
         with_calls = {one for one in plain if not hasattr(one, "__dataclass_fields__")}
         self.assertEqual({next(base for base in kind.__mro__ if base in with_calls) for kind in kinds}, with_calls)
 
-        makers = quorate.Client, aio.Client, quorate.Signer, quorate.Write, *filter(inspect.isfunction, exported)
+        makers = (
+            quorate.Client,
+            aio.Client,
+            quorate.Signer,
+            quorate.Write,
+            quorate.Check,
+            *filter(inspect.isfunction, exported),
+        )
         server.requests.clear()
         for call, declared in [*((one, one) for one in makers), *(one for thing in things for one in calls_of(thing))]:
             parameters = [one for one in inspect.signature(declared).parameters.values() if one.kind != one.VAR_KEYWORD]

@@ -45,6 +45,14 @@ class Blocking:
         """Runs a function where the client's calls run."""
         return run(self._face._worker.run(work))
 
+    def transact(self, work, **options):
+        """A test's function blocks, so it runs on a thread of its own."""
+
+        def on_thread(transaction):
+            return asyncio.to_thread(work, Blocking(transaction))
+
+        return run(self._face.transact(on_thread if callable(work) else work, **options))
+
     def __getattr__(self, name):
         return blocking(getattr(self._face._core if name.startswith("_") else self._face, name))
 

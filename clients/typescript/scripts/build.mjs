@@ -44,6 +44,7 @@ for (const name of [
   "offline",
   "rules",
   "signer",
+  "transaction",
   "types",
   "writers",
 ]) {

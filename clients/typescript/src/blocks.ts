@@ -35,6 +35,7 @@ import {
 } from "./ledger.js";
 import { LegacyReads } from "./legacy/reads.js";
 import { Members, systemValue } from "./members.js";
+import { checksIn, KeyChecks } from "./key-checks.js";
 import { DetachedMaps } from "./privacy.js";
 import { asOpen, isOpen } from "./open-keys.js";
 import { placed, positionAt, type Position } from "./position.js";
@@ -104,6 +105,7 @@ export class BlockLedger extends Ledger {
   readonly prover: Prover;
   readonly keys: GroupKeys;
   readonly detachedMaps: DetachedMaps;
+  readonly keyChecks: KeyChecks;
   readonly members: Members;
   readonly kept = new KeptBlocks(this.path);
   readonly nodeMember = new NodeMember(this.path);
@@ -114,6 +116,7 @@ export class BlockLedger extends Ledger {
     const pins = [...this.anchors.map(positionAt), this.seen].filter(({ block }) => block > 0);
     const read: SystemReader = async (...place) => (await systemValue(this.prover, ...place)).value;
     this.detachedMaps = new DetachedMaps(read);
+    this.keyChecks = new KeyChecks(read);
     this.keys = new GroupKeys(new Keyring(this.seed?.cipher, true), this.id, read, options.signer);
     this.prover = new Prover(this.path, { ...this.trust, keys: this.keys.ring }, pins, options.maxAge, this.keys);
     this.prover.wantsParties = options.parties ?? false;
@@ -320,7 +323,11 @@ export class BlockLedger extends Ledger {
   /** Checks that a final transaction is the request with these writes. */
   async #ownWrite(call: Call, receipt: Receipt, item: Item, writes: AskedWrite[]): Promise<Receipt> {
     this.requireOwn(item.trx);
-    const [asked, found] = [spelledOut(writes), item.content.kind === "writes" ? item.content.writes : []];
+    const checks = writes.filter(({ isCheck }) => isCheck);
+    const written = item.content.kind === "writes" ? item.content.writes : [];
+    const checked = written.length > 0 && item.plaintext ? checksIn(item.plaintext, this.keys.ring.first) : [];
+    const asked = [...spelledOut(writes), ...checks];
+    const found = [...written, ...checked];
     const fits = (write: AskedWrite, at: number): boolean => {
       const other = found[at];
       const isClosed = (part: "value" | "expected"): boolean =>
@@ -330,7 +337,7 @@ export class BlockLedger extends Ledger {
       return other !== undefined && nameOf(write) === nameOf(other) && isSameKind && has("value") && has("expected");
     };
     ensure(
-      asked.length === found.length && asked.every(fits),
+      asked.length === found.length && checks.length === checked.length && asked.every(fits),
       "the transaction has other writes than the client has sent",
     );
     if (found.some(({ value, expected }) => value === "unreadable" || expected === "unreadable")) {

@@ -23,10 +23,12 @@ import { recorded } from "./rows.js";
 import { Rules } from "./rules.js";
 import { GROUP, PENDING_WAIT } from "./signatures.js";
 import { Together } from "./together.js";
+import { transact, type Transaction } from "./transaction.js";
 import type {
   Add,
   Bytes,
   Change,
+  Check,
   Condition,
   Copies,
   Count,
@@ -51,6 +53,7 @@ import type {
   RowsOptions,
   Source,
   Subject,
+  Transacted,
   UploadOptions,
   Value,
   Write,
@@ -58,7 +61,7 @@ import type {
 } from "./types.js";
 import { Uploads } from "./uploads.js";
 import { Writers } from "./writers.js";
-import { keyOf, naming, write, type Submitted } from "./writes.js";
+import { keyOf, naming, requireKeyChecks, write, type Submitted } from "./writes.js";
 
 /**
  * One group on one node; `Client` makes it. Every method can throw `VerificationFailed`, `Unverifiable`, `NodeError`,
@@ -246,12 +249,15 @@ export class Group {
    * written, and `NotFinal` after the client's timeout.
    */
   async write(
-    writes: readonly Write[] | readonly (Write | DetachedWrite | Add)[],
+    writes: readonly Write[] | readonly (Write | DetachedWrite | Check | Add)[],
     options: WriteOptions = {},
   ): Promise<Receipt> {
     if (writes.length === 0) throw new InvalidInput("the list of writes is empty", "pass at least one write");
     const [ledger, call, asked] = [this.#ledger, new Call(this.#ledger.http), writes.map(askedWrite)];
     const shares = shareIn(options);
+    if (asked.every(({ isCheck }) => isCheck))
+      throw new InvalidInput("a check needs a write in the same transaction", "to compare alone, get the key");
+    if (ledger instanceof BlockLedger && asked.some(({ isCheck }) => isCheck)) await requireKeyChecks(ledger, call);
     let key = options.idempotencyKey;
     const detached = [...writes].filter((one) => "detached" in one);
     if (detached.length > 0) {
@@ -269,6 +275,15 @@ export class Group {
     return ledger instanceof BlockLedger
       ? this.#sender(ledger).write(call, asked, key)
       : write(ledger, call, asked, key, shares);
+  }
+
+  /**
+   * Runs `work`, and commits its writes if no key that it has read has changed. After a conflict it runs `work` again, so
+   * `work` must have no other effects. The tenth conflict throws `ConditionFailed`. It never runs `work` again after an
+   * attempt whose outcome it does not know, and throws as `write` does. A `poa` or `bft` group needs revision 2.
+   */
+  async transact<T>(work: (transaction: Transaction) => T | Promise<T>): Promise<Transacted<T>> {
+    return transact(this, this.#ledger, work);
   }
 
   /**

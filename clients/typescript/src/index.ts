@@ -9,6 +9,7 @@ export { Decimal, json, toJson } from "./json.js";
 export { checkDetached, checkProof } from "./offline.js";
 export { APPEND_ONLY, WRITE_ONCE, type Rules } from "./rules.js";
 export { Signer } from "./signer.js";
+export type { Transaction } from "./transaction.js";
 export type * from "./types.js";
 export type { Writers } from "./writers.js";
 

@@ -4,7 +4,7 @@ import { utf8ToBytes } from "#verify/bytes";
 import { InvalidInput } from "./errors.js";
 import { toJson } from "./json.js";
 import type { AskedWrite } from "./ledger.js";
-import type { Add, Bytes, DetachedWrite, Json, Write, WriteOptions } from "./types.js";
+import type { Add, Bytes, Check, DetachedWrite, Json, Write, WriteOptions } from "./types.js";
 
 /** A copy, so that the caller cannot change what the client compares an answer with. */
 export function bytesOf(data: unknown): Uint8Array {
@@ -42,8 +42,17 @@ export function amountOf(given: unknown): bigint {
   throw new InvalidInput("the number to add is not valid", "pass a safe integer, or a bigint of 64 bits");
 }
 
+function askedCheck({ check, ...rest }: Check): AskedWrite {
+  if ((check as unknown) !== true || ["value", "add", "detached"].some((other) => other in rest))
+    throw new InvalidInput("a check has `check: true`, and no value", "leave `check` out of a write");
+  if (rest.expected === undefined && rest.expectedVersion === undefined)
+    throw new InvalidInput("a check has no condition", "pass expected or expectedVersion; null demands no value");
+  return { ...askedWrite({ ...rest, value: "" }), isCheck: true };
+}
+
 /** The value of a detached write stays empty until its upload has given the reference. */
-export function askedWrite(write: Write | Add | DetachedWrite): AskedWrite {
+export function askedWrite(write: Write | Add | DetachedWrite | Check): AskedWrite {
+  if ("check" in write) return askedCheck(write);
   if (typeof write.map !== "string") throw new InvalidInput("a write names no map", "pass its name as `map`");
   const name = { map: write.map, key: bytesOf(write.key) };
   if ("detached" in write && ("value" in write || "add" in write))

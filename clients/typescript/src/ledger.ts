@@ -71,6 +71,8 @@ export interface AskedWrite extends Row {
   expectedVersion?: string;
   /** Of an add, whose value is empty. */
   amount?: bigint;
+  /** It has only its condition, and writes nothing. Its value is empty. */
+  isCheck?: boolean;
 }
 
 /** A final write, and how to learn what it has left under a key. `undefined`: no proof shows that. */

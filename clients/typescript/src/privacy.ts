@@ -20,8 +20,8 @@ const MAX_CLEAR_MAPS = 1024;
 const isClear = (value: Uint8Array | null | undefined): boolean =>
   !!value && !equal(value, utf8ToBytes(ERASED)) && !referenceIn(value);
 
-const discloses = ({ value, expected, amount }: AskedWrite): boolean =>
-  amount !== undefined || isClear(value) || isClear(expected);
+const discloses = ({ value, expected, amount, isCheck }: AskedWrite): boolean =>
+  amount !== undefined || (!isCheck && isClear(value)) || isClear(expected);
 
 /** Finds out by proofs which maps take only detached values. */
 export class DetachedMaps {

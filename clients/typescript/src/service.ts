@@ -45,12 +45,16 @@ function origin({ transaction = "", claims }: ServiceReceipt): Pick<Receipt, "tr
   return { trxId: transaction, sender: null, time: stamp ? new Date(stamp.time) : null };
 }
 
+export const NEVER_WRITTEN = "the node knows no write of the key, and a cft group cannot prove absence";
+
 /** The digest of a request, with its conditions and hidden values. The leader stores it under the idempotency key. */
 function digestOf(writes: AskedWrite[]): Uint8Array {
   const option = (value: Uint8Array | null): Uint8Array =>
     value ? concatBytes(Uint8Array.of(1), string(value)) : Uint8Array.of(0);
   const hash = sha256.create().update(u32(writes.length));
-  const fieldsOf = ({ value, expected, expectedVersion, amount }: AskedWrite): [number, ...Uint8Array[]] => {
+  const fieldsOf = ({ value, expected, expectedVersion, amount, isCheck }: AskedWrite): [number, ...Uint8Array[]] => {
+    if (isCheck)
+      return expectedVersion === undefined ? [8, option(expected ?? null)] : [9, string(utf8ToBytes(expectedVersion))];
     if (amount !== undefined) return [6, u64(amount)];
     if (expectedVersion !== undefined) return [7, string(utf8ToBytes(expectedVersion)), option(value)];
     return expected !== undefined ? [4, option(expected), option(value)] : value ? [2, string(value)] : [3];
@@ -268,7 +272,7 @@ export class ServiceLedger extends Ledger {
     if (!answer) {
       await this.requireGroup(call);
       if (floor > 0) throw new StaleAnswer(`the node knows no write of the key, but entry ${floor} has one`);
-      this.unverifiable("the node knows no write of the key, and a cft group cannot prove absence");
+      this.unverifiable(NEVER_WRITTEN);
       return this.claimedValue(call, map, key);
     }
     const file = answer.object("proof");
@@ -332,14 +336,15 @@ export class ServiceLedger extends Ledger {
     isAlone: boolean,
   ): Promise<Confirmed> {
     const { receipt, entry } = await this.final(call, trxId);
-    const visible = writes.filter(({ map }) => !this.isHidden(map));
+    const written = writes.filter(({ isCheck }) => !isCheck);
+    const visible = written.filter(({ map }) => !this.isHidden(map));
     const asked = new Map(visible.map((write) => [nameOf(write), write]));
     // The digest below covers what an add has asked for.
     const isLeft = (write: AskedWrite | undefined, value: Uint8Array | null): boolean =>
       write !== undefined && (write.amount !== undefined || equal(write.value, value));
     const found = entry.rows.filter((row) => !RESERVED.test(row.map) && (isAlone || asked.has(nameOf(row))));
     const isSame = found.length === asked.size && found.every((row) => isLeft(asked.get(nameOf(row)), row.value));
-    const hides = visible.length < writes.length;
+    const hides = visible.length < written.length;
     const fits = hides ? entry.hasPrivatePart : !(isAlone && entry.hasPrivatePart);
     ensure(isSame && fits, "the transaction has other writes than the client has sent");
     const row = entry.rows.find(({ map, key }) => map === IDEMPOTENCY && same(key, utf8ToBytes(idempotencyKey)));

@@ -10,6 +10,7 @@ import type { Governance } from "./governance.js";
 import type { Group } from "./group.js";
 import type { Indexes } from "./indexes.js";
 import type { Rules } from "./rules.js";
+import type { Transaction } from "./transaction.js";
 import type * as types from "./types.js";
 import type { Writers } from "./writers.js";
 
@@ -68,10 +69,11 @@ const condition = { expected: definite, expectedVersion: definite };
 const sending = { idempotencyKey: optional, share: optional };
 const writing = optionsOf<types.WriteOptions>(sending);
 const writingOne = optionsOf<types.Condition & types.WriteOptions>({ ...condition, ...sending });
-const write = objectOf<types.Write & types.Add & types.DetachedWrite>({
+const write = objectOf<types.Write & types.Add & types.DetachedWrite & types.Check>({
   ...place,
   ...condition,
   value: definite,
+  check: definite,
   add: definite,
   detached: definite,
   readers: names,
@@ -130,6 +132,7 @@ export const GROUP: Signatures<Group> = {
   delete: { ...place, options: writingOne },
   add: { ...place, amount: definite, options: writing },
   write: { writes: listOf(write), options: writing },
+  transact: { work: definite },
   upload: { ...place, source: definite, options: optionsOf<types.UploadOptions>(uploading) },
   putDetached: { ...place, source: definite, options: optionsOf({ ...uploading, expectedVersion: definite }) },
   getDetached: { ...place, options: optionsOf<types.PastOption>({ at: optional }) },
@@ -140,6 +143,8 @@ export const GROUP: Signatures<Group> = {
   watch: { map: definite, options: optionsOf<EventOptions & types.PrefixOption>({ ...events, prefix: optional }) },
   rows: { options: optionsOf<types.RowsOptions>({ ...stream, name: optional }) },
 };
+
+export const TRANSACTION: Signatures<Transaction> = { get: place, put: { ...place, value: definite }, delete: place };
 
 export const DETACHED: Signatures<Detached> = {
   pieces: {},

@@ -6,12 +6,13 @@ import { concatBytes, fromBase64Url, toBase64 } from "#verify/bytes";
 import { string, u16, u32, u64 } from "#verify/codec";
 import { ADD, canFail, COMPARE_AND_SET, DELETE, SET_IF_VERSION } from "#verify/content";
 import { leafHash, merkleRoot, sha256 } from "#verify/hash";
-import { encode, MAP_WRITES } from "#verify/proto";
+import { encode, MAP_WRITES, type Message } from "#verify/proto";
 import { FOR_MEMBERS, isEncrypted, looksEncrypted, placeOf, sealCommitted, sealValue } from "#verify/sealed";
 import { encodeTrx, TRX_TYPES } from "#verify/trx";
 import { versionBytes } from "#verify/version";
 
 import { InvalidInput } from "./errors.js";
+import { KEY_CHECKS } from "./key-checks.js";
 import type { AskedWrite } from "./ledger.js";
 import { randomBytes } from "./random.js";
 import { sealFile } from "./readers.js";
@@ -20,16 +21,23 @@ import type { Signer } from "./signer.js";
 const EMPTY = new Uint8Array();
 const PUT = 0;
 
-/** The writes as the ledger has them. It has no conditional delete: it compares and empties the key, and then deletes it. */
+type Entry = Message<typeof MAP_WRITES>["entries"][number];
+
+/**
+ * The writes as the ledger has them, without the checks. It has no conditional delete: it compares and empties the key, and
+ * then deletes it.
+ */
 export const spelledOut = (writes: readonly AskedWrite[]): AskedWrite[] =>
-  writes.flatMap((write) =>
-    !canFail(write) || write.value
-      ? [write]
-      : [
-          { ...write, value: EMPTY },
-          { map: write.map, key: write.key, value: null },
-        ],
-  );
+  writes
+    .filter(({ isCheck }) => !isCheck)
+    .flatMap((write) =>
+      !canFail(write) || write.value
+        ? [write]
+        : [
+            { ...write, value: EMPTY },
+            { map: write.map, key: write.key, value: null },
+          ],
+    );
 
 /**
  * The payload of a MAP_WRITE. From format 5 on nodes seal the values, and a receipt can then disclose them. `readers` are
@@ -39,7 +47,15 @@ export async function payloadOf(
   writes: readonly AskedWrite[],
   { cipher, nodesSeal, readers }: { cipher: Uint8Array; nodesSeal: boolean; readers: Uint8Array[] | undefined },
 ): Promise<Uint8Array> {
-  const entries = spelledOut(writes).map(async ({ map, key, value, expected, expectedVersion, amount }) => {
+  const entryOf = async ({
+    map,
+    key,
+    value,
+    expected,
+    expectedVersion,
+    amount,
+    isCheck,
+  }: AskedWrite): Promise<Entry> => {
     if (amount !== undefined) return { map, key, op: ADD, value: u64(amount), expected: undefined };
     const stored = async (bytes: Uint8Array): Promise<Uint8Array> => {
       if (!isEncrypted(map)) return bytes;
@@ -48,15 +64,17 @@ export async function payloadOf(
     };
     const op = expected !== undefined ? COMPARE_AND_SET : value ? PUT : DELETE;
     const sent = {
-      value: value ? await stored(value) : EMPTY,
+      value: value && !isCheck ? await stored(value) : EMPTY,
       expected: expected ? await stored(expected) : undefined,
     };
     if (expectedVersion === undefined) return { map, key, op, ...sent };
     const version = versionBytes(expectedVersion);
     if (!version) throw new InvalidInput("expectedVersion is no version of this group", "pass the `version` of a read");
     return { map, key, op: SET_IF_VERSION, value: sent.value, expected: version };
-  });
-  return encode(MAP_WRITES, { entries: await Promise.all(entries) });
+  };
+  const entries = await Promise.all(spelledOut(writes).map(entryOf));
+  const checks = await Promise.all(writes.filter(({ isCheck }) => isCheck).map(entryOf));
+  return concatBytes(encode(MAP_WRITES, { entries }), encode(KEY_CHECKS, { entries: checks }));
 }
 
 export interface Unsigned {

@@ -28,6 +28,7 @@ export async function sumsOf(
   /** What each key has had before the later writes; `null`: one of them has replaced it. */
   const before = new Map<string, bigint | null>();
   for (const [place, write] of [...asked.entries()].reverse()) {
+    if (write.isCheck) continue;
     const [name, { amount }] = [nameOf(write), write];
     if (amount === undefined) {
       before.set(name, null);

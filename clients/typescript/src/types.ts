@@ -287,6 +287,21 @@ export interface Add {
   add: number | bigint;
 }
 
+/** A condition that writes nothing, and so needs no right to write. It sees the key before its transaction. */
+export interface Check extends Condition {
+  map: string;
+  key: Bytes;
+  check: true;
+}
+
+/** The result of `Group.transact`. */
+export interface Transacted<T> {
+  /** What the function has returned in its last run. */
+  value: T;
+  /** `null` if the function has written nothing. */
+  receipt: Receipt | null;
+}
+
 export interface WriteOptions {
   /** 1 to 64 visible ASCII characters. A repetition with the same key writes nothing. Default: a random one. */
   idempotencyKey?: string | undefined;

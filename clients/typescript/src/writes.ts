@@ -24,8 +24,8 @@ import {
   VerificationFailed,
 } from "./errors.js";
 import { errorIn, wasNotSent, type Http, type Query } from "./http.js";
-import type { AskedWrite, Confirmed, Ledger } from "./ledger.js";
 import { checkIn, type Objection } from "./objection.js";
+import { UPGRADE, type AskedWrite, type Confirmed, type Ledger } from "./ledger.js";
 import { isOpen } from "./open-keys.js";
 import { randomBytes } from "./random.js";
 import { readersOf } from "./readers.js";
@@ -95,8 +95,9 @@ export async function accepted<T>(trxId: string, final: Promise<T>): Promise<T> 
   }
 }
 
-function operation({ map, key, value, expected, expectedVersion: version, amount }: AskedWrite): object {
+function operation({ map, key, value, expected, expectedVersion: version, amount, isCheck }: AskedWrite): object {
   const [name, sent] = [{ map, key: toBase64(key) }, value && toBase64(value)];
+  if (isCheck) return { op: "check", ...name, version, expected: expected && toBase64(expected) };
   if (amount !== undefined) return { op: "add", ...name, amount: String(amount) };
   // Nodes of earlier releases ignore an unknown field, but refuse an unknown operation.
   if (version !== undefined) return { op: "set_if_version", ...name, version, value: sent };
@@ -193,6 +194,13 @@ async function requireVersions(ledger: BlockLedger, call: Call, asked: readonly 
   if (asked.every(({ amount, expectedVersion }) => amount === undefined && expectedVersion === undefined)) return;
   await ledger.learnFormat(call);
   if (!ledger.hasHistory) throw new InvalidInput("add and expectedVersion need block format 5", UPGRADE_TO_HISTORY);
+}
+
+/** Refuses checks for a group that would ignore them. */
+export async function requireKeyChecks(ledger: BlockLedger, call: Call): Promise<void> {
+  await ledger.learnFormat(call);
+  if (ledger.hasHistory && (await ledger.keyChecks.areObeyed(call))) return;
+  throw new InvalidInput("a check needs revision 2, and this group would ignore it", UPGRADE);
 }
 
 /** Whether a block has the transaction now. A node can refuse the repetition of a write early, though a block has taken it. */

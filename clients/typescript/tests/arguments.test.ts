@@ -29,6 +29,7 @@ const VALID: Record<string, Record<string, unknown[]>> = {
     entries: [M, ""], history: [M, "k"], exportProof: [{ map: M, key: "k" }], put: [M, "k", "v"], delete: [M, "k"],
     add: [M, "k", 1], write: [[{ map: M, key: "k", value: "v" }]], follow: [], posts: [], watch: [M], rows: [],
     upload: [M, "k", "v"], putDetached: [M, "k", "v"], getDetached: [M, "k"], erase: [M, "k"], copies: [M, "k"],
+    transact: [() => 1],
   },
   Governance: {
     owners: [], members: [], proposals: [], proposal: [ID], wait: [ID, 0], approve: [ID], reject: [ID], withdraw: [ID],

@@ -40,6 +40,7 @@ from .pages import Count, Page
 from .results import (
     ANY,
     Change,
+    Check,
     FailedCheck,
     Invitation,
     MapSummary,
@@ -65,6 +66,7 @@ from .results import (
 from .rows import RowChange, RowGap, RowSource
 from .rules import APPEND_ONLY, WRITE_ONCE, Rules
 from .signer import Signer
+from .transaction import Transacted, Transaction
 from .verify.basis import Basis
 from .verify.detached import ERASED, Reference
 from .verify.members import Parties, WrittenBy
@@ -81,6 +83,7 @@ __all__ = [
     "Basis",
     "Cancelled",
     "Change",
+    "Check",
     "Client",
     "ClientClosed",
     "ConditionFailed",
@@ -138,6 +141,8 @@ __all__ = [
     "Rules",
     "Signer",
     "StaleAnswer",
+    "Transacted",
+    "Transaction",
     "UnknownGroup",
     "Unreachable",
     "Unverifiable",

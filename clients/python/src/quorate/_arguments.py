@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 from ._json import Json, to_json
 from .errors import InvalidInput
-from .results import ANY, Write
+from .results import ANY, Check, Write
 from .verify.maps import MapWrite
 
 
@@ -43,7 +43,7 @@ def given_amount(amount: int) -> int:
     return amount
 
 
-def _condition(write: Write) -> tuple[bool, bytes | None, str | None]:
+def _condition(write: Write | Check) -> tuple[bool, bytes | None, str | None]:
     expected, version = write.expected, write.expected_version
     if expected is not ANY and not isinstance(expected, str | bytes | None):
         raise InvalidInput(
@@ -59,8 +59,16 @@ def _condition(write: Write) -> tuple[bool, bytes | None, str | None]:
     return True, None, version
 
 
-def given_write(write: Write) -> MapWrite:
+def _given_check(check: Check) -> MapWrite:
+    if check.expected is ANY and check.expected_version is ANY:
+        raise InvalidInput("a check has no condition", "pass expected or expected_version; None demands no value")
+    return MapWrite(given_map(check.map), given_bytes(check.key), None, *_condition(check), is_check=True)
+
+
+def given_write(write: Write | Check) -> MapWrite:
     """The value of a detached write stays empty until its upload has given the reference."""
+    if isinstance(write, Check):
+        return _given_check(write)
     if not isinstance(write, Write):
         raise InvalidInput(f"a write is of type {type(write).__name__}", "pass Write(map, key, value)")
     map, key, value = given_map(write.map), given_bytes(write.key), write.value

@@ -64,6 +64,7 @@ class BlockLedger(Ledger):
         self.signer = signer
         self.keys = GroupKeys(http, trust.group, self.trust.keys, lambda *row: self.system_value(*row)[0], signer)
         self.members = Members(self.system_value)
+        self._has_key_checks = False
         self.detached_maps = DetachedMaps(self.system_value, http.waits)
         self._prover: Prover | None = None
         self._member: bytes | None = None
@@ -379,6 +380,14 @@ class BlockLedger(Ledger):
                 raise InvalidInput(
                     "the producers of a private group cannot add to an encrypted value", "use a map named public:..."
                 )
+
+    def require_key_checks(self) -> None:
+        """Below revision 2 a receipt shows the checks and a success, whatever the keys had."""
+        if not self._has_key_checks and self.has_proofs():
+            revision, _ = self.system_value("quorate.group", b"revision")
+            self._has_key_checks |= int.from_bytes(revision or b"") >= 2
+        if not self._has_key_checks:
+            raise InvalidInput("a check needs revision 2, and this group would ignore it", UPGRADE)
 
     def proves_conditions(self) -> bool:
         if self.prover() or self._committees.records_results():

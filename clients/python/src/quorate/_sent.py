@@ -14,23 +14,32 @@ from .verify.batch import ENVELOPE, NEVER, Batch, ItemKeys
 from .verify.codec import require, with_length
 from .verify.hashes import merkle_root, sha256
 from .verify.items import Item
-from .verify.maps import MapWrite, encode_writes, looks_encrypted, open_value, seal_for_readers, seal_value, writes_of
+from .verify.maps import (
+    MapWrite,
+    encode_writes,
+    looks_encrypted,
+    open_value,
+    read_checks_in,
+    seal_for_readers,
+    seal_value,
+    writes_of,
+)
 from .verify.proto import field
 from .verify.trx import MAP_WRITE, POST, VERSION
 
 
 def as_ordered(writes: list[MapWrite]) -> list[MapWrite]:
-    """The ledger has no conditional delete: it compares and empties the key, and then deletes it."""
+    """The ledger has no conditional delete: it compares and empties the key, and then deletes it. Checks come last."""
     ordered = []
-    for write in writes:
-        splits = write.is_conditional and write.value is None
+    for write in sorted(writes, key=lambda one: one.is_check):
+        splits = write.is_conditional and write.deletes
         ordered += [write._replace(value=b""), MapWrite(write.map, write.key, None)] if splits else [write]
     return ordered
 
 
 def added_to(writes: list[MapWrite]) -> dict[tuple[str, bytes], int]:
     """The keys whose last write adds, each with the index of that write."""
-    last = {(write.map, write.key): index for index, write in enumerate(writes)}
+    last = {(write.map, write.key): index for index, write in enumerate(writes) if not write.is_check}
     return {name: index for name, index in last.items() if writes[index].amount is not None}
 
 
@@ -61,9 +70,11 @@ def payload_of(writes: list[MapWrite], cipher: bytes, readers: list[str] | None,
 
 
 def check_writes(item: Item, writes: list[MapWrite], is_hidden: Callable[[str], bool]) -> bool:
-    """Checks that a transaction has exactly these writes. False if some of its values are closed to the client."""
+    """Checks that a transaction has exactly these writes and checks. False if some values are closed to the client."""
     otherwise, is_open = "the transaction has other writes than the client has sent", True
     asked, found = as_ordered(writes), writes_of(item.trx, item.content)
+    if found and item.content:
+        found += read_checks_in(item.content)
     require(len(asked) == len(found), otherwise)
     for own, sent in zip(asked, found, strict=True):
         require(own._replace(value=None, expected=None) == sent._replace(value=None, expected=None), otherwise)

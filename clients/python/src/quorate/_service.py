@@ -40,6 +40,7 @@ _RECALL_STEP = 100
 _MAX_RECOVERIES = 100
 _MAX_SIGNATURES = 1000
 """Signatures in a row at the end of a ledger. Each election adds one."""
+NEVER_WRITTEN = "the node knows no write of the key, and a cft group cannot prove absence"
 _IDEMPOTENCY = "public:quorate.idempotency"
 _RESERVED = ("public:ccf.", "public:quorate.")
 
@@ -259,7 +260,7 @@ class ServiceLedger(Ledger):
             self.require_group()
             if floor:
                 raise StaleAnswer(f"the node knows no write of the key, but entry {floor} has one") from None
-            self.unverifiable("the node knows no write of the key, and a cft group cannot prove absence")
+            self.unverifiable(NEVER_WRITTEN)
             return self.claimed_value(map, key)
         file = member(answer, "proof", dict)
         entry, receipt, at = self._check(file)
@@ -307,11 +308,12 @@ class ServiceLedger(Ledger):
 
     def _confirm(self, trx_id: str, writes: list[MapWrite], idempotency_key: str, is_alone: bool) -> Receipt:
         receipt, entry = self._final(trx_id, once=False)
-        asked = {(write.map, write.key): write.value for write in writes if not self.is_hidden(write.map)}
+        written = [write for write in writes if not write.is_check]
+        asked = {(write.map, write.key): write.value for write in written if not self.is_hidden(write.map)}
         found = {(row.map, row.key): row.value for row in entry.rows if not row.map.startswith(_RESERVED)}
         # The digest of the request covers what it adds, and the entry has the sums.
         added = {name: found.get(name) for name in added_to(writes) if name in asked}
-        hides = any(self.is_hidden(write.map) for write in writes)
+        hides = any(self.is_hidden(write.map) for write in written)
         has_all = (asked | added).items() <= found.items() and (entry.has_private_part or not hides)
         has_more = len(found) > len(asked) or (entry.has_private_part and not hides)
         require(

@@ -2,6 +2,7 @@
 
 import json
 from base64 import b64encode
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 
@@ -30,9 +31,13 @@ from .verify.maps import MapWrite, is_encrypted, looks_encrypted
 from .verify.trx import MAP_WRITE
 
 
-def _operation(write: MapWrite) -> dict[str, str]:
+def _operation(write: MapWrite) -> Mapping[str, str | bool]:
     parts = {"key": write.key, "value": write.value, "expected": write.expected}
     fields = {"map": write.map} | {part: b64encode(data).decode() for part, data in parts.items() if data is not None}
+    if write.is_check:
+        if write.version is not None:
+            return {"op": "check", "version": write.version} | fields
+        return {"op": "check", "absent": write.expected is None, **fields}
     if write.amount is not None:
         return {"op": "add", "amount": str(write.amount)} | fields
     # Nodes before 0.4.0 refuse this operation, whereas they ignore If-Match and write.
@@ -186,6 +191,8 @@ def write(request: Request, writes: list[MapWrite], names_versions: bool, collec
                 "a value that begins like an encrypted one needs the group's keys", "use a member's token"
             )
     ledger.before_write()
+    if isinstance(ledger, BlockLedger) and any(one.is_check for one in writes):
+        ledger.require_key_checks()
     _require_privacy(request, writes)
     # The client takes the outcome of a condition from the receipt if it can, and not from the node's answer.
     by_receipt = not hides and (adds or any(one.is_conditional for one in writes)) and ledger.proves_conditions()

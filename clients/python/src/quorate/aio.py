@@ -1,12 +1,13 @@
 """The client for asyncio. Each call takes the arguments, and makes the checks, of its namesake in `quorate`."""
 
 import functools
+import inspect
 import ssl
-from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Iterable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable, Iterator
 from itertools import islice
 from typing import Any, Concatenate, Generic, Literal, ParamSpec, Self, TypeVar, overload
 
-from . import _posts, client, detached, governance, group, indexes, rules, writers
+from . import _posts, client, detached, governance, group, indexes, rules, transaction, writers
 from ._checked import checked
 from ._fiber_network import FiberNetwork
 from ._worker import Worker
@@ -22,6 +23,7 @@ __all__ = [
     "PendingPost",
     "Rules",
     "Stream",
+    "Transaction",
     "Writers",
     "cancelled",
 ]
@@ -187,6 +189,16 @@ class Indexes(_Face[indexes.Indexes]):
     remove = _call(indexes.Indexes.remove)
 
 
+class Transaction(_Face[transaction.Transaction]):
+    """`put` and `delete` only note a write, so only `get` is awaited."""
+
+    def __init__(self, worker: Worker, core: transaction.Transaction) -> None:
+        super().__init__(worker, core)
+        self.put, self.delete = core.put, core.delete
+
+    get = _call(transaction.Transaction.get)
+
+
 class Group(_Face[group.Group]):
     """One group on one node; `Client` makes it. Tasks may share it."""
 
@@ -225,6 +237,19 @@ class Group(_Face[group.Group]):
     erase = _call(group.Group.erase)
     copies = _call(group.Group.copies)
     rows = _stream(group.Group.rows)
+
+    @checked
+    async def transact(self, work: Callable[[Transaction], Awaitable[T]]) -> transaction.Transacted[T]:
+        """As in the blocking client. `work` runs in the caller's task."""
+        attempts = transaction.Attempts(self._core, self._core._ledger, work)
+        while True:
+            with attempts.begin() as core:
+                running = work(Transaction(self._worker, core))
+                if not inspect.isawaitable(running):
+                    raise InvalidInput("the function has returned nothing to await", "define it with `async def`")
+                value = await running
+            if done := await self._worker.run(functools.partial(attempts.commit, core, value)):
+                return done
 
     # `_stream` would keep only the first of a method's overloads.
     @overload

@@ -4,10 +4,9 @@ import json
 import re
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing
-from dataclasses import replace
 from datetime import datetime
 from secrets import token_hex
-from typing import Any, Literal, overload
+from typing import Any, Literal, TypeVar, overload
 
 from . import _erasing, _posts, _writes, detached
 from ._arguments import given_bytes, given_map, given_value, given_write
@@ -34,13 +33,16 @@ from .errors import InvalidInput, StaleAnswer, Unverifiable
 from .governance import Governance
 from .indexes import Indexes
 from .pages import Comparisons, Count, Page, PageQuery, count_of
-from .results import ANY, Anything, Change, MapSummary, Post, Progress, Receipt, Value, Write
+from .results import ANY, Anything, Change, Check, MapSummary, Post, Progress, Receipt, Value, Write
 from .rows import RowChange, RowGap, recorded
 from .rules import Rules
+from .transaction import Attempts, Transacted, Transaction
 from .verify.detached import ERASED
 from .verify.maps import MapWrite
 from .verify.trx import MAP_WRITE, POST
 from .writers import Writers
+
+T = TypeVar("T")
 
 _SYSTEM_MAPS = ("quorate.", "public:quorate.", "public:ccf.")
 
@@ -316,7 +318,13 @@ class Group:
         """Adds to the key's number at the transaction's place, as `write` does. The receipt has the proved `sum`."""
         return self.write([Write(map, key, add=amount)], idempotency_key=idempotency_key, share=share)
 
-    def write(self, writes: Iterable[Write], *, idempotency_key: str | None = None, share: bool = False) -> Receipt:
+    def write(
+        self,
+        writes: Iterable[Write] | Iterable[Write | Check],
+        *,
+        idempotency_key: str | None = None,
+        share: bool = False,
+    ) -> Receipt:
         """Does all writes or none, and waits until that is final. A repetition with the same key writes nothing.
 
         Raises Rejected or a subclass if nothing was written, and NotFinal after the client's timeout. With `share` a
@@ -324,28 +332,44 @@ class Group:
         """
         given = list(writes)
         asked = [given_write(write) for write in given]
-        if idempotency_key is None and any(write.detached is not None for write in given):
+        if idempotency_key is None and any(isinstance(write, Write) and write.detached is not None for write in given):
             # A batch would rename the request, and a repetition with the key of an error must get the same references.
             idempotency_key = token_hex(16)
         request = Request(self._ledger, idempotency_key, share)
         if not asked:
             raise InvalidInput("the list of writes is empty", "pass at least one Write")
+        if all(one.is_check for one in asked):
+            raise InvalidInput("a check needs a write in the same transaction", "to compare alone, get the key")
         self._upload_values(given, asked, request.key)
         with request.call():
             names_versions = any(write.expected_version is not ANY for write in given)
             return _writes.write(request, asked, names_versions, self._collectors.get(MAP_WRITE))
 
-    def _upload_values(self, given: list[Write], asked: list[MapWrite], idempotency_key: str) -> None:
+    def transact(self, work: Callable[[Transaction], T]) -> Transacted[T]:
+        """Runs `work`, and commits its writes if no key that it has read has changed.
+
+        After a conflict it runs `work` again, so `work` must have no other effects. The tenth conflict raises
+        ConditionFailed. It never runs `work` again after an attempt whose outcome it does not know, and raises as
+        `write` does. A `poa` or `bft` group needs revision 2.
+        """
+        attempts = Attempts(self, self._ledger, work)
+        while True:
+            with attempts.begin() as transaction:
+                value = work(transaction)
+            if done := attempts.commit(transaction, value):
+                return done
+
+    def _upload_values(self, given: Sequence[Write | Check], asked: list[MapWrite], idempotency_key: str) -> None:
         """Puts the references into `asked`. Only the last write to a key counts, so each key has one upload."""
         places: dict[int, Place] = {}
         values: dict[Place, Given] = {}
         for at, one in enumerate(given):
-            if one.detached is not None:
+            if isinstance(one, Write) and one.detached is not None:
                 places[at] = Place(asked[at].map, asked[at].key)
                 values[places[at]] = Given(one.detached, one.readers)
         references = upload_all(self._ledger, values, idempotency_key) if values else {}
         for at, place in places.items():
-            asked[at] = given_write(replace(given[at], value=references[place], detached=None, readers=None))
+            asked[at] = asked[at]._replace(value=references[place].encode())
 
     def upload(
         self,

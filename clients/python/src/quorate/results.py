@@ -54,6 +54,19 @@ class Write:
     """The members that get `detached` beside this node's. With None all do."""
 
 
+@checked_calls
+@dataclass(frozen=True)
+class Check:
+    """A condition that writes nothing, and so needs no right to write. It sees the key before its transaction."""
+
+    map: str
+    key: str | bytes
+    expected: str | bytes | None | Anything = ANY
+    """The exact bytes that the key must have. None: it must have none."""
+    expected_version: str | None | Anything = field(default=ANY, kw_only=True)
+    """The `version` that the key's value must have, in place of `expected`. None: it must have no value."""
+
+
 def _parsed(value: bytes | None, unreadable: bool) -> Any:
     if unreadable:
         raise NotJson("the value is encrypted to other keys", "ask the node of a reader")

@@ -71,10 +71,12 @@ class MapWrite(NamedTuple):
     """The condition, in place of `expected`."""
     amount: int | None = None
     """What it adds, in place of a value."""
+    is_check: bool = False
+    """It has only its condition, and writes nothing."""
 
     @property
     def deletes(self) -> bool:
-        return self.value is None and self.amount is None
+        return self.value is None and self.amount is None and not self.is_check
 
 
 def _encoded(write: MapWrite) -> bytes:
@@ -92,7 +94,7 @@ def _encoded(write: MapWrite) -> bytes:
 
 def encode_writes(writes: Iterable[MapWrite]) -> bytes:
     """The payload of a MAP_WRITE transaction."""
-    return b"".join(field(1, _encoded(write)) for write in writes)
+    return b"".join(field(2 if write.is_check else 1, _encoded(write)) for write in writes)
 
 
 def _decoded(entry: Payload) -> MapWrite:
@@ -111,6 +113,11 @@ def _entries(batch: Payload) -> list[MapWrite]:
 
 def read_writes_in(payload: bytes) -> list[MapWrite]:
     return _entries(Payload(payload))
+
+
+def read_checks_in(payload: bytes) -> list[MapWrite]:
+    """The key checks of a payload. Below revision 2 a block can have any bytes in their field."""
+    return [_decoded(Payload(check))._replace(value=None, is_check=True) for check in Payload(payload).repeated(2)]
 
 
 def writes_of(trx: TrxFields, plain: bytes | None) -> list[MapWrite]:

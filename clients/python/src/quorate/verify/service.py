@@ -23,6 +23,7 @@ _PEM = re.compile(r"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFI
 _MAX_ENDORSEMENTS = 16
 _ENTRY_TYPE = 4
 _PUT, _DELETE, _COMPARE_AND_SET, _ADD, _SET_IF_VERSION = b"\2", b"\3", b"\4", b"\6", b"\7"
+_VALUE_CHECK, _VERSION_CHECK = b"\x08", b"\x09"
 
 
 def _certificate(pem: str) -> tuple[x509.Certificate, EllipticCurvePublicKey]:
@@ -158,6 +159,10 @@ def request_digest(writes: list[MapWrite]) -> bytes:
 
     def operation(write: MapWrite) -> bytes:
         place = with_length(write.map.encode()) + with_length(write.key)
+        if write.is_check:
+            if write.version is None:
+                return _VALUE_CHECK + place + option(write.expected)
+            return _VERSION_CHECK + place + with_length(write.version.encode())
         if write.amount is not None:
             return _ADD + place + write.amount.to_bytes(8, signed=True)
         if write.version is not None:

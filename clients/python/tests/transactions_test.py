@@ -1,0 +1,102 @@
+"""Checks and `transact`, on honest nodes and behind one that lies."""
+
+import json
+from concurrent.futures import ThreadPoolExecutor
+
+import quorate
+from quorate import Check, Write
+from servers import Case, M, for_each
+
+
+def count_up(tx):
+    tx.put(M, "n", (tx.get(M, "n").json() or 0) + 1)
+    return tx.get(M, "n").json()
+
+
+class Transactions(Case):
+    def checks_decide(self, writer, map):
+        writer.put(map, "price", "10")
+        version = writer.get(map, "price").version
+        holding = [Check(map, "price", "10"), Check(map, "price", expected_version=version), Check(map, "ban", None)]
+        failing = [Check(map, "price", "11"), Check(map, "price", None), Check(map, "ban", "")]
+        with ThreadPoolExecutor(6) as pool:
+            calls = [pool.submit(writer.write, [check, Write(map, "n", add=1)]) for check in holding + failing]
+        self.assertEqual(sorted(call.result().sum for call in calls[:3]), [1, 2, 3])
+        for call in calls[3:]:
+            self.assertRaises(quorate.ConditionFailed, call.result)
+        self.assertEqual(writer.write([Write(map, "n", add=1), Check(map, "n", "3")]).sum, 4)
+        for invalid in (holding, [Check(map, "price"), Write(map, "n", None)]):
+            self.assertRaises(quorate.InvalidInput, writer.write, invalid)
+
+    @for_each("bft", "cft")
+    def test_a_check_decides_and_writes_nothing(self, group):
+        self.checks_decide(group, M)
+        if self.protocol == "bft":
+            self.checks_decide(self.client().group(group.seed, signer=quorate.Signer.generate()), "secret")
+
+    def test_no_check_goes_to_a_group_that_would_ignore_it(self):
+        old = self.create(revision=1)
+        for signer in (None, quorate.Signer.generate()):
+            with self.assertRaisesRegex(quorate.InvalidInput, "revision 2"):
+                self.through(lambda _: None, old, signer=signer).transact(count_up)
+            self.assertEqual(self.server.writes(), [])
+
+    @for_each("bft", "cft")
+    def test_a_dropped_check_is_noticed(self, group):
+        def drop_checks(request):
+            if request.body:
+                body = json.loads(request.body)
+                request.body = json.dumps(body | {"ops": [op for op in body["ops"] if op["op"] != "check"]}).encode()
+
+        with self.refuses("other writes"):
+            self.through(drop_checks, group).transact(count_up)
+
+    @for_each("bft", "cft")
+    def test_a_conflict_runs_the_function_again(self, group):
+        runs = []
+
+        def disturbed_once(tx):
+            runs.append(tx)
+            counted = count_up(tx)
+            if len(runs) == 1:
+                group.put(M, "n", 10)
+            return counted
+
+        self.assertEqual(group.transact(disturbed_once).value, 11)
+        self.assertEqual((len(runs), group.get(M, "n").json()), (2, 11))
+        self.assertRaises(quorate.InvalidInput, runs[1].put, M, "n", 0)
+
+    @for_each("bft")
+    def test_conflicts_end_after_ten_runs(self, group):
+        with self.assertRaises(quorate.ConditionFailed):
+            group.transact(lambda tx: (count_up(tx), group.add(M, "n", 100)))
+        self.assertEqual(group.get(M, "n").json(), 1000)
+
+    @for_each("bft", "cft")
+    def test_reads_alone_are_of_one_state(self, group):
+        def read_both(tx):
+            first = tx.get(M, "a").json()
+            if first == 1:
+                group.write([Write(M, "a", 2), Write(M, "b", 2)])
+            return first, tx.get(M, "b").json()
+
+        group.write([Write(M, "a", 1), Write(M, "b", 1)])
+        self.assertEqual(group.transact(read_both), quorate.Transacted((2, 2), None))
+
+    @for_each("bft", "cft")
+    def test_neither_a_lost_answer_nor_a_false_conflict_commits_twice(self, group):
+        def after_the_first_write(fault):
+            def interfere(request):
+                if request.body and len(self.server.writes()) == 1:
+                    request.ask()
+                    fault(request)
+
+            return self.through(interfere, group)
+
+        self.assertEqual(after_the_first_write(lambda request: request.drop()).transact(count_up).value, 1)
+        deceived = after_the_first_write(lambda request: request.refuse(412, "PreconditionFailed"))
+        if self.protocol == "cft":
+            self.assertRaises(quorate.NodeError, deceived.transact, count_up)
+        else:
+            self.assertEqual(deceived.transact(count_up).value, 2)
+        self.assertEqual(group.get(M, "n").json(), 2)

@@ -1,0 +1,95 @@
+/** Checks and `transact`, on honest nodes and behind one that lies. */
+import { deepEqual, equal, rejects, throws } from "node:assert/strict";
+import { test } from "node:test";
+
+import { Client, ConditionFailed, InvalidInput, NodeError, Signer, text } from "quorate";
+import type { Check, Group, Receipt, Transaction } from "quorate";
+
+import { forEach, M, node } from "./servers.js";
+import { proxy, refusal } from "./stand-ins.js";
+
+const numberAt = async (from: Group | Transaction, key: string): Promise<number> =>
+  Number(text((await from.get(M, key)).value));
+
+async function countUp(tx: Transaction): Promise<number> {
+  tx.put(M, "n", (await numberAt(tx, "n")) + 1);
+  return numberAt(tx, "n");
+}
+
+async function checksDecide(writer: Group, map: string): Promise<void> {
+  await writer.put(map, "price", "10");
+  const { version } = await writer.get(map, "price");
+  const price = { map, key: "price", check: true } as const;
+  const order = (check: Check): Promise<Receipt> => writer.write([{ map, key: "n", add: 1 }, check]);
+  await Promise.all([
+    order({ ...price, expected: "10" }),
+    order({ ...price, expectedVersion: version }),
+    order({ ...price, key: "ban", expected: null }),
+    rejects(order({ ...price, expected: "11" }), ConditionFailed),
+    rejects(order({ ...price, expected: null }), ConditionFailed),
+    rejects(order({ ...price, key: "ban", expected: "" }), ConditionFailed),
+  ]);
+  deepEqual((await order({ ...price, key: "n", expected: "3" })).sums, [4n]);
+  await rejects(order(price), InvalidInput);
+  await rejects(writer.write([{ ...price, expected: "10" }]), InvalidInput);
+}
+
+forEach(["bft", "cft"], "a check decides and writes nothing", async (group, protocol) => {
+  await checksDecide(group, M);
+  if (protocol === "bft") await checksDecide(node.group(group.seed, { signer: await Signer.generate() }), "secret");
+});
+
+test("no check goes to a group that would ignore it", async () => {
+  const old = await node.createGroup("a test", { revision: 1 });
+  for (const writer of [old, node.group(old.seed, { signer: await Signer.generate() })])
+    await rejects(writer.transact(countUp), InvalidInput);
+});
+
+forEach(["bft", "cft"], "a dropped check is noticed", async ({ seed }) => {
+  const url = await proxy(({ body }, pass) => pass({ body: body.replace(/\{"op":"check"[^}]*\},/, "") }));
+  await rejects(new Client(url).group(seed).transact(countUp), /other writes/);
+});
+
+forEach(["bft", "cft"], "a conflict runs the function again", async (group) => {
+  const runs: Transaction[] = [];
+  const { value } = await group.transact(async (tx) => {
+    const counted = await countUp(tx);
+    if (runs.push(tx) === 1) await group.put(M, "n", 10);
+    return counted;
+  });
+  deepEqual([value, runs.length, await numberAt(group, "n")], [11, 2, 11]);
+  throws(() => runs[1]?.put(M, "n", 0), InvalidInput);
+});
+
+forEach(["bft"], "conflicts end after ten runs", async (group) => {
+  await rejects(
+    group.transact(async (tx) => [await countUp(tx), await group.add(M, "n", 100)]),
+    ConditionFailed,
+  );
+  equal(await numberAt(group, "n"), 1000);
+});
+
+forEach(["bft", "cft"], "reads alone are of one state", async (group) => {
+  const setBoth = (value: number): Promise<Receipt> => group.write(["a", "b"].map((key) => ({ map: M, key, value })));
+  await setBoth(1);
+  const done = await group.transact(async (tx) => {
+    const first = await numberAt(tx, "a");
+    if (first === 1) await setBoth(2);
+    return [first, await numberAt(tx, "b")];
+  });
+  deepEqual(done, { value: [2, 2], receipt: null });
+});
+
+forEach(["bft", "cft"], "neither a lost answer nor a false conflict commits twice", async (group, protocol) => {
+  const faults: (Response | undefined)[] = [undefined];
+  const url = await proxy(async ({ body }, pass) => {
+    const answer = await pass();
+    return body && faults.length > 0 ? faults.shift() : answer;
+  });
+  const deceived = new Client(url).group(group.seed);
+  equal((await deceived.transact(countUp)).value, 1);
+  faults.push(refusal(412, "PreconditionFailed"));
+  if (protocol === "cft") await rejects(deceived.transact(countUp), NodeError);
+  else equal((await deceived.transact(countUp)).value, 2);
+  equal(await numberAt(group, "n"), 2);
+});
