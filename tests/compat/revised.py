@@ -131,6 +131,17 @@ def erasures_leave_the_key_alone(story: Story) -> None:
     assert node.run("kv", "get", "drafts", "1", *group)["value"] == "3"
 
 
+def writes_depend_on_other_keys(story: Story) -> None:
+    """Blocks get payloads with key checks, and a failed condition whose number no write has."""
+    node, group = story.partners[0], ("--group", story.group)
+    node.run("kv", "put", "prices", "bolts", "10", *group)
+    for price, code in (("10", 0), ("11", 1)):
+        check = {"op": "check", "map": "prices", "key": "bolts", "expected": price}
+        offer = {"op": "put", "map": "offers", "key": "1", "value": price}
+        node.run("kv", "batch", json.dumps([check, offer]), *group, codes=(code,))
+    assert node.run("kv", "get", "offers", "1", *group)["value"] == "10"
+
+
 STEPS: list[Callable[[Story], None]] = [
     a_partner_joins_and_is_elected,
     the_partners_set_a_rule,
@@ -142,6 +153,7 @@ STEPS: list[Callable[[Story], None]] = [
     a_rule_refuses_a_respelled_number,
     a_detached_value_is_written_and_erased,
     erasures_leave_the_key_alone,
+    writes_depend_on_other_keys,
 ]
 SPARE_NODES = 3
 """As many as the steps take from `Story.spare`."""

@@ -19,6 +19,7 @@ from .losses import Losses
 from .machines import GROUP, Machines, soon
 from .model import Firm
 from .plot import Setting
+from .races import Races
 from .transfers import Transfers
 
 NAMES = ["Alice GmbH", "Bob Ltd", "Müller & Söhne", "O'Brien (UK) Ltd", "Erin SA", "Frank BV", "Grace Oy"]
@@ -36,7 +37,7 @@ class Act(NamedTuple):
     """A firm that becomes an owner, and has to accept that."""
 
 
-class Events(Detached, Transfers, Losses, Links):
+class Events(Detached, Transfers, Losses, Links, Races):
     def __init__(self, machines: Machines, setting: Setting, program: str) -> None:
         """Founds the consortium. The founder keeps a backup from before the first partner's join."""
         super().__init__(machines, setting)

@@ -47,6 +47,7 @@ WEIGHTS = {
     "make_map_detached": 5,
     "damage": 5,
     "lose_file": 5,
+    "race_with_checks": 3,
 }
 """How often each method of `Events` is drawn."""
 STEPS = 12
