@@ -15,6 +15,7 @@ const vectors = JSON.parse(readFileSync(new URL(`${setting("TEST_REPOSITORY")}/v
   comparisons: [string, Comparison[1], string, boolean][];
 };
 const OPEN = { where: { state: "open" } };
+const WHERE = /where=[^&]*/;
 const LARGEST: PageOptions = {
   ...OPEN,
   compare: [["total", "<", new Decimal("100")]],
@@ -74,7 +75,7 @@ test("a node cannot answer another question", async () => {
   const first = await group.page("orders", LARGEST);
   deepEqual([keys(first), first.chosenBy], [["3", "2"], "node"]);
   for (const [asked, answered, why] of [
-    ["open", "paid", /does not meet/],
+    [WHERE, "where=state=paid", /does not meet/],
     ["map=orders", "map=drafts", /does not meet/],
     ["descending=true", "descending=false", /out of order/],
     ["limit=2", "limit=3", /not that of the page/],
@@ -87,7 +88,7 @@ test("a node cannot answer another question", async () => {
 test("a count is proved, and no page passes for a complete list", async () => {
   equal((await group.count("orders", OPEN)).count, 5);
   await rejects(group.count("orders", { where: { total: 9 } }), Unverifiable);
-  await rejects((await lying("open", "paid")).count("orders", OPEN), /another query/);
+  await rejects((await lying(WHERE, "where=state=paid")).count("orders", OPEN), /another query/);
   const victim = await lying(/\/proof(\?.*)&page=\d+/, "/proof/page$1");
   await rejects(all(victim.entries("orders", "", OPEN)), /another query/);
 });
