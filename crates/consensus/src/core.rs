@@ -189,7 +189,6 @@ pub struct Decision {
 /// After a restart all live records of the journal are given to the replica before its first step,
 /// in the order in which they were written.
 #[derive(Clone, PartialEq, Eq, Debug, Image)]
-#[expect(clippy::large_enum_variant, reason = "a turn has few records")]
 pub enum Record {
     /// A block of the ledger (its canonical encoding). Ids are consecutive; goes to the ledger
     /// files.

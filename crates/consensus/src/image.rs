@@ -64,10 +64,6 @@ impl ImageError {
 
 /// A large value that a [`Saver`] keeps by reference.
 #[derive(Clone)]
-#[expect(
-    clippy::large_enum_variant,
-    reason = "an image is rare, and each of these values is far larger"
-)]
 enum Shared {
     Bytes(Arc<[u8]>),
     Blob(Blob),

@@ -11,7 +11,6 @@ use super::{Key, MapName, Posting, State, Value, WriteSet};
 pub struct Reversal(Earlier);
 
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "there is one for each block")]
 enum Earlier {
     Whole(State),
     Values(Vec<(MapName, Key, Option<Value>)>),
