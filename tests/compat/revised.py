@@ -142,6 +142,18 @@ def writes_depend_on_other_keys(story: Story) -> None:
     assert node.run("kv", "get", "offers", "1", *group)["value"] == "10"
 
 
+def a_map_gets_a_named_check_and_a_firm_with_its_applications(story: Story) -> None:
+    group, message = ("--group", story.group), "A price only rises."
+    rule = f'// check "rises": {message}\n(\nold == null || new > old\n)'
+    story.agree("kv", "rules", "set", "tariffs", rule, *group)
+    made = story.agree("kv", "writers", "set", "tariffs", "--member", "Firm A/*", *group)
+    story.partners[0].run("kv", "put", "tariffs", "bolts", "5", *group)
+    for language in LANGUAGES:
+        found = _report(f"prices.{language}", "0.5.0", "tariffs", story, made["proposal_id"])
+        assert message in found.pop("refusal")
+        assert found == {"writers": ["Firm A/*"], "status": "done", "rule": rule}, found
+
+
 STEPS: list[Callable[[Story], None]] = [
     a_partner_joins_and_is_elected,
     the_partners_set_a_rule,
@@ -154,6 +166,7 @@ STEPS: list[Callable[[Story], None]] = [
     a_detached_value_is_written_and_erased,
     erasures_leave_the_key_alone,
     writes_depend_on_other_keys,
+    a_map_gets_a_named_check_and_a_firm_with_its_applications,
 ]
 SPARE_NODES = 3
 """As many as the steps take from `Story.spare`."""

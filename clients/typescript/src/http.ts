@@ -118,7 +118,12 @@ function refusedByRule(message: string, details: Answer): RefusedByRule {
   const rule = { map: named.text("map"), prefix: named.text("prefix") };
   const [map, key] = [details.text("map"), utf8ToBytes(details.text("key"))];
   const isKnown = cause !== "budget" || rule.map !== ALL_MAPS;
-  const error = new RefusedByRule(message, { map, key, cause, rule: isKnown ? rule : null }, false, checkIn(details.json));
+  const error = new RefusedByRule(
+    message,
+    { map, key, cause, rule: isKnown ? rule : null },
+    false,
+    checkIn(details.json),
+  );
   return Object.assign(error, { isOrdered: details.has("block") });
 }
 

@@ -157,7 +157,11 @@ export async function sendSigned(
 }
 
 /** The node's sentence about a write that a rule has refused. The receipt proves the refusal, so silence is no error. */
-export async function objectionTo(ledger: Ledger, call: Call, { refusal, trxId }: Receipt): Promise<Objection | undefined> {
+export async function objectionTo(
+  ledger: Ledger,
+  call: Call,
+  { refusal, trxId }: Receipt,
+): Promise<Objection | undefined> {
   if (!refusal) return undefined;
   try {
     const status = await call.get(`${ledger.path}/app/tx`, { transaction_id: trxId });

@@ -211,5 +211,8 @@ test("a refusal by a list of writers is Rejected, and still an error of the node
   const write = group.put(M, "bolts", "5");
   await rejects(write, { name: "NodeError", status: 403, cause: "not_a_writer", verified: false });
   const error = await write.catch((error: unknown) => error);
-  deepEqual([Rejected, NodeError, ConditionFailed].map((kind) => error instanceof kind), [true, true, false]);
+  deepEqual(
+    [Rejected, NodeError, ConditionFailed].map((kind) => error instanceof kind),
+    [true, true, false],
+  );
 });
