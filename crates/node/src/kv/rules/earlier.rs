@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_ledger::chain::block::BlockHeader;
+use quorate_ledger::chain::header::BlockHeader;
 use quorate_ledger::chain::keyring::KeyRing;
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::chain::trx::Sender;
