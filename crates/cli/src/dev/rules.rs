@@ -165,7 +165,8 @@ impl Plan {
             let is_known = async || {
                 let listed = group.partners[0].applications(&group.id, Some(sponsor), None).await;
                 look(listed.map(|listed| {
-                    listed.answer.applications.into_iter().find(|it| it.name == party.name)
+                    let mut names = listed.answer.applications.into_iter().filter_map(|it| it.name);
+                    names.find(|name| *name == party.name)
                 }))
             };
             until("the application", Consortium::LIMIT, is_known).await?;
