@@ -1,7 +1,6 @@
 //! Conditions on keys that a transaction does not write, between members and in special groups.
 
 use quorate_client::group::{self, Error, Options, Transaction, Write};
-use quorate_tests::prelude::*;
 use tokio::sync::Barrier;
 
 use super::firms::{Consortium, field};
