@@ -226,13 +226,20 @@ class Files(Case):
             ["kv", "put", "m", "k", "-"],
             ["trx", "post", group.id, "-"],
             ["seed", "inspect", "-"],
+            ["kv", "rules", "test", "-"],
             self.run_with("/dev/stdin"),
             ["keys", "list", "--data-dir", self.node.data, "--password-file", "/dev/stdin"],
         ):
             with self.subTest(words[:2]):
                 result = self.command(*words, feed=(b"x" * MIB for _ in range(10 * limit // MIB)))
-                if words[0] == "kv":
+                if words[:2] == ["kv", "put"]:
                     self.assertIn("--detached", result[1]["error"]["message"])
                 else:
                     self.assert_refused(result, "more than 4 MiB")
                 self.assertFalse(result[2], "it has read everything")
+
+    @tries("command-line.md", "LF or CRLF | 4 MiB")
+    def test_rules_beyond_the_memory(self, limit):
+        example = '[[example]]\nname = "e"\nput.m.k = "2"\n'
+        (self.folder / "rules").write_text(example * (limit // len(example)))
+        self.assert_refused(self.command("kv", "rules", "test", self.folder / "rules"), "too large for the memory")

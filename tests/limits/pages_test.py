@@ -24,7 +24,6 @@ OF_FORMAT = "it is a limit of the format, which the tests of crates/ledger and c
 OF_RULES = "it bounds expressions and their values; crates/cel tests it"
 OF_RULES_FILE = "crates/cli/src/commands/rules/tests.rs tests it"
 NOT_TRIED = [
-    ("rules-file.md", "at most 1 MiB", OF_RULES_FILE),
     ("rules-file.md", "up to 256 firms", OF_RULES_FILE),
     ("rules-file.md", "has 1 to 1,000 pieces", NO_INPUT),
     ("rules-file.md", "up to 64 ASCII letters", OF_RULES),

@@ -16,11 +16,6 @@ use super::written::{CheckTable, WrittenRule};
 use crate::error::{CliError, Result};
 use crate::input;
 
-/// Most bytes of a file. The parser of TOML keeps about 50 bytes for each token.
-const MAX_BYTES: usize = 1 << 20;
-/// Most characters of a file that can open a table. The parser allocates about a kilobyte for each table.
-const MAX_TABLE_MARKS: usize = 50_000;
-
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Toml {
@@ -63,6 +58,19 @@ fn advice(line: &str) -> Option<&'static str> {
     }
 }
 
+/// Whether this process can get the memory to parse a text. The parser would abort it at a failed allocation, and a
+/// fixed limit would refuse files that most machines read.
+fn fits_in_memory(text: &str) -> bool {
+    // The parser keeps about 50 bytes for a token, and a kilobyte for a table.
+    let cost = |line: &str| 50 * line.len() + 1024 * line.matches(['.', '[', '{']).count();
+    let lines = text.split_inclusive('\n').filter(|line| !line.starts_with('#'));
+    let mut room = Vec::<u8>::new();
+    let fits = room.try_reserve_exact(lines.map(cost).sum()).is_ok();
+    // The compiler may leave out an allocation that nothing uses.
+    std::hint::black_box(&room);
+    fits
+}
+
 #[derive(Default)]
 pub struct RulesFile {
     name: String,
@@ -85,7 +93,8 @@ impl RulesFile {
     }
 
     pub fn parse(name: String, text: &str) -> Result<Self> {
-        let text = text.replace("\r\n", "\n").replace('\r', "\n");
+        // CR ends a line only in a file without LF. Otherwise CR CR LF would become two lines, and change a rule.
+        let text = text.replace(if text.contains('\n') { "\r\n" } else { "\r" }, "\n");
         let mut file = Self { name, text, ..Self::default() };
         let Toml { members, map: maps, example } = file.tables()?;
         for (map, mut table) in maps {
@@ -108,14 +117,8 @@ impl RulesFile {
     }
 
     fn tables(&self) -> Result<Toml> {
-        if self.text.len() > MAX_BYTES
-            || self.text.matches(['.', '[', '{']).count() > MAX_TABLE_MARKS
-        {
-            let message = format!(
-                "{} is too large: a file of rules has at most {} MiB, and {MAX_TABLE_MARKS} dots and opening brackets",
-                self.name,
-                MAX_BYTES >> 20
-            );
+        if !fits_in_memory(&self.text) {
+            let message = format!("{} is too large for the memory of this process", self.name);
             return Err(CliError::usage(message)
                 .hint("divide the maps or the examples among several files"));
         }

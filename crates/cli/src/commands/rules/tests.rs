@@ -2,6 +2,7 @@
 
 use quorate_cel::Edition;
 use quorate_cel::checks::{Check, Parts};
+use quorate_client::limits::MAX_TEXT;
 use quorate_node::review::Reviewer;
 
 use super::file::RulesFile;
@@ -233,7 +234,14 @@ fn a_copied_file_reads_the_same_or_its_error_names_the_cause() {
 }
 
 #[test]
-fn a_file_that_would_fill_the_memory_is_refused_unparsed() {
-    assert_mistake(&"\n".repeat(2 << 20), "too large");
-    assert_mistake(&"a.".repeat(100_000), "too large");
+fn line_ends_that_were_converted_twice_add_no_line_to_a_rule() {
+    let text = "[map.a]\nrule = '''\nnew > 0 &&\nnew < 9\n'''\n";
+    assert_eq!(read(&text.replace('\n', "\r\r\n")).wanted, read(text).wanted);
+}
+
+#[test]
+fn a_file_may_be_as_long_as_any_text() {
+    let most = usize::try_from(MAX_TEXT).expect("a size");
+    let comment = ".".repeat(most - STOCK.len() - 1);
+    assert_eq!(read(&format!("{STOCK}#{comment}")).wanted, read(STOCK).wanted);
 }
