@@ -10,10 +10,11 @@ use prost::Message as _;
 use quorate_cli::output::text;
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_crypto::member::MemberKey;
+use quorate_ledger::chain::key_check::MapPayload;
 use quorate_ledger::chain::seed::Seed;
 use quorate_ledger::chain::trx;
 use quorate_ledger::encoding::ids::TrxId;
-use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, TrxType};
+use quorate_ledger::encoding::proto::{MapWrite, TrxType};
 use quorate_ledger::proofs::Trust;
 use quorate_ledger::proofs::anchored::{Facts, ProofFile, ProvedClaim};
 use quorate_tests::prelude::*;
@@ -60,13 +61,21 @@ pub(crate) fn contains(bytes: &[u8], part: &[u8]) -> bool {
 /// The request with which an application sends a write that it has encrypted and signed itself.
 pub(crate) fn signed_write(
     sender: &MemberKey,
-    (group, cipher): (&str, &SymmetricKey),
+    group: (&str, &SymmetricKey),
     (map, key, value): (&str, &str, &str),
 ) -> Value {
     let write =
         MapWrite { map: map.into(), key: key.into(), value: value.into(), ..MapWrite::default() };
-    let payload = MapWriteBatch { entries: vec![write] }.encode_to_vec();
-    let data = trx::encrypt_payload(cipher, &mut rand::rng(), &payload);
+    signed_payload(sender, group, &MapPayload::from(vec![write]))
+}
+
+/// As [`signed_write`], for any writes and key checks.
+pub(crate) fn signed_payload(
+    sender: &MemberKey,
+    (group, cipher): (&str, &SymmetricKey),
+    payload: &MapPayload,
+) -> Value {
+    let data = trx::encrypt_payload(cipher, &mut rand::rng(), &payload.encode_to_vec());
     let (group, now) = (group.parse().expect("an id"), quorate_node::clock::now_ns());
     let id = TrxId(uuid::Uuid::new_v4());
     let signed = trx::build(sender, group, TrxType::MapWrite, data, id, now, trx::expiry(now));

@@ -153,6 +153,8 @@ async fn the_archive_of_a_private_consortium_serves_members_across_a_new_key_and
     firms.level(&["p3"]).await;
     assert_eq!(firms.at("p1", "kv get plans third")["value"], "later");
     assert!(firms.refused("p3", "kv get plans second").contains("not encrypted to this node"));
+    let page = firms.read("p3", "--output json kv list plans --sort day");
+    assert!(page.contains("page_unreadable"), "{page}");
 
     for node in ["p1", "p3", "p2"] {
         firms.at(node, "archive");

@@ -16,7 +16,7 @@ fn sign(firms: &Consortium, file: &str, key: &str, flags: &str) -> Output {
 }
 
 /// Writes a key as the signers of the clients do.
-fn plain_key(firms: &Consortium, file: &str) -> MemberKey {
+pub(super) fn plain_key(firms: &Consortium, file: &str) -> MemberKey {
     let key = MemberKey::generate(&mut rand::rng());
     std::fs::write(firms.net.file(file), hex::encode(key.to_bytes())).expect("written");
     key

@@ -26,6 +26,18 @@ async fn with_orders(count: usize) -> (Consortium, String) {
     (firms, anchor)
 }
 
+/// Imports the orders of [`with_orders`] into another group of the same node.
+fn a_private_group_sorts_by_encrypted_values(firms: &Consortium) {
+    firms.at("p1", "group create --name hidden --consensus bft --private");
+    firms.at("p1", "kv import orders orders.jsonl --key key --group hidden");
+    let anchor = firms.at("p1", "group anchor hidden");
+    let list =
+        "kv list orders --group hidden --where state=open --where day<3 --sort day --descending";
+    let page = firms.at("p1", &format!("{list} --limit 2 --anchor {}", field(&anchor, "anchor")));
+    assert_eq!((&*keys(&page), &page["rows_verified"]), ("12 9", &json!(true)));
+    assert_eq!(keys(&firms.at("p1", &format!("{list} --after {}", field(&page, "next")))), "6 3 0");
+}
+
 #[tokio::test]
 async fn a_node_chooses_a_page_but_forges_no_row_no_order_and_no_count() {
     let (firms, anchor) = with_orders(20).await;
@@ -83,6 +95,7 @@ async fn a_node_chooses_a_page_but_forges_no_row_no_order_and_no_count() {
             );
         }
     }
+    a_private_group_sorts_by_encrypted_values(&firms);
 }
 
 #[tokio::test]
