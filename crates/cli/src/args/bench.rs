@@ -92,7 +92,7 @@ pub struct PurchasingBenchArgs {
     /// Length of the trial of each rate, in seconds. The latencies take three times as long.
     #[arg(long, default_value_t = 12, value_parser = time::seconds(1..=3600))]
     pub seconds: u64,
-    /// The last load waits up to so many seconds for a commit of the state's file. 0 leaves it out.
+    /// The last loads wait up to so many seconds for a commit of the state's file. 0 leaves them out.
     #[arg(long, value_name = "SECONDS", default_value_t = 400, value_parser = time::seconds(0..=3600))]
     pub commit_wait: u64,
     /// Write the result into the section `purchasing` of this Markdown file.

@@ -79,9 +79,11 @@ impl Bench {
         // The pause before the load may have caused a commit in its first unit.
         let is_enough =
             || began.elapsed() > 4 * self.unit && commits.has_whole_one_after(began + self.unit);
+        // A load that waits for a commit must not end with one of the other program.
+        let committing = if length > 4 * self.unit { network.pids() } else { pids };
         let outcomes = tokio::select! {
             outcomes = load.run_tasks(task, is_enough) => outcomes,
-            never = commits.follow(&pids) => match never {},
+            never = commits.follow(&committing) => match never {},
         };
         let window = began + self.unit / 4..Instant::now().min(began + length);
         let watched = watchers.close(written(&outcomes), DEADLINE).await;
@@ -126,14 +128,25 @@ impl Bench {
         trials
     }
 
-    /// Loads this program alone until it has committed the file of its state, if it has such a file.
-    async fn until_commit(mut self, rate: f64, limit: Duration) -> Option<Trial> {
-        self.consortia.truncate(1);
-        if limit.is_zero() || !self.consortia[0].has_state_file() {
+    /// Loads a program until it has committed the file of its state, if it has such a file.
+    async fn until_commit(&self, program: usize, rate: f64, limit: Duration) -> Option<Trial> {
+        if limit.is_zero() || !self.consortia[program].has_state_file() {
             return None;
         }
-        self.say(0, &format!("waiting up to {} s for a commit under load", limit.as_secs()));
-        Some(self.offer(0, Some(rate), limit.max(self.unit)).await)
+        self.say(program, &format!("waiting up to {} s for a commit under load", limit.as_secs()));
+        Some(self.offer(program, Some(rate), limit.max(self.unit)).await)
+    }
+
+    /// Offers each program its highest steady rate until the load contains a commit, which short trials avoid.
+    async fn hold(&self, searches: &[Search], limit: Duration) -> Vec<Option<Trial>> {
+        let mut trials = Vec::new();
+        for (program, search) in searches.iter().enumerate() {
+            trials.push(match search.steady {
+                Some(rate) => self.until_commit(program, rate, limit).await,
+                None => None,
+            });
+        }
+        trials
     }
 }
 
@@ -149,7 +162,10 @@ pub async fn run(args: &PurchasingBenchArgs) -> Result<Report> {
     let searches = bench.search().await;
     let half = searches.last().expect("this program has a search").half();
     let turns = bench.by_turns(half).await;
-    let long = bench.until_commit(half, Duration::from_secs(args.commit_wait)).await;
-    let results = Results { searches, half, turns, long };
+    let limit = Duration::from_secs(args.commit_wait);
+    let held = bench.hold(&searches, limit).await;
+    bench.consortia.truncate(1);
+    let long = bench.until_commit(0, half, limit).await;
+    let results = Results { searches, held, half, turns, long };
     results.figures().publish(args.write.as_deref(), "purchasing", &command())
 }

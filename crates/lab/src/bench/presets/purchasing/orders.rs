@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use quorate_cli::error::Result;
 use quorate_ledger::chain::anchor::Anchor;
+use rand::seq::SliceRandom as _;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -125,7 +126,10 @@ impl Orders {
     /// The group must have the orders from 1 to `stock`, as [`Order::in_stock`] makes them.
     pub fn new(id: &str, anchor: Anchor, stock: u64) -> Self {
         let open = (1..=stock).map(Order::in_stock).filter(|order| order.is_open());
-        let (next, waiting) = (Cell::new(stock + 1), RefCell::new(open.collect()));
+        let mut open = Vec::from_iter(open);
+        // Neighbouring rows would share the pages of the state's file, and make its commits cheap.
+        open.shuffle(&mut rand::rng());
+        let (next, waiting) = (Cell::new(stock + 1), RefCell::new(open.into()));
         Self { group: format!("/api/v1/group/{id}"), anchor, stock, next, waiting }
     }
 
