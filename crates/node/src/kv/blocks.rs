@@ -113,12 +113,20 @@ async fn waits_for_room(
     if wait == Wait::Response || again >= deadline {
         return false;
     }
-    // The pool's time is an estimate from the last blocks, and the next block can end the backlog much sooner.
-    loop {
-        tokio::time::sleep_until(again.min(Instant::now() + SHORTEST_WAIT_FOR_ROOM)).await;
-        if group.has_room() || Instant::now() >= again {
-            return true;
-        }
+    sleep_while_backlog(again, || !group.has_room()).await;
+    true
+}
+
+/// Sleeps until `latest`, or until a backlog ends.
+///
+/// The pool estimates that time from the last blocks, and the next block can end a backlog much sooner. A pool that is
+/// full without a backlog gives no such sign, and each early attempt would cost a signature.
+async fn sleep_while_backlog(latest: Instant, has_backlog: impl Fn() -> bool + Send) {
+    if !has_backlog() {
+        return tokio::time::sleep_until(latest).await;
+    }
+    while has_backlog() && Instant::now() < latest {
+        tokio::time::sleep_until(latest.min(Instant::now() + SHORTEST_WAIT_FOR_ROOM)).await;
     }
 }
 
@@ -367,5 +375,24 @@ impl Submission<'_> {
         let version = version.map(|version| version.to_string());
         let (at, status) = (Position::Trx(self.id), Some(TxStatus::Committed));
         Ok(Answer { at, undecided: false, status, block: Some(id), version, results, replayed })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU32, Ordering};
+
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_the_end_of_a_backlog_shortens_a_wait_for_room() {
+        let next_year = Instant::now() + Duration::from_secs(365 * 86_400);
+        assert!(sleep_while_backlog(next_year, || false).now_or_never().is_none());
+
+        let looks = AtomicU32::new(0);
+        sleep_while_backlog(next_year, || looks.fetch_add(1, Ordering::Relaxed) < 3).await;
+        assert_eq!(looks.into_inner(), 4);
     }
 }
