@@ -184,6 +184,12 @@ impl RulesFile {
             None if is_cft => return Ok(None),
             None => used.clone(),
         };
+        if self.members.is_some()
+            && let Some(example) = self.examples.iter().find(|it| it.sender.is_empty())
+        {
+            let why = "the example needs a `sender`, which is one of the file's `members`";
+            return Err(self.mistake(example.name.span().start, why));
+        }
         let mut parties = Vec::new();
         for (at, name) in names {
             admit(&mut parties, name).map_err(|why| self.mistake(at, &why))?;

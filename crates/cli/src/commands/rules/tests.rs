@@ -148,7 +148,6 @@ fn lists_and_rules_know_the_firms_and_applications_of_the_file() {
             ("Bob", "put.a.'Müller A/S' = '1'"),
             ("Bob", "put.a.Dave = '1'\nrefused = 'isMember'"),
             ("Bob/shop", "put.a.Carol = '1'\nrefused = 'among its writers'"),
-            ("", "put.a.Carol = '1'\nrefused = 'among its writers'"),
         ],
     );
     assert_clean(&outcome);
@@ -168,6 +167,8 @@ fn the_callers_of_a_cft_group_need_no_members() {
 fn a_mistyped_name_is_a_mistake() {
     let cheat = example("Alise", "put.stock.a = '1'\nrefused = true");
     assert_mistake(&format!("members = ['Alice']\n{STOCK}{cheat}"), "`members` lack \"Alise\"");
+    let unsent = example("", "put.stock.a = '1'\nrefused = true");
+    assert_mistake(&format!("members = ['Alice']\n{STOCK}{unsent}"), "needs a `sender`");
     for (names, words) in [
         ("'Alice', 'alice'", "column 21: \"alice\" looks like \"Alice\""),
         ("'Bob\u{a0}Ltd'", "U+00A0"),
