@@ -84,7 +84,7 @@ async fn play<O: Default + Serialize>(
             Report::of(&Played { outcome: &outcome, steps: steps.done() }, "").print(format);
         }
         let next = next_commands(&outcome, &cluster) + &by_name(&binary);
-        stay(&cluster, &steps, &next, stop).await;
+        stay(args, &cluster, &steps, &next, stop).await;
     }
     if result.is_err() && !steps.done().is_empty() {
         show_logs(&cluster, &steps);
@@ -108,6 +108,7 @@ async fn play<O: Default + Serialize>(
 
 /// Keeps the network up until a signal arrives.
 async fn stay(
+    args: &DevArgs,
     cluster: &Cluster,
     steps: &Steps,
     next_commands: &str,
@@ -116,7 +117,8 @@ async fn stay(
     steps.say(&nodes_table(cluster));
     steps.say(&dashboard(cluster));
     steps.say(next_commands);
-    steps.say("\nThe network is up. Ctrl-C ends it and removes everything.");
+    let data = if args.keep.is_some() { "keeps its data" } else { "removes everything" };
+    steps.say(&format!("\nThe network is up. Ctrl-C ends it and {data}."));
     stop.await;
     steps.say("\nending");
 }

@@ -76,12 +76,14 @@ impl Example {
 
     /// The time of the example's block.
     pub fn time_ns(&self) -> Result<i64, String> {
-        match &self.time {
-            None => Ok(quorate_node::clock::now_ns()),
-            Some(Value::String(text)) => time::end(text),
-            Some(Value::Datetime(moment)) => time::end(&moment.to_string()),
-            Some(_) => Err("`time` is a time such as 2027-01-31T12:00:00Z".to_owned()),
-        }
+        let seconds = match &self.time {
+            None => return Ok(quorate_node::clock::now_ns()),
+            Some(Value::String(text)) => time::end(text)?,
+            Some(Value::Datetime(moment)) => time::end(&moment.to_string())?,
+            Some(_) => return Err("`time` is a time such as 2027-01-31T12:00:00Z".to_owned()),
+        };
+        // No block has a time after the year 2262.
+        Ok(seconds.saturating_mul(1_000_000_000))
     }
 
     /// The text that the refusal must have; `None` if the write must pass.

@@ -164,6 +164,17 @@ fn the_callers_of_a_cft_group_need_no_members() {
 }
 
 #[test]
+fn a_rule_sees_the_time_of_an_example() {
+    assert_clean(&tested(
+        "[map.a]\nrule = 'time == timestamp(\"2030-05-01T12:00:00Z\")'",
+        &[
+            ("Alice", "time = 2030-05-01T12:00:00Z\nput.a.k = '1'"),
+            ("Alice", "time = '2030-05-01T12:00:01Z'\nput.a.k = '2'\nrefused = true"),
+        ],
+    ));
+}
+
+#[test]
 fn a_mistyped_name_is_a_mistake() {
     let cheat = example("Alise", "put.stock.a = '1'\nrefused = true");
     assert_mistake(&format!("members = ['Alice']\n{STOCK}{cheat}"), "`members` lack \"Alise\"");

@@ -34,7 +34,7 @@ fn an_order_of_1000_lines_fits_as_one_value() {
 
 #[test]
 fn an_order_of_1000_lines_fits_as_keys_that_are_tied_to_their_head() {
-    let of_lines = "old == null && cel.bind(id, key.split('/')[0],
+    let of_lines = "old == null && cel.bind(id, key.split('/')[0], key != id &&
         id in once(writes.map(w, w.map == 'orders', w.key)) && after('orders', id).state == 'open')";
     for (amount, line, total) in [
         ("w.new.amount", r#"{"amount":59.97}"#, 59_970),
@@ -53,6 +53,11 @@ fn an_order_of_1000_lines_fits_as_keys_that_are_tied_to_their_head() {
         };
         assert_eq!(cause(firms.writes(order("open", total + 1))), Some(BreachCause::False));
         assert_eq!(cause(firms.writes(order("paid", total))), Some(BreachCause::False));
+        let outside_the_sum = vec![
+            write("lines", "17", Some(line)),
+            write("orders", "17", Some(r#"{"state":"open","total":0}"#)),
+        ];
+        assert_eq!(cause(firms.writes(outside_the_sum)), Some(BreachCause::False));
         assert_eq!(cause(firms.writes(order("open", total))), None);
         assert_eq!(cause(firms.writes(vec![line_at(LINES)])), Some(BreachCause::False));
     }
