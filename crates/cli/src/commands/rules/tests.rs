@@ -20,7 +20,7 @@ rule = "new > 0"
 
 [map.stock.check.even]
 message = "Shoes come in pairs."
-rule = "new % 2 == 0"
+rule = "int(new) % 2 == 0"
 "#;
 
 fn read(text: &str) -> RulesFile {
@@ -80,7 +80,7 @@ fn a_mistake_in_a_check_names_its_line() {
     for (right, wrong, words) in [
         ("new > 0", "new > zero", "line 6, column 15"),
         ("new > 0", "true) || (true", "line 6, column 13"),
-        ("new % 2 == 0", "size(new) > '3'", "line 10, column 9"),
+        ("int(new) % 2 == 0", "size(new) > '3'", "line 10, column 9"),
         ("new != null", "new != nul", "line 2, column 16"),
         ("Shoes come in pairs.", "", "line 9, column 11: the message"),
         ("check.even", "check.'a b'", "line 8, column 18: the name"),

@@ -50,8 +50,8 @@ fn a_check_sees_the_state_before_its_trx_or_item() {
             let batch = firms.batch(0, TrxType::MapWrite, &payloads);
             firms.take(&[batch]).0.results
         } else {
-            let send = |payload| firms.send(0, TrxType::MapWrite, payload).expect("a result");
-            payloads.into_iter().map(send).collect()
+            let trxs = Vec::from_iter(payloads.into_iter().map(|it| (TrxType::MapWrite, it)));
+            firms.block(0, &trxs).into_iter().map(|it| it.expect("a result")).collect()
         };
         assert_eq!(found, results);
         assert_eq!([firms.text("a"), firms.text("b")], [Some("1".to_owned()), None]);
