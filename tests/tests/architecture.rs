@@ -20,7 +20,7 @@ const ARROWS: [(&str, &str); 20] = [
     ("storage", "crypto ledger consensus"),
     ("testbed", "crypto ledger consensus"),
     ("simulator", "crypto ledger consensus replica storage testbed"),
-    ("client", "crypto ledger"),
+    ("client", "cel crypto ledger"),
     ("connect", "crypto ledger client"),
     ("p2p", "crypto ledger"),
     ("node", "cel crypto ledger consensus replica storage client p2p"),

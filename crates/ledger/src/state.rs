@@ -62,14 +62,12 @@ use self::undo::Undo;
 pub use self::workers::Workers;
 use self::write_log::{Author, WriteLog};
 use crate::chain::generation::{Generation, Generations};
+pub use crate::chain::map_write::SYSTEM;
 use crate::chain::map_write::{Version, WriteError, check_write};
 use crate::encoding::codec::{
     Canonical, CodecError, Reader, VERSION, VERSION_WITH_HISTORY, Writer,
 };
 pub use crate::encoding::limits::{MAX_KEY, MAX_MAP_NAME, MAX_VALUE, MAX_WRITES};
-
-/// The beginning of the names of all maps that the system uses.
-pub const SYSTEM: &str = "quorate.";
 
 /// A value, shared between state, snapshots and readers.
 pub type Value = Arc<[u8]>;

@@ -3,7 +3,6 @@
 //! After the founding, the firms use the commands of the manual, so each step shows what a user would get.
 
 use serde::Serialize;
-use serde_json::{Value, json};
 
 use super::Steps;
 use super::consortium::{self, FIRMS, GROUP};
@@ -47,19 +46,30 @@ struct OrderValue<'a> {
     open: bool,
 }
 
-/// The operation of `kv batch` that writes an order in a state.
-fn put_order((key, buyer, seller, item, quantity): Order, state: &str) -> Value {
+/// An operation of `kv batch`.
+#[derive(Serialize)]
+#[serde(tag = "op", rename = "put")]
+struct Put {
+    map: &'static str,
+    key: String,
+    value: String,
+}
+
+/// The operation that writes an order in a state.
+fn put_order((key, buyer, seller, item, quantity): Order, state: &str) -> Put {
     let open = state != "paid";
     let order =
         OrderValue { item, quantity, buyer: FIRMS[buyer], seller: FIRMS[seller], state, open };
     let value = serde_json::to_string(&order).expect("an order is JSON");
-    json!({ "op": "put", "map": "orders", "key": key, "value": value })
+    Put { map: "orders", key: key.to_owned(), value }
 }
 
 /// The message of a check in [`RULES`], if that check has refused the write. Any other outcome fails the step.
 fn refusal(written: Result<()>, map: &str, check: &str) -> Result<String> {
-    let rules: toml::Table = toml::from_str(RULES).expect("the example's rules are TOML");
-    let message = rules["map"][map]["check"][check]["message"].as_str().expect("a message is text");
+    let rules: toml::Value = toml::from_str(RULES).expect("the example's rules are TOML");
+    let path = ["map", map, "check", check, "message"];
+    let message = path.into_iter().fold(&rules, |table, name| &table[name]);
+    let message = message.as_str().expect("a message is text");
     match written {
         Err(error) if error.message.contains(message) => Ok(message.to_owned()),
         Err(error) => Err(error),
@@ -141,19 +151,19 @@ struct Firms {
 
 impl Firms {
     /// Lets a firm send these operations as one transaction.
-    async fn write(&self, firm: usize, operations: &[Value]) -> Result<()> {
+    async fn write(&self, firm: usize, operations: &[Put]) -> Result<()> {
         let timeout = format!("--timeout={}", 2 * Consortium::LIMIT.as_secs());
-        let batch = json!(operations).to_string();
+        let batch = serde_json::to_string(operations).expect("operations are JSON");
         self.desk.run(firm, &["kv", "batch", &batch, &timeout], None).await.map(drop)
     }
 
     /// Lets a firm upload a paper for one other firm, and returns the operation that writes its reference.
-    async fn upload(&self, firm: usize, reader: usize, key: &str, paper: &[u8]) -> Result<Value> {
+    async fn upload(&self, firm: usize, reader: usize, key: &str, paper: &[u8]) -> Result<Put> {
         self.desk.save("paper", paper)?;
         let words = ["kv", "upload", "papers", key, "-", "--reader", FIRMS[reader]];
         let printed = self.desk.run(firm, &words, Some("paper")).await?;
         let reference = String::from_utf8_lossy(&printed);
-        Ok(json!({ "op": "put", "map": "papers", "key": key, "value": reference.trim() }))
+        Ok(Put { map: "papers", key: key.to_owned(), value: reference.trim().to_owned() })
     }
 
     /// The latest value of a key, as a firm's node gives it.

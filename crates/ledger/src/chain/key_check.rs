@@ -5,10 +5,9 @@
 
 use prost::Message as _;
 
-use super::map_write::{MARKERS, Version, check_map_writes, read_map_writes};
+use super::map_write::{MARKERS, SYSTEM, Version, check_map_writes, read_map_writes};
 use crate::encoding::limits::MAX_MAP_WRITES;
 use crate::encoding::proto::{MapWrite, MapWriteBatch, MapWriteOp};
-use crate::state::SYSTEM;
 
 /// Why nodes and clients send no key check to a group below revision 2.
 pub const NEEDS_REVISION: &str =

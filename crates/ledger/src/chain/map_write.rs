@@ -108,6 +108,9 @@ pub fn check_write(map: &str, key: &[u8], value: &[u8]) -> Result<(), WriteError
     Ok(())
 }
 
+/// The beginning of the names of all maps that the system uses.
+pub const SYSTEM: &str = "quorate.";
+
 /// A map without entries. A trx that must be ordered and change nothing deletes a key of it.
 pub const MARKERS: &str = "public:quorate.markers";
 

@@ -15,7 +15,7 @@ use quorate_crypto::member::MemberPublicKey;
 
 pub use self::alone::Alone;
 pub use self::replacing::replacement_warning;
-use super::{Act, Invitation, Member, Name, Owners, Proposal, Role, quoted, readers};
+use super::{Act, Invitation, ListedWriter, Member, Name, Owners, Proposal, Role, quoted, readers};
 use crate::chain::consensus_change::Contract;
 use crate::chain::trx::Sender;
 use crate::encoding::ids::Address;
@@ -41,6 +41,12 @@ impl Names<'_> {
                 Some(format!("{} (key {key})", quoted(name.as_str())))
             }
         }
+    }
+
+    /// An entry of a list of writers, for a sentence.
+    #[must_use]
+    pub fn writer(&self, writer: &ListedWriter) -> String {
+        self.key(&writer.key) + if writer.with_applications { " with its applications" } else { "" }
     }
 
     /// The name of a key's member in quotes, or else the key.

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 use quorate_crypto::member::MemberPublicKey;
 
-use super::Names;
 use crate::encoding::proto::WritersItem;
 
 /// A member that a list lets write.
@@ -53,12 +52,6 @@ impl ListedWriter {
     pub fn firms(item: &WritersItem) -> impl Iterator<Item = MemberPublicKey> {
         let pairs = item.writers.windows(2).filter(|pair| pair[0] == pair[1]);
         pairs.filter_map(|pair| MemberPublicKey::from_bytes(&pair[0]).ok())
-    }
-
-    /// The member for a sentence.
-    #[must_use]
-    pub fn words(&self, names: &Names<'_>) -> String {
-        names.key(&self.key) + if self.with_applications { " with its applications" } else { "" }
     }
 }
 

@@ -46,7 +46,7 @@ impl WriterList {
     /// `None` for an item that removes a list.
     fn of(item: &WritersItem, names: &Names<'_>) -> Option<Self> {
         let named =
-            |listed: Vec<ListedWriter>| Vec::from_iter(listed.iter().map(|it| it.words(names)));
+            |listed: Vec<ListedWriter>| Vec::from_iter(listed.iter().map(|it| names.writer(it)));
         let only =
             Self::Only(ListedWriter::all(item).map_or_else(|| vec!["no key".to_owned()], named));
         (!item.remove).then_some(if item.everyone { Self::Everyone } else { only })

@@ -152,7 +152,7 @@ fn writers(item: &WritersItem, names: &Names<'_>) -> Option<String> {
         (_, "") => format!("the map {}", quoted(map)),
         _ => format!("the keys of the map {} that begin with {}", quoted(map), quoted(prefix)),
     };
-    let writers: Vec<_> = ListedWriter::all(item)?.iter().map(|it| it.words(names)).collect();
+    let writers: Vec<_> = ListedWriter::all(item)?.iter().map(|it| names.writer(it)).collect();
     Some(match (writers.is_empty(), everyone, remove) {
         (true, false, true) => format!("Remove the rule about who may write {scope}."),
         (true, true, false) => format!("Let every member write {scope}."),
