@@ -15,7 +15,7 @@ OUTCOMES = {
     quorate.NotANumber: "not_a_number",
     quorate.RefusedByRule: "refused_by_rule",
     quorate.Rejected: "refused",
-    quorate.NodeError: "forbidden",
+    quorate.NotAWriter: "forbidden",
     quorate.Unverifiable: "unverifiable",
     quorate.InvalidInput: "invalid",
 }

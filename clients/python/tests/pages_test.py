@@ -29,9 +29,10 @@ class Pages(Case):
 
     def test_pages_go_on_within_a_tie_although_their_last_row_is_deleted(self):
         group = self.shop()
+        anchor = group.seen
         first = group.page("orders", **LARGEST)
         self.assertEqual((keys(first), first.chosen_by, first.caveats), ("d c", "node", ()))
-        self.assertIsNone(quorate.check_proof(first.rows[0].proof, group.seed).query)
+        self.assertIsNone(quorate.check_proof(first.rows[0].proof, anchor).query)
         group.delete("orders", "c")
         second = group.page("orders", **LARGEST, after=first.next)
         self.assertEqual((keys(second), second.next), ("b a", None))

@@ -58,7 +58,7 @@ fn check_refusal(group: &Group, error: &Error, case: &Value) {
         Error::Failed(_) if error.is_condition_failed() => ("condition_failed", Some(true)),
         Error::Failed(_) if error.is_not_a_number() => ("not_a_number", Some(true)),
         Error::Failed(_) => ("refused", Some(true)),
-        Error::Node(refusal) if refusal.status() == Some(403) => ("forbidden", None),
+        Error::Node(refusal) if refusal.status() == Some(403) => ("forbidden", Some(false)),
         Error::Unverifiable(_) => ("unverifiable", None),
         Error::Invalid(_) => ("invalid", None),
         _ => panic!("{error}: {case}"),
