@@ -27,7 +27,8 @@ fn client(firms: &Consortium, node: &str) -> group::Group {
 /// The node's answer to an order with a check that an application has signed without asking for the revision.
 async fn signed_order(firms: &Consortium, shop: &MemberKey) -> (u16, Value) {
     let ring = firms.net.api("p1").own(&firms.id, "keys").await.expect("the keys");
-    let key = hex::decode(field(&ring["keys"][0], "key")).expect("digits");
+    let newest = ring["keys"].as_array().and_then(|keys| keys.last()).expect("a generation");
+    let key = hex::decode(field(newest, "key")).expect("digits");
     let cipher = SymmetricKey::from_slice(&key).expect("a key");
     let order = MapWrite {
         map: "orders".into(),
