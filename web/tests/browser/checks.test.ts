@@ -110,12 +110,9 @@ test("what changes stands above each button that approves it", async () => {
     expect((await button("Approve", place).boundingBox())?.y).toBeGreaterThan(end);
     await checkSizes(view);
   };
-  for (const [route, region] of [
-    ["proposals", "Open"],
-    ["", "Waiting for your vote"],
-  ] as const) {
+  for (const route of ["proposals", ""]) {
     await view.open(`group/${group}/${route}`);
-    await reads(view.page.getByRole("region", { name: region }));
+    await reads(view.page.getByRole("listitem", { name: /^Proposal / }).first());
   }
   await button("Approve").click();
   await reads(view.page.getByRole("dialog"));
