@@ -72,9 +72,10 @@ pub struct EvalArgs {
 /// `quorate kv rules test`.
 #[derive(Args, Clone, Debug)]
 #[command(group(ArgGroup::new("change").args(["value", "delete", "add"]).requires("key")))]
+#[command(override_usage = "quorate kv rules test [OPTIONS] <FILE>
+       quorate kv rules test [OPTIONS] <MAP> <KEY> [VALUE]")]
 pub struct RuleTestArgs {
-    /// A file of rules, or with KEY a map. That of a parallel chain is `TITLE/MAP`.
-    #[arg(value_name = "FILE|MAP")]
+    /// The map, or without KEY a file of rules. The map of a parallel chain is `TITLE/MAP`.
     pub map: String,
     /// The key of a single write.
     #[arg(requires = "change")]
