@@ -347,9 +347,9 @@ impl Group {
         self.port.check_room().is_ok()
     }
 
-    /// How long small work waits for more of its kind. `None` unless the group is busy.
-    pub(crate) fn spacing(&self) -> Option<Duration> {
-        self.port.spacing.lock().current()
+    /// How long so many small values wait for further ones. `None` unless they are few and the group is busy.
+    pub(crate) fn spacing(&self, count: usize) -> Option<Duration> {
+        self.port.spacing.lock().current().filter(|_| count < spacing::WELL_SHARED)
     }
 
     /// Checks and orders a trx that a light client has signed.

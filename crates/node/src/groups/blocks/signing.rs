@@ -12,11 +12,9 @@ use quorate_replica::blocks::author::{Author, Draft};
 use quorate_replica::executor::CheckedTrx;
 use tokio::time::{Instant, sleep_until};
 
-use super::{CommandAnswer, LIMITS, Port, spacing};
+use super::spacing::{self, WELL_SHARED};
+use super::{CommandAnswer, LIMITS, Port};
 use crate::groups::Busy;
-
-/// So many trxs share the fixed costs of a batch well enough, and the next batch needs only the shortest spacing.
-const WELL_SHARED: usize = 32;
 
 /// The command for a trx that must stay out if the group has its `twin`.
 pub(super) fn submission(trx: CheckedTrx, twin: Option<TrxId>) -> Command {

@@ -11,6 +11,8 @@ use quorate_replica::limits::{BUSY_POOL, GOSSIP_PAUSE_MS};
 
 /// The shortest spacing. An earlier batch would only wait for the end of the gossip's pause.
 pub(super) const SHORTEST: Duration = Duration::from_millis(GOSSIP_PAUSE_MS);
+/// So many trxs or values share the fixed costs of a batch well enough.
+pub(super) const WELL_SHARED: usize = 32;
 /// The longest spacing, which bounds what one stalled turn adds to later writes.
 const LONGEST: Duration = Duration::from_millis(150);
 

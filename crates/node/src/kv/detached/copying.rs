@@ -46,19 +46,21 @@ impl Copier {
     /// Queues small blobs for the next batch of their readers, so an absent reader delays only its own values.
     pub fn enqueue(self, blobs: Vec<(Blob, u64)>) -> oneshot::Receiver<Result<()>> {
         let (answer, answered) = oneshot::channel();
+        let count = blobs.len();
         let upload = SmallUpload { readers: self.readers.clone(), blobs, answer };
         let mut waiting = self.group.detached.traffic.waiting.lock();
         let is_first = waiting.iter().all(|other| other.readers != self.readers);
         waiting.push(upload);
         drop(waiting);
         if is_first {
-            tokio::spawn(self.run_batch());
+            tokio::spawn(self.run_batch(count));
         }
         answered
     }
 
-    async fn run_batch(self) {
-        if let Some(spacing) = self.group.spacing() {
+    /// Takes all that waits for these readers. The first of these uploads has `count` blobs.
+    async fn run_batch(self, count: usize) {
+        if let Some(spacing) = self.group.spacing(count) {
             tokio::time::sleep(spacing).await;
         }
         let traffic = &self.group.detached.traffic;
