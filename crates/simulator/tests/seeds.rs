@@ -243,3 +243,10 @@ fn a_chain_and_a_rotating_committee_become_idle() {
 fn false_claims_do_not_keep_a_reader_behind() {
     hold(4, 1, 560_219, 1);
 }
+
+/// SUC-1: a producer names its next key, loses blocks, and passes an old election again.
+#[test]
+#[ignore = "slow"]
+fn an_old_election_does_not_displace_the_key_of_the_next_view() {
+    hold_led(4, 1, 900_292, 1);
+}

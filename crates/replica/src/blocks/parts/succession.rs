@@ -3,7 +3,7 @@
 //!
 //! | line | rule |
 //! |---|---|
-//! | SUC-1 | A member that is elected makes its key of the next view, stores it as a secret, and names it in a COMMITTEE trx. If the committee of that view is elected anew, the member uses the same key. |
+//! | SUC-1 | A member that is elected makes its key of the next view, stores it as a secret, and names it in a COMMITTEE trx. If the committee of that view is elected anew, the member uses the same key. A member that has the key of a later view makes none. |
 //! | SUC-2 | When the view begins, the key becomes the member's key of the view. If the view does not list the member, the member erases the key. |
 //! | SUC-3 | If keys of other members are missing after the deadline, a producer has the committee elected anew. Producers try this one after the other, so that usually only one of them sends a trx. |
 //! | SUC-4 | A producer asks for no election that cannot succeed because too few members could stand in. In an idle group it also counts out the members that were silent in earlier elections of the view. So an idle group makes no blocks while it waits. The election ends when the missing keys arrive. |
@@ -165,6 +165,11 @@ impl Succession {
             return self.renewal.due_vote(local, &roster, has_keys);
         };
         if roster.silent().any(|member| member == me) {
+            let next = view.number.next();
+            // A member that has lost blocks passes elections that are over. A key for one would displace the named one.
+            if self.key.as_ref().is_some_and(|(number, _)| *number > next) {
+                return None;
+            }
             self.derive_next_key(local, view, elected.committee.len());
             let others = Vec::from_iter(elected.committee.iter().copied().filter(|it| *it != me));
             let is_newcomer = view.index_of(&me).is_none();
@@ -174,7 +179,6 @@ impl Succession {
                 self.wake = Some(env.now.after(if has_asked { LINKS_MS } else { 1 }));
                 return None;
             }
-            let next = view.number.next();
             let key = self.next_key(env, next, out).public();
             let (view_key, weight) = (key.0.to_vec(), revising::said_with_key(&chain.state));
             let item = CommitteeItem { view_key, weight, ..item(view, CommitteeAction::Key) };
