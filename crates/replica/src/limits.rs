@@ -123,6 +123,9 @@ pub const DISTANT_ROUND_MS: u64 = 25;
 /// OVL-3: so many rounds in a row must take that long. Distance slows every round, and load only some.
 pub const DISTANT_ROUNDS: u32 = 8;
 
+/// OVL-4: most callers whose pace a leader follows. More of them take so long to answer that they return as a stream.
+pub const PACED_CALLERS: usize = 512;
+
 /// JDG-1: the bytes of trxs that a follower samples in a millisecond. It may forward them all, with about 0.5 Mbit/s.
 pub const WATCHED_BYTES_PER_MS: usize = 64;
 

@@ -6,8 +6,16 @@
 //! | line | rule |
 //! |---|---|
 //! | OVL-1 | With `f > 0` and from block format 5 on, a producer says ACCEPT only when it has the certificates of all earlier epochs' blocks (AHD-1). |
-//! | OVL-2 | From revision 2 on, the leader of such a committee may propose for the epoch after that of its ledger, without the trxs that it has proposed in the ledger's epoch. It does so when it has voted for a block that has all these trxs and ends no view. If they are fewer than [`GATHERED_ITEMS`] items, it does so with its ACCEPT (AHD-2). |
+//! | OVL-2 | From revision 2 on, the leader of such a committee may propose for the epoch after that of its ledger, without the trxs that it has proposed in the ledger's epoch. It may do so from its ACCEPT to the decision (AHD-2), and when it has voted for a block that has all these trxs and ends no view. |
 //! | OVL-3 | It waits for the certificate unless the last [`DISTANT_ROUNDS`] proposals each took [`DISTANT_ROUND_MS`] to get their WRITEs: more blocks only cost processor time where the network is fast. It also waits while it gathers callers (RHY-4), and after trxs that may change what the pool admits. |
+//! | OVL-4 | After a proposal of fewer than [`GATHERED_ITEMS`] items it takes the first chance. After a larger one it waits for the next crowd of callers, at most until the certificate. With more than [`PACED_CALLERS`] callers it waits for its vote instead. |
+//!
+//! # Crowds
+//! A write at a follower takes five delays. Callers that each wait for their answer would miss a beat of two or of three
+//! delays, and take six. So the leader follows their pace: two crowds take turns, and each gets its proposal when it is back.
+//! The leader counts the items of the last certified block and of the pool at that time as its callers. The next crowd
+//! consists of those that are not under way, but of no more than half of all, so that unequal crowds even out. It is back
+//! when three quarters of it wait.
 //!
 //! # Why the other rules still hold
 //! *Blocks and takeovers.* A producer still votes for one block at a time, on a certified parent (BLK-5). By OVL-1 no
@@ -37,8 +45,9 @@ use super::Ordering;
 use super::producer::Producing;
 use crate::blocks::parts::Out;
 use crate::blocks::parts::local::Local;
+use crate::blocks::pool::Pool;
 use crate::executor::CheckedTrx;
-use crate::limits::{DISTANT_ROUND_MS, DISTANT_ROUNDS, GATHERED_ITEMS};
+use crate::limits::{DISTANT_ROUND_MS, DISTANT_ROUNDS, GATHERED_ITEMS, PACED_CALLERS};
 
 /// A leader's last proposal.
 #[derive(Image)]
@@ -61,6 +70,22 @@ pub(super) struct Overlap {
     last: Option<UnderWay>,
     /// OVL-3: how many proposals in a row have taken [`DISTANT_ROUND_MS`].
     distant_rounds: u32,
+    /// OVL-4: the items of this leader's last certified block, and those that waited then.
+    pub(super) callers: usize,
+}
+
+impl Overlap {
+    /// OVL-4: whether the next proposal is due. The `pooled` items include those that are `under_way`.
+    fn is_due(&self, under_way: usize, pooled: usize, has_voted: bool) -> bool {
+        if under_way < *GATHERED_ITEMS.start() {
+            return true;
+        }
+        if self.callers.max(pooled) > PACED_CALLERS {
+            return has_voted;
+        }
+        let crowd = self.callers.saturating_sub(under_way).min(self.callers / 2);
+        pooled >= under_way + crowd - crowd / 4
+    }
 }
 
 impl<C: Core> Producing<C> {
@@ -112,8 +137,8 @@ impl<C: Core> Ordering<C> {
         }
     }
 
-    /// OVL-2, OVL-3: the trxs that are under way, if this leader may propose the others now.
-    pub(super) fn overlapped(&self, local: &Local) -> Option<&BTreeSet<TrxId>> {
+    /// OVL-2 to OVL-4: the trxs that are under way, if this leader may propose the others now.
+    pub(super) fn overlapped(&self, local: &Local, pool: &Pool) -> Option<&BTreeSet<TrxId>> {
         let (producing, core) = (self.producing.as_ref()?, self.core()?);
         let regency = core.leadership()?.regency;
         let last = producing.overlap.last.as_ref()?;
@@ -123,8 +148,8 @@ impl<C: Core> Ordering<C> {
         let pays = producing.overlap.distant_rounds >= DISTANT_ROUNDS
             && producing.barren == 0
             && !producing.gathering.waits_after(last.items);
-        let is_time = match (core.appetite(), &self.pending) {
-            (ProposalDemand::Ahead, _) => last.items < *GATHERED_ITEMS.start(),
+        let has_chance = match (core.appetite(), &self.pending) {
+            (ProposalDemand::Ahead, _) => true,
             (ProposalDemand::Eager, Some(voted)) => {
                 core.epoch() == last.epoch.next()
                     && voted.next_view.is_none()
@@ -132,6 +157,37 @@ impl<C: Core> Ordering<C> {
             }
             _ => false,
         };
-        (is_allowed && pays && is_time).then_some(&last.ids)
+        let is_due = producing.overlap.is_due(last.items, pool.items(), self.pending.is_some());
+        (is_allowed && pays && has_chance && is_due).then_some(&last.ids)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The fewest waiting items for which a proposal is due.
+    fn awaited(callers: usize, under_way: usize, has_voted: bool) -> Option<usize> {
+        let overlap = Overlap { callers, ..Overlap::default() };
+        (0..=PACED_CALLERS)
+            .find(|waiting| overlap.is_due(under_way, under_way + waiting, has_voted))
+    }
+
+    #[test]
+    fn a_leader_awaits_most_of_the_other_crowd_and_splits_a_large_one() {
+        for has_voted in [false, true] {
+            assert_eq!(awaited(256, 192, has_voted), Some(48));
+            assert_eq!(awaited(256, 128, has_voted), Some(96));
+            assert_eq!(awaited(256, 64, has_voted), Some(96));
+            assert_eq!(awaited(256, 15, has_voted), Some(0));
+        }
+    }
+
+    #[test]
+    fn many_callers_and_a_sudden_burst_wait_only_for_the_vote() {
+        for (callers, under_way) in [(PACED_CALLERS + 1, 64), (1, PACED_CALLERS + 1)] {
+            assert_eq!(awaited(callers, under_way, false), None);
+            assert_eq!(awaited(callers, under_way, true), Some(0));
+        }
     }
 }

@@ -333,14 +333,15 @@ impl<C: Core> Ordering<C> {
         self.absorb(env.now, step, None, out);
     }
 
-    /// RHY-4: notes that a block is certified, and has left the pool.
+    /// RHY-4, OVL-4: notes that a block is certified, and has left the pool.
     pub(crate) fn note_answered(&mut self, now: Time, block: &Block, pool: &Pool) {
-        if let Some(Producing { core: Some(core), proposal_times, gathering, me, .. }) =
+        if let Some(Producing { core: Some(core), proposal_times, gathering, overlap, me, .. }) =
             &mut self.producing
             && core.leadership().is_some_and(|led| led.leader == *me)
             && let Some(proposed) = proposal_times.remove(&block.header.epoch)
         {
             gathering.note_block((proposed, now), block.item_count(), pool.items());
+            overlap.callers = block.item_count() + pool.items();
         }
     }
 

@@ -86,7 +86,8 @@ impl<C: Core> Ordering<C> {
         let select = |under_way: &BTreeSet<TrxId>| {
             pool.select_in_turn(block_ns, local.chain().and_then(Chain::accounts), under_way)
         };
-        if let Some(trxs) = self.overlapped(local).map(select).filter(|trxs| !trxs.is_empty()) {
+        let early = self.overlapped(local, pool).map(select);
+        if let Some(trxs) = early.filter(|trxs| !trxs.is_empty()) {
             tracing::debug!(group = %self.group, "proposes before the certificate");
             out.trace(Trace::new("OVL-2", || "proposes before the certificate".to_owned()));
             self.propose_as_leader(local, env, self.epoch().next(), trxs, out);

@@ -18,7 +18,7 @@ use crate::incident::tests::{TestSink, identical};
 use crate::limits::{BATCH_BYTES, MAX_BATCH_WRITES, POOL_ITEMS_PER_TRX, POOL_TRXS};
 use crate::testing::config;
 
-fn batches(
+pub(super) fn batches(
     net: &Net,
     index: usize,
     kind: TrxType,

@@ -1,8 +1,9 @@
-//! Leaders that propose before the last block is certified (OVL-1 to OVL-3), and drafts of blocks (DFT-1).
+//! Leaders that propose before the last block is certified (OVL-1 to OVL-4), and drafts of blocks (DFT-1).
 
 use quorate_consensus::core::Core as _;
 use quorate_ledger::encoding::revision::Revision;
 
+use super::envelopes::batches;
 use super::*;
 use crate::blocks::api::GroupConfig;
 use crate::limits::{DISTANT_ROUNDS, DRAFTED_BYTES};
@@ -38,11 +39,22 @@ impl Net {
         self.run_to(end);
     }
 
+    /// Posts so many texts as one trx.
+    fn post_together(&mut self, at: usize, count: u32) -> TrxId {
+        if count == 1 {
+            return self.post(at, "{}");
+        }
+        let batch = batches(self, at, TrxType::Post, &texts(0..count), None);
+        let id = batch[0].id;
+        self.command(at, Command::SubmitAll(batch));
+        id
+    }
+
     /// Posts `each` texts at a node in each of so many message delays.
     fn post_steadily(&mut self, at: usize, delays: usize, each: u32) -> Vec<TrxId> {
         let mut posts = Vec::new();
         for _ in 0..delays {
-            posts.extend(post_all(self, at, 0..each));
+            posts.push(self.post_together(at, each));
             self.pass_delay();
         }
         posts
@@ -72,7 +84,26 @@ impl Net {
 #[test]
 fn a_small_block_takes_two_message_delays_and_a_large_one_three() {
     assert_eq!(Net::distant(1).cycle(1), 2);
-    assert_eq!(Net::distant(1).cycle(8), 3);
+    assert_eq!(Net::distant(1).cycle(400), 3);
+}
+
+/// Five delays are the least for a write at a follower, also for a lone one.
+#[test]
+fn callers_at_two_followers_take_turns_without_waiting_for_each_other() {
+    let mut net = Net::distant(4);
+    let nodes = net.leader_first();
+    let mut crowds = [(nodes[1], 0, None), (nodes[2], 2, None)];
+    let mut latencies = Vec::new();
+    for delay in 0..30 {
+        for (at, sent, batch) in crowds.iter_mut().filter(|(_, sent, _)| *sent <= delay) {
+            if batch.is_none_or(|id| net.everywhere(&id)) {
+                latencies.push(delay - std::mem::replace(sent, delay));
+                *batch = Some(net.post_together(*at, 32));
+            }
+        }
+        net.pass_delay();
+    }
+    assert!(latencies.ends_with(&[5; 6]), "{latencies:?}");
 }
 
 #[test]
