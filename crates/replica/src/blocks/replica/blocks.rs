@@ -217,7 +217,7 @@ impl<C: Core> Replica<C> {
             self.end_view(env, block.header.view, &block, out);
         } else {
             self.settle_results(env, &block, out);
-            self.ordering.note_answered(env.now, &block, &self.pool);
+            self.ordering.note_answered(&self.local, env.now, &block, &self.pool);
             self.ordering.measure_leader(&self.local, env.now, &block, &self.pool);
             self.ordering.follow_head(env.now, &head, out);
         }

@@ -2,7 +2,8 @@
 //!
 //! Callers that each wait for their answer fall into two crowds, which take turns: one is in a block while the other
 //! returns. One crowd needs half the blocks, but nothing is ordered while it returns. That pays if a block costs more
-//! than the return, as on small machines and distant links. The leader cannot calculate that, so it tries both ways.
+//! than the return, as on small machines. The leader cannot calculate that, so it tries both ways, unless it
+//! [follows the crowds](super::overlap).
 //!
 //! | line | rule |
 //! |---|---|

@@ -9,6 +9,7 @@
 //! | OVL-2 | From revision 2 on, the leader of such a committee may propose for the epoch after that of its ledger, without the trxs that it has proposed in the ledger's epoch. It may do so from its ACCEPT to the decision (AHD-2), and when it has voted for a block that has all these trxs and ends no view. |
 //! | OVL-3 | It waits for the certificate unless the last [`DISTANT_ROUNDS`] proposals each took [`DISTANT_ROUND_MS`] to get their WRITEs: more blocks only cost processor time where the network is fast. It also waits while it gathers callers (RHY-4), and after trxs that may change what the pool admits. |
 //! | OVL-4 | After a proposal of fewer than [`GATHERED_ITEMS`] items it takes the first chance. After a larger one it waits for the next crowd of callers, at most until the certificate. With more than [`PACED_CALLERS`] callers it waits for its vote instead. |
+//! | OVL-5 | While it follows crowds, it gathers no callers. After the proposal for one crowd it pauses for five eighths of the time that its last block took, at most until its vote. |
 //!
 //! # Crowds
 //! A write at a follower takes five delays. Callers that each wait for their answer would miss a beat of two or of three
@@ -16,6 +17,10 @@
 //! The leader counts the items of the last certified block and of the pool at that time as its callers. The next crowd
 //! consists of those that are not under way, but of no more than half of all, so that unequal crowds even out. It is back
 //! when three quarters of it wait.
+//!
+//! A block takes four delays from its proposal on, so the pause is half of a caller's five. Without it one crowd closes
+//! up on the other. Its ACCEPT then waits for the other's certificate, and the nodes execute its block just when they
+//! should take the other's next writes.
 //!
 //! # Why the other rules still hold
 //! *Blocks and takeovers.* A producer still votes for one block at a time, on a certified parent (BLK-5). By OVL-1 no
@@ -60,6 +65,8 @@ struct UnderWay {
     is_plain: bool,
     /// When the leader sent it; `None` once it has its WRITEs.
     sent: Option<Time>,
+    /// OVL-5: the end of the pause that follows it.
+    pause_until: Time,
 }
 
 /// What a producer keeps for these rules.
@@ -71,10 +78,33 @@ pub(super) struct Overlap {
     /// OVL-3: how many proposals in a row have taken [`DISTANT_ROUND_MS`].
     distant_rounds: u32,
     /// OVL-4: the items of this leader's last certified block, and those that waited then.
-    pub(super) callers: usize,
+    callers: usize,
+    /// OVL-5: the pause after the proposal for a crowd, in milliseconds.
+    pause_ms: u64,
 }
 
 impl Overlap {
+    /// Takes a certified block of this leader, and returns whether the leader now follows crowds.
+    pub(super) fn note_block(&mut self, local: &Local, took_ms: u64, callers: usize) -> bool {
+        let follows = self.is_on(local) && callers <= PACED_CALLERS;
+        self.callers = callers;
+        self.pause_ms = if follows { took_ms.saturating_mul(5) / 8 } else { 0 };
+        follows
+    }
+
+    /// OVL-5: the end of the pause, while that lasts.
+    pub(super) fn pause_end(&self, now: Time) -> Option<Time> {
+        let last = self.last.as_ref()?;
+        (last.items >= *GATHERED_ITEMS.start() && now < last.pause_until)
+            .then_some(last.pause_until)
+    }
+
+    /// OVL-2, OVL-3: whether the revision allows early proposals, and the producers are distant.
+    fn is_on(&self, local: &Local) -> bool {
+        self.distant_rounds >= DISTANT_ROUNDS
+            && local.chain().is_some_and(|chain| chain.revision.overlaps_epochs())
+    }
+
     /// OVL-4: whether the next proposal is due. The `pooled` items include those that are `under_way`.
     fn is_due(&self, under_way: usize, pooled: usize, has_voted: bool) -> bool {
         if under_way < *GATHERED_ITEMS.start() {
@@ -122,6 +152,7 @@ impl<C: Core> Ordering<C> {
             items: trxs.iter().map(|trx| trx.items).sum(),
             is_plain: trxs.iter().all(is_plain),
             sent: Some(now),
+            pause_until: now.after(producing.overlap.pause_ms),
         });
     }
 
@@ -137,17 +168,21 @@ impl<C: Core> Ordering<C> {
         }
     }
 
-    /// OVL-2 to OVL-4: the trxs that are under way, if this leader may propose the others now.
-    pub(super) fn overlapped(&self, local: &Local, pool: &Pool) -> Option<&BTreeSet<TrxId>> {
+    /// OVL-2 to OVL-5: the trxs that are under way, if this leader may propose the others now.
+    pub(super) fn overlapped(
+        &self,
+        local: &Local,
+        now: Time,
+        pool: &Pool,
+    ) -> Option<&BTreeSet<TrxId>> {
         let (producing, core) = (self.producing.as_ref()?, self.core()?);
         let regency = core.leadership()?.regency;
-        let last = producing.overlap.last.as_ref()?;
-        let is_allowed = local.chain()?.revision.overlaps_epochs()
+        let (overlap, has_voted) = (&producing.overlap, self.pending.is_some());
+        let last = overlap.last.as_ref()?;
+        let is_allowed = overlap.is_on(local)
             && (last.epoch, last.regency) == (self.next_epoch, regency)
             && last.is_plain;
-        let pays = producing.overlap.distant_rounds >= DISTANT_ROUNDS
-            && producing.barren == 0
-            && !producing.gathering.waits_after(last.items);
+        let pays = producing.barren == 0 && !producing.gathering.waits_after(last.items);
         let has_chance = match (core.appetite(), &self.pending) {
             (ProposalDemand::Ahead, _) => true,
             (ProposalDemand::Eager, Some(voted)) => {
@@ -157,7 +192,8 @@ impl<C: Core> Ordering<C> {
             }
             _ => false,
         };
-        let is_due = producing.overlap.is_due(last.items, pool.items(), self.pending.is_some());
+        let is_due = overlap.is_due(last.items, pool.items(), has_voted)
+            && (has_voted || overlap.pause_end(now).is_none());
         (is_allowed && pays && has_chance && is_due).then_some(&last.ids)
     }
 }

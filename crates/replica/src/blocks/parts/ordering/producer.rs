@@ -32,6 +32,7 @@ use crate::blocks::change::limits::MIN_EPOCH_TICK;
 use crate::blocks::compact::{CompactMessage, CompactProposals};
 use crate::blocks::flow::Flow;
 use crate::blocks::parts::ledger::Chain;
+use crate::blocks::parts::local::Local;
 use crate::blocks::parts::{Out, adopt, earliest};
 use crate::blocks::pool::{Pool, ProposerSlot};
 use crate::blocks::rest::leap;
@@ -333,15 +334,19 @@ impl<C: Core> Ordering<C> {
         self.absorb(env.now, step, None, out);
     }
 
-    /// RHY-4, OVL-4: notes that a block is certified, and has left the pool.
-    pub(crate) fn note_answered(&mut self, now: Time, block: &Block, pool: &Pool) {
+    /// RHY-4, OVL-4, OVL-5: notes that a block is certified, and has left the pool.
+    pub(crate) fn note_answered(&mut self, local: &Local, now: Time, block: &Block, pool: &Pool) {
         if let Some(Producing { core: Some(core), proposal_times, gathering, overlap, me, .. }) =
             &mut self.producing
             && core.leadership().is_some_and(|led| led.leader == *me)
             && let Some(proposed) = proposal_times.remove(&block.header.epoch)
         {
-            gathering.note_block((proposed, now), block.item_count(), pool.items());
-            overlap.callers = block.item_count() + pool.items();
+            let (items, waiting) = (block.item_count(), pool.items());
+            if overlap.note_block(local, now.0.saturating_sub(proposed.0), items + waiting) {
+                *gathering = Gathering::default();
+            } else {
+                gathering.note_block((proposed, now), items, waiting);
+            }
         }
     }
 
@@ -531,6 +536,7 @@ impl<C: Core> Ordering<C> {
             producing.core_due(&self.flow),
             producing.compact.wake(now),
             producing.drafting.wake(),
+            producing.overlap.pause_end(now),
             producing.judging.wake(),
             proposal,
             status,

@@ -86,7 +86,7 @@ impl<C: Core> Ordering<C> {
         let select = |under_way: &BTreeSet<TrxId>| {
             pool.select_in_turn(block_ns, local.chain().and_then(Chain::accounts), under_way)
         };
-        let early = self.overlapped(local, pool).map(select);
+        let early = self.overlapped(local, env.now, pool).map(select);
         if let Some(trxs) = early.filter(|trxs| !trxs.is_empty()) {
             tracing::debug!(group = %self.group, "proposes before the certificate");
             out.trace(Trace::new("OVL-2", || "proposes before the certificate".to_owned()));

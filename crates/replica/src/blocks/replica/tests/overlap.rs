@@ -1,4 +1,4 @@
-//! Leaders that propose before the last block is certified (OVL-1 to OVL-4), and drafts of blocks (DFT-1).
+//! Leaders that propose before the last block is certified (OVL-1 to OVL-5), and drafts of blocks (DFT-1).
 
 use quorate_consensus::core::Core as _;
 use quorate_ledger::encoding::revision::Revision;
@@ -87,23 +87,24 @@ fn a_small_block_takes_two_message_delays_and_a_large_one_three() {
     assert_eq!(Net::distant(1).cycle(400), 3);
 }
 
-/// Five delays are the least for a write at a follower, also for a lone one.
+/// Five delays are the least for a write at a follower, also for a lone one. The run is long enough for a trial of RHY-5.
 #[test]
-fn callers_at_two_followers_take_turns_without_waiting_for_each_other() {
+fn callers_at_two_followers_take_even_turns_without_waiting_for_each_other() {
     let mut net = Net::distant(4);
     let nodes = net.leader_first();
-    let mut crowds = [(nodes[1], 0, None), (nodes[2], 2, None)];
-    let mut latencies = Vec::new();
-    for delay in 0..30 {
-        for (at, sent, batch) in crowds.iter_mut().filter(|(_, sent, _)| *sent <= delay) {
+    let mut crowds = [(nodes[1], 0, None), (nodes[2], 4, None)];
+    let mut returns = Vec::new();
+    for half_delay in 0..180 {
+        for (at, _, batch) in crowds.iter_mut().filter(|(_, first, _)| *first <= half_delay) {
             if batch.is_none_or(|id| net.everywhere(&id)) {
-                latencies.push(delay - std::mem::replace(sent, delay));
+                returns.push(half_delay);
                 *batch = Some(net.post_together(*at, 32));
             }
         }
-        net.pass_delay();
+        net.run_to(net.now.after(DELAY_MS / 2));
     }
-    assert!(latencies.ends_with(&[5; 6]), "{latencies:?}");
+    let gaps = Vec::from_iter(returns.windows(2).map(|pair| pair[1] - pair[0]));
+    assert!(gaps.ends_with(&[5; 28]), "{gaps:?}");
 }
 
 #[test]
