@@ -165,8 +165,10 @@ impl Reader {
             firms.net.restart("p5").await;
         } else if line == "group leave trade" {
             let status = async || firms.read("p1", "group status trade");
-            wait_for("the advice to leave", status, |it| it.contains("does not need this node"))
-                .await;
+            wait_for("the advice to leave", status, |it| {
+                it.contains("does not need this node") && it.contains("kv export")
+            })
+            .await;
         } else if line.ends_with("--out takeover.json") {
             let waiting = firms.at("p2", "consensus takeover trade --out first.json");
             the_notary_sees_through_lies(firms).await;

@@ -22,8 +22,15 @@ pub(super) fn after_removal(facts: &Facts) -> Option<Facts> {
 /// The finding of a node that the group does not need any more.
 pub(super) fn retired(facts: &Facts, message: &str) -> Finding {
     let words = ["group", "leave", &facts.group];
+    let remedy = match facts.removal {
+        Some(_) => {
+            "the group does not need this node any more. Save the values and files that you \
+                    need with `quorate kv export DIR`, and then leave"
+        }
+        None => "the group does not need this node any more",
+    };
     finding("retired", Fault, "has removed this node", message).command(
-        "the group does not need this node any more",
+        remedy,
         RunBy::ThisNode,
         &words,
     )

@@ -13,14 +13,15 @@ use std::sync::{PoisonError, RwLock};
 use quorate_consensus::image::Image;
 use quorate_crypto::member::MemberKey;
 use quorate_crypto::recipient::{self, EncryptPublicKey, RecipientError};
-use quorate_ledger::chain::generation::Generations as _;
+use quorate_ledger::chain::generation::{Generation, Generations as _};
 use quorate_ledger::chain::group::{Encryption, GroupDescriptor};
 use quorate_ledger::chain::keyring::KeyRing;
 use quorate_ledger::chain::trx::{self, MAX_TRX_DATA, TrxError, TrxType, shared_signature};
-use quorate_ledger::encoding::ids::{Day, TrxId};
+use quorate_ledger::encoding::ids::{BlockId, Day, TrxId};
 use quorate_ledger::encoding::proto::Trx;
 use rand_core::CryptoRng;
 
+use crate::blocks::admission::Admission;
 use crate::blocks::api::{CommandError, GroupConfig};
 use crate::executor::{CheckedTrx, Refusal};
 use crate::limits::{DATING_NS, ID_DAYS};
@@ -51,6 +52,9 @@ pub struct Author {
     /// The ring of the replica's ledger. Only the replica writes it.
     #[unsaved]
     keys: RwLock<KeyRing>,
+    /// The block that had removed this member when the ring last changed.
+    #[unsaved]
+    removal: RwLock<Option<BlockId>>,
 }
 
 impl Author {
@@ -62,6 +66,7 @@ impl Author {
             last_stamp: AtomicI64::new(0),
             dates_until: AtomicI64::new(0),
             keys: RwLock::new(config.key_ring(&[])),
+            removal: RwLock::default(),
         }
     }
 
@@ -71,8 +76,17 @@ impl Author {
         self.keys.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    pub(crate) fn set_key_ring(&self, keys: KeyRing) {
+    pub(crate) fn set_key_ring(&self, keys: KeyRing, removal: Option<BlockId>) {
+        *self.removal.write().unwrap_or_else(PoisonError::into_inner) = removal;
         *self.keys.write().unwrap_or_else(PoisonError::into_inner) = keys;
+    }
+
+    /// The error for a missing key. A removed member never gets it, so its callers must not try again.
+    fn lack_of(&self, generation: Generation) -> CommandError {
+        match *self.removal.read().unwrap_or_else(PoisonError::into_inner) {
+            Some(block) => CommandError::Forbidden(Admission::Removed(block).to_string()),
+            None => Refusal::NoKey(generation).into(),
+        }
     }
 
     /// Opens the payload of a trx on the calling thread, with the key in force.
@@ -147,7 +161,8 @@ impl Author {
     ///
     /// # Errors
     /// [`CommandError::Invalid`] if no ledger holds this type, or if the payload is too long or cannot
-    /// be encrypted to the users. [`CommandError::Stalled`] while this node lacks the key in force.
+    /// be encrypted to the users. [`CommandError::Stalled`] while this node lacks the key in force, and
+    /// [`CommandError::Forbidden`] if it lacks that key because its member is removed.
     pub fn draft(
         &self,
         rng: &mut impl CryptoRng,
@@ -172,7 +187,7 @@ impl Author {
             self.encrypt_to(readers, payload)?
         } else {
             let keys = self.key_ring();
-            let key = keys.key_in_force().ok_or(Refusal::NoKey(keys.in_force()))?;
+            let key = keys.key_in_force().ok_or_else(|| self.lack_of(keys.in_force()))?;
             trx::encrypt_payload(key, rng, payload)
         };
         let (length, limit) = (data.len(), MAX_TRX_DATA);

@@ -396,7 +396,7 @@ impl From<CommandError> for ApiError {
                     .hint("nothing was accepted; wait until the earlier changes have a result")
             }
             CommandError::Stalled(_) => Self::unavailable("stalled", message)
-                .hint("nothing was accepted; look at the free space of the node's disk"),
+                .hint("nothing was accepted; `quorate group status GROUP` says why, such as a full disk"),
             CommandError::Stopped(_) => Self::unavailable("stalled", message)
                 .hint("nothing was accepted; until the update, send the request to another node"),
             // Clients know this code as the one after which the outcome is open.

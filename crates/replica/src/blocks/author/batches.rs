@@ -10,7 +10,7 @@ use rand_core::CryptoRng;
 
 use super::Author;
 use crate::blocks::api::CommandError;
-use crate::executor::{CheckedTrx, Refusal};
+use crate::executor::CheckedTrx;
 use crate::limits::{BATCH_BYTES, MAX_BATCH_WRITES};
 
 /// Reads only how many writes and key checks a payload has.
@@ -82,7 +82,7 @@ impl Author {
                 None => draft.seal(&self.member, &keys, rng, &payloads[part.clone()]),
             };
             let batch = CheckedTrx::assume(made.map_err(|error| match error {
-                BatchError::Key(generation) => Refusal::NoKey(generation).into(),
+                BatchError::Key(generation) => self.lack_of(generation),
                 BatchError::Item(index) => {
                     CommandError::Invalid(BatchError::Item(first + index).to_string())
                 }

@@ -9,6 +9,7 @@ use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::chain::block::Block;
 use quorate_ledger::chain::generation::Generation;
 use quorate_ledger::chain::group::GroupDescriptor;
+use quorate_ledger::chain::keyring::KeyRing;
 use quorate_ledger::chain::trx::{self, TrxType};
 use quorate_ledger::chain::view::View;
 use quorate_ledger::encoding::ids::{BlockId, GroupId, TrxId};
@@ -81,6 +82,11 @@ impl Local {
     /// The block that has removed a member, as far as this node's ledger goes.
     pub(crate) fn removal_of(&self, member: &MemberPublicKey) -> Option<BlockId> {
         governance::standing(self.state()?, &member.address())?.removed
+    }
+
+    /// Gives the author the ring of the ledger.
+    pub(crate) fn give_author(&self, keys: KeyRing) {
+        self.author.set_key_ring(keys, self.removal_of(&self.me()));
     }
 
     /// Why this node executes no further block, if the group has left this release behind.

@@ -236,7 +236,7 @@ impl<C: Core> Replica<C> {
         if self.keeper.follow(keys, out) {
             self.pool.reseal(&self.local, env, out);
         }
-        self.local.author.set_key_ring(keys.clone());
+        self.local.give_author(keys.clone());
     }
 
     /// Ends the view `ended`, because `block` has put a later one in force: its producers stop, and the new ones begin.

@@ -312,7 +312,7 @@ impl<C: Core> Replica<C> {
         let mut this: Self = Loader::whole(image)?;
         this.pool.recount();
         let keys = this.local.ledger.load_keys(this.local.config.key_ring(this.keeper.stored()));
-        this.local.author.set_key_ring(keys);
+        this.local.give_author(keys);
         this.local.ledger.rebuild_tree();
         if let Some(chain) = this.local.ledger.chain() {
             this.ordering.rebuild_tree(chain);

@@ -263,6 +263,25 @@ fn a_new_key_waits_until_the_removed_member_orders_no_more() {
     net.order_posts(1, 0..1);
 }
 
+/// The node seals its callers' trxs before the replica can refuse them.
+#[test]
+fn a_removed_producer_tells_its_callers_of_the_removal_and_not_to_wait_for_the_key() {
+    let mut net = closed(Protocol::Bft, 4, 4, 3);
+    rotate(&mut net, vec![remove(3)]);
+    net.run_until("the new key is in force", |net| ring(net, 3).lacks().is_some());
+    for _ in ["running", "restarted"] {
+        let (author, rng) = (net.nodes[3].driver().replica().author(), &mut env(1, net.now).rng);
+        let single = author.draft(rng, 1, TrxType::Post, b"{}", &[]).map(drop);
+        let batch = author.batches(rng, 1, TrxType::Post, &[b"{}"], &[], None).map(drop);
+        for refused in [single, batch] {
+            let Err(CommandError::Forbidden(why)) = refused else { panic!("{refused:?}") };
+            assert!(why.contains("has removed this member"), "{why}");
+        }
+        net.kill(3);
+        net.start(3);
+    }
+}
+
 #[test]
 fn a_bad_wrap_stops_an_approval_and_neither_it_nor_a_liar_stops_a_producer() {
     let mut net = closed(Protocol::Poa, 4, 3, 4);
