@@ -187,6 +187,26 @@ class Consortium(Case):
         self.through(holds_the_first, self.group, signer=signer).put("orders", "1", "late")
         self.assertEqual(self.group.get("orders", "1").value, b"late")
 
+    def test_a_signed_write_that_the_node_has_dropped_is_sent_again_only_under_a_new_key(self):
+        signer = quorate.Signer.generate()
+        self.governance.register(signer, "shop")
+        self.join("reader")
+        removed = []
+
+        def drops_the_first(request):
+            if request.path.endswith("/trx") and len(self.server.writes()) == 1:
+                for name in removed:
+                    self.governance.remove(name)
+                request.answer(200, {"trx_id": json.loads(request.body)["trx_id"]})
+            elif "trx_id=" in request.path and len(self.server.writes()) == 1:
+                request.answer(400, {"code": "trx_dropped", "message": "it was dropped", "hint": ""})
+
+        with self.assertRaisesRegex(quorate.NodeError, "it was dropped"):
+            self.through(drops_the_first, self.group, signer=signer).put("orders", "1", "lost")
+        removed.append(BOB)
+        self.through(drops_the_first, self.group, signer=signer).put("orders", "1", "late")
+        self.assertEqual(self.group.get("orders", "1").value, b"late")
+
     def test_a_node_cannot_choose_the_key_or_the_members(self):
         signer = quorate.Signer.generate()
         self.governance.register(signer, "shop")

@@ -19,7 +19,7 @@ import { versionText } from "#verify/version";
 import { ensure, verifying, type Answer } from "./answer.js";
 import type { Verified } from "./basis.js";
 import { except, type Call } from "./call.js";
-import { InvalidInput, NotFinal, Unverifiable } from "./errors.js";
+import { InvalidInput, NodeError, NotFinal, Unverifiable } from "./errors.js";
 import type { Http, Query } from "./http.js";
 import { KeptBlocks } from "./kept.js";
 import { GroupKeys, type SystemReader } from "./keys.js";
@@ -58,7 +58,7 @@ export interface Final {
   proved?: Proved;
 }
 
-export type Meanwhile = (call: Call) => Promise<void>;
+export type Meanwhile = (call: Call, isDropped?: boolean) => Promise<void>;
 
 const isSameValue = (one: Opened | undefined, other: Opened | undefined): boolean =>
   one instanceof Uint8Array && other instanceof Uint8Array ? same(one, other) : one === other;
@@ -268,8 +268,13 @@ export class BlockLedger extends Ledger {
   /** `meanwhile` runs whenever no block has the transaction yet. */
   async final(call: Call, trxId: string, meanwhile?: Meanwhile): Promise<Final> {
     let misses = 0;
+    const look = () => this.#receipt(call, trxId).catch(except("not_found"));
     const final = await call.poll(async () => {
-      const found = await this.#receipt(call, trxId).catch(except("not_found"));
+      const found = await look().catch(async (error: unknown) => {
+        if (!(meanwhile && error instanceof NodeError && error.code === "trx_dropped")) throw error;
+        await meanwhile(call, true);
+        return look();
+      });
       if (!found && (misses += 1) === 1) await this.requireNotPruned(call, trxId);
       if (!found) await meanwhile?.(call);
       return found;

@@ -149,9 +149,11 @@ export async function sendSigned(
   };
   if (ledger.hasHistory) await keys.refresh(call, 0);
   await send(call);
-  return async (call) => {
-    if (!ledger.hasHistory || performance.now() - sentAt < KEY_CHECK_MS) return;
-    await keys.refresh(call, performance.now() - KEY_CHECK_MS);
+  return async (call, isDropped) => {
+    // A producer drops it with the block that changes the key.
+    const age = isDropped ? 0 : KEY_CHECK_MS;
+    if (!ledger.hasHistory || performance.now() - sentAt < age) return;
+    await keys.refresh(call, performance.now() - age);
     if (keys.generation > Math.max(acceptedUnder, 0)) await send(call);
   };
 }

@@ -135,6 +135,26 @@ test("a signed write that waits is sent again under a new key, and a full quota 
     await rejects(writer.put("orders", "2", "x".repeat(2000)), QuotaExceeded);
 });
 
+test("a signed write that the node has dropped is sent again only under a new key", async () => {
+  const [group, signer] = [await node.createConsortium("trade", ALICE), await Signer.generate()];
+  await group.governance.register(signer, "shop");
+  await join(group, "reader");
+  const put = async (value: string, removed?: string): Promise<unknown> => {
+    let sent = 0;
+    const dropping = await proxy(async ({ path }, pass) => {
+      if (sent === 1 && path.includes("trx_id="))
+        return json({ code: "trx_dropped", message: "it was dropped", hint: "" }, 400);
+      if (!path.endsWith("/trx") || (sent += 1) > 1) return pass();
+      if (removed) await group.governance.remove(removed);
+      return json({});
+    });
+    return new Client(dropping).group(group.seed, { signer }).put("orders", "1", value);
+  };
+  await rejects(put("lost"), /it was dropped/);
+  await put("late", BOB);
+  equal(text((await group.get("orders", "1")).value), "late");
+});
+
 test("a node cannot choose the key or the members", async () => {
   const group = await node.createConsortium("trade", ALICE);
   await group.governance.register(await Signer.generate(), "shop");

@@ -313,19 +313,22 @@ class BlockLedger(Ledger):
         """Waits until a transaction is in a certified block, or asks once. `meanwhile` runs while none has it."""
         is_first = True
 
-        def look() -> tuple[Receipt, Item] | None:
+        def look(is_renewed: bool = False) -> tuple[Receipt, Item] | None:
             nonlocal is_first
             try:
                 if found := self._receipt(trx_id):
                     return found
             except NodeError as error:
+                if error.code == "trx_dropped" and meanwhile and not is_renewed:
+                    meanwhile(True)
+                    return look(is_renewed=True)
                 if error.code != "not_found":
                     raise
             if is_first and not self._prover:
                 is_first = False
                 self.require_kept(trx_id)
             if meanwhile:
-                meanwhile()
+                meanwhile(False)
             return None
 
         return self.await_final(trx_id, look, once)

@@ -20,8 +20,8 @@ from .verify.trust import Trust
 
 T = TypeVar("T")
 E = TypeVar("E", bound=Post | Change)
-Meanwhile = Callable[[], None] | None
-"""What a client does between two looks for its transaction."""
+Meanwhile = Callable[[bool], None] | None
+"""What a client does between two looks for its transaction. The argument says whether the node has dropped it."""
 
 
 @dataclass(frozen=True)

@@ -3,7 +3,6 @@
 import math
 import re
 import secrets
-import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -19,6 +18,7 @@ from ._process import PerProcess
 from ._refusals import Objection
 from ._sent import signed_request
 from ._shared import SharedProofs
+from ._waits import holding
 from .errors import InvalidInput, NodeError, QuorateError, Unreachable
 from .results import Receipt
 from .verify.codec import member, require
@@ -198,7 +198,7 @@ class Signed:
         self._ledger, self._kind, self._sign = ledger, kind, sign
         self._request, self._trx_id = request, request.trx_id
         self._accepted_under, self._sent_at = 0, 0.0
-        self._renewing = PerProcess(threading.Lock)
+        self._renewing = PerProcess(ledger.http.waits.lock)
 
     def submit(self) -> None:
         if self._ledger.prover():
@@ -226,17 +226,18 @@ class Signed:
         require(request.answered_id(answer, "trx_id") == self._trx_id, "the transaction has another idempotency key")
         self._accepted_under = generation
 
-    def _renew(self) -> None:
-        """Sends it again if the key has changed while it has waited. One of the threads that wait does so."""
-        is_due = self._ledger.prover() and time.monotonic() - self._sent_at > _KEY_CHECK
-        if not is_due or not (turn := self._renewing()).acquire(blocking=False):
+    def _renew(self, is_dropped: bool) -> None:
+        """Sends it again if the key has changed while it has waited. One of the threads that wait does so.
+
+        A producer drops it with the block that changes the key, so a drop makes the client ask for the keys at once.
+        """
+        age = 0 if is_dropped else _KEY_CHECK
+        if not self._ledger.prover() or time.monotonic() - self._sent_at < age:
             return
-        try:
-            self._ledger.keys.refresh(max_age=_KEY_CHECK)
+        with holding(self._renewing()):
+            self._ledger.keys.refresh(max_age=age)
             if self._ledger.keys.generation > self._accepted_under:
                 self._send()
-        finally:
-            turn.release()
 
 
 def submit_signed(ledger: BlockLedger, request: Request, kind: int, payload: bytes) -> None:
