@@ -68,7 +68,7 @@ TESTED := $(CURDIR)/target/debug/quorate
 # A link to the program of tests/tests, which so runs while another cargo command holds the build directory.
 SUITE := $(CURDIR)/target/debug/suite
 
-.PHONY: help demo demo-build example example-client test-example install deb lab wheel npm-package program test-build test test-units test-nodes test-seeds rustdoc test-rustdoc lint-programs check-long test-compat test-clients test-python test-typescript test-web test-network test-production test-transfers test-conformance test-services test-django test-stories test-consortia stories test-torture test-limits torture limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
+.PHONY: help demo demo-build example example-client test-example install deb lab wheel npm-package program test-build test test-units test-nodes test-seeds rustdoc test-rustdoc lint-programs check-long test-compat test-clients test-python test-typescript test-web test-network test-production test-transfers test-conformance test-services test-django test-stories test-consortia stories test-torture test-limits torture soak limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
 
 help: ## Show this list.
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -306,9 +306,13 @@ torture: program $(OLD) $(HARNESS)/.installed ## Nodes under faults for DURATION
 	$(HARNESS_PYTHON) -m torture --program $(PROGRAM) --old $(OLD) \
 	    --duration $(DURATION) --seed $(SEED) --passes $(PASSES) --rate $(RATE) $(NETWORK:%=--network %)
 
+soak: program $(OLD) $(HARNESS)/.installed ## Four firms trade for DURATION (1h), through an update, a loss and a removal. Needs root.
+	.ci/setup build network proxy deb:openssl
+	$(HARNESS_PYTHON) -m soak --program $(PROGRAM) --old $(OLD) --duration $(DURATION) --rate $(RATE)
+
 test-torture: test-build $(HARNESS)/.installed $(LINTERS)/.installed ## A few faults of `make torture`; in the long form each once. Needs root.
 	.ci/setup build network
-	$(LINTERS)/bin/mypy --strict --python-executable $(HARNESS)/bin/python tests/torture tests/network
+	$(LINTERS)/bin/mypy --strict --python-executable $(HARNESS)/bin/python tests/torture tests/network tests/soak
 	$(HARNESS_PYTHON) -m unittest torture.history_test torture.plan_test
 	$(HARNESS_PYTHON) -m torture --program $(TESTED) --old $(TESTED) --seed $(SEED) --passes 1 --rate 1 \
 	    $(NETWORK:%=--network %) $(call if_short,--only kill cut full_disk upgrade)

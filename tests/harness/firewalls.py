@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from .api import until
-from .lab import Lab, Machine
+from .lab import PEER_PORT, Lab, Machine
 from .node import Program
 
 PROXY_USER, PROXY_PASSWORD = "ledger", "only-for-the-proxy"
@@ -16,6 +16,11 @@ PROXY_URL = f"http://{PROXY_USER}:{PROXY_PASSWORD}@{PROXY_HOST}:{PROXY_PORT}"
 
 def host_of(machine: Machine) -> str:
     return f"ledger.{machine.name}.example"
+
+
+def address_of(machine: Machine) -> str:
+    """The `network.external` of a machine with an open port."""
+    return f"/dns/{host_of(machine)}/tcp/{PEER_PORT}"
 
 
 def _drop_all_but(machine: Machine, hook: str, *accepted: str) -> None:

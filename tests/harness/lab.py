@@ -61,6 +61,9 @@ def isolate() -> None:
     for number in _SIGNALS:
         signal.signal(number, interrupt)
     _system(_LIBC.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL))
+    # The proxy of the real machine is out of reach now.
+    for variable in [name for name in os.environ if name.lower().endswith("_proxy")]:
+        del os.environ[variable]
     _shell("mount", "--make-rprivate", "/")
     _shell("mount", "-t", "proc", "proc", "/proc")
     _shell("ip", "link", "add", "switch", "up", "type", "bridge", "forward_delay", 0, "stp_state", 0)

@@ -1,5 +1,6 @@
 """The program under test: its commands, and its nodes as real processes."""
 
+import argparse
 import json
 import os
 import re
@@ -18,6 +19,13 @@ TESTED = os.path.abspath(os.environ.get("QUORATE_BIN", ROOT / "target/debug/quor
 NEWEST_REVISION = 2
 """The revision that the tested program gives to new and upgraded groups."""
 _CHEAP_KEYSTORE = {"QUORATE_KEYSTORE_PASSWORD": "a password for tests", "QUORATE_KEYSTORE_WORK_FACTOR": "4"}
+
+
+def executable(text: str) -> str:
+    """The type of an argument that names a program."""
+    if not os.access(text, os.X_OK):
+        raise argparse.ArgumentTypeError(f"{text} is no program")
+    return os.path.abspath(text)
 
 
 @dataclass(frozen=True)

@@ -91,6 +91,10 @@ class Firm:
         self.machine.process = self.begin(f"exec {self.own(command)}", self.machine.log)
         self.repeat("quorate node status")
 
+    def make_certificate(self) -> None:
+        openssl = dict(blocks("access.md", "### An authority of your own"))["sh"]
+        self.run(self.own(f"cd /etc/quorate/tls; {openssl}"))
+
     def start_nginx(self) -> None:
         site = dict(blocks("access.md", "## Behind a proxy"))["nginx"]
         site = self.own(site.replace("/etc/ssl/ledger.example", "/etc/quorate/tls"))

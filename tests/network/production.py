@@ -1,6 +1,5 @@
 """The four firms of docs/operate/production.md, which found their consortium as that page says."""
 
-import os
 import re
 import shutil
 import subprocess
@@ -70,9 +69,8 @@ def _build(lab: Lab) -> dict[str, Firm]:
     firms = {name: Firm(lab, lab.add(name.lower(), Program())) for name in NAMES}
     alice, bob, carol, dave = (firm.machine for firm in firms.values())
     firewalls.build(lab, reachable=[alice, bob], closed=[carol], proxied=dave, ports=[443, 8002])
-    openssl = dict(blocks("access.md", "### An authority of your own"))["sh"]
     for firm in firms.values():
-        firm.run(firm.own(f"cd /etc/quorate/tls; {openssl}"))
+        firm.make_certificate()
     for name in ("Carol", "Dave"):
         firms[name].start_nginx()
     return firms
@@ -81,8 +79,6 @@ def _build(lab: Lab) -> dict[str, Firm]:
 @contextmanager
 def consortium() -> Iterator[dict[str, Firm]]:
     """The firms by their first names, after the last step of the page."""
-    for variable in [name for name in os.environ if name.lower().endswith("_proxy")]:
-        del os.environ[variable]
     folder = Path(tempfile.mkdtemp(prefix="quorate-production-"))
     print(f"a failure leaves the logs and data in {folder}", file=sys.stderr)
     with Lab(folder) as lab:

@@ -2,7 +2,6 @@
 
 import argparse
 import json
-import os
 import shutil
 import sys
 import tempfile
@@ -16,6 +15,7 @@ from pathlib import Path
 
 from harness.api import NO_ANSWER, Failure, NotYet, duration, need, until
 from harness.lab import Lab, isolate
+from harness.node import executable
 
 from . import audit
 from .clients import Clients
@@ -24,16 +24,10 @@ from .faults import Faults
 from .plan import KINDS, NODES, Round, plan
 
 
-def program(text: str) -> str:
-    if not os.access(text, os.X_OK):
-        raise argparse.ArgumentTypeError(f"{text} is no program")
-    return os.path.abspath(text)
-
-
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="torture", description=__doc__)
-    parser.add_argument("--program", type=program, required=True, help="the quorate under test")
-    parser.add_argument("--old", type=program, required=True, help="the quorate that nodes are updated from")
+    parser.add_argument("--program", type=executable, required=True, help="the quorate under test")
+    parser.add_argument("--old", type=executable, required=True, help="the quorate that nodes are updated from")
     parser.add_argument("--seed", type=int, default=1, help="the first seed")
     parser.add_argument("--duration", type=duration, default=0, help="no seed begins after this time, such as 8h")
     parser.add_argument("--passes", type=int, default=4, help="how often a seed goes through all kinds of faults")

@@ -29,10 +29,6 @@ _SETTINGS = {
 }
 
 
-def _by_name(machine: Machine) -> str:
-    return f"/dns/{firewalls.host_of(machine)}/tcp/{PEER_PORT}"
-
-
 class Cluster:
     """Five nodes in a consortium, a `poa`, a `bft` and a `cft` group, and two parallel chains."""
 
@@ -68,7 +64,7 @@ class Cluster:
         first, second, closed, proxied, fifth = self.machines.values()
         firewalls.build(self.lab, reachable=[first, second], closed=[closed, fifth], proxied=proxied, ports=[PEER_PORT])
         for machine in (first, second):
-            machine.program = machine.program.having(QUORATE_NETWORK_EXTERNAL=_by_name(machine))
+            machine.program = machine.program.having(QUORATE_NETWORK_EXTERNAL=firewalls.address_of(machine))
         proxied.program = proxied.program.having(QUORATE_NETWORK_PROXY=firewalls.PROXY_URL)
 
     def add_machine(self, name: str, program: str) -> Machine:
@@ -85,7 +81,8 @@ class Cluster:
         """`formats` are the block formats with which the `poa` and the `bft` group begin."""
         self.owner.start().ready()
         others = [machine for machine in self.machines.values() if machine is not self.owner]
-        peer = f"{_by_name(self.owner)}/p2p/{self.owner.peer_id}" if self._has_firewalls else self.owner.address
+        by_name = f"{firewalls.address_of(self.owner)}/p2p/{self.owner.peer_id}"
+        peer = by_name if self._has_firewalls else self.owner.address
         for machine in others:
             machine.flags = ["--peer", peer]
             machine.start()
