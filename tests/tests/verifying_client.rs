@@ -11,6 +11,7 @@ mod past;
 mod rules;
 mod signers;
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use base64::Engine as _;
@@ -33,6 +34,8 @@ enum Lie {
     Answer(&'static str, Value),
     /// It replaces a text in each request by another, in a body by one of the same length.
     Request(String, String),
+    /// It accepts the first signed trx without passing it on, and calls it dropped until it gets another. It counts them.
+    Drop(Arc<AtomicUsize>),
 }
 
 /// Passes one request to the node. HTTP/1.0 makes the node end its answer by closing the connection.
@@ -48,6 +51,15 @@ async fn relay(client: TcpStream, node: String, lie: Lie) -> std::io::Result<()>
         }
         Lie::Answer(path, answer) if request.contains(&format!("{path} HTTP")) => {
             return client.write_all(format!("HTTP/1.0 200 OK\r\n\r\n{answer}").as_bytes()).await;
+        }
+        Lie::Drop(sent) if request.contains("/trx HTTP") => {
+            if sent.fetch_add(1, Ordering::Relaxed) == 0 {
+                return client.write_all(b"HTTP/1.0 200 OK\r\n\r\n{\"trx_id\":\"\"}").await;
+            }
+        }
+        Lie::Drop(sent) if request.contains("trx_id=") && sent.load(Ordering::Relaxed) == 1 => {
+            let error = json!({ "code": "trx_dropped", "message": "it was dropped", "hint": "" });
+            return client.write_all(format!("HTTP/1.0 400 No\r\n\r\n{error}").as_bytes()).await;
         }
         Lie::Request(from, to) => request = request.replace(&from, &to),
         _ => {}

@@ -1,5 +1,7 @@
 //! The verifying client in a consortium, whose key changes.
 
+use std::sync::Arc;
+
 use quorate_client::answers::consortium::{MemberRole, OwnersAct, Verdict};
 use quorate_client::calls::consortium::ProposalOptions;
 use quorate_client::group::{Anchor, Error, Options, Signer, Write};
@@ -124,5 +126,31 @@ async fn an_anchor_reads_and_writes_under_every_key_and_takes_no_other() {
     api.set_quota(&id, Some("Alice"), Some(2_000), &options).await.expect("a proposal");
     own.post(&json!({ "n": 2 }), None).await.expect("a post");
     assert!(shop.put("orders", "2", [0; 2_000]).await.is_err_and(|error| error.is_over_quota()));
+    world.cluster.stop().await;
+}
+
+#[tokio::test]
+async fn a_signed_write_that_the_node_has_dropped_is_sent_again_only_under_a_new_key() {
+    let mut world = World::of(peers(2).await, "bft", Some(5)).await;
+    let (api, options) = (world.cluster.api("p1"), ProposalOptions::default());
+    let created = api.create_consortium("trade", "test", "Alice").await.expect("a group").answer;
+    let (id, anchor) = (created.group_id, created.anchor.expect("an anchor"));
+    let invited = api.invite(&id, "Bob", MemberRole::Reader, None, &options).await.expect("a text");
+    world.cluster.at("p2", &["group", "join", &invited.invitation]);
+    let (signer, mut own) = (Signer::generate(), world.open(&anchor, Options::default()));
+    own.register(&signer, "shop".parse().expect("a name")).await.expect("an application");
+    let mut shop = world.open(&anchor, Options { signer: Some(signer), ..Options::default() });
+
+    world.tell(Lie::Drop(Arc::default()));
+    let lost = shop.put("orders", "1", "lost").await;
+    assert!(matches!(&lost, Err(Error::Node(error)) if error.is_dropped()), "{lost:?}");
+
+    // The client still has the key from before the removal, as when its write waits during that block.
+    let keys = async || api.group_keys(&id).await.expect("the keys").generation;
+    let before = keys().await;
+    api.remove_member(&id, "Bob", &options).await.expect("a removal");
+    wait_for("the next key", keys, |generation| *generation > before).await;
+    world.tell(Lie::Drop(Arc::default()));
+    shop.put("orders", "1", "late").await.expect("a write under the new key");
     world.cluster.stop().await;
 }

@@ -72,13 +72,14 @@ impl Group {
         }
     }
 
-    /// Sends it again if the key has changed while it has waited.
-    pub(super) async fn renew_signed(&mut self, signed: &mut Signed) -> Result<(), Error> {
+    /// Sends it again if the key has changed while it has waited, and returns whether it has done so.
+    pub(super) async fn renew_signed(&mut self, signed: &mut Signed) -> Result<bool, Error> {
         self.keys.look(&self.api, &mut self.trail, false).await?;
-        if self.keys.in_force()?.0 > signed.accepted_under {
+        let is_outdated = self.keys.in_force()?.0 > signed.accepted_under;
+        if is_outdated {
             self.send_signed(signed).await?;
         }
-        Ok(())
+        Ok(is_outdated)
     }
 
     /// Checks that the application has signed a final trx, and the plaintext that its receipt shows.

@@ -219,9 +219,15 @@ impl Group {
         }
         let (deadline, mut pause) = (Instant::now() + patience, PAUSES[0]);
         let (item, committed) = loop {
-            match self.item(id).await {
-                Err(Error::Node(error)) if is_unknown(&error) => {}
-                found => break found?,
+            match (self.item(id).await, &mut signed) {
+                (Err(Error::Node(error)), _) if is_unknown(&error) => {}
+                // A producer drops a waiting trx with the block that changes the key.
+                (Err(Error::Node(error)), Some(signed)) if error.is_dropped() => {
+                    if !self.renew_signed(signed).await? {
+                        return Err(error.into());
+                    }
+                }
+                (found, _) => break found?,
             }
             if Instant::now() >= deadline {
                 return Err(Error::NotFinal);
