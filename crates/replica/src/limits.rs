@@ -339,10 +339,10 @@ pub const ID_DAYS: u16 = 30;
 /// its trxs must be able to wait without limit.
 pub const DATING_NS: i64 = 60_000_000_000;
 
-/// How many segments a node that joins late asks one producer for at the same time.
+/// How many segments a node that joins late asks one member for at the same time.
 pub const SEGMENTS_ASKED: usize = 4;
 
-/// How long such a node waits for a segment before it asks another producer.
+/// How long such a node waits for a segment before it asks another member.
 pub const SEGMENT_MS: u64 = 5_000;
 
 /// A producer that has been late so often is asked for no more segments.

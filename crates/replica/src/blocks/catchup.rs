@@ -84,6 +84,11 @@ impl Catchup {
         self.claims.insert(peer.clone(), id);
     }
 
+    /// The peers that claim a later head than this node's.
+    pub fn peers_ahead(&self) -> impl Iterator<Item = &PeerRef> {
+        self.claims.keys()
+    }
+
     /// CUP-3: notes that a peer has connected.
     pub fn met(&mut self, peer: &PeerRef, head: BlockId) {
         if self.asks_anybody() {

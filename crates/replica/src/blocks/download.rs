@@ -2,6 +2,9 @@
 //!
 //! Each segment is checked alone, so a wrong one tells who has sent it. The node asks every member
 //! for about as many segments as the others, and never for more than twice the mean.
+//!
+//! A *volunteer* is a source without a seat in the committee. One party can run many of them, and could delay a segment
+//! with each in turn. So the first source that is given up, or the first late volunteer, ends the help of all volunteers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,6 +25,7 @@ struct StateProvider {
     open: usize,
     /// How often it was late.
     late: usize,
+    is_volunteer: bool,
 }
 
 /// What became of a segment that a peer has sent.
@@ -48,13 +52,21 @@ pub struct Download {
     /// The segments asked for: of whom, and until when.
     asked: BTreeMap<usize, (PeerRef, Time)>,
     sources: BTreeMap<PeerRef, StateProvider>,
+    takes_volunteers: bool,
 }
 
 impl Download {
     /// Nothing has arrived yet. Each of the peers has said that it has the state.
     pub fn new(segments: Segments, peers: impl IntoIterator<Item = PeerRef>) -> Self {
         let sources = peers.into_iter().map(|peer| (peer, StateProvider::default())).collect();
-        Self { segments, taken: 0, parts: BTreeMap::new(), asked: BTreeMap::new(), sources }
+        Self {
+            segments,
+            taken: 0,
+            parts: BTreeMap::new(),
+            asked: BTreeMap::new(),
+            sources,
+            takes_volunteers: true,
+        }
     }
 
     /// Whether a member is left that can be asked.
@@ -70,13 +82,29 @@ impl Download {
 
     /// Adds a member that has said since that it has the state.
     pub fn add_source(&mut self, peer: PeerRef) {
-        self.sources.entry(peer).or_default();
+        self.sources.entry(peer).or_default().is_volunteer = false;
     }
 
-    /// Gives up a member.
+    /// Whether segments are left for which a volunteer could be asked.
+    #[must_use]
+    pub fn wants_volunteers(&self) -> bool {
+        let begun = self.taken + self.parts.len() + self.asked.len();
+        self.takes_volunteers && begun < self.segments.count()
+    }
+
+    /// Adds a peer that has the state, unless it is a source already or the download wants no volunteers.
+    pub fn add_volunteer(&mut self, peer: &PeerRef) {
+        if self.wants_volunteers() {
+            let volunteer = StateProvider { is_volunteer: true, ..StateProvider::default() };
+            self.sources.entry(peer.clone()).or_insert(volunteer);
+        }
+    }
+
+    /// Gives up a member, and all volunteers.
     pub fn drop_source(&mut self, peer: &PeerRef) {
-        self.sources.remove(peer);
-        self.asked.retain(|_, (of, _)| of != peer);
+        self.takes_volunteers = false;
+        self.sources.retain(|other, source| other != peer && !source.is_volunteer);
+        self.asked.retain(|_, (of, _)| self.sources.contains_key(of));
     }
 
     /// The segments to ask for now, and whom.
@@ -113,7 +141,7 @@ impl Download {
             let Some((peer, _)) = self.asked.remove(&index) else { continue };
             let Some(source) = self.sources.get_mut(&peer) else { continue };
             (source.open, source.late) = (source.open.saturating_sub(1), source.late + 1);
-            if source.late >= SEGMENTS_LATE {
+            if source.is_volunteer || source.late >= SEGMENTS_LATE {
                 self.drop_source(&peer);
             }
         }
@@ -202,6 +230,26 @@ mod tests {
         assert!(taken.concat() == state && download.waiting_bytes() == 0);
         assert_eq!(accused, [peers[2].clone()]);
         assert!(served.values().all(|count| *count <= 2 * 30 / 3), "{served:?}");
+    }
+
+    #[test]
+    fn any_number_of_silent_volunteers_costs_one_timeout() {
+        let (state, peers) = (state(8), peers(60));
+        let mut download = Download::new(Segments::of(&state), [peers[59].clone()]);
+        let mut now = Time(0);
+        while !download.is_complete() {
+            peers.iter().for_each(|peer| download.add_volunteer(peer));
+            let mut questions = download.questions(now);
+            questions.retain(|(peer, _)| *peer == peers[59]);
+            if questions.is_empty() {
+                now = download.wake().expect("a volunteer owes a segment");
+            }
+            for (peer, index) in questions {
+                download.receive(&peer, index, &part(&state, index));
+            }
+            while download.take_next().is_some() {}
+        }
+        assert_eq!(now, Time(0).after(SEGMENT_MS));
     }
 
     #[test]

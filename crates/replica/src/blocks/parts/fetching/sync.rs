@@ -257,6 +257,7 @@ impl Syncer {
             return None;
         }
         bootstrap.ask(now, self.group, out);
+        bootstrap.recruit(now, self.group, self.catchup.peers_ahead(), out);
         let finished = bootstrap.finished(chain)?;
         if finished.is_err() && bootstrap.reject_peers(out) {
             return None;

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | BST-1 | The node asks its peers for the links between the views of the group, and checks each link with the keys of the view before it. |
 //! | BST-2 | The node asks the producers of the last view which states they have stored. A producer signs its answer with its key of that view. A state counts when `f + 1` producers name the same hashes, because one of them is correct. |
-//! | BST-3 | The node collects the segments of the latest such state from all producers that name it, also later, and checks each alone ([`crate::blocks::download`]). It asks a producer that sends a wrong segment for no more. |
+//! | BST-3 | The node collects the segments of the latest such state from all producers that name it, also later, and checks each alone ([`crate::blocks::download`]). It asks a producer that sends a wrong segment for no more. While these producers are busy, it also asks other peers that offer the same state. |
 //! | BST-4 | The node fetches the last block in the state with its certificate, and stores block, state and links in one step. From there on it follows the ledger like any other member. |
 //! | BST-5 | If the producers have stored no state, the node begins with the first block. If they do not answer, it also tries that for a while, and then asks for a state again. |
 //! | BST-6 | From block format 4 on the node compares the state with the root in the block's certified header. So while no state counts by BST-2, it tries those that single peers offer ([`super::offers`]). |
@@ -65,6 +65,8 @@ struct TargetState {
     unproved: Option<Trusted>,
     /// If nothing arrives until then, the producers may have replaced the state by a later one.
     until: Time,
+    /// BST-3: times the questions for the offers of further peers.
+    recruiter: Asker<OFFER_MS>,
 }
 
 impl TargetState {
@@ -77,12 +79,21 @@ impl TargetState {
             block: None,
             unproved: None,
             until: now.after(OFFER_PATIENCE_MS),
+            recruiter: Asker::due_at(now),
         }
     }
 
     /// Whether its block has arrived, and continues what this node trusts.
     fn is_proved(&self) -> bool {
         self.unproved.as_ref().is_some_and(Trusted::are_found)
+    }
+
+    fn ask_for_segments(&mut self, now: Time, group: GroupId, out: &mut Out) {
+        for (peer, index) in self.download.questions(now) {
+            let index = u32::try_from(index).unwrap_or(u32::MAX);
+            let packet = wire::encode_fetch_segment(&group, self.checkpoint.block, index);
+            send(Address::Peer(peer), packet, out);
+        }
     }
 
     fn is_lost(&self, now: Time) -> bool {
@@ -260,16 +271,38 @@ impl Bootstrap {
                 packets.extend(sources.map(|peer| (Address::Peer(peer.clone()), packet.clone())));
             }
         }
-        if let Some(target) = &mut self.target {
-            let block = target.checkpoint.block;
-            for (peer, index) in target.download.questions(now) {
-                let index = u32::try_from(index).unwrap_or(u32::MAX);
-                let packet = wire::encode_fetch_segment(&group, block, index);
-                packets.push((Address::Peer(peer), packet));
-            }
-        }
         for (to, packet) in packets {
             send(to, packet, out);
+        }
+        if let Some(target) = &mut self.target {
+            target.ask_for_segments(now, group, out);
+        }
+    }
+
+    /// BST-3: lets peers without a seat share a download that keeps the producers busy. `ahead` may have the state.
+    pub(super) fn recruit<'a>(
+        &mut self,
+        now: Time,
+        group: GroupId,
+        ahead: impl Iterator<Item = &'a PeerRef>,
+        out: &mut Out,
+    ) {
+        let Some(target) = self.target.as_mut().filter(|it| it.untrusted.is_empty()) else {
+            return;
+        };
+        if !target.download.wants_volunteers() {
+            return;
+        }
+        for peer in self.peer_offers.holders(&target.checkpoint) {
+            target.download.add_volunteer(peer);
+        }
+        target.ask_for_segments(now, group, out);
+        if target.recruiter.is_due(now) {
+            target.recruiter.wait(now);
+            let unknown = ahead.filter(|peer| !self.peer_offers.has_answered(peer));
+            for to in unknown.cloned().map(Address::Peer).chain([Address::Somebody]) {
+                send(to, wire::encode_fetch_offer(&group), out);
+            }
         }
     }
 

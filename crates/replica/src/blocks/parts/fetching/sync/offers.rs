@@ -39,8 +39,17 @@ impl PeerOffers {
     pub(super) fn best(&self) -> Option<(Checkpoint, Vec<PeerRef>)> {
         let plausible = self.0.values().flatten().filter(|offer| self.is_plausible(offer));
         let best = plausible.max_by_key(|offer| (offer.block, Reverse(offer.segments.size())))?;
-        let peers = self.0.iter().filter(|(_, offer)| offer.as_ref() == Some(best));
-        Some((best.clone(), peers.map(|(peer, _)| peer.clone()).collect()))
+        Some((best.clone(), self.holders(best).cloned().collect()))
+    }
+
+    /// The peers that offer this state.
+    pub(super) fn holders(&self, state: &Checkpoint) -> impl Iterator<Item = &PeerRef> {
+        let offers = self.0.iter().filter(move |(_, offer)| offer.as_ref() == Some(state));
+        offers.map(|(peer, _)| peer)
+    }
+
+    pub(super) fn has_answered(&self, peer: &PeerRef) -> bool {
+        self.0.contains_key(peer)
     }
 }
 

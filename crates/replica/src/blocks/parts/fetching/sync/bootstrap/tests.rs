@@ -1,12 +1,11 @@
 use quorate_ledger::state::checkpoint::{SEGMENT, Segments};
 
 use super::*;
+use crate::blocks::parts::adopt;
 use crate::testing::{Net, START, peer};
 
-#[test]
-fn producers_that_answer_late_share_the_download_and_a_liar_stays_out() {
-    let net = Net::with_committee(5, 5, 1);
-    let chain = net.nodes[0].driver().replica().local().chain().expect("a ledger");
+/// A newcomer that knows the views of this ledger, and a state of 20 segments after its head.
+fn newcomer(chain: &Chain) -> (Bootstrap, Checkpoint) {
     let mut bootstrap = Bootstrap::new(START, chain, None);
     bootstrap.views = chain.views.clone();
     bootstrap.head = BlockId(0);
@@ -15,6 +14,14 @@ fn producers_that_answer_late_share_the_download_and_a_liar_stays_out() {
         hash: chain.head.hash,
         segments: Segments::of(&vec![0; 20 * SEGMENT]),
     };
+    (bootstrap, state)
+}
+
+#[test]
+fn producers_that_answer_late_share_the_download_and_a_liar_stays_out() {
+    let net = Net::with_committee(5, 5, 1);
+    let chain = net.nodes[0].driver().replica().local().chain().expect("a ledger");
+    let (mut bootstrap, state) = newcomer(chain);
     let answer = |bootstrap: &mut Bootstrap, producer: usize| {
         let sender = chain.view().index_of(&net.nodes[producer].key()).expect("a producer");
         let offer = Offer { view: chain.view().number, sender, checkpoints: vec![state.clone()] };
@@ -32,6 +39,37 @@ fn producers_that_answer_late_share_the_download_and_a_liar_stays_out() {
     let wrong = Arc::from([1]);
     bootstrap.segment(START, &peer(4), (state.block, 19), &wrong, &mut Out::default());
     assert!(answer(&mut bootstrap, 4).is_empty());
+}
+
+#[test]
+fn a_member_without_a_seat_shares_the_download_of_the_same_state() {
+    let net = Net::with_committee(4, 4, 1);
+    let chain = net.nodes[0].driver().replica().local().chain().expect("a ledger");
+    let (mut bootstrap, state) = newcomer(chain);
+    let (view, group) = (chain.view(), chain.view().group);
+    for producer in 0..4 {
+        let sender = view.index_of(&net.nodes[producer].key()).expect("a producer");
+        let offer = Offer { view: view.number, sender, checkpoints: vec![state.clone()] };
+        bootstrap.offered(&peer(producer), offer);
+    }
+    bootstrap.ask(START, group, &mut Out::default());
+    let sent = |bootstrap: &mut Bootstrap| {
+        let mut out = Out::default();
+        bootstrap.recruit(START, group, [peer(4), peer(5)].iter(), &mut out);
+        let outputs = adopt(out, &mut Out::default()).into_iter();
+        Vec::from_iter(outputs.filter_map(|output| match output {
+            Output::Send { to, packet } => Some((to, Arc::clone(packet.bytes()))),
+            _ => None,
+        }))
+    };
+
+    let to_member = |packet: wire::Packet| (Address::Peer(peer(4)), Arc::clone(packet.bytes()));
+    assert!(sent(&mut bootstrap).contains(&to_member(wire::encode_fetch_offer(&group))));
+    let other = Checkpoint { segments: Segments::of(b"another state"), ..state.clone() };
+    bootstrap.peer_offers.add(&peer(4), state.clone());
+    bootstrap.peer_offers.add(&peer(5), other);
+    let segment = |index| to_member(wire::encode_fetch_segment(&group, state.block, index));
+    assert_eq!(sent(&mut bootstrap), Vec::from_iter((16..20).map(segment)));
 }
 
 #[test]
