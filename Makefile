@@ -209,7 +209,8 @@ test-typescript: test-build npm-package ## The installed TypeScript client: lint
 	.ci/setup python postgres
 	cd clients/typescript && npm run lint
 	clients/typescript/scripts/install-tests $(CURDIR)/$(PACKAGES)/*.tgz $(TS_APP)
-	QUORATE_BIN=$(TESTED) python3 clients/testbed/run.py node --test --test-reporter spec $(TS_APP)/tests/*.test.js
+	QUORATE_BIN=$(TESTED) python3 clients/testbed/run.py \
+	    node --test --test-concurrency 1 --test-reporter spec $(TS_APP)/tests/*.test.js
 
 # The short form runs the verifier's tests, and in the browser only tries other origins.
 test-web: test-build $(WEB_MODULES) ## The dashboard: lints, its checks of proofs, and a browser on real networks.

@@ -1,7 +1,7 @@
 """An erasure takes only what it names, and says what remains."""
 
 import quorate
-from servers import OTHER_NODE, Case, command
+from servers import OTHER_NODE, Case
 
 BOB = "Bob Ltd"
 
@@ -9,7 +9,6 @@ BOB = "Bob Ltd"
 class Erasing(Case):
     def setUp(self):
         self.alice = self.client().create_consortium("trade", "Alice GmbH")
-        self.addCleanup(command, "group", "leave", self.alice.id, "--clear", "--yes")
 
     def join(self):
         return self.client(OTHER_NODE).join_group(self.alice.governance.invite(BOB, "writer").text)

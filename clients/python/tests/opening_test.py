@@ -11,7 +11,7 @@ from secrets import token_hex
 
 import quorate
 from quorate.verify.anchor import read_anchor
-from servers import Case, M, OwnNode, command
+from servers import Case, M, OwnNode
 
 COUNTER = """
 import dataclasses, sys
@@ -34,9 +34,7 @@ class Opening(Case):
         self.name, self.file = token_hex(8), Path(self.enterContext(tempfile.TemporaryDirectory())) / "trade.anchor"
 
     def found(self):
-        group = self.client().create_group(self.name)
-        self.addCleanup(command, "group", "leave", group.id, "--clear", "--yes")
-        return group
+        return self.client().create_group(self.name)
 
     def open(self, *url, **options):
         return self.client(*url).open_group(self.name, anchor_file=self.file, **options)

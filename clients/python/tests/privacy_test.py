@@ -14,7 +14,6 @@ ALICE, BOB = "Alice GmbH", "Bob Ltd"
 class Privacy(Case):
     def setUp(self):
         self.alice = self.client().create_consortium("trade", ALICE)
-        self.addCleanup(command, "group", "leave", self.alice.id, "--clear", "--yes")
 
     def detach(self, map):
         file = Path(self.enterContext(tempfile.TemporaryDirectory()), "rules.toml")

@@ -25,7 +25,6 @@ CALLS = {
 class Repetitions(Case):
     def setUp(self):
         self.own = self.client().create_consortium("trade", "Alice")
-        self.addCleanup(command, "group", "leave", self.own.id, "--clear", "--yes")
         made = command("token", "create", "--name", self.own.id, "--role", "post", "--for-group", self.own.id)
         self.remote = self.client(f"{LIAR}/remote", token=made["token"])
         self.keyless = self.remote.group(self.own.seen)

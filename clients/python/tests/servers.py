@@ -64,7 +64,20 @@ class OwnNode:
         self._node.program.run("recover", "--yes", "--data-dir", self.data)
 
 
+def leave_groups():
+    """Hundreds of idle groups would take a third of the tests' processor time."""
+    with httpx.Client(timeout=60) as http:
+        for node in (NODE, OTHER_NODE):
+            for group in http.get(f"{node}/api/v1/groups").raise_for_status().json()["groups"]:
+                if group["group_name"] != "recovered":
+                    http.post(f"{node}/api/v1/group/leave", json={"group_id": group["group_id"]}).raise_for_status()
+
+
 class Case(unittest.TestCase):
+    def run(self, result=None):
+        self.addCleanup(leave_groups)
+        return super().run(result)
+
     def client(self, url=NODE, **options):
         return self.enterContext(quorate.Client(url, **options))
 
@@ -72,9 +85,7 @@ class Case(unittest.TestCase):
         return self.client().create_group("a test", protocol, **options)
 
     def consortium(self):
-        group = self.client().create_consortium("trade", "Alice GmbH")
-        self.addCleanup(command, "group", "leave", group.id, "--clear", "--yes")
-        return group
+        return self.client().create_consortium("trade", "Alice GmbH")
 
     def create_in_format(self, block_format, protocol="poa"):
         return self.create(protocol, block_format=block_format)
@@ -103,11 +114,7 @@ def for_each(*protocols):
                 self.protocol, _, block_format = kind.partition("/")
                 self.format = int(block_format) if block_format else None
                 with self.subTest(kind):
-                    group = self.create(self.protocol, block_format=self.format)
-                    test(self, group)
-                    # A node hosts fewer groups than the tests create.
-                    if self.protocol == "bft":
-                        self.addCleanup(command, "group", "leave", group.id, "--clear", "--yes")
+                    test(self, self.create(self.protocol, block_format=self.format))
 
         return run
 

@@ -12,6 +12,13 @@ export const ONCE = { live: false };
 export const FORMAT_4 = { blockFormat: 4 };
 export const LENIENT = { allowUnverified: true };
 
+// Each file of tests begins without the groups of the files before it, which would cost processor time even when idle.
+for (const url of [setting("TEST_NODE"), setting("TEST_OTHER_NODE")]) {
+  const { groups } = await ask<{ groups: { group_id: string; group_name: string }[] }>("groups", undefined, url);
+  for (const { group_id, group_name } of groups)
+    if (group_name !== "recovered") await ask("group/leave", { group_id }, url);
+}
+
 /** Runs the program against the first node, and returns its JSON. */
 export function command(...words: string[]): Record<string, unknown> {
   const env = { QUORATE_API: setting("TEST_NODE"), QUORATE_KEYSTORE_PASSWORD: "correct-horse" };
@@ -48,12 +55,13 @@ export async function all<T>(items: AsyncIterable<T>, into: T[] = []): Promise<T
 
 export const values = (items: KeyValue[]): (string | null)[] => items.map(({ value }) => text(value));
 
-/** Asks the first node, by a path below /api/v1. */
-export async function ask<T = Record<string, unknown>>(path: string, body?: object): Promise<T> {
-  const answer = await fetch(
-    `${setting("TEST_NODE")}/api/v1/${path}`,
-    body && { method: "POST", body: JSON.stringify(body) },
-  );
+/** Asks a node, by a path below /api/v1. */
+export async function ask<T = Record<string, unknown>>(
+  path: string,
+  body?: object,
+  url = setting("TEST_NODE"),
+): Promise<T> {
+  const answer = await fetch(`${url}/api/v1/${path}`, body && { method: "POST", body: JSON.stringify(body) });
   if (!answer.ok) throw new Error(await answer.text());
   return (await answer.json()) as T;
 }
