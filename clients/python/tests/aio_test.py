@@ -3,10 +3,12 @@
 import asyncio
 import gc
 import importlib
+import inspect
 import os
 import threading
 import unittest
 from pathlib import Path
+from types import GenericAlias
 from unittest import mock
 
 import quorate
@@ -48,6 +50,18 @@ async def until(holds):
     async with asyncio.timeout(60):
         while not holds():
             await asyncio.sleep(0.005)
+
+
+class Reference(unittest.TestCase):
+    def test_tools_that_unwrap_a_method_see_what_to_await_and_what_it_returns(self):
+        for method, is_awaited, result in [
+            (aio.Group.put, True, quorate.Receipt),
+            (aio.Client.open_group, True, aio.Group),
+            (aio.Client.group, False, aio.Group),
+            (aio.Group.history, False, GenericAlias(aio.Stream, quorate.Change)),
+        ]:
+            self.assertEqual(inspect.iscoroutinefunction(inspect.unwrap(method)), is_awaited)
+            self.assertEqual(inspect.signature(method).return_annotation, result)
 
 
 class Tasks(unittest.IsolatedAsyncioTestCase):

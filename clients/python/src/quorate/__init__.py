@@ -1,4 +1,15 @@
-"""A client for quorate that verifies a node's answers down to the group's seed or an anchor."""
+"""A client for quorate that verifies a node's answers down to the group's seed or an anchor.
+
+Begin with `Client`, which opens a `Group`. `check_proof` checks a proof without a node, and `quorate.aio` has the same
+calls for asyncio.
+
+```python
+with quorate.Client("http://127.0.0.1:8002") as node:
+    group = node.open_group("trade", anchor=anchor)
+    group.put("orders", "1001", {"state": "ordered"})
+    print(group.get("orders", "1001").json())
+```
+"""
 
 from ._json import Json, to_json
 from ._posts import PendingPost

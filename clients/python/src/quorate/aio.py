@@ -1,11 +1,21 @@
-"""The client for asyncio. Each call takes the arguments, and makes the checks, of its namesake in `quorate`."""
+"""The client for asyncio. Each call takes the arguments, and makes the checks, of its namesake in `quorate`.
+
+```python
+async with quorate.aio.Client("http://127.0.0.1:8002") as node:
+    group = await node.open_group("trade", anchor=anchor)
+    await group.put("orders", "1001", "ordered")
+    async for change in group.watch("orders"):
+        print(change.key, change.value)
+```
+"""
 
 import functools
 import inspect
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable, Iterator
 from itertools import islice
-from typing import Any, Concatenate, Generic, Literal, ParamSpec, Self, TypeVar, overload
+from types import GenericAlias
+from typing import Any, Concatenate, Generic, Literal, ParamSpec, Self, TypeVar, get_args, overload
 
 from . import _posts, client, detached, governance, group, indexes, rules, transaction, writers
 from ._checked import checked
@@ -32,6 +42,7 @@ P = ParamSpec("P")
 C = TypeVar("C")
 T = TypeVar("T")
 F = TypeVar("F")
+W = TypeVar("W", bound=Callable[..., Any])
 T_co = TypeVar("T_co", covariant=True)
 
 
@@ -104,10 +115,26 @@ def _drawn(argument: object) -> Any:
     return list(argument) if isinstance(argument, Iterator) and not hasattr(argument, "read") else argument
 
 
+def _like(method: Callable[..., Any], returns: object) -> Callable[[W], W]:
+    """Describes a wrapper. With `functools.wraps` the API reference would show the blocking method in its place."""
+
+    def describe(wrapper: W) -> W:
+        for name in ("__name__", "__qualname__", "__doc__"):
+            setattr(wrapper, name, getattr(method, name))
+        vars(wrapper)["__signature__"] = inspect.signature(method).replace(return_annotation=returns)
+        return wrapper
+
+    return describe
+
+
+def _result_of(method: Callable[..., Any]) -> object:
+    return inspect.signature(method).return_annotation
+
+
 def _making(
     face: Callable[[Worker, T], F], method: Callable[Concatenate[C, P], T]
 ) -> Callable[Concatenate[_Face[C], P], Coroutine[Any, Any, F]]:
-    @functools.wraps(method, assigned=("__name__", "__qualname__", "__doc__"))
+    @_like(method, face if isinstance(face, type) else _result_of(method))
     async def call(self: _Face[C], /, *arguments: Any, **options: Any) -> F:
         arguments = tuple(_drawn(one) for one in arguments)
         options = {name: _drawn(one) for name, one in options.items()}
@@ -121,7 +148,7 @@ def _call(method: Callable[Concatenate[C, P], T]) -> Callable[Concatenate[_Face[
 
 
 def _stream(method: Callable[Concatenate[C, P], Iterable[T]]) -> Callable[Concatenate[_Face[C], P], Stream[T]]:
-    @functools.wraps(method, assigned=("__name__", "__qualname__", "__doc__"))
+    @_like(method, GenericAlias(Stream, get_args(_result_of(method))[0]))
     def stream(self: _Face[C], /, *arguments: P.args, **options: P.kwargs) -> Stream[T]:
         return Stream(self._worker, lambda: method(self._core, *arguments, **options))
 
@@ -310,7 +337,7 @@ class Group(_Face[group.Group]):
 
 
 def _opening(method: Callable[Concatenate[C, P], group.Group]) -> Callable[Concatenate[_Face[C], P], Group]:
-    @functools.wraps(method, assigned=("__name__", "__qualname__", "__doc__"))
+    @_like(method, Group)
     def open(self: _Face[C], /, *arguments: P.args, **options: P.kwargs) -> Group:
         return Group(self._worker, method(self._core, *arguments, **options))
 
