@@ -1,11 +1,12 @@
 """A firm's application. It keeps one client, which signs its writes and reaches the firm's node through nginx."""
 
 import ssl
+import time
 from collections import Counter
 from collections.abc import Callable
 
 import quorate
-from harness.api import Failure, NotYet, T, until
+from harness.api import PATIENCE, Failure, NotYet, T, until
 from network.firm import Firm
 
 
@@ -31,16 +32,26 @@ class Desk:
         """Until the next `trust` the node may refuse the token, and the client may refuse the new committee."""
         self._outdated = self._group
 
-    def check_refused(self) -> None:
-        """After its firm's removal a write must fail with an error that invites no repetition."""
-        try:
-            with self._machine.entered():
-                self._group.put("notes", self.name, "after the removal")
-        except quorate.QuorateError as error:
-            if _is_passing(error):
-                raise Failure(f"{self.name} is removed, and gets {error!r}") from None
-        else:
-            raise Failure(f"{self.name} is removed, and still writes")
+    def write_until_refused(self, prefix: str) -> list[str]:
+        """Writes notes until its firm's removal refuses one, and returns the keys of those before."""
+        deadline = time.monotonic() + PATIENCE
+        acknowledged: list[str] = []
+
+        def write(group: quorate.Group) -> bool:
+            key = f"{prefix}{len(acknowledged)}"
+            try:
+                group.put("notes", key, key, idempotency_key=f"note/{key}")
+            except (quorate.NodeError, quorate.Rejected) as error:
+                if _is_passing(error):
+                    raise
+                return False
+            acknowledged.append(key)
+            return True
+
+        while self.call("a note", write):
+            if time.monotonic() > deadline:
+                raise Failure(f"{self.name} still writes")
+        return acknowledged
 
     def call(self, what: str, work: Callable[[quorate.Group], T]) -> T:
         """Repeats the work after each error that the manual tells applications to expect."""

@@ -24,6 +24,12 @@ def missing(export: Path) -> set[tuple[str, str, str]]:
     return {(file["writer"], file["key"], file["version"]) for file in files if file["status"] == "missing"}
 
 
+def check_notes(export: Path, keys: list[str]) -> None:
+    notes = _by_key(export / "values/notes.jsonl")
+    for key in keys:
+        need(key in notes and notes[key]["value"] == key, f"it lacks the note {key}")
+
+
 def compare(export: Path, firm: str, orders: list[Order], has_no_copy: Callable[[Order], bool]) -> Counter[str]:
     """Counts the papers by their status. A node may still be fetching the latest writes, so a gap raises NotYet."""
     values, files = _by_key(export / "values/orders.jsonl"), _by_key(export / "files.jsonl")

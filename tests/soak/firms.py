@@ -1,6 +1,7 @@
 """The four firms, and what their operators do, by the steps of the manual."""
 
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from harness import firewalls
@@ -18,6 +19,8 @@ _DELAY = 0.02
 """Seconds that a packet takes."""
 _SETTINGS = {"QUORATE_MEMORY_CACHE": "4MB"}
 """A node's memory grows with its state until the cache is full, which would take days with the default."""
+_NOTE_WRITERS = 4
+"""With so many threads a firm nearly always has a write under way."""
 _OLD_RULES = ROOT / "crates/lab/src/bench/presets/purchasing/rules.toml"
 _RULES = ROOT / "examples/purchasing/rules.toml"
 
@@ -116,20 +119,27 @@ class Firms:
         until("the strict status after the loss", erase)
         self._consortium.apply_rules(_RULES)
 
-    def remove(self, name: str) -> None:
-        self._consortium.remove(name)()
-        next(desk for desk in self.desks if desk.name == name).check_refused()
+    def remove(self, name: str) -> list[str]:
+        """Removes a firm while its desk writes notes, and returns the keys of the acknowledged notes."""
+        desk = next(desk for desk in self.desks if desk.name == name)
+        with ThreadPoolExecutor(_NOTE_WRITERS) as pool:
+            writers = [pool.submit(desk.write_until_refused, f"{number}/") for number in range(_NOTE_WRITERS)]
+            self._consortium.remove(name)()
+            notes = [key for writer in writers for key in writer.result()]
         put = (
             f"{self._consortium.ledger.path}/app/batch",
             {"ops": [{"op": "put", "map": "m", "key": "k", "value": "v"}]},
         )
         if (status := self.machines[name].api.status("POST", *put)) != 403:
             raise Failure(f"the removed node answers a write with {status}")
+        return notes
 
     def export(self, name: str) -> Path:
         """Saves a firm's values and files, and checks them as a court would."""
         machine, folder = self.machines[name], self._lab.folder / f"{name}.export"
         shutil.rmtree(folder, ignore_errors=True)
         machine.run("kv", "export", folder, "--anchor", self.anchor, "--allow-gaps")
-        machine.program.run("verify", folder, "--anchor", self.anchor, "--allow-gaps")
+        verified = machine.program.attempt("verify", folder, "--anchor", self.anchor, "--allow-gaps")
+        if verified.returncode:
+            raise Failure(f"the export of {name} does not verify: {verified.stdout}{verified.stderr}")
         return folder

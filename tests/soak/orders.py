@@ -19,6 +19,7 @@ from .desk import Desk
 
 _CLERKS = 8
 """So many orders can be under way."""
+STATES = ("ordered", "shipped", "invoiced", "paid")
 _PAPERS = {"ordered": ("price", "contact"), "invoiced": ("invoice",)}
 """The detached values that come with a state."""
 
@@ -99,7 +100,7 @@ class Orders:
             self.begun.append(order := Order(next(self._numbers), first, second))
         buyer, seller = self._desks[order.buyer], self._desks[order.seller]
         self._write(buyer, order, "ordered", None)
-        for old, new in itertools.pairwise(("ordered", "shipped", "invoiced", "paid")):
+        for old, new in itertools.pairwise(STATES):
             self._write(seller, order, new, _read(seller, order, old))
         if order.is_contact_erased:
             key = f"{order.number}/contact"
