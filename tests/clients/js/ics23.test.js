@@ -1,4 +1,4 @@
-/** @confio/ics23, unmodified, checks a node's proofs of values after the conversion in docs/origins/quorum.md. */
+/** @confio/ics23, unmodified, checks a node's proofs of values after the conversion in docs/spec/proofs.md. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { createRequire } from "node:module";
