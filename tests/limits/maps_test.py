@@ -71,12 +71,12 @@ class Maps(Case):
             attempt(limit)
             self.refused(lambda: attempt(limit + 1), *TOO_LARGE)
 
-    @tries("http.md", "10,000 in a `cft` group; in others 10,000, of them 1,024 writes")
-    def test_operations(self, in_service, in_blocks, writes):
+    @tries("http.md", "10,000; in a `poa` or `bft` group at most 1,024 of them are writes")
+    def test_operations(self, operations, writes):
         service, blocks = self.both()
         get = {"op": "get", "map": "m", "key": "k"}
-        self.bounded(in_service, lambda count: service.batch(puts(count)), *TOO_LARGE)
-        self.bounded(in_blocks, lambda count: blocks.batch([get] * count), *TOO_LARGE)
+        self.bounded(operations, lambda count: service.batch(puts(count)), *TOO_LARGE)
+        self.bounded(operations, lambda count: blocks.batch([get] * count), *TOO_LARGE)
         self.bounded(writes, lambda count: blocks.batch(puts(count)), *TOO_LARGE)
 
     @tries("http.md", "`Idempotency-Key` | 1 to 64 visible characters")
