@@ -168,6 +168,7 @@ class Governance:
         return self._vote(id, "approve", key)
 
     def reject(self, id: str) -> Proposal:
+        """Votes against a proposal as the node's member, and returns the proposal once that vote is final."""
         return self._vote(id, "reject")
 
     def withdraw(self, id: str) -> Proposal:

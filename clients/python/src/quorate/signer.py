@@ -41,6 +41,7 @@ class Signer:
 
     @property
     def secret(self) -> str:
+        """The private key in hex, from which `Signer(secret)` makes the same signer."""
         return f"{self._key.private_numbers().private_value:064x}"
 
     def save(self, path: str | os.PathLike[str]) -> None:
@@ -51,6 +52,7 @@ class Signer:
             os.fsync(file.fileno())
 
     def sign(self, digest: bytes) -> bytes:
+        """Signs a digest of 32 bytes, as the ledger's transactions are signed."""
         return sign(self._key, digest)
 
     def __repr__(self) -> str:
