@@ -112,6 +112,8 @@ struct SwarmGroup {
     item: Arc<[u8]>,
     /// Subscribed peers not reported as connected yet, since when.
     waiting: BTreeMap<PeerId, Instant>,
+    /// Connected peers that have left the group. Their items take other streams, so one can arrive after that news.
+    departed: BTreeSet<PeerId>,
     /// While this node does not know where a producer is: when it publishes its item next, and the pause after that.
     calling: Option<(Instant, Duration)>,
 }
@@ -498,8 +500,8 @@ impl Task {
         if let Some(member) = self.shared.groups.write().get_mut(&id) {
             member.item = Some(Arc::clone(&item));
         }
-        let group =
-            SwarmGroup { joined: now, key, topic, item, waiting: BTreeMap::new(), calling: None };
+        let (waiting, departed) = (BTreeMap::new(), BTreeSet::new());
+        let group = SwarmGroup { joined: now, key, topic, item, waiting, departed, calling: None };
         self.groups.insert(id, group);
         self.lookups.begin(id, now);
         self.remember_members(id);

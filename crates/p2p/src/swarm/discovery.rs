@@ -271,6 +271,7 @@ impl Task {
         self.subscribed.remove(&peer);
         for group in self.groups.values_mut() {
             group.waiting.remove(&peer);
+            group.departed.remove(&peer);
         }
         let mut alone = Vec::new();
         for (id, member) in self.shared.groups.write().iter_mut() {

@@ -111,14 +111,8 @@ impl Task {
                 if let Some(topics) = self.subscribed.get_mut(&peer_id) {
                     topics.remove(&topic);
                 }
-                if let Some(id) = self.topics.get(&topic) {
-                    if let Some(member) = self.shared.groups.write().get_mut(id) {
-                        // The peer has left the group.
-                        member.door.subscribers.remove(&peer_id);
-                        member.peers.remove(&peer_id);
-                        member.table.forget(&peer_id);
-                    }
-                    self.shared.book.lock().changed = true;
+                if let Some(id) = self.topics.get(&topic).copied() {
+                    self.peer_left(id, peer_id);
                 }
             }
             gossipsub::Event::SlowPeer { peer_id, failed_messages } => {

@@ -59,6 +59,9 @@ impl Task {
     }
 
     pub(super) fn learn(&mut self, item: Presence) -> PresenceUpdate {
+        if self.groups.get(&item.group).is_some_and(|group| group.departed.contains(&item.peer)) {
+            return PresenceUpdate::Stale;
+        }
         let mut groups = self.shared.groups.write();
         let Some(member) = groups.get_mut(&item.group) else { return PresenceUpdate::Stale };
         let (peer, group) = (item.peer, item.group);
@@ -203,8 +206,22 @@ impl Task {
             self.met_member(peer);
         }
         if let Some(group) = self.groups.get_mut(&id) {
+            group.departed.remove(&peer);
             group.waiting.insert(peer, Instant::now());
         }
         self.tell(id, peer);
+    }
+
+    /// Notes that a connected peer has left a group of this node, and forgets its member.
+    pub(super) fn peer_left(&mut self, id: GroupId, peer: PeerId) {
+        if let Some(group) = self.groups.get_mut(&id) {
+            group.departed.insert(peer);
+        }
+        if let Some(member) = self.shared.groups.write().get_mut(&id) {
+            member.door.subscribers.remove(&peer);
+            member.peers.remove(&peer);
+            member.table.forget(&peer);
+        }
+        self.shared.book.lock().changed = true;
     }
 }

@@ -7,14 +7,18 @@ use std::path::Path;
 use std::time::Duration;
 
 use libp2p::Multiaddr;
+use quorate_ledger::encoding::ids::GroupId;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::timeout;
+use uuid::Uuid;
 
-use super::{DEADLINE, Got, Inbox, anywhere, group, join_both, key, settings, until};
+use super::{DEADLINE, Got, Inbox, anywhere, group, join, join_both, key, settings, sink, until};
+use crate::frame::{Frame, FrameKind};
+use crate::presence::Presence;
 use crate::swarm::SETTLED;
-use crate::{Network, NetworkError, Settings, Unreachable};
+use crate::{Network, NetworkError, Settings, Unreachable, now_ms};
 
 fn two_dirs() -> [tempfile::TempDir; 2] {
     [(); 2].map(|()| tempfile::tempdir().expect("a directory"))
@@ -80,11 +84,24 @@ async fn who_leaves_a_group_is_not_looked_for_in_it() {
     let a = super::start(2, &[]).await;
     let b = super::start(3, &[&a]).await;
     let _inboxes = join_both(&a, &b).await;
-    let known =
-        || a.reachability(group(), &key(13).public()).reason != Some(Unreachable::NotHeardOf);
-    until("it says where its member is", known).await;
+    let known_in =
+        |group| a.reachability(group, &key(13).public()).reason != Some(Unreachable::NotHeardOf);
+    until("it says where its member is", || known_in(group())).await;
     b.leave(group()).await.expect("left");
-    until("the others notice", || !known()).await;
+    until("the others notice", || !known_in(group())).await;
+
+    // An item arrives late. One of another group follows on the same stream, and shows when that has happened.
+    let other = GroupId(Uuid::from_u128(8));
+    a.join(other, key(12), sink().0).await.expect("joined");
+    for group in [group(), other] {
+        let payload = Presence::sign(group, &key(13), b.peer_id(), &[], now_ms()).into();
+        b.links.send(a.peer_id(), Frame { kind: FrameKind::Presence, group, payload });
+    }
+    until("both items have arrived", || known_in(other)).await;
+    assert!(!known_in(group()));
+
+    let _inbox = join(&b, 3).await;
+    until("it is known again when it comes back", || known_in(group())).await;
     a.stop().await;
     b.stop().await;
 }
