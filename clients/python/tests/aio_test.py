@@ -22,6 +22,7 @@ SHORT = (
     "test_a_conflict_runs_the_function_again",
     "test_clients_that_share_a_file",
     "test_a_dripping_answer",
+    "test_a_source_that_would_give_other_bytes",
     "test_closing_ends",
     "test_tls_",
     "test_only_requests_for_other",

@@ -39,7 +39,7 @@ def blocking(value):
 
 class Blocking:
     def __init__(self, face):
-        self._face = face
+        vars(self)["_face"] = face
 
     def inside(self, work):
         """Runs a function where the client's calls run."""
@@ -55,6 +55,9 @@ class Blocking:
 
     def __getattr__(self, name):
         return blocking(getattr(self._face._core if name.startswith("_") else self._face, name))
+
+    def __setattr__(self, name, value):
+        setattr(self._face._core, name, value)
 
 
 def awaited(case):

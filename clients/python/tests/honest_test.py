@@ -161,10 +161,13 @@ class Honest(Case):
     def test_the_seed_leads_through_recoveries(self):
         group = self.client(OTHER_NODE).group(os.environ["TEST_RECOVERED_SEED"])
         self.assertEqual(group.get(M, "k").value, b"second")
-        group.put(M, "k", "third")
-        self.assertEqual([one.value for one in group.watch(M, live=False)], [b"first", b"second", b"third"])
+        # The test runs for both clients in this one group, so each run has a key of its own.
+        key = type(self).__name__
+        group.put(M, key, "third")
+        values = [one.value for one in group.watch(M, live=False) if one.key in (b"k", key.encode())]
+        self.assertEqual(values, [b"first", b"second", b"third"])
         for trusted in (without_anchor(group.seed), group.seed.partition("&anchor=")[2], group.seen):
-            found = self.client(OTHER_NODE).group(trusted).get(M, "k")
+            found = self.client(OTHER_NODE).group(trusted).get(M, key)
             self.assertEqual(quorate.check_proof(found.proof, trusted).values[0].value, b"third")
 
     @for_each("bft/4")

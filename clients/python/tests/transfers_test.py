@@ -65,7 +65,7 @@ class Sources(Case):
             "does not wait": self.enterContext(os.fdopen(output, "rb")),
             "gives str": codecs.getreader("utf-8")(io.BytesIO(b"text")),
             "5 bytes early": self.downloading(DATA, len(DATA) + 5),
-            "generator": (chunk for chunk in [b"invoice"]),
+            "generator": (chunk for chunk in ["invoice"]),
         }
         for why, source in refused.items():
             self.assertRaisesRegex(quorate.InvalidInput, why, self.stored, source)

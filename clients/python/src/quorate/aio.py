@@ -110,9 +110,11 @@ class _Face(Generic[C]):
         self._worker, self._core = worker, core
 
 
-def _drawn(argument: object) -> Any:
+def _drawn(name: str, argument: object) -> Any:
     """A generator of the application must run on the application's thread. A file need not."""
-    return list(argument) if isinstance(argument, Iterator) and not hasattr(argument, "read") else argument
+    # The blocking client refuses a generator as the `source` of a value, and would store its list as JSON.
+    is_drawn = isinstance(argument, Iterator) and not hasattr(argument, "read") and name != "source"
+    return list(argument) if is_drawn else argument
 
 
 def _like(method: Callable[..., Any], returns: object) -> Callable[[W], W]:
@@ -134,10 +136,12 @@ def _result_of(method: Callable[..., Any]) -> object:
 def _making(
     face: Callable[[Worker, T], F], method: Callable[Concatenate[C, P], T]
 ) -> Callable[Concatenate[_Face[C], P], Coroutine[Any, Any, F]]:
+    names = dict(enumerate(list(inspect.signature(method).parameters)[1:]))
+
     @_like(method, face if isinstance(face, type) else _result_of(method))
     async def call(self: _Face[C], /, *arguments: Any, **options: Any) -> F:
-        arguments = tuple(_drawn(one) for one in arguments)
-        options = {name: _drawn(one) for name, one in options.items()}
+        arguments = tuple(_drawn(names.get(place, ""), one) for place, one in enumerate(arguments))
+        options = {name: _drawn(name, one) for name, one in options.items()}
         return face(self._worker, await self._worker.run(lambda: method(self._core, *arguments, **options)))
 
     return call
