@@ -60,6 +60,8 @@ class Table:
     victims: list[int] = field(default_factory=list)
     has_secret: bool = False
     is_rekeyed: bool = False
+    has_had_scale: bool = False
+    """Whether `amount` has had a type that spells 7 as 7.00."""
 
     @property
     def first_name(self) -> str:
@@ -306,7 +308,12 @@ class Author:
             return self.attachment(table)
         if table.is_plain and self.chance(0.2):
             return [Step("migrate", self.rekey(table))]
-        sql = self.random.choice(choices)()
+        chosen = self.random.choice(choices)
+        sql = chosen()
+        if chosen is retype and table.has_had_scale:
+            # If the column returned to a type unseen, the text 7 would really have become 7.00, or the reverse.
+            return [Step("catch_up"), Step("migrate", sql)]
+        table.has_had_scale |= table.amount_type == "numeric(12,2)"
         removes_rows = sql.startswith(("drop table", "truncate")) or "detach" in sql
         return [Step("migrate", sql, family=self.family(table) if removes_rows else "")]
 

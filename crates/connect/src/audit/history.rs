@@ -172,11 +172,15 @@ impl History {
     /// Begins an era with the snapshot at `since`, if the last one cannot identify its rows.
     fn split(&mut self, since: u64, stamp: Stamp, hashes: bool, next: &mut u32) {
         let layout = self.layouts.at(since);
-        if self
-            .eras
-            .last()
-            .is_some_and(|era| era.start <= since && !self.covers(era, layout, hashes))
-        {
+        let Some(last) = self.eras.len().checked_sub(1) else { return };
+        if self.eras[last].start > since || self.covers(&self.eras[last], layout, hashes) {
+            return;
+        }
+        // An era without an earlier snapshot has no rows, and would only cut this snapshot off from the era before.
+        // A snapshot of no rows takes no `seq`, so the next one can have the same.
+        if last > 0 && self.first_snapshot(last).is_none_or(|first| first == since) {
+            (self.eras[last].layout, self.eras[last].stamp) = (layout, stamp);
+        } else {
             self.begin_era(since, layout, stamp, next);
         }
     }

@@ -115,6 +115,24 @@ async fn with_hashes_a_table_without_a_key_gets_a_column_and_hides_no_change() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
+async fn an_emptied_table_without_a_key_gets_two_columns_and_hides_no_change() {
+    for flags in ["", "--hashes"] {
+        let (record, _source) = Record::of_two_tables(flags).await;
+        record.server.execute("delete from log");
+        for column in ["m", "n"] {
+            record.server.execute(&format!("alter table log add {column} float default random()"));
+            record.report("--strict", 0);
+        }
+        record.server.execute("insert into log values ('c', 1, 2)");
+        record.report("--strict", 0);
+        record.server.execute("alter table log alter line type text using 'd'");
+        let found = named(&record.report("", 1));
+        assert!(found.contains(r#"added log {"line":"d""#), "{found}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
 async fn a_table_that_waits_for_its_snapshot_holds_up_no_other_and_loses_no_row() {
     let record = Record::start(Release::Debian, NOTES).await;
     record.server.execute(
