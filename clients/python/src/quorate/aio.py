@@ -113,8 +113,9 @@ class _Face(Generic[C]):
 def _drawn(name: str, argument: object) -> Any:
     """A generator of the application must run on the application's thread. A file need not."""
     # The blocking client refuses a generator as the `source` of a value, and would store its list as JSON.
-    is_drawn = isinstance(argument, Iterator) and not hasattr(argument, "read") and name != "source"
-    return list(argument) if is_drawn else argument
+    if name == "source" or hasattr(argument, "read"):
+        return argument
+    return list(argument) if isinstance(argument, Iterator) else argument
 
 
 def _like(method: Callable[..., Any], returns: object) -> Callable[[W], W]:
