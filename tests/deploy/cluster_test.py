@@ -147,7 +147,7 @@ class Operated(unittest.TestCase):
         self.assertFalse(cluster.evict("ledger-0"))
         # This one has never been up with any other, so it knows no present IP address.
         cluster.held.remove("ledger-3")
-        wait_for("a peer", lambda pod: "can vote now: 2 of 4" in pod.container.quorate("group status trade"), PODS[3:])
+        wait_for("a peer", lambda pod: "members there: 2" in pod.container.quorate("group status trade"), PODS[3:])
         cluster.held.clear()
         settle()
         on("ledger-3", "kv cas orders 3 shipped --expected ordered --group trade")

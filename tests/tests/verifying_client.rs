@@ -52,10 +52,10 @@ async fn relay(client: TcpStream, node: String, lie: Lie) -> std::io::Result<()>
         Lie::Answer(path, answer) if request.contains(&format!("{path} HTTP")) => {
             return client.write_all(format!("HTTP/1.0 200 OK\r\n\r\n{answer}").as_bytes()).await;
         }
-        Lie::Drop(sent) if request.contains("/trx HTTP") => {
-            if sent.fetch_add(1, Ordering::Relaxed) == 0 {
-                return client.write_all(b"HTTP/1.0 200 OK\r\n\r\n{\"trx_id\":\"\"}").await;
-            }
+        Lie::Drop(sent)
+            if request.contains("/trx HTTP") && sent.fetch_add(1, Ordering::Relaxed) == 0 =>
+        {
+            return client.write_all(b"HTTP/1.0 200 OK\r\n\r\n{\"trx_id\":\"\"}").await;
         }
         Lie::Drop(sent) if request.contains("trx_id=") && sent.load(Ordering::Relaxed) == 1 => {
             let error = json!({ "code": "trx_dropped", "message": "it was dropped", "hint": "" });

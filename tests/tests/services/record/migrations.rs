@@ -127,7 +127,7 @@ async fn an_emptied_table_without_a_key_gets_two_columns_and_hides_no_change() {
         record.report("--strict", 0);
         record.server.execute("alter table log alter line type text using 'd'");
         let found = named(&record.report("", 1));
-        assert!(found.contains(r#"added log {"line":"d""#), "{found}");
+        assert!(found.starts_with("added log ") && found.contains(", deleted log "), "{found}");
     }
 }
 

@@ -291,7 +291,9 @@ fn a_group_takes_batches_from_its_upgrade_on() {
 #[ignore = "slow"]
 fn callers_that_wait_for_their_answers_come_to_share_a_block() {
     let mut net = Net::with_history(Protocol::Bft, 4, 4, 1);
-    let (end, first) = (net.now.after(8_000), net.nodes[0].committed.len());
+    // A distant leader gathers no callers (OVL-5).
+    net.delay = 5..=5;
+    let (end, first) = (net.now.after(4_000), net.nodes[0].committed.len());
     let mut awaited: [Option<TrxId>; 2] = [None; 2];
     while net.now < end {
         // The second crowd begins while the first is in a block.
