@@ -69,8 +69,8 @@ pub struct History {
     revoked: BTreeSet<u64>,
     /// By their first `seq`.
     snapshots: BTreeMap<u64, Option<Whole>>,
-    /// The last snapshot for which [`Self::split`] has decided.
-    decided: u64,
+    /// The first `seq` of each snapshot that has rows.
+    filled: BTreeSet<u64>,
 }
 
 /// What the replay of an era needs.
@@ -208,7 +208,7 @@ impl History {
     ) -> (&Era, Option<&Era>) {
         let since = self.snapshots.range(..=seq).next_back().map_or(0, |it| *it.0);
         self.balance.note(op, since);
-        if op == Op::Read && std::mem::replace(&mut self.decided, since) != since {
+        if op == Op::Read && self.filled.insert(since) {
             self.split(since, stamp, hashes, next);
         }
         let era = self.era_at(seq);
@@ -262,8 +262,11 @@ impl History {
             let since = self.first_snapshot(index + 1)?;
             let layout = self.layouts.at(since);
             let has_key = |id: &String| self.layouts.table(layout).column_by_id(id).is_some();
-            let is_comparable = era.key.iter().all(has_key)
-                && (!hashes || era.key == next.key || self.has_former(era, layout));
+            // A snapshot of no rows needs no former hashes. The layout at its `seq` can already be a later one.
+            let has_hashes = era.key == next.key
+                || self.has_former(era, layout)
+                || !self.filled.contains(&since);
+            let is_comparable = era.key.iter().all(has_key) && (!hashes || has_hashes);
             (is_comparable && next.first_unclear.is_none_or(|seq| seq >= since)).then_some(since)
         });
         let end = bridge.or(next.map(|next| next.start)).unwrap_or(u64::MAX);

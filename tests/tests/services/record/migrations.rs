@@ -133,6 +133,30 @@ async fn an_emptied_table_without_a_key_gets_two_columns_and_hides_no_change() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
+async fn an_emptied_table_loses_its_key_and_gets_a_column_and_hides_no_deletion() {
+    for flags in ["", "--hashes"] {
+        for is_secret in [false, true] {
+            let (record, _source) = Record::of_two_tables(flags).await;
+            record.server.execute("delete from t where id <> 2");
+            match is_secret {
+                true => record.secretly("delete from t"),
+                false => record.server.execute("delete from t"),
+            }
+            for migration in [
+                "alter table t replica identity full, drop constraint t_pkey",
+                "alter table t add n float default random()",
+                "insert into t (id) values (9)",
+            ] {
+                record.server.execute(migration);
+                let report = record.report("--strict", i32::from(is_secret));
+                assert_eq!(named(&report).starts_with("deleted t "), is_secret, "{report}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
 async fn a_table_that_waits_for_its_snapshot_holds_up_no_other_and_loses_no_row() {
     let record = Record::start(Release::Debian, NOTES).await;
     record.server.execute(
