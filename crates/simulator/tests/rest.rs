@@ -37,3 +37,11 @@ fn resting_groups_hold() {
     }
     assert!(checked >= 3 * share(48) && leaps >= 2 * share(48), "{checked} rests, {leaps} leaps");
 }
+
+/// A misdirected write destroys the keys of a producer that runs, and the check of a lost quorum restarts it.
+#[test]
+fn the_epochs_go_on_without_a_producer_that_has_lost_its_keys() {
+    let result = run(&Options { faulty: 0, ..Options::new(Protocol::Poa, 4, 1) }, 41);
+    assert_eq!(result.violation, None);
+    assert!(result.faults.0.contains_key("rest_checked"));
+}

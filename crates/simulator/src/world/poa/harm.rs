@@ -45,6 +45,11 @@ impl Health {
         !self.forgetful && !self.blocks
     }
 
+    /// Whether the disk may have lost notes or keys.
+    pub(super) const fn is_forgetful(&self) -> bool {
+        self.forgetful
+    }
+
     /// Whether blocks or certificates were damaged since the last repair.
     pub(super) const fn lacks_blocks(&self) -> bool {
         self.blocks

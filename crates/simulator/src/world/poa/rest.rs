@@ -236,6 +236,12 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
     }
 
+    /// A misdirected write can destroy the stored keys of a node that runs. It produces until its next start.
+    fn has_lost_its_keys(&self, place: MemberId) -> bool {
+        let follows = self.seat(place).member.as_ref().is_some_and(|it| !it.status().producing);
+        follows && self.nodes[place.node].health.is_forgetful()
+    }
+
     /// Cuts the power of one producer too many, and later restores it.
     fn lose_quorum(&mut self, producers: &[MemberId]) {
         self.idle_for(WATCH_MS / 2);
@@ -255,7 +261,8 @@ impl<C: ObservedCore> PoaWorld<C> {
             return self.fail_rest(text);
         }
         self.idle_for(WATCH_MS * 3 / 2);
-        let numbers = self.numbers(producers);
+        let able = producers.iter().copied().filter(|place| !self.has_lost_its_keys(*place));
+        let numbers = self.numbers(&able.collect::<Vec<_>>());
         let (least, most) = (numbers.iter().min().copied(), numbers.iter().max().copied());
         if least <= after.iter().max().copied() || most > least.map(|least| least + 4) {
             self.fail_rest(format!("after {after:?} the epochs go on with {numbers:?}"));
