@@ -162,10 +162,24 @@ fn the_owners_end_a_view_that_two_undetected_snapshots_have_stopped() {
     assert!(result.recovery_ms > longest_roll_call, "the view of this seed no longer stops");
 }
 
+fn come_back(protocol: Protocol, partners: usize) {
+    holds(&losses(protocol, partners, share(32)), &["takeover", "return_to_snapshot"]);
+}
+
 #[test]
 #[ignore = "slow"]
-fn seven_partners_and_those_of_poa_come_back_too() {
-    for (protocol, partners) in [(Protocol::Bft, 7), (Protocol::Poa, 4), (Protocol::Poa, 7)] {
-        holds(&losses(protocol, partners, share(32)), &["takeover", "return_to_snapshot"]);
-    }
+fn seven_partners_come_back_too() {
+    come_back(Protocol::Bft, 7);
+}
+
+#[test]
+#[ignore = "slow"]
+fn four_partners_of_poa_come_back_too() {
+    come_back(Protocol::Poa, 4);
+}
+
+#[test]
+#[ignore = "slow"]
+fn seven_partners_of_poa_come_back_too() {
+    come_back(Protocol::Poa, 7);
 }

@@ -62,14 +62,26 @@ fn a_leader_that_dawdles_as_long_as_it_can_only_about_doubles_the_latency() {
     }
 }
 
+/// The number of producers and the seed of each run.
+fn committees() -> impl Iterator<Item = (usize, u64)> {
+    (1..=share(48)).map(|seed| (if seed % 3 == 0 { 7 } else { 4 }, seed))
+}
+
 #[test]
 #[ignore = "slow"]
-fn only_slow_leaders_are_replaced() {
-    for seed in 1..=share(48) {
-        let producers = if seed % 3 == 0 { 7 } else { 4 };
+fn a_slow_leader_is_replaced() {
+    for (producers, seed) in committees() {
         for trial in [LeaderTrial::SlowDisk(120), LeaderTrial::DistantLeader(70)] {
             assert_eq!(holds(producers, seed, trial)[0], 1);
         }
+    }
+}
+
+/// It goes only when it stops, and then without a timeout.
+#[test]
+#[ignore = "slow"]
+fn a_good_leader_stays() {
+    for (producers, seed) in committees() {
         for trial in [
             LeaderTrial::DistantFollower(130),
             LeaderTrial::SlowNetwork(70),
