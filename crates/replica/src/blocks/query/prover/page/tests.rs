@@ -12,13 +12,16 @@ fn key(n: usize) -> Vec<u8> {
 
 /// Order `n` has the total `n % 13`, so that most pages end within a tie.
 fn orders(count: usize) -> State {
-    let mut writes = WriteSet::new();
-    for n in 0..count {
-        let value = format!(r#"{{"total":{}}}"#, n % 13);
-        writes.put(MAP, key(n), Value::from(value.as_bytes())).unwrap();
-    }
     let mut state = State::new();
-    state.apply(&writes);
+    // One write set cannot take them all.
+    for numbers in Vec::from_iter(0..count).chunks(10_000) {
+        let mut writes = WriteSet::new();
+        for &n in numbers {
+            let value = format!(r#"{{"total":{}}}"#, n % 13);
+            writes.put(MAP, key(n), Value::from(value.as_bytes())).unwrap();
+        }
+        state.apply(&writes);
+    }
     state
 }
 
