@@ -52,7 +52,8 @@ impl Servers {
         Ok(context)
     }
 
-    /// Makes a stream unless it exists, and returns it with the index of its leader.
+    /// Makes a stream unless it exists, and returns it with the index of its leader. It waits until both followers are
+    /// current, so that the next kill leaves two servers that can elect a leader.
     async fn stream(&self, name: &str, subject: &str) -> (Stream, usize) {
         let config = Config {
             name: name.to_owned(),
@@ -63,10 +64,13 @@ impl Servers {
         };
         let find = async || -> Result<_, async_nats::Error> {
             let stream = self.context().await?.get_or_create_stream(config.clone()).await?;
-            let leader = stream.cached_info().cluster.clone().and_then(|cluster| cluster.leader);
+            let whole = stream.cached_info().cluster.clone().filter(|cluster| {
+                cluster.replicas.iter().filter(|follower| follower.current).count() == 2
+            });
+            let leader = whole.and_then(|cluster| cluster.leader);
             Ok(leader.map(|leader| (stream, leader.parse().expect("an index"))))
         };
-        wait(&format!("a leader of {name}"), || async { look(find().await) }).await
+        wait(&format!("three current replicas of {name}"), || async { look(find().await) }).await
     }
 
     /// The numbers of messages and bytes that one server has of the stream `events`.
