@@ -238,6 +238,11 @@ fn peak_memory(process: &Process) -> u64 {
     kib.expect("a peak").parse::<u64>().expect("a number") / 1024
 }
 
+fn position_of(record: &Record) -> Value {
+    let text = shown(&record.net.api("p1"), "kv get public:sources pg --group record");
+    serde_json::from_str(&text).expect("JSON")
+}
+
 #[tokio::test]
 #[ignore = "needs PostgreSQL: make test-services"]
 async fn a_huge_transaction_arrives_once_in_bounded_memory_although_the_source_is_killed() {
@@ -245,10 +250,7 @@ async fn a_huge_transaction_arrives_once_in_bounded_memory_although_the_source_i
     let record = Record::start(Release::Newest, "create table many (id int primary key)").await;
     record.once("--table many");
     record.server.execute(&format!("insert into many select generate_series(1, {rows})"));
-    let position = async || {
-        let text = shown(&record.net.api("p1"), "kv get public:sources pg --group record");
-        serde_json::from_str::<Value>(&text).expect("JSON")
-    };
+    let position = async || position_of(&record);
     let source = record.keep_recording("--table many");
     wait_for("a part", position, |position| position["seq"].as_u64() > Some(0)).await;
     drop(source);
@@ -263,9 +265,18 @@ async fn a_huge_transaction_arrives_once_in_bounded_memory_although_the_source_i
     let events = record.events();
     assert!(events.iter().map(|one| one["after"]["id"].as_u64()).eq((1..=rows).map(Some)));
     assert!(events.iter().all(|one| one["source"]["txId"] == events[0]["source"]["txId"]));
+    let report = json_of(&record.audit("--output json"));
+    assert!(report["differences"] == 0 && report["tables"][0]["rows"] == rows, "{report}");
+}
 
-    // A snapshot that is killed begins again.
-    drop(source);
+#[tokio::test]
+#[ignore = "needs PostgreSQL: make test-services"]
+async fn a_snapshot_begins_again_if_the_source_is_killed() {
+    let rows = by_form(8000, 300_000);
+    let record = Record::start(Release::Newest, "create table many (id int primary key)").await;
+    record.server.execute(&format!("insert into many select generate_series(1, {rows})"));
+    record.once("--table many");
+    let position = async || position_of(&record);
     let source = record.keep_recording("--snapshot-again");
     wait_for("a part", position, |position| position["seq"].as_u64() > Some(rows + 1)).await;
     drop(source);
