@@ -277,8 +277,9 @@ async fn a_snapshot_begins_again_if_the_source_is_killed() {
     record.server.execute(&format!("insert into many select generate_series(1, {rows})"));
     record.once("--table many");
     let position = async || position_of(&record);
+    let before = position().await["seq"].as_u64().expect("a number");
     let source = record.keep_recording("--snapshot-again");
-    wait_for("a part", position, |position| position["seq"].as_u64() > Some(rows + 1)).await;
+    wait_for("a part", position, |position| position["seq"].as_u64() > Some(before + 1)).await;
     drop(source);
     record.server.execute("delete from many where id = 1");
     record.once("");
