@@ -138,6 +138,19 @@ impl Op {
         }
     }
 
+    /// The map and the key that a caller's operation writes.
+    #[must_use]
+    pub fn written_key(&self) -> Option<(&str, &[u8])> {
+        match self {
+            Self::Put { map, key, .. }
+            | Self::Delete { map, key }
+            | Self::CompareAndSet { map, key, .. }
+            | Self::Add { map, key, .. }
+            | Self::SetIfVersion { map, key, .. } => Some((map, key)),
+            Self::Get { .. } | Self::Range { .. } | Self::Check { .. } | Self::Signed(_) => None,
+        }
+    }
+
     const fn writes(&self) -> bool {
         !matches!(self, Self::Get { .. } | Self::Range { .. } | Self::Check { .. })
     }

@@ -22,7 +22,6 @@ use tokio::time::{Instant, timeout_at};
 
 pub use self::outcome::{item_at, status};
 pub use self::privacy::check_privacy;
-pub use self::results::written_by;
 pub use self::values::{entries_of, match_conditions, open, open_all};
 use super::call::Mode;
 use super::submit::authorize::may_send;

@@ -10,7 +10,7 @@ use quorate_ledger::state::Maps as _;
 use quorate_ledger::state::ordered::{ORDERED_INDEXES, ordered_indexes_of};
 use tokio::time::{Instant, timeout};
 
-use super::blocks::{answer_to, catch_up, payload, written_by};
+use super::blocks::{answer_to, catch_up, payload};
 use super::submit::{Content, Submission, mark_list, unless_reused};
 use super::{
     Answer, Call, Caller, Code, Error, IdempotencyKey, Op, Pipeline, Store, Terms, Wait, deadline,
@@ -120,7 +120,7 @@ pub(super) fn may_batch(group: &Group, ops: &[Op], wait: Wait) -> bool {
                 .is_some_and(|(row, _)| row.starts_with(&first))
         };
         let has_index = |map: &str| !ordered_indexes_of(known.state(), map).is_empty();
-        let maps = || ops.iter().filter_map(written_by).map(|(map, _)| map);
+        let maps = || ops.iter().filter_map(Op::written_key).map(|(map, _)| map);
         !maps().chain([Coverage::ALL_MAPS]).any(has_rule) && !maps().any(has_index)
     };
     group.takes_batches()

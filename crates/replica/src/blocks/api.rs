@@ -151,7 +151,9 @@ pub enum Command {
         payload: Vec<u8>,
     },
     /// Order a trx that another thread has checked, or made with the group's [`Author`](crate::blocks::author::Author).
-    SubmitChecked(crate::executor::CheckedTrx),
+    /// It fails with [`CommandError::IdTaken`] if the pool or the ledger has the given id. An idempotency key has two
+    /// ids, and only one of them may take effect.
+    SubmitChecked(crate::executor::CheckedTrx, Option<TrxId>),
     /// Order a trx that was signed elsewhere, by a light client.
     SubmitSigned(Box<proto::Trx>),
     /// Announce this node's member as user or producer.
@@ -210,12 +212,10 @@ pub enum Command {
     Govern(Box<Request>),
     /// Order posts and writes that the group's [`Author`](crate::blocks::author::Author) has made, single or in batches:
     /// all of them, or none. One whose id this node has accepted, or its ledger has, counts as done.
-    SubmitAll(Vec<crate::executor::CheckedTrx>),
+    /// It fails with [`CommandError::IdTaken`] if the pool or the ledger has any of the given ids (RTY-7).
+    SubmitAll(Vec<crate::executor::CheckedTrx>, Vec<TrxId>),
     /// Store the state after the head, so that [`Self::Prune`] can remove more. Other members do not store that state.
     StoreState,
-    /// As [`Self::SubmitChecked`], but it fails with [`CommandError::IdTaken`] if the pool or the ledger has the given id.
-    /// An idempotency key has two ids, and only one of them may take effect.
-    SubmitUnless(crate::executor::CheckedTrx, TrxId),
     /// The leader of a `bft` group hands over to the next producer. The reply does not wait for that one.
     Resign,
     /// Remove the generations of the group's key that the ledger does not contain, because their blocks were dropped
@@ -224,9 +224,6 @@ pub enum Command {
     /// The operator lets this node's owner sign the takeover of the block with this hash, although that owner has
     /// rejected the proposal (TKO-17). It does not accept lost writes.
     OverruleRejection(Digest),
-    /// As [`Self::SubmitAll`], but it accepts nothing and fails with [`CommandError::IdTaken`] if the pool or the ledger
-    /// has any of the given ids (RTY-7).
-    SubmitAllUnless(Vec<crate::executor::CheckedTrx>, Vec<TrxId>),
 }
 
 impl Command {

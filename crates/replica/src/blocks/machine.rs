@@ -58,10 +58,8 @@ impl<C: Core> Blocks<C> {
     /// The error for a command that arrives while the disk refuses the last turn. That turn may have taken its trx.
     fn refusal(&self, command: &Command, reason: &str) -> CommandError {
         let trx_id = match command {
-            Command::SubmitChecked(trx) | Command::SubmitUnless(trx, _) => Some(trx.id),
-            Command::SubmitAll(trxs) | Command::SubmitAllUnless(trxs, _) => {
-                trxs.last().map(|trx| trx.id)
-            }
+            Command::SubmitChecked(trx, _) => Some(trx.id),
+            Command::SubmitAll(trxs, _) => trxs.last().map(|trx| trx.id),
             Command::SubmitSigned(trx) => trx.id(),
             _ => None,
         };

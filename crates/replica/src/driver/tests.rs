@@ -76,14 +76,17 @@ fn only_the_gossip_of_content_with_a_random_id_leaves_before_the_sync() {
         let author = net.nodes[1].driver().replica().author();
         let now_ns = net.now.0 as i64 * 1_000_000;
         let draft = author.draft(&mut env(2, net.now).rng, now_ns, TrxType::Post, b"{}", &[]);
-        Command::SubmitChecked(author.sign(draft.expect("fits").with_id(author.keyed_id(b"key"))))
+        Command::SubmitChecked(
+            author.sign(draft.expect("fits").with_id(author.keyed_id(b"key"))),
+            None,
+        )
     };
     let keyed_list: fn(&mut Net) -> Command = |net| {
         let author = net.nodes[1].driver().replica().author();
         let now_ns = net.now.0 as i64 * 1_000_000;
         let rng = &mut env(2, net.now).rng;
         let batches = author.batches(rng, now_ns, TrxType::Post, &[b"{}"; 2], &[], Some(b"key"));
-        Command::SubmitAll(batches.expect("sealed"))
+        Command::SubmitAll(batches.expect("sealed"), Vec::new())
     };
     let announcement: fn(&mut Net) -> Command = |_| Command::Announce {
         action: ActionType::Add,
@@ -172,7 +175,7 @@ fn a_stalled_node_tells_which_commands_may_still_take_effect() {
     assert!(matches!(driver.ledger().progress(id), Ok(Progress::Unknown)), "a crash loses it");
     assert_eq!(driver.ledger().waiting().map(|all| all.len()), Ok(0));
     let again =
-        Command::SubmitChecked(driver.replica().pool().get(&id).expect("in memory").clone());
+        Command::SubmitChecked(driver.replica().pool().get(&id).expect("in memory").clone(), None);
     let turn = driver.turn(&mut env, vec![Input::Command(Ticket(3), again)]);
     assert!(matches!(turn.outputs[..], [Output::Reply(_, Err(CommandError::Unstored { .. }))]));
     net.nodes[0].journal.set_full(false);

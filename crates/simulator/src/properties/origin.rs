@@ -74,11 +74,11 @@ impl Origins {
                 }
             }
             // Each post of a batch counts as a command of its own.
-            Command::SubmitAll(trxs) | Command::SubmitAllUnless(trxs, _) => {
+            Command::SubmitAll(trxs, _) => {
                 let others = trxs.iter().filter(|trx| trx.kind != TrxType::Post);
                 self.others.extend(others.map(|trx| (member, trx.kind as i32)));
             }
-            Command::SubmitChecked(trx) | Command::SubmitUnless(trx, _) => {
+            Command::SubmitChecked(trx, _) => {
                 let payload = trx::decrypt_payload(&self.cipher, &trx.trx.data).unwrap_or_default();
                 self.commanded(ticket, member, &Command::Submit { kind: trx.kind, payload });
             }

@@ -22,7 +22,7 @@ use tokio::time::{Instant, timeout_at};
 
 use self::collector::Collector;
 pub use self::collector::{Collected, can_collect, collect};
-use self::signer::{BatchSigner, submission};
+use self::signer::BatchSigner;
 use super::{Group, Port};
 use crate::clock::now_ns;
 use crate::groups::AskError;
@@ -116,7 +116,7 @@ pub async fn send(group: &Group, single: Single) -> Result<(), AskError> {
         let submit = |answer| group.intake.signer.submit(draft, unless, answer);
         in_time(Instant::now(), Some(id), group.ask(submit, |_| Some(()))).await
     } else {
-        let command = submission(author.sign(draft), unless);
+        let command = Command::SubmitChecked(author.sign(draft), unless);
         in_time(Instant::now(), Some(id), group.command(command, |_| Some(()))).await
     }
 }
@@ -130,7 +130,7 @@ pub async fn send_signed(group: &Group, trx: Trx) -> Result<TrxId, AskError> {
     let trx = CheckedTrx::new(trx, group.id());
     let trx = trx.map_err(|error| CommandError::Invalid(error.to_string()))?;
     group.port.prepare(&trx);
-    group.order(Command::SubmitChecked(trx)).await
+    group.order(Command::SubmitChecked(trx, None)).await
 }
 
 /// Which trxs the payloads of a list become.
@@ -209,7 +209,7 @@ pub async fn send_all(
         Reply::AcceptedAll { repeated } => Some(repeated.is_empty()),
         _ => None,
     };
-    let command = Command::SubmitAllUnless(sealed.trxs, unless);
+    let command = Command::SubmitAll(sealed.trxs, unless);
     match in_time(began, first, group.command(command, are_new)).await? {
         true => Ok(()),
         false => Err(CommandError::IdTaken { is_ordered: true }.into()),

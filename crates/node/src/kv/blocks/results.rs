@@ -54,17 +54,6 @@ fn read_by(op: &Op) -> Option<Name<'_>> {
     }
 }
 
-pub fn written_by(op: &Op) -> Option<Name<'_>> {
-    match op {
-        Op::Put { map, key, .. }
-        | Op::Delete { map, key }
-        | Op::CompareAndSet { map, key, .. }
-        | Op::SetIfVersion { map, key, .. }
-        | Op::Add { map, key, .. } => Some((map, key)),
-        Op::Get { .. } | Op::Range { .. } | Op::Check { .. } | Op::Signed(_) => None,
-    }
-}
-
 /// The results of the operations of a trx that has taken effect; none if this node cannot tell them.
 pub async fn of(
     group: &Arc<Group>,
@@ -91,8 +80,9 @@ fn with_own_writes(
     mut results: Vec<Found>,
     version: Option<Version>,
 ) -> Option<Vec<Found>> {
-    let last =
-        BTreeMap::from_iter(ops.iter().zip(0..).filter_map(|(op, at)| Some((written_by(op)?, at))));
+    let last = BTreeMap::from_iter(
+        ops.iter().zip(0..).filter_map(|(op, at)| Some((op.written_key()?, at))),
+    );
     let mut own: BTreeMap<Name<'_>, Option<Value>> = BTreeMap::new();
     for ((op, result), at) in ops.iter().zip(&mut results).zip(0..) {
         if let Some((name, value)) = read_by(op).and_then(|name| own.get_key_value(&name)) {
@@ -118,7 +108,7 @@ fn with_own_writes(
             | Op::Check { .. }
             | Op::Signed(_) => None,
         };
-        own.extend(written_by(op).map(|name| (name, value)));
+        own.extend(op.written_key().map(|name| (name, value)));
     }
     Some(results)
 }

@@ -20,7 +20,7 @@ fn posts_made_outside_the_group_keep_their_order_among_those_made_inside() {
             let draft = author.draft(&mut rng, 0, TrxType::Post, text.as_bytes(), &[]);
             let trx = author.sign(draft.expect("a short post"));
             last = Some(trx.id);
-            net.command(0, Command::SubmitChecked(trx));
+            net.command(0, Command::SubmitChecked(trx, None));
         }
     }
     let last = last.expect("a post");

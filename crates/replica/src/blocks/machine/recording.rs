@@ -91,10 +91,9 @@ impl<C: Recordable, J: Journal<Error: Display>> Observed for BlockDriver<C, J> {
                 Input::Connected(_) => "connection",
                 Input::Command(_, command) => match command {
                     Command::Submit { .. }
-                    | Command::SubmitChecked(_)
-                    | Command::SubmitUnless(..)
+                    | Command::SubmitChecked(..)
                     | Command::SubmitSigned(_) => "trx of a client",
-                    Command::SubmitAll(_) | Command::SubmitAllUnless(..) => "trxs of a client",
+                    Command::SubmitAll(..) => "trxs of a client",
                     Command::Announce { .. } => "command to announce",
                     Command::ChangeConsensus { .. } => "command to change the consensus",
                     Command::Leave => "command to stop",

@@ -113,14 +113,18 @@ impl<C: Core> Replica<C> {
                 let trx_id = self.send_own(env, journal, kind, &payload, out)?;
                 Ok(Reply::Accepted { trx_id })
             }
-            Command::SubmitChecked(trx) => self.accept_checked(env, journal, trx, out),
-            Command::SubmitUnless(trx, twin) => {
-                self.require_unknown(journal, &[twin])?;
-                self.accept_checked(env, journal, trx, out)
+            Command::SubmitChecked(trx, unless) => {
+                self.require_unknown(journal, unless.as_slice())?;
+                // A trx that this node has already accepted is accepted again.
+                if !self.pool.is_own(&trx.id) {
+                    self.refuse_in_backlog(trx.kind, &trx.sender)?;
+                }
+                // The key may have changed since another thread has sealed it.
+                let trx = under_key_in_force(&self.local, env, trx);
+                Ok(Reply::Accepted { trx_id: self.accept(journal, trx, out)? })
             }
-            Command::SubmitAll(trxs) => self.accept_all(env, journal, trxs, out),
-            Command::SubmitAllUnless(trxs, ids) => {
-                self.require_unknown(journal, &ids)?;
+            Command::SubmitAll(trxs, unless) => {
+                self.require_unknown(journal, &unless)?;
                 self.accept_all(env, journal, trxs, out)
             }
             Command::SubmitSigned(trx) => {
@@ -255,23 +259,6 @@ impl<C: Core> Replica<C> {
             }
         }
         Ok(())
-    }
-
-    /// [`Command::SubmitChecked`].
-    fn accept_checked<J: Journal<Error: Display>>(
-        &mut self,
-        env: &mut Env,
-        journal: &J,
-        trx: CheckedTrx,
-        out: &mut Out,
-    ) -> Result<Reply, CommandError> {
-        // A trx that this node has already accepted is accepted again.
-        if !self.pool.is_own(&trx.id) {
-            self.refuse_in_backlog(trx.kind, &trx.sender)?;
-        }
-        // The key may have changed since another thread has sealed it.
-        let trx = under_key_in_force(&self.local, env, trx);
-        Ok(Reply::Accepted { trx_id: self.accept(journal, trx, out)? })
     }
 
     /// [`Command::SubmitAll`]. Nothing changes before all trxs have passed.

@@ -36,21 +36,9 @@ use crate::cft::wire::codec::write_ops;
 use crate::kv::limits::MAX_WAIT_MS;
 use crate::kv::{Code, Error, ExecutionResult, Op, OpResult, Wait, execute};
 
-/// The key that an operation of a caller writes.
-fn written_key(op: &Op) -> Option<(&str, &[u8])> {
-    match op {
-        Op::Put { map, key, .. }
-        | Op::Delete { map, key }
-        | Op::CompareAndSet { map, key, .. }
-        | Op::Add { map, key, .. }
-        | Op::SetIfVersion { map, key, .. } => Some((map, key)),
-        Op::Get { .. } | Op::Range { .. } | Op::Check { .. } | Op::Signed(_) => None,
-    }
-}
-
 /// CMB-1.
 pub(super) fn may_share(command: &Command) -> bool {
-    matches!(command, Command::Write { shares: true, ops, .. } if ops.iter().all(|op| written_key(op).is_some()))
+    matches!(command, Command::Write { shares: true, ops, .. } if ops.iter().all(|op| op.written_key().is_some()))
 }
 
 /// A caller whose answer depends on the next entry.
@@ -85,7 +73,7 @@ impl Draft {
             return true;
         };
         let own = idempotency.as_deref().map(|key| (IDEMPOTENCY, key));
-        let mut keys = ops.iter().filter_map(written_key).chain(own);
+        let mut keys = ops.iter().filter_map(Op::written_key).chain(own);
         may_share(command)
             && (&author.0, &author.1) == (node, caller)
             && self.weight + command_weight(command) <= SHARED_BYTES

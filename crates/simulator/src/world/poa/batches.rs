@@ -204,11 +204,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
         let ids = trxs.iter().flat_map(|trx| trx.item_ids()).collect();
         self.play.batching.sent.insert(Ticket(self.tickets + 1), (*kind, ids, tickets.clone()));
-        let command = match unless {
-            Some(ids) => Command::SubmitAllUnless(trxs, ids),
-            None => Command::SubmitAll(trxs),
-        };
-        self.command(*place, command);
+        self.command(*place, Command::SubmitAll(trxs, unless.unwrap_or_default()));
     }
 
     /// Shows the checkers the items of an accepted command.

@@ -33,7 +33,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             author.draft(&mut self.rng, now, TrxType::Post, payload.as_bytes(), &[]).ok()
         };
         for trx in author.sign_together((0..count).filter_map(draft).collect()) {
-            self.command(place, Command::SubmitChecked(trx));
+            self.command(place, Command::SubmitChecked(trx, None));
         }
         self.counts.add("signed_batches");
     }

@@ -278,10 +278,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         | Command::Govern(_) = command
         {
             self.play.groups[place.group].refusable.insert(Ticket(ticket));
-        } else if let Command::Submit { .. }
-        | Command::SubmitChecked(_)
-        | Command::SubmitUnless(..) = command
-        {
+        } else if let Command::Submit { .. } | Command::SubmitChecked(..) = command {
             checks.history.submit(ticket, place.node, now);
         }
     }

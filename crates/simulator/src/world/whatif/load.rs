@@ -235,7 +235,7 @@ impl TimedWorld {
     pub(super) fn serve(&mut self, node: usize, id: TrxId) {
         let Some(post) = self.clients().pending.get(&id).map(|it| it.post.clone()) else { return };
         if let Some(post) = post {
-            return self.submit(node, Command::SubmitChecked(post), vec![id]);
+            return self.submit(node, Command::SubmitChecked(post, None), vec![id]);
         }
         let is_first = !self.clients().collected.contains_key(&node);
         self.clients().collected.entry(node).or_default().push(id);
@@ -259,7 +259,7 @@ impl TimedWorld {
         let ids = Vec::from_iter(batches.iter().flat_map(CheckedTrx::item_ids));
         pending.extend(ids.iter().copied().zip(writes));
         collected.insert(node, Vec::new());
-        self.submit(node, Command::SubmitAll(batches), ids);
+        self.submit(node, Command::SubmitAll(batches, Vec::new()), ids);
     }
 
     fn submit(&mut self, node: usize, command: Command, ids: Vec<TrxId>) {

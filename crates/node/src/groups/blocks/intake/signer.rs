@@ -9,7 +9,6 @@ use parking_lot::Mutex;
 use quorate_ledger::encoding::ids::TrxId;
 use quorate_replica::blocks::api::{Command, CommandError};
 use quorate_replica::blocks::author::Draft;
-use quorate_replica::executor::CheckedTrx;
 use tokio::time::{Instant, sleep_until};
 
 use crate::groups::Busy;
@@ -17,17 +16,9 @@ use crate::groups::blocks::port::LIMITS;
 use crate::groups::blocks::spacing::{self, WELL_SHARED};
 use crate::groups::blocks::{CommandAnswer, Port};
 
-/// The command for a trx that the group must refuse if it already has a trx with the id `twin`.
-pub(super) fn submission(trx: CheckedTrx, twin: Option<TrxId>) -> Command {
-    match twin {
-        Some(twin) => Command::SubmitUnless(trx, twin),
-        None => Command::SubmitChecked(trx),
-    }
-}
-
-/// What waits with a draft for its [`submission`].
+/// What waits with a draft for its [`Command::SubmitChecked`].
 struct Request {
-    twin: Option<TrxId>,
+    unless: Option<TrxId>,
     answer: CommandAnswer,
 }
 
@@ -47,7 +38,7 @@ impl BatchSigner {
     pub fn submit(
         self: &Arc<Self>,
         draft: Draft,
-        twin: Option<TrxId>,
+        unless: Option<TrxId>,
         answer: CommandAnswer,
     ) -> Result<(), Busy> {
         let mut waiting = self.waiting.lock();
@@ -58,7 +49,7 @@ impl BatchSigner {
         if waiting.len() >= LIMITS.turn_inputs / 2 {
             return Err(Busy::Full);
         }
-        waiting.push((draft, Request { twin, answer }));
+        waiting.push((draft, Request { unless, answer }));
         Ok(())
     }
 
@@ -75,9 +66,9 @@ impl BatchSigner {
             let began = Instant::now();
             let count = drafts.len();
             let trxs = self.port.author.sign_together(drafts).into_iter();
-            let mut commands = trxs
-                .zip(requests)
-                .map(|(trx, Request { twin, answer })| ((submission(trx, twin), answer), false));
+            let mut commands = trxs.zip(requests).map(|(trx, Request { unless, answer })| {
+                ((Command::SubmitChecked(trx, unless), answer), false)
+            });
             if let Err((_, Busy::Full)) = self.port.host.commands(&mut commands) {
                 for ((_, answer), _) in commands {
                     let _ = answer.send(Err(CommandError::PoolFull { retry_ms: 1 }));

@@ -47,7 +47,7 @@ fn trxs_of_a_batch_are_ordered_and_proved_one_by_one() {
     // The other trxs of the batch never reach a node.
     let trxs = signed_together(&net, 4, 9).split_off(6);
     for trx in &trxs {
-        net.command(4, Command::SubmitChecked(trx.clone()));
+        net.command(4, Command::SubmitChecked(trx.clone(), None));
     }
     let ids: Vec<TrxId> = trxs.iter().map(|trx| trx.id).collect();
     ordered(&mut net, &ids);
@@ -66,7 +66,7 @@ fn older_formats_take_no_batch_signature() {
     let mut net = led_in(Format::WITH_NEXT_VIEW, 5, 4, 71);
     let trxs = signed_together(&net, 4, 2);
     assert!(matches!(
-        net.ask(4, Command::SubmitChecked(trxs[0].clone())),
+        net.ask(4, Command::SubmitChecked(trxs[0].clone(), None)),
         Err(CommandError::Invalid(_))
     ));
     let packet = wire::encode_checked(&net.nodes[0].config.descriptor.id, &trxs);
@@ -148,14 +148,14 @@ fn a_list_stays_out_entirely_if_one_of_its_traces_waits_or_is_ordered() {
     let mut net = led_in(Format::WITH_REFUSALS, 5, 4, 73);
     let trxs = signed_together(&net, 4, 4);
     let ids = Vec::from_iter(trxs.iter().map(|trx| trx.id));
-    let other = || Command::SubmitAllUnless(trxs[2..].to_vec(), ids[1..].to_vec());
-    let first = net.command(4, Command::SubmitAllUnless(trxs[..2].to_vec(), ids.clone()));
+    let other = || Command::SubmitAll(trxs[2..].to_vec(), ids[1..].to_vec());
+    let first = net.command(4, Command::SubmitAll(trxs[..2].to_vec(), ids.clone()));
     let second = net.command(4, other());
     assert_eq!(net.reply(4, first), Ok(Reply::AcceptedAll { repeated: Vec::new() }));
     assert_eq!(net.reply(4, second), Err(CommandError::IdTaken { is_ordered: false }));
     ordered(&mut net, &ids[..2]);
     assert_eq!(net.ask(4, other()), Err(CommandError::IdTaken { is_ordered: true }));
-    let rest = net.ask(4, Command::SubmitAllUnless(trxs[2..].to_vec(), ids[2..].to_vec()));
+    let rest = net.ask(4, Command::SubmitAll(trxs[2..].to_vec(), ids[2..].to_vec()));
     assert_eq!(rest, Ok(Reply::AcceptedAll { repeated: Vec::new() }), "both are still new");
 }
 
@@ -163,7 +163,7 @@ fn a_list_stays_out_entirely_if_one_of_its_traces_waits_or_is_ordered() {
 fn a_trx_stays_out_while_its_twin_waits_and_after_it_is_ordered() {
     let mut net = led_in(Format::WITH_HISTORY, 5, 4, 72);
     let trxs = signed_together(&net, 4, 2);
-    let submit = |own: usize| Command::SubmitUnless(trxs[own].clone(), trxs[1 - own].id);
+    let submit = |own: usize| Command::SubmitChecked(trxs[own].clone(), Some(trxs[1 - own].id));
     let first = net.command(4, submit(0));
     let second = net.command(4, submit(1));
     net.reply(4, first).expect("its twin is unknown");

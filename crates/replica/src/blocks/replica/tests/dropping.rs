@@ -226,7 +226,7 @@ fn each_item_of_a_dropped_batch_is_dropped() {
     let rng = &mut crate::testing::env(88, net.now).rng;
     let batches = author.batches(rng, now, TrxType::Post, &["{}"; 3], &[], None).expect("short");
     let id = batches[0].id;
-    net.command(USER, Command::SubmitAll(batches));
+    net.command(USER, Command::SubmitAll(batches, Vec::new()));
     deny_posts(&mut net, ActionType::Add);
     net.run_until("dropped", |net| dropped(net, USER, id).is_some());
     assert!(dropped(&net, USER, id.item(2)).is_some());

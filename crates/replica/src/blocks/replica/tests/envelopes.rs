@@ -35,7 +35,7 @@ fn ids(batches: &[CheckedTrx]) -> Vec<TrxId> {
 }
 
 fn repeated(net: &mut Net, index: usize, trxs: &[CheckedTrx]) -> Result<usize, CommandError> {
-    match net.ask(index, Command::SubmitAll(trxs.to_vec()))? {
+    match net.ask(index, Command::SubmitAll(trxs.to_vec(), Vec::new()))? {
         Reply::AcceptedAll { repeated } => Ok(repeated.len()),
         other => panic!("not the answer to trxs: {other:?}"),
     }
@@ -171,7 +171,7 @@ fn a_node_takes_all_trxs_of_a_command_or_none() {
     let guests: Vec<_> = (10..15).map(|tag| full((9, tag))).collect();
     assert!(matches!(repeated(&mut net, 1, &all), Err(CommandError::PoolFull { .. })));
     assert_eq!(net.nodes[1].journal.notes(Topic::Pool), 0);
-    let taken = guests.into_iter().map(|trx| net.ask(1, Command::SubmitChecked(trx)).is_ok());
+    let taken = guests.into_iter().map(|trx| net.ask(1, Command::SubmitChecked(trx, None)).is_ok());
     assert_eq!(Vec::from_iter(taken), [true, true, true, true, false], "an eighth of the items");
     assert_eq!(repeated(&mut net, 1, &all[5..]), Ok(0));
     assert_eq!(net.nodes[1].driver().status().pool, room * MAX_BATCH_ITEMS);
@@ -302,7 +302,7 @@ fn callers_that_wait_for_their_answers_come_to_share_a_block() {
             let is_first = awaited[at].is_none();
             let made = batches(&net, at + 1, TrxType::Post, &["x"; 32], None);
             awaited[at] = Some(made[0].id);
-            net.command(at + 1, Command::SubmitAll(made));
+            net.command(at + 1, Command::SubmitAll(made, Vec::new()));
             net.run_for(if is_first { 15 } else { 0 });
         } else {
             net.run_for(1);

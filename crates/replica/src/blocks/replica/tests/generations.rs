@@ -432,7 +432,7 @@ fn what_waits_at_a_new_key_is_sealed_again_or_dropped_and_takes_effect_once() {
     let dropped = net.nodes[1].ledger().dropped(stale.id()).expect("readable");
     assert!(dropped[0].reason.contains("generation 2"), "{dropped:?}");
     assert_eq!(submit(&mut net, &stale), Err(CommandError::OtherKey(Generation(2))));
-    net.ask(1, Command::SubmitChecked(overtaken.clone())).expect("it is sealed again");
+    net.ask(1, Command::SubmitChecked(overtaken.clone(), None)).expect("it is sealed again");
     ordered(&mut net, &[overtaken.id]);
     let fresh = foreign(&net);
     submit(&mut net, &fresh).expect("its id is free");

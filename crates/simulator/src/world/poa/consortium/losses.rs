@@ -231,10 +231,10 @@ impl<C: ObservedCore> PoaWorld<C> {
             author.sign_together(vec![draft.expect("a partner has the key")]).remove(0)
         });
         let twin = first.id;
-        self.command(at(node), Command::SubmitUnless(first, second.id));
-        self.command(at(node), Command::SubmitUnless(second.clone(), twin));
+        self.command(at(node), Command::SubmitChecked(first, Some(second.id)));
+        self.command(at(node), Command::SubmitChecked(second.clone(), Some(twin)));
         self.await_posts()?;
-        self.command(at(node), Command::SubmitUnless(second, twin));
+        self.command(at(node), Command::SubmitChecked(second, Some(twin)));
         Some(())
     }
 
