@@ -76,7 +76,7 @@ pub use self::pipeline::{Decided, Pipeline, begin_task};
 pub use self::proof::{Known, Proof, Proved};
 pub use self::storing::store_recent_states;
 pub use self::submit::authorize::check_parallel;
-pub use self::submit::{Accepted, SubmitError, is_any_used, send_posts, send_signed};
+pub use self::submit::{SubmitError, is_any_used, send_posts, send_signed};
 use crate::groups::Hosted;
 use crate::groups::cft::{CftGroup, Guarded, unanswered};
 
@@ -176,14 +176,13 @@ impl<C: Caller> Store<C> {
             }
             Hosted::Cft(cft) => cft,
         };
-        if matches!(call.mode, Mode::Write { .. })
+        if matches!(call.mode, Mode::Write(_))
             && guest::is_guest(&self.group, &self.caller)
             && !only_gets(&call.ops)
             && let Some(guest) = Box::pin(Guest::of(&self.group, &self.caller)).await?
         {
-            let writes = Vec::from_iter(call.ops.iter().flat_map(blocks::entries_of));
-            let checks = Vec::from_iter(call.ops.iter().filter_map(blocks::values::check_of));
-            guest.check("", &writes, &checks)?;
+            let write = blocks::values::plain(&call.ops);
+            guest.check("", &write.entries, &write.checks)?;
         }
         let compared = match call.ops.as_slice() {
             [Op::CompareAndSet { map, key, .. }] => Some((Arc::clone(map), key.clone(), false)),
@@ -218,20 +217,19 @@ impl<C: Caller> Store<C> {
 
     /// A call as a command for a `cft` group.
     fn command(&self, call: Call) -> Guarded {
-        let Call { ops, mode, session, .. } = call;
-        let session = if let Some(Position::Entry(tx)) = session { Some(tx) } else { None };
-        match mode {
+        let Call { ops, mode, terms, shares, precondition } = call;
+        let session = if let Some(Position::Entry(tx)) = terms.session { Some(tx) } else { None };
+        let command = match mode {
             Mode::Read(level) => {
-                let consistency = level.unwrap_or_default();
-                Guarded { command: Command::Read { ops, consistency, session }, precondition: None }
+                Command::Read { ops, consistency: level.unwrap_or_default(), session }
             }
-            Mode::Write { idempotency, wait, shares, precondition } => {
-                let idempotency = idempotency.map(|key| key.to_vec());
+            Mode::Write(wait) => {
+                let idempotency = terms.idempotency.map(|key| key.to_vec());
                 let caller = self.caller.stamp();
-                let command = Command::Write { ops, idempotency, wait, session, caller, shares };
-                Guarded { command, precondition }
+                Command::Write { ops, idempotency, wait, session, caller, shares }
             }
-        }
+        };
+        Guarded { command, precondition }
     }
 
     /// Whether the group is a `poa` or `bft` group. Such a group decides a write only in its block,
@@ -263,8 +261,7 @@ impl<C: Caller> Store<C> {
         let mut latest = None;
         if consistency == Some(Consistency::Linearizable) {
             let ops = vec![Op::Get { map: Arc::from(GENESIS), key: Vec::new() }];
-            let call = Call { ops, mode: Mode::Read(consistency), session, timeout_ms };
-            latest = Some(self.call(call).await?.at);
+            latest = Some(self.call(terms.clone().read(ops)).await?.at);
         }
         for position in [session, latest] {
             if let Some(Position::Entry(tx)) = position {

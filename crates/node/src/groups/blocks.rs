@@ -250,11 +250,6 @@ impl Group {
         Ok(pick(reply).expect("each command has one kind of reply"))
     }
 
-    /// Gives the group a command that leads to a trx, and returns the id of that trx.
-    pub async fn order(&self, command: Command) -> Result<TrxId, AskError> {
-        self.command(command, |reply| reply.trx_id()).await
-    }
-
     /// Announces this node's member. Returns the signed item and its trx.
     pub async fn announce(
         &self,

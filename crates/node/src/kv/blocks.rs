@@ -8,7 +8,6 @@ pub mod values;
 
 use std::sync::Arc;
 
-use quorate_ledger::chain::key_check::MapPayload;
 use quorate_ledger::chain::map_write::marker;
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::encoding::proto::TrxType;
@@ -22,7 +21,7 @@ use tokio::time::{Instant, timeout_at};
 
 pub use self::outcome::{item_at, status};
 pub use self::privacy::check_privacy;
-pub use self::values::{entries_of, match_conditions, open, open_all};
+pub use self::values::{match_conditions, open, open_all, payload};
 use super::call::Mode;
 use super::submit::authorize::may_send;
 use super::submit::{Content, Sent, Submission};
@@ -69,23 +68,23 @@ pub async fn call(
     permit: &mut ResultPermit,
 ) -> Result<Answer, Error> {
     let may_share = may_share && call.can_share_a_batch();
-    let Call { ops, mode, session, timeout_ms } = call;
-    let deadline = deadline(timeout_ms);
+    let Call { ops, mode, terms, .. } = call;
+    let deadline = deadline(terms.timeout_ms);
     match mode {
         Mode::Read(consistency) => {
             check_ops(&ops, true, None)?;
-            catch_up(group, caller, consistency, session, deadline).await?;
+            catch_up(group, caller, consistency, terms.session, deadline).await?;
             permit.take().await;
             read(group, ops).await
         }
-        Mode::Write { idempotency, wait, .. } => {
-            catch_up(group, caller, None, session, deadline).await?;
+        Mode::Write(wait) => {
+            catch_up(group, caller, None, terms.session, deadline).await?;
             let mut submission = Submission {
                 group,
                 caller,
                 items: vec![Content::Write(payload(group, &ops)?)],
                 is_list: false,
-                key: idempotency,
+                key: terms.idempotency,
                 may_batch: may_share && bulk::may_join_others(group, &ops, wait),
                 deadline: (wait != Wait::Response).then_some(deadline),
             };
@@ -194,13 +193,6 @@ async fn read(group: &Arc<Group>, ops: Vec<Op>) -> Result<Answer, Error> {
     });
     let (head, results, ops) = found.await?;
     Ok(Answer::read(Position::Block(head), values::open_all(group, ops, results?).await?))
-}
-
-/// The plain payload for a caller's operations, if a trx of the group can express them.
-pub fn payload(group: &Group, ops: &[Op]) -> Result<Arc<MapPayload>, Error> {
-    check_ops(ops, false, None)?;
-    values::check_supported(group, ops)?;
-    values::payload(ops).map(Arc::new)
 }
 
 async fn write(

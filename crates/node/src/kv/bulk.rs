@@ -68,10 +68,11 @@ impl<C: Caller + Clone + 'static> Store<C> {
         let mut together = together.into_iter();
         let mut answers = Vec::new();
         let now = Instant::now();
-        for (line, call) in calls.into_iter().enumerate() {
+        for (line, mut call) in calls.into_iter().enumerate() {
             answers.push(together.next().filter(|it| !must_go_alone(it)).unwrap_or_else(|| {
-                let key = key.as_ref().map(|key| key.of_line(line));
-                pipeline.push_alone(line, call.in_list(key, check.clone()), now);
+                call.terms.idempotency = key.as_ref().map(|key| key.of_line(line));
+                call.precondition.clone_from(&check);
+                pipeline.push_alone(line, call, now);
                 Err(AskError::Stopped.into())
             }));
         }

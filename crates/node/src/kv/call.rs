@@ -90,7 +90,7 @@ impl Terms {
     #[inline]
     pub fn read(self, ops: Vec<Op>) -> Call {
         let mode = Mode::Read(self.read_level());
-        Call { ops, mode, session: self.session, timeout_ms: self.timeout_ms }
+        Call { ops, mode, terms: self, shares: false, precondition: None }
     }
 
     /// The call for operations as one transaction: all take effect, or none.
@@ -108,10 +108,9 @@ impl Terms {
             let message = "a write with this `consistency` cannot use `wait=response`";
             return Err(Error::new(Code::InvalidQueryParameterValue, message));
         }
-        let wait = self.wait(needs_commit || store.has_blocks());
-        let idempotency = self.idempotency.filter(|_| writes);
-        let mode = Mode::Write { idempotency, wait, shares: false, precondition: None };
-        Ok(Call { ops, mode, session: self.session, timeout_ms: self.timeout_ms })
+        let mode = Mode::Write(self.wait(needs_commit || store.has_blocks()));
+        let terms = Self { idempotency: self.idempotency.filter(|_| writes), ..self };
+        Ok(Call { ops, mode, terms, shares: false, precondition: None })
     }
 
     /// As [`Self::transaction`], also for gets alone. The leader of a `cft` group runs them as a transaction
@@ -123,25 +122,21 @@ impl Terms {
     }
 }
 
-/// Whether a call only reads or is a transaction.
+/// Whether a call only reads or is a transaction, and what its terms mean for that.
 pub(super) enum Mode {
     /// `None` selects the default of the group's kind.
     Read(Option<Consistency>),
-    Write {
-        idempotency: Option<IdempotencyKey>,
-        wait: Wait,
-        shares: bool,
-        /// In a `cft` group, the check of the list to which this write belongs.
-        precondition: Option<Arc<Precondition>>,
-    },
+    Write(Wait),
 }
 
 /// Operations with their [`Terms`].
 pub struct Call {
     pub(super) ops: Vec<Op>,
     pub(super) mode: Mode,
-    pub(super) session: Option<Position>,
-    pub(super) timeout_ms: Option<u64>,
+    pub(super) terms: Terms,
+    pub(super) shares: bool,
+    /// In a `cft` group, the check of the list to which this write belongs.
+    pub(super) precondition: Option<Arc<Precondition>>,
 }
 
 impl Call {
@@ -149,41 +144,28 @@ impl Call {
     /// They then have the same [`Position`]. Reads and other groups ignore it.
     #[must_use]
     pub const fn sharing(mut self, allowed: bool) -> Self {
-        if let Mode::Write { shares, .. } = &mut self.mode {
-            *shares = allowed;
-        }
-        self
-    }
-
-    /// The same write as a line of a list: under the line's idempotency key, and with the list's check.
-    pub(super) fn in_list(
-        mut self,
-        key: Option<IdempotencyKey>,
-        check: Option<Arc<Precondition>>,
-    ) -> Self {
-        if let Mode::Write { idempotency, precondition, .. } = &mut self.mode {
-            *idempotency = key;
-            *precondition = check;
-        }
+        self.shares = allowed;
         self
     }
 
     /// Whether it is a write that can be an item of any batch: no key fixes its id, and it waits for no earlier state.
     pub(super) fn can_share_a_batch(&self) -> bool {
-        matches!(self.mode, Mode::Write { idempotency: None, .. })
-            && self.session.is_none()
+        matches!(self.mode, Mode::Write(_))
+            && self.terms.idempotency.is_none()
+            && self.terms.session.is_none()
             && !self.ops.iter().any(|op| matches!(op, Op::Get { .. }))
     }
 
     /// How long the caller of a read waits, if it says so. The command of a write has its own limit.
     pub(super) fn read_limit(&self) -> Option<Duration> {
-        self.timeout_ms.filter(|_| matches!(self.mode, Mode::Read(_))).map(Duration::from_millis)
+        let is_read = matches!(self.mode, Mode::Read(_));
+        self.terms.timeout_ms.filter(|_| is_read).map(Duration::from_millis)
     }
 
     /// When the caller wants its answer.
     pub(super) const fn wait(&self) -> Wait {
         match self.mode {
-            Mode::Write { wait, .. } => wait,
+            Mode::Write(wait) => wait,
             Mode::Read(_) => Wait::Response,
         }
     }

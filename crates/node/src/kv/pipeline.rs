@@ -136,7 +136,7 @@ impl<C: Caller + Clone + 'static, T: Send + 'static> Pipeline<C, T> {
             return self.send_apart(calls);
         };
         let (group, caller) = (Arc::clone(group), self.store.caller.clone());
-        let deadline = deadline(first.timeout_ms);
+        let deadline = deadline(first.terms.timeout_ms);
         begin_task(&mut self.tasks, async move {
             let (tags, calls): (Vec<T>, Vec<Call>) = calls.into_iter().unzip();
             let answers =

@@ -23,6 +23,7 @@ mod lines;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_client::answers::bulk::AcceptedPosts;
 use quorate_ledger::chain::trx::batch::MAX_ITEM_PAYLOAD;
 use quorate_ledger::encoding::ids::TrxId;
 use quorate_ledger::encoding::proto::{Trx, TrxType};
@@ -35,7 +36,7 @@ pub(super) use self::content::Content;
 pub use self::earlier::is_any_used;
 pub(super) use self::earlier::unless_reused;
 pub use self::error::SubmitError;
-use super::blocks::{barrier, item_at, send_marker};
+use super::blocks::{barrier, item_at, send_marker, values};
 use super::{Caller, Error, IdempotencyKey};
 use crate::groups::AskError;
 use crate::groups::blocks::intake::{self, Collected, Envelopes, Sealed, Single};
@@ -92,12 +93,20 @@ impl Sent {
         let (Some(Progress::Ordered(block, place)), None) = (&self.end, self.id.in_batch()) else {
             return Ok(self.replayed);
         };
-        let is_same = item.is_at(group, block, *place, self.payload.as_deref()).await;
-        if !is_same.map_err(|error| Error::from(error).unconfirmed(self.id))? {
-            return Err(Error::KeyReused(self.id));
+        let found = item_at(block, *place);
+        if self.payload.is_none() || values::payload_of(group, &found) != self.payload {
+            let block = Arc::clone(block);
+            let place = *place;
+            let open = move |group: &Group| {
+                Content::open(group, Some(block.header.id), &item_at(&block, place))
+            };
+            let opened = values::compute(group, open).await;
+            let opened = opened.map_err(|error| Error::from(error).unconfirmed(self.id))?;
+            if !opened.is_ok_and(|ordered| item.is_retry_of(&ordered)) {
+                return Err(Error::KeyReused(self.id));
+            }
         }
-        let own = group.keys().member.public().to_string();
-        Ok(self.replayed || item_at(block, *place).sender_text() != own)
+        Ok(self.replayed || found.sender_text() != group.keys().member.public().to_string())
     }
 }
 
@@ -202,7 +211,7 @@ impl Submission<'_> {
         let Plan { key, form, earlier } = plan;
         let missing = Vec::from_iter((0..earlier.len()).filter(|place| earlier[*place].is_none()));
         let items = Vec::from_iter(missing.iter().map(|place| &self.items[*place]));
-        authorize::check(self.group, self.caller, self.kind(), &items).await?;
+        self.authorize(&items).await?;
         let sealed = match (form, resealed) {
             (Form::Single, _) => return self.send_single(key).await,
             (_, Some(mut sealed)) => {
@@ -372,15 +381,6 @@ fn are_in_one_batch(_: &Sent, next: &Sent) -> bool {
     next.id.in_batch().is_some_and(|(_, index)| index > 0)
 }
 
-/// Posts that are durable on this node.
-#[derive(Debug)]
-pub struct Accepted {
-    /// The id of each.
-    pub ids: Vec<TrxId>,
-    /// Whether an earlier request with the same idempotency key has sent all of them.
-    pub replayed: bool,
-}
-
 /// Orders a single post or a non-empty list, all or none, and returns when they are durable on this node.
 pub async fn send_posts(
     group: &Arc<Group>,
@@ -388,14 +388,14 @@ pub async fn send_posts(
     posts: Vec<Vec<u8>>,
     is_list: bool,
     key: Option<IdempotencyKey>,
-) -> Result<Accepted> {
+) -> Result<AcceptedPosts> {
     let _room = is_list.then(|| group.intake.reserve(&posts, 0)).transpose()?;
     let items = posts.into_iter().map(Content::Post).collect();
     let may_batch = is_list || group.intake.batches_posts;
     let sent =
         Submission { group, caller, items, is_list, key, may_batch, deadline: None }.send().await?;
-    let ids = sent.iter().map(|post| post.id).collect();
-    Ok(Accepted { ids, replayed: sent.iter().all(|post| post.replayed) })
+    let trx_ids = sent.iter().map(|post| post.id).collect();
+    Ok(AcceptedPosts { trx_ids, replayed: sent.iter().all(|post| post.replayed) })
 }
 
 /// Orders a trx or a batch that a client has signed. Its id is its idempotency key, and the group itself answers a retry.

@@ -93,6 +93,12 @@ pub fn parameter<'a>(query: &'a str, name: &str) -> Result<Option<&'a str>, Refu
         .map_err(|()| Refusal::parameter(format!("the parameter `{name}` has two values")))
 }
 
+/// The value of a Boolean parameter, which is `false` by default.
+pub fn flag(query: &str, name: &str) -> Result<bool, Refusal> {
+    let wrong = |_| Refusal::parameter(format!("{name} must be `true` or `false`"));
+    parameter(query, name)?.map_or(Ok(false), str::parse).map_err(wrong)
+}
+
 /// The value of a header.
 pub fn header<'a>(headers: &'a HeaderMap, name: &'static str) -> Result<Option<&'a [u8]>, Refusal> {
     single(headers.get_all(name).iter().map(|value| value.as_bytes()))

@@ -33,7 +33,7 @@ use crate::http::policy::Term::{Condition, Consistency, Idempotency, Session, Ve
 use crate::http::refusal::{Refusal, refusal_of};
 use crate::http::route::Kind::{Boolean, Integer, Key, ListOf, Text as Plain, Texts, Word};
 use crate::http::route::{Endpoint, Field, endpoint, may, must};
-use crate::http::terms::{WaitMode, idempotency_key, pairs, parameter, terms_of};
+use crate::http::terms::{WaitMode, flag, idempotency_key, pairs, parameter, terms_of};
 use crate::http::upload::Received;
 use crate::limits::MAX_WRITTEN_LINES;
 use crate::{ApiError, Context};
@@ -113,11 +113,6 @@ fn name_of(query: &str) -> Result<(String, Vec<u8>), Refusal> {
         bytes_of(query, "key").ok_or_else(|| Refusal::parameter("the parameter `key` is missing"));
     let hint = |refusal: Refusal| refusal.hint("add ?map=MAP&key=KEY");
     Ok((map_of(query).map_err(hint)?, key.map_err(hint)?))
-}
-
-fn flag(query: &str, name: &str) -> Result<bool, Refusal> {
-    let wrong = |_| Refusal::parameter(format!("{name} must be `true` or `false`"));
-    parameter(query, name)?.map_or(Ok(false), str::parse).map_err(wrong)
 }
 
 /// Refuses every parameter that `fields` lacks: a mistaken name for `reader` must not give a value to all members.

@@ -15,12 +15,12 @@ use axum::extract::State;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::http::request::Parts;
-use quorate_client::answers::bulk::StreamPosts;
+use quorate_client::answers::bulk::{AcceptedPosts, StreamPosts};
 use quorate_client::answers::kv::StreamAnswer;
 use quorate_client::calls::kv::Consistency;
 use quorate_node::groups::Hosted;
 use quorate_node::kv::{
-    Accepted, Answer, Call, Code, Error, Pipeline, Position, Terms, begin_task, only_gets,
+    Answer, Call, Code, Error, Pipeline, Position, Terms, begin_task, only_gets,
 };
 use quorate_p2p::budget::{ByteBudget, Purpose};
 use serde::de::IgnoredAny;
@@ -200,7 +200,7 @@ struct PostsRequest<'a> {
 }
 
 /// The id of a line with posts, and what has become of them.
-type Posted = (u64, Result<Accepted, ApiError>);
+type Posted = (u64, Result<AcceptedPosts, ApiError>);
 
 impl PostsRequest<'_> {
     /// Checks the posts, and returns the work that orders them.
@@ -333,7 +333,9 @@ impl Dispatcher {
 
     fn finish_posts(&mut self, (id, accepted): Posted) {
         match accepted {
-            Ok(Accepted { ids, replayed }) => self.say(&StreamPosts { id, trx_ids: ids, replayed }),
+            Ok(AcceptedPosts { trx_ids, replayed }) => {
+                self.say(&StreamPosts { id, trx_ids, replayed })
+            }
             Err(error) => self.say(&line_of(error, id)),
         }
     }

@@ -5,7 +5,6 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
 use quorate_client::answers::bulk::{WrittenLine, WrittenLines};
-use quorate_node::groups::Hosted;
 use quorate_node::kv::{Op, Packing};
 use serde_json::json;
 
@@ -17,7 +16,7 @@ use super::stream::answer_to;
 use crate::http::group::Store;
 use crate::http::input::{self, lines};
 use crate::http::refusal::{Refusal, refusal_of};
-use crate::http::terms::{parameter, terms_of};
+use crate::http::terms::{flag, terms_of};
 use crate::limits::MAX_WRITTEN_LINES;
 use crate::shared::posts::require_sender;
 use crate::{ApiError, Context};
@@ -25,8 +24,7 @@ use crate::{ApiError, Context};
 /// `POST /app/writes`
 pub async fn write(State(ctx): State<Context>, store: Store, request: Request) -> Served {
     let (parts, body) = request.into_parts();
-    let group = if let Hosted::Group(group) = &store.group { Some(&**group) } else { None };
-    require_sender(group, parts.uri.query())
+    require_sender(store.group.blocks().map(AsRef::as_ref), parts.uri.query())
         .map_err(|error| refusal_of(error).renamed(StatusCode::CONFLICT, "OtherSender"))?;
     let body = input::body(Request::new(body)).await.map_err(refusal_of)?;
     let (mut writes, mut encodings) = (Vec::new(), Vec::new());
@@ -47,12 +45,8 @@ pub async fn write(State(ctx): State<Context>, store: Store, request: Request) -
     if let Some(elsewhere) = redirection(&ctx, &store, &parts) {
         return Ok(elsewhere);
     }
-    let flag = |name| {
-        let given = parameter(parts.uri.query().unwrap_or_default(), name)?;
-        let wrong = |_| Refusal::parameter(format!("{name} must be `true` or `false`"));
-        given.map_or(Ok(false), str::parse::<bool>).map_err(wrong)
-    };
-    let packing = Packing { must_batch: flag("batch")?, may_share: flag("share")? };
+    let query = parts.uri.query().unwrap_or_default();
+    let packing = Packing { must_batch: flag(query, "batch")?, may_share: flag(query, "share")? };
     let answers = store.write_all(terms_of(&store, &parts)?, writes, packing).await?;
     let writes = (0..).zip(answers).zip(encodings).map(|((id, answer), encoding)| {
         match answer.map_err(Refusal::from).and_then(|answer| answer_to(id, encoding, &answer)) {

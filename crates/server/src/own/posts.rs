@@ -3,9 +3,9 @@
 use axum::extract::Request;
 use axum::response::{IntoResponse as _, Response};
 use axum::{Extension, Json};
-use quorate_client::answers::bulk::{AcceptedPosts, UsedKeys};
+use quorate_client::answers::bulk::UsedKeys;
 use quorate_client::calls::bulk::KeysOfList;
-use quorate_node::kv::{Accepted, is_any_used};
+use quorate_node::kv::is_any_used;
 
 use crate::ApiError;
 use crate::http::access::Authorization;
@@ -26,9 +26,8 @@ pub async fn post(
     let key = idempotency_key(request.headers()).map_err(Refusal::into_api)?;
     require_sender(Some(&group), request.uri().query())?;
     let posts = Posts::read(lines(&input::body(request).await?))?;
-    let Accepted { ids, replayed } = posts.order(&group, &pass, key).await?;
-    let header = replayed.then_some([(REPLAYED, "true")]);
-    Ok((header, Json(AcceptedPosts { trx_ids: ids, replayed })).into_response())
+    let accepted = posts.order(&group, &pass, key).await?;
+    Ok((accepted.replayed.then_some([(REPLAYED, "true")]), Json(accepted)).into_response())
 }
 
 /// `POST /api/v1/group/:gid/idempotency`

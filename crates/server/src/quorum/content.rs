@@ -7,7 +7,7 @@ use axum::{Extension, Json};
 use quorate_client::answers::quorum::{AcceptedTrx, ShownTrx};
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::encoding::proto::Trx;
-use quorate_node::kv::{Accepted, send_posts};
+use quorate_node::kv::send_posts;
 use quorate_replica::blocks::query::search::{FoundPost, SearchCriteria};
 
 use super::search::Pages;
@@ -34,8 +34,8 @@ pub async fn post(
     let group = ctx.group(&gid)?;
     let key = idempotency_key(&headers).map_err(Refusal::into_api)?;
     let sent = send_posts(&group, &pass, vec![payload(posted.text()?)?], false, key).await;
-    let Accepted { ids, replayed } = sent.map_err(|error| posts::refusal(&group, error))?;
-    Ok((replayed.then_some([(REPLAYED, "true")]), accepted(ids[0])).into_response())
+    let sent = sent.map_err(|error| posts::refusal(&group, error))?;
+    Ok((sent.replayed.then_some([(REPLAYED, "true")]), accepted(sent.trx_ids[0])).into_response())
 }
 
 /// The bytes that go to the ledger for a single post.

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use axum::http::StatusCode;
+use quorate_client::answers::bulk::AcceptedPosts;
 use quorate_client::answers::error::Cause;
 use quorate_ledger::chain::post;
 use quorate_ledger::chain::trx::batch::MAX_ITEM_PAYLOAD;
 use quorate_ledger::encoding::limits::MAX_POST_DEPTH;
 use quorate_node::groups::blocks::Group;
-use quorate_node::kv::{self, Accepted, IdempotencyKey, SubmitError};
+use quorate_node::kv::{self, IdempotencyKey, SubmitError};
 use quorate_replica::blocks::retry::Obstacle;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -75,7 +76,7 @@ impl Posts {
         group: &Arc<Group>,
         pass: &Authorization,
         key: Option<IdempotencyKey>,
-    ) -> Result<Accepted, ApiError> {
+    ) -> Result<AcceptedPosts, ApiError> {
         let Self { payloads, lines } = self;
         let longest = payloads.iter().zip(lines).max_by_key(|(post, _)| post.len());
         let longest = longest.map_or(0, |(_, line)| line);

@@ -123,14 +123,16 @@ pub async fn send(group: &Group, single: Single) -> Result<(), AskError> {
 
 /// Checks and orders a trx that a client has signed.
 pub async fn send_signed(group: &Group, trx: Trx) -> Result<TrxId, AskError> {
-    if !group.has_room() {
+    let command = if group.has_room() {
+        let trx = CheckedTrx::new(trx, group.id());
+        let trx = trx.map_err(|error| CommandError::Invalid(error.to_string()))?;
+        group.port.prepare(&trx);
+        Command::SubmitChecked(trx, None)
+    } else {
         // The replica refuses new content before it checks the signature.
-        return group.order(Command::SubmitSigned(trx.into())).await;
-    }
-    let trx = CheckedTrx::new(trx, group.id());
-    let trx = trx.map_err(|error| CommandError::Invalid(error.to_string()))?;
-    group.port.prepare(&trx);
-    group.order(Command::SubmitChecked(trx, None)).await
+        Command::SubmitSigned(trx.into())
+    };
+    group.command(command, |reply| reply.trx_id()).await
 }
 
 /// Which trxs the payloads of a list become.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorate_client::answers::kv::{BlockRange, TransactionStatus};
 use quorate_ledger::chain::block::{Block, Item};
 use quorate_ledger::chain::map_write::read_map_writes;
-use quorate_ledger::chain::result::{Breach, Reason, TrxResult};
+use quorate_ledger::chain::result::{Reason, TrxResult};
 use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::encoding::proto::{MapWrite, MapWriteOp, TrxType};
@@ -23,41 +23,32 @@ use crate::groups::blocks::Group;
 use crate::kv::rules::{self, Moment, Refused};
 use crate::kv::{Current, Error, Found, TxStatus, deadline};
 
-/// The result of an ordered trx.
-enum Effect {
-    Done,
-    /// With the place of the entry, if the block records it.
-    ConditionFailed(Option<u16>),
-    Refused(Reason),
-    RefusedByRule(Breach),
-}
-
 /// The item of a [`Progress::Ordered`]. Finding it walks through its batch.
 pub fn item_at(block: &Block, place: usize) -> Item<'_> {
     block.item_at(place as u32).expect("the place belongs to an item")
 }
 
-async fn effect(group: &Group, id: TrxId, block: &Block, place: usize) -> Result<Effect, Error> {
-    match block.results.get(place) {
-        Some(TrxResult::Done) => return Ok(Effect::Done),
-        Some(TrxResult::ConditionFailed { write }) => {
-            return Ok(Effect::ConditionFailed(Some(*write)));
-        }
-        Some(TrxResult::Refused { reason }) => return Ok(Effect::Refused(*reason)),
-        Some(TrxResult::RefusedByRule(breach)) => return Ok(Effect::RefusedByRule(*breach)),
-        None => {}
+async fn result_of(
+    group: &Group,
+    id: TrxId,
+    block: &Block,
+    place: usize,
+) -> Result<TrxResult, Error> {
+    if let Some(result) = block.results.get(place) {
+        return Ok(*result);
     }
     // A block of format 1 has no results, but this node has noted which trxs have written.
     let payload = values::payload_of(group, &item_at(block, place));
     let batch = payload.and_then(|payload| read_map_writes(&payload).ok());
     if batch.unwrap_or_default().entries.iter().all(|entry| entry.op() != MapWriteOp::CompareAndSet)
     {
-        return Ok(Effect::Done);
+        return Ok(TrxResult::Done);
     }
     let writes = group.writes_of(block.header.id).await?.ok_or(Error::NoResult(id))?;
     let trx = id.to_string();
     let wrote = writes.authors.iter().any(|author| author.trx == trx);
-    Ok(if wrote { Effect::Done } else { Effect::ConditionFailed(None) })
+    // It has not noted which write has failed, and no write has this place.
+    Ok(if wrote { TrxResult::Done } else { TrxResult::ConditionFailed { write: u16::MAX } })
 }
 
 /// Checks that the trx of these operations has taken effect.
@@ -71,33 +62,34 @@ pub async fn require_effect(
     let moment = Moment::new(&block.header, place as u32);
     let signer = || Sender::parse(&item_at(block, place).sender_text());
     let is_map_write = || item_at(block, place).kind() == Some(TrxType::MapWrite);
-    let (effect, block) = (effect(group, id, block, place).await?, block.header.id);
-    if let Effect::Refused(reason) = effect
-        && let Some(error) = crate::kv::detached::explain(group, &values::entries(ops)?, reason)
+    let entries = || values::plain(ops).entries;
+    let result = result_of(group, id, block, place).await?;
+    let block = block.header.id;
+    if let TrxResult::Refused { reason } = result
+        && let Some(error) = crate::kv::detached::explain(group, &entries(), reason)
     {
         return Err(error.into());
     }
-    match effect {
-        Effect::Done => Ok(()),
-        Effect::Refused(Reason::NotAWriter) => {
+    match result {
+        TrxResult::Done => Ok(()),
+        TrxResult::Refused { reason: Reason::NotAWriter } => {
             let (_, view) = group.read(|ledger| ledger.committee()).await?;
             let state = group.read(|ledger| ledger.state().cloned()).await?;
             let authority = authority(&group.descriptor().owner, &state, &view);
             Err(Error::NotAWriter { id, block, authority: group.with_names(authority) })
         }
-        Effect::Refused(Reason::Quota) => Err(over_quota(group, signer(), id, block)),
-        Effect::Refused(Reason::TooManyPendingWrites)
-            if is_map_write() && has_ordered_index(group, &values::entries(ops)?) =>
+        TrxResult::Refused { reason: Reason::Quota } => Err(over_quota(group, signer(), id, block)),
+        TrxResult::Refused { reason: Reason::TooManyPendingWrites }
+            if is_map_write() && has_ordered_index(group, &entries()) =>
         {
             Err(Error::TooLargeForIndexes { id, block })
         }
-        Effect::Refused(reason) => Err(Error::NoEffect { id, block, reason }),
-        Effect::RefusedByRule(breach) => {
-            let refused =
-                rules::explain(group, moment, signer(), &values::entries(ops)?, breach).await;
+        TrxResult::Refused { reason } => Err(Error::NoEffect { id, block, reason }),
+        TrxResult::RefusedByRule(breach) => {
+            let refused = rules::explain(group, moment, signer(), &entries(), breach).await;
             Err(Error::Rule(Box::new(Refused { ordered: Some((id, block)), ..refused })))
         }
-        Effect::ConditionFailed(entry) => {
+        TrxResult::ConditionFailed { write } => {
             let mut current = None;
             if let [op @ (Op::CompareAndSet { map, key, .. } | Op::SetIfVersion { map, key, .. })] =
                 ops
@@ -112,7 +104,7 @@ pub async fn require_effect(
                     });
                 }
             }
-            let message = match entry.and_then(|entry| operation_of(ops, entry)) {
+            let message = match operation_of(ops, write) {
                 Some(at) if matches!(ops[at], Op::Add { .. }) => {
                     format!(
                         "operation {at} cannot add to its key, because the key's last write is still waiting for \
@@ -174,10 +166,12 @@ pub async fn status(group: &Group, id: TrxId, wait: Wait) -> Result<TransactionS
         }
         Progress::Ordered(block, place) => {
             found.block = Some(block.header.id.0);
-            match effect(group, id, &block, place).await? {
-                Effect::Done => found.status = TxStatus::Committed,
-                Effect::ConditionFailed(_) => found.reason = Some("condition_failed".to_owned()),
-                Effect::RefusedByRule(_) => {
+            match result_of(group, id, &block, place).await? {
+                TrxResult::Done => found.status = TxStatus::Committed,
+                TrxResult::ConditionFailed { .. } => {
+                    found.reason = Some("condition_failed".to_owned())
+                }
+                TrxResult::RefusedByRule(_) => {
                     let item = ProvedItem::of_item(&block.header, &item_at(&block, place), None);
                     found.reason = Some("refused_by_rule".to_owned());
                     if let Some((refused, sentence)) = rules::refusal_of(group, item).await {
@@ -185,7 +179,7 @@ pub async fn status(group: &Group, id: TrxId, wait: Wait) -> Result<TransactionS
                     }
                 }
                 // Only its serialized form has the name of a reason.
-                Effect::Refused(reason) => {
+                TrxResult::Refused { reason } => {
                     found.reason = serde_json::json!(reason).as_str().map(str::to_owned)
                 }
             }

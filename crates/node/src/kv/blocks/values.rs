@@ -18,7 +18,7 @@ use quorate_ledger::encoding::proto::{MapWrite, MapWriteBatch, MapWriteOp, TrxTy
 use quorate_ledger::state::sealed::{self, is_encrypted};
 use quorate_ledger::state::{Maps as _, State, Value, entry};
 use quorate_replica::blocks::api::CommandError;
-use quorate_replica::kv::{Code, Expected, Op, read_state};
+use quorate_replica::kv::{Code, Expected, Op, check_ops, read_state};
 
 use super::is_system;
 use crate::groups::AskError;
@@ -105,7 +105,7 @@ pub async fn open_all(
 }
 
 /// Refuses the operations that the group's block format lacks, and a text that is no version of its values.
-pub fn check_supported(group: &Group, ops: &[Op]) -> Result<(), Error> {
+fn check_supported(group: &Group, ops: &[Op]) -> Result<(), Error> {
     for op in
         ops.iter().filter(|op| matches!(op, Op::Add { .. }) || op.expected_version().is_some())
     {
@@ -152,24 +152,8 @@ pub fn entries_of(op: &Op) -> Vec<MapWrite> {
     }
 }
 
-/// The entries for all operations, with plain values.
-///
-/// # Errors
-/// If they are too many, or write to a map of the system.
-pub fn entries(ops: &[Op]) -> Result<Vec<MapWrite>, Error> {
-    let entries: Vec<MapWrite> = ops.iter().flat_map(entries_of).collect();
-    if let Some(entry) = entries.iter().find(|entry| is_system(&entry.map)) {
-        return Err(Error::SystemMap(entry.map.clone()));
-    }
-    if entries.len() > MAX_MAP_WRITES {
-        let message = format!("a transaction of this group is limited to {MAX_MAP_WRITES} writes");
-        return Err(Error::new(Code::RequestBodyTooLarge, message));
-    }
-    Ok(entries)
-}
-
 /// The key check of an operation, if it is one.
-pub fn check_of(op: &Op) -> Option<MapWrite> {
+fn check_of(op: &Op) -> Option<MapWrite> {
     let Op::Check { map, key, expected } = op else { return None };
     Some(match expected {
         Expected::Value(value) => MapWrite::check_value(map, key, value.as_deref()),
@@ -179,17 +163,31 @@ pub fn check_of(op: &Op) -> Option<MapWrite> {
     })
 }
 
-/// As [`entries`], with the key checks.
-pub fn payload(ops: &[Op]) -> Result<MapPayload, Error> {
-    let entries = entries(ops)?;
-    let checks = Vec::from_iter(ops.iter().filter_map(check_of));
+/// The entries and key checks for all operations, with plain values.
+pub fn plain(ops: &[Op]) -> MapPayload {
+    let entries = ops.iter().flat_map(entries_of).collect();
+    MapPayload { entries, checks: ops.iter().filter_map(check_of).collect() }
+}
+
+/// The [`plain`] payload for a caller's operations, if a trx of the group can express them.
+pub fn payload(group: &Group, ops: &[Op]) -> Result<Arc<MapPayload>, Error> {
+    check_ops(ops, false, None)?;
+    check_supported(group, ops)?;
+    let MapPayload { entries, checks } = plain(ops);
+    if let Some(entry) = entries.iter().find(|entry| is_system(&entry.map)) {
+        return Err(Error::SystemMap(entry.map.clone()));
+    }
+    if entries.len() > MAX_MAP_WRITES {
+        let message = format!("a transaction of this group is limited to {MAX_MAP_WRITES} writes");
+        return Err(Error::new(Code::RequestBodyTooLarge, message));
+    }
     if checks.iter().any(|check| is_system(&check.map)) {
         return Err(Error::new(Code::InvalidInput, KeyCheckError::SystemMap.to_string()));
     }
     if entries.len() + checks.len() > MAX_MAP_WRITES {
         return Err(Error::new(Code::RequestBodyTooLarge, KeyCheckError::Count.to_string()));
     }
-    Ok(MapPayload { entries, checks })
+    Ok(Arc::new(MapPayload { entries, checks }))
 }
 
 /// The payload of a MAP_WRITE trx, with its values as the group takes them.
@@ -204,15 +202,7 @@ pub struct Sealed {
 ///
 /// # Errors
 /// If they do not fit into a trx.
-pub async fn seal(group: &Arc<Group>, plain: &Arc<MapPayload>) -> Result<Sealed, Error> {
-    try_to_seal(group, Arc::clone(plain)).await?
-}
-
-/// [`seal`], with the errors of the group apart from those of the entries.
-async fn try_to_seal(
-    group: &Arc<Group>,
-    plain: Arc<MapPayload>,
-) -> Result<Result<Sealed, Error>, AskError> {
+pub async fn seal(group: &Arc<Group>, plain: Arc<MapPayload>) -> Result<Sealed, Error> {
     let private = is_private(group);
     let stays_plain = !private && group.seals_in_execution();
     let needs_state =
@@ -226,7 +216,7 @@ async fn try_to_seal(
         } else {
             (State::new(), Vec::new())
         };
-    compute(group, move |group| seal_in(group, &state, &readers, stays_plain, &plain)).await
+    compute(group, move |group| seal_in(group, &state, &readers, stays_plain, &plain)).await?
 }
 
 fn seal_in(
@@ -324,8 +314,11 @@ pub async fn match_conditions(
     let too_long = batch.entries.len() > MAX_MAP_WRITES;
     if !too_long && group.seals_in_execution() {
         let invalid = |why: String| AskError::from(CommandError::Invalid(why));
-        let sealed = try_to_seal(group, Arc::new(MapPayload::from(batch.entries))).await?;
-        let payload = sealed.map_err(|error| invalid(error.to_string()))?.payload;
+        let payload = match seal(group, Arc::new(batch.entries.into())).await {
+            Ok(sealed) => sealed.payload,
+            Err(Error::Group(error)) => return Err(error),
+            Err(error) => return Err(invalid(error.to_string())),
+        };
         return MapWriteBatch::decode(&payload[..]).map_err(|error| invalid(error.to_string()));
     }
     if too_long || batch.entries.iter().all(|entry| entry.expected.is_none()) {

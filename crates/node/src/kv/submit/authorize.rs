@@ -22,7 +22,7 @@ use quorate_ledger::governance::detached::{ERASED, Reference};
 use quorate_ledger::governance::{self, account, address_of};
 use quorate_replica::blocks::api::CommandError;
 
-use super::{Content, SubmitError};
+use super::{Content, Submission, SubmitError};
 use crate::groups::blocks::Group;
 use crate::groups::{AskError, Hosted};
 use crate::kv::blocks::{check_privacy, values};
@@ -47,28 +47,27 @@ fn references(writes: &[MapWrite]) -> impl Iterator<Item = &MapWrite> {
     writes.iter().filter(|write| is_new_reference(write))
 }
 
-/// Checks the items of one request that this node signs, against the current state.
-pub(super) async fn check(
-    group: &Arc<Group>,
-    mut caller: &dyn Caller,
-    kind: TrxType,
-    items: &[&Content],
-) -> Result<(), SubmitError> {
-    if kind == TrxType::Post {
-        return Ok(may_send(group, caller, kind, "", &[])?);
+impl Submission<'_> {
+    /// Checks these items of the request against the current state.
+    pub(super) async fn authorize(&self, items: &[&Content]) -> Result<(), SubmitError> {
+        let Self { group, mut caller, .. } = *self;
+        let kind = self.kind();
+        if kind == TrxType::Post {
+            return Ok(may_send(group, caller, kind, "", &[])?);
+        }
+        // A member needs no writer's role to request an erasure. Its application's token needs every right that the mark requires.
+        if kind == TrxType::Govern && caller.member() == Some(group.keys().member.public()) {
+            caller = &Local;
+        }
+        let guest = Guest::of(&Hosted::Group(Arc::clone(group)), caller).await?.map(Box::new);
+        let mut uploads = References::default();
+        for item in items {
+            let write = item.writes().ok_or(Error::NoBatch)?;
+            let checked = check_write(group, caller, guest.as_deref(), &mut uploads, &write).await;
+            checked.map_err(SubmitError::Rejected)?;
+        }
+        Ok(())
     }
-    // A member needs no writer's role to request an erasure. Its application's token needs every right that the mark requires.
-    if kind == TrxType::Govern && caller.member() == Some(group.keys().member.public()) {
-        caller = &Local;
-    }
-    let guest = Guest::of(&Hosted::Group(Arc::clone(group)), caller).await?.map(Box::new);
-    let mut uploads = References::default();
-    for item in items {
-        let write = item.writes().ok_or(Error::NoBatch)?;
-        let checked = check_write(group, caller, guest.as_deref(), &mut uploads, &write).await;
-        checked.map_err(SubmitError::Rejected)?;
-    }
-    Ok(())
 }
 
 async fn check_write(

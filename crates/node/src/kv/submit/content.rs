@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_ledger::chain::block::{Block, Item, ItemForm};
+use quorate_ledger::chain::block::{Item, ItemForm};
 use quorate_ledger::chain::key_check::MapPayload;
 use quorate_ledger::chain::post::Opener;
 use quorate_ledger::encoding::codec::Canonical as _;
@@ -12,10 +12,8 @@ use quorate_ledger::governance::Message;
 use quorate_ledger::governance::detached::{ERASED, Erase};
 use quorate_replica::blocks::retry::Obstacle;
 
-use crate::groups::AskError;
 use crate::groups::blocks::Group;
 use crate::kv::Error;
-use crate::kv::blocks::item_at;
 use crate::kv::blocks::values::{self, Sealed};
 
 /// An item, before anything in it is encrypted.
@@ -74,7 +72,7 @@ impl Content {
         let payload = match self {
             Self::Post(post) => post.clone(),
             Self::Erasure { request, mark: None } => Message::Erase(request.clone()).to_bytes(),
-            _ => return values::seal(group, &self.writes().ok_or(Error::NoBatch)?).await,
+            _ => return values::seal(group, self.writes().ok_or(Error::NoBatch)?).await,
         };
         Ok(Sealed { payload, must_fail: false })
     }
@@ -106,22 +104,5 @@ impl Content {
                 .map(|write| Self::Write(Arc::new(write))),
         };
         Ok(opened.unwrap_or(Self::Invalid))
-    }
-
-    /// Whether a block contains this item at this place. `sent` is its payload, if this attempt has sent it.
-    pub(super) async fn is_at(
-        &self,
-        group: &Arc<Group>,
-        block: &Arc<Block>,
-        place: usize,
-        sent: Option<&[u8]>,
-    ) -> Result<bool, AskError> {
-        if sent.is_some() && values::payload_of(group, &item_at(block, place)).as_deref() == sent {
-            return Ok(true);
-        }
-        let block = Arc::clone(block);
-        let open =
-            move |group: &Group| Self::open(group, Some(block.header.id), &item_at(&block, place));
-        Ok(values::compute(group, open).await?.is_ok_and(|found| self.is_retry_of(&found)))
     }
 }

@@ -4,7 +4,7 @@ use futures::future::try_join_all;
 use quorate_replica::blocks::retry;
 use tokio::time::Instant;
 
-use super::{Result, Sent, Submission, SubmitError, authorize};
+use super::{Result, Sent, Submission, SubmitError};
 use crate::groups::blocks::intake::{self, Envelopes};
 
 impl Submission<'_> {
@@ -15,9 +15,7 @@ impl Submission<'_> {
     pub async fn send_lines(&self) -> Option<Result<Vec<Sent>>> {
         let key = self.key.as_ref()?;
         let (group, author, count) = (self.group, self.group.author(), self.items.len());
-        authorize::check(group, self.caller, self.kind(), &Vec::from_iter(&self.items))
-            .await
-            .ok()?;
+        self.authorize(&Vec::from_iter(&self.items)).await.ok()?;
         // Encoding a line can take a read, so the lines must not wait for each other.
         let encoded = try_join_all(self.items.iter().map(|item| item.encode(group))).await.ok()?;
         if encoded.iter().any(|line| line.must_fail) {
