@@ -278,11 +278,11 @@ else
 endif
 
 test-production: test-build $(HARNESS)/.installed ## docs/operate/production.md behind firewalls and a proxy. Needs root.
-	.ci/setup build network proxy deb:openssl
+	.ci/setup build network proxy deb:curl deb:openssl
 	QUORATE_BIN=$(TESTED) $(HARNESS_PYTHON) -m network network.production_test
 
 test-transfers: test-build $(HARNESS)/.installed ## Large files through nginx and a relay, on connections that break. Needs root.
-	.ci/setup build network proxy deb:openssl deb:time
+	.ci/setup build network proxy deb:curl deb:openssl deb:time
 	$(HARNESS)/bin/pip install --quiet --disable-pip-version-check --requirement tests/network/requirements.txt
 	QUORATE_BIN=$(TESTED) $(HARNESS_PYTHON) -m network network.transfers_test
 

@@ -53,6 +53,20 @@ def start_postgres(network: Network) -> str:
     return url
 
 
+class RequiredTokens(unittest.TestCase):
+    def test_the_first_token_comes_from_the_data_directory(self) -> None:
+        network, image = Network(), quorate_image()
+        settings = {"QUORATE_KEYSTORE_PASSWORD": "locked", "QUORATE_API_REQUIRE_TOKEN": "true"}
+        node = Container(network, image, [], settings, {DATA: (volume("locked", image.user, image.user), False)})
+        node.start()
+        self.addCleanup(node.stop)
+        until("the readiness probe", lambda: request((node.address, 8002), "/readyz")[0] == 200)
+        self.assertRaisesRegex(AssertionError, "token", node.quorate, "node status")
+        commands = block("containers.md", "--expires 8h").replace("127.0.0.1", node.address)
+        programs = f'docker() {{ inside "${{@:2}}"; }}; quorate() {{ {image.program} "$@"; }}\n'
+        shell(exec_function({"ledger": node}) + programs + commands, LAB)
+
+
 class Compose(unittest.TestCase):
     network: Network
     project: dict[str, Any]

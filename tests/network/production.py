@@ -26,21 +26,30 @@ class Page:
         self._firms = firms
         self._join: tuple[subprocess.Popen[bytes], Path] | None = None
 
-    def follow(self) -> None:
-        for language, text in blocks("production.md", "## 1. ", "## Change a node's address"):
+    def follow(self, first: str, end: str) -> None:
+        for language, text in blocks("production.md", first, end):
             for step in text.splitlines() if language == "sh" else [text]:
                 named = re.findall("|".join(NAMES), step.partition("#")[2].partition("\n")[0])
-                for name in named or NAMES:
+                for name in [name for name in named or NAMES if name in self._firms]:
                     if language == "sh":
-                        self._run(self._firms[name], step)
+                        self._run(self._firms[name], self._firms[name].own(step))
                     else:
                         self._firms[name].replace_section(step)
 
     def _run(self, firm: Firm, line: str) -> None:
         if line.startswith("sudo apt install"):
             firm.install()
-        elif line.startswith("sudo systemctl restart"):
+        elif line.startswith(("sudo systemctl restart", "sudo systemctl start")):
             firm.restart()
+        elif line.startswith("sudo systemctl stop"):
+            firm.machine.stop()
+        elif line.startswith(("umask ", "as_node() ")):
+            firm.profile += f"{line}\n"
+        elif line.startswith("export QUORATE_TOKEN="):
+            firm.token = firm.run(f"{line}; printenv QUORATE_TOKEN").splitlines()[-1]
+        elif expected := re.search(r"prints (\d+)$", line):
+            status = firm.run(line).strip()
+            need(status == expected[1], f"{firm.machine.name}: `{line}` prints {status}")
         elif line.startswith("quorate group join"):
             shutil.copy(self._firms["Alice"].root / line.split()[3], firm.root)
             self._join = firm.begin(line, firm.root / "joined"), firm.root / "joined"
@@ -65,14 +74,17 @@ class Page:
 
 
 def _build(lab: Lab) -> dict[str, Firm]:
-    """What the firms have before the first step: machines, firewalls, certificates, and nginx."""
+    """What the firms have before the first step: machines, firewalls, certificates, and nginx.
+
+    Dave overlooks the advice about headers, which must not open his node.
+    """
     firms = {name: Firm(lab, lab.add(name.lower(), Program())) for name in NAMES}
     alice, bob, carol, dave = (firm.machine for firm in firms.values())
     firewalls.build(lab, reachable=[alice, bob], closed=[carol], proxied=dave, ports=[443, 8002])
     for firm in firms.values():
         firm.make_certificate()
-    for name in ("Carol", "Dave"):
-        firms[name].start_nginx()
+    firms["Carol"].start_nginx()
+    firms["Dave"].start_nginx(adds_headers=False)
     return firms
 
 
@@ -83,6 +95,6 @@ def consortium() -> Iterator[dict[str, Firm]]:
     print(f"a failure leaves the logs and data in {folder}", file=sys.stderr)
     with Lab(folder) as lab:
         firms = _build(lab)
-        Page(firms).follow()
+        Page(firms).follow("## 1. ", "## Which tasks need a token")
         yield firms
     shutil.rmtree(folder)

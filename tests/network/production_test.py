@@ -16,8 +16,8 @@ import quorate
 from harness.api import PATIENCE, Failure, need, wait_for
 from harness.firewalls import PROXY_PASSWORD, PROXY_URL, PROXY_USER
 
-from .firm import blocks
-from .production import NAMES, consortium
+from .firm import SERVICE_USER, Firm, blocks
+from .production import NAMES, Page, consortium
 
 STRICT = "quorate group status trade --strict"
 HEALTHY = "can vote now: 4 of 4"
@@ -40,10 +40,24 @@ def upload(group: quorate.Group, firm: str, number: int) -> None:
     assert group.get_detached("invoices", key).read() == invoice
 
 
+def public_url(firm: Firm) -> str:
+    return str(tomllib.loads(firm.settings.read_text())["api"]["public_url"])
+
+
+def status(firm: Firm, path: str, token: str = "") -> int:
+    """The status of a GET at the node's public URL."""
+    header = f"-H 'Authorization: Bearer {token.strip()}'" if token else ""
+    return int(firm.run(f"curl -sS -o /dev/null -w '%{{http_code}}' {header} {public_url(firm)}{path}"))
+
+
 class Production(unittest.TestCase):
     def test_four_firms_follow_the_page(self) -> None:
         with consortium() as self.firms:
             for step in (
+                self.check_the_files,
+                self.call_through_nginx,
+                self.end_the_first_sessions,
+                self.replace_a_lost_machine,
                 self.use_a_key_service,
                 self.restart_each_node_under_the_applications,
                 self.run_commands_through_the_proxy,
@@ -52,10 +66,58 @@ class Production(unittest.TestCase):
                 print(step.__name__, file=sys.stderr)
                 step()
 
+    def check_the_files(self) -> None:
+        for firm in self.firms.values():
+            owners = {path.lstat().st_uid for path in (firm.root / "var/lib/quorate").glob("*")}
+            self.assertEqual(owners, {SERVICE_USER})
+            saved = [path for kind in ("token", "invitation", "backup") for path in firm.root.glob(f"*.{kind}")]
+            self.assertEqual({path.stat().st_mode & 0o077 for path in saved}, {0})
+            self.assertEqual(firm.run(f"grep -rlF $QUORATE_TOKEN . {firm.machine.log}", fails=True), "")
+
+    def call_through_nginx(self) -> None:
+        """Only Dave's node takes its proxy for a local caller, and even there the caller needs a token."""
+        for name, with_token in [("Carol", 403), ("Dave", 200)]:
+            firm = self.firms[name]
+            self.assertIn(status(firm, "/api/v1/backup"), (401, 403))
+            self.assertIn(status(firm, "/api/quit"), (401, 403))
+            self.assertEqual(status(firm, "/api/v1/backup", firm.token), with_token)
+
+    def end_the_first_sessions(self) -> None:
+        """The tokens of applications and jobs outlast the session in which the operator created them."""
+        for firm in self.firms.values():
+            firm.run("as_node token revoke $USER" if firm is self.firms["Alice"] else "quorate token revoke $USER")
+            self.assertEqual(status(firm, "/api/v1/groups", firm.token), 401)
+            for name, path in [("shop", "/api/v1/groups"), ("prometheus", "/metrics"), ("backup", "/api/v1/backup")]:
+                self.assertEqual(status(firm, path, (firm.root / f"{name}.token").read_text()), 200, name)
+            self.assertEqual(status(firm, "/metrics"), 401)
+            self.assertEqual(status(firm, "/readyz"), 200)
+        Page(self.firms).follow("### Start an operator's session", "\n## ")
+
+    def replace_a_lost_machine(self) -> None:
+        carol = self.firms["Carol"]
+        carol.machine.kill()
+        carol.run(carol.own("mv trade-*.backup FILE; find /var/lib/quorate -mindepth 1 -delete"))
+        carol.restart()
+        page = Page({"Carol": carol})
+        page.follow("## Replace a lost machine", "The restored node suspends")
+        shop = (carol.root / "shop.token").read_text()
+        self.assertEqual(status(carol, "/api/v1/groups", shop), 401)
+        page.follow("### Start an operator's session", "\n## ")
+        page.follow("The restored node suspends", "\n## ")
+        page.follow("## 11. ", "\n## ")
+        self.assertEqual(status(carol, "/api/v1/groups", shop), 200)
+        carol.run("as_node token create --name script --role read --for-group trade > script.token")
+        carol.repeat(f"QUORATE_TOKEN=$(cat script.token) {STRICT}", HEALTHY)
+        carol.machine.stop()
+        carol.run("as_node doctor")
+        carol.restart()
+
     def use_a_key_service(self) -> None:
         """From now on Bob's node gets its password through a pipe, and does not start without it."""
         bob = self.firms["Bob"]
-        bob.unit += dict(blocks("nodes.md", "### The password from a key service"))["ini"]
+        section = dict(blocks("nodes.md", "### The password from a key service"))
+        bob.unit += section["ini"]
+        bob.profile += bob.own(section["sh"])
         file, program = bob.root / "etc/quorate/password", bob.root / "usr/local/bin/fetch-password"
         password = file.read_text()
         file.unlink()
@@ -65,6 +127,7 @@ class Production(unittest.TestCase):
         bob.machine.kill()
         program.write_text(f"#!/bin/sh\necho {password}\n")
         bob.restart()
+        bob.run('QUORATE_TOKEN=$(as_node token create --name "$USER" --expires 8h) quorate node status')
 
     def restart_each_node_under_the_applications(self) -> None:
         self.firms["Alice"].run("quorate kv put terms currency EUR")
@@ -76,7 +139,7 @@ class Production(unittest.TestCase):
         def application(name: str, call: Callable[[quorate.Group, str, int], None]) -> None:
             """It catches no error, and repeats no call."""
             firm = self.firms[name]
-            url = tomllib.loads(firm.settings.read_text())["api"]["public_url"]
+            url = public_url(firm)
             tls = ssl.create_default_context(cafile=firm.root / "etc/quorate/tls/authority.pem")
             token = (firm.root / "shop.token").read_text()
             with firm.machine.entered(), quorate.Client(url, token=token, tls=tls, timeout=PATIENCE) as client:

@@ -169,7 +169,8 @@ class Transfers(unittest.TestCase):
 
     def send_with_a_stock_tus_client(self) -> None:
         self.make_file(SMALL)
-        group = self.carol.machine.api.get("/api/v1/groups")["groups"][0]["group_id"]
+        operator = {"Authorization": f"Bearer {self.carol.token}"}
+        group = self.carol.machine.api.get("/api/v1/groups", headers=operator)["groups"][0]["group_id"]
         Call(self.carol, f"{python(TUS)} {group} > reference", "tus").finish()
         Call(self.carol, "quorate kv put invoices $KEY - < reference", "tus").finish()
         self.read("command", "tus")

@@ -4,6 +4,7 @@ mod forward_proxy;
 mod lifetime;
 mod matrix;
 mod members;
+mod production;
 mod protection;
 
 use std::collections::BTreeSet;

@@ -2,6 +2,7 @@
 
 mod advice;
 mod approving;
+mod at_rest;
 mod backups;
 mod batches;
 mod cft;

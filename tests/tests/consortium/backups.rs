@@ -184,8 +184,7 @@ async fn a_pruned_node_writes_its_backup_and_says_that_the_ledger_is_missing() {
 #[ignore = "slow"]
 async fn the_backup_of_the_production_guide_survives_the_loss_of_all_machines() {
     let guide = fs::read_to_string(root().join("docs/operate/production.md")).expect("the guide");
-    let command =
-        guide.lines().find(|line| line.starts_with("quorate backup ")).expect("a command");
+    let command = guide.lines().find(|line| line.contains(" quorate backup ")).expect("a command");
     let flags = &command[command.find(" --").expect("flags")..];
 
     let mut firms = Consortium::of_four("").await;
