@@ -38,6 +38,20 @@ export class ClientClosed extends QuorateError {
   }
 }
 
+/**
+ * A signer's callback has failed, or has returned no valid signature. `cause` is the callback's error. The request was not
+ * sent. If the client was signing a pending write again, that write may still take effect.
+ */
+export class SignerError extends QuorateError {
+  constructor(
+    message: string,
+    options?: ErrorOptions,
+    hint = "check the signer's callback; retry a write only with this error's idempotencyKey",
+  ) {
+    super(message, hint, options);
+  }
+}
+
 /** The node has not answered. A write may have reached it nevertheless. */
 export class Unreachable extends QuorateError {
   constructor(

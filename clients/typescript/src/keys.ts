@@ -26,6 +26,8 @@ export class GroupKeys {
   /** Whether the client writes without any key, because the node gives its token none. */
   isKeyless = false;
   #askedAt = -Infinity;
+  /** The last signed request. A pending write polls for the keys, and a callback can be slow or costly. */
+  #signed: { digest: Uint8Array; signature: Uint8Array } | undefined;
   readonly #asking = new Shared();
 
   constructor(
@@ -50,7 +52,9 @@ export class GroupKeys {
     } catch (refusal) {
       if (!signer || !(refusal instanceof NodeError) || refusal.status !== 403) throw refusal;
       const digest = hashFields("quorate.keys-request.v1", [utf8ToBytes(this.group), utf8ToBytes(call.http.token)]);
-      const body = { member: signer.key, signature: toHex(signer.sign(digest)) };
+      if (!this.#signed || !same(this.#signed.digest, digest))
+        this.#signed = { digest, signature: await signer.sign(call, digest) };
+      const body = { member: signer.key, signature: toHex(this.#signed.signature) };
       // Nodes before 0.5.0 take no signed request.
       const answer = await call.read(() => call.post(path, body)).catch(except(404, 405));
       if (!answer) throw refusal;

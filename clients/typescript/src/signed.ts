@@ -11,6 +11,7 @@ import { FOR_MEMBERS, isEncrypted, looksEncrypted, placeOf, sealCommitted, sealV
 import { encodeTrx, TRX_TYPES } from "#verify/trx";
 import { versionBytes } from "#verify/version";
 
+import type { Call } from "./call.js";
 import { InvalidInput } from "./errors.js";
 import { KEY_CHECKS } from "./key-checks.js";
 import type { AskedWrite } from "./ledger.js";
@@ -85,8 +86,9 @@ export interface Unsigned {
   readers?: Uint8Array[] | undefined;
 }
 
-/** The group, and its key in force. */
+/** The group, its key in force, and the call whose deadline bounds the signer. */
 export interface Sealing {
+  call: Call;
   group: string;
   generation: number;
   key: Uint8Array;
@@ -96,7 +98,7 @@ const now = (): bigint => BigInt(Date.now()) * 1_000_000n;
 
 /** The JSON of a signed transaction, for `POST /api/v1/node/:gid/trx`. A post of a private group has `readers`. */
 export async function signedTrx(
-  { group, key }: Sealing,
+  { call, group, key }: Sealing,
   signer: Signer,
   { trxId, type, payload, readers }: Unsigned,
 ): Promise<object> {
@@ -109,7 +111,7 @@ export async function signedTrx(
   });
   return {
     ...{ trx_id: trxId, type: TRX_TYPES[type], data: toBase64(data), timestamp: String(timeStamp), version },
-    ...{ sender_pubkey: signer.key, sender_sign: toBase64(signer.sign(sha256(unsigned))) },
+    ...{ sender_pubkey: signer.key, sender_sign: toBase64(await signer.sign(call, sha256(unsigned))) },
   };
 }
 
@@ -118,7 +120,7 @@ export const NO_LAST_DAY = Uint8Array.of(0xff, 0xff);
 
 /** As `signedTrx`, for the envelope of a batch. */
 export async function signedBatch(
-  { group, generation, key }: Sealing,
+  { call, group, generation, key }: Sealing,
   signer: Signer,
   { type, tag, payloads }: { type: number; tag: Uint8Array; payloads: readonly Uint8Array[] },
 ): Promise<object> {
@@ -128,7 +130,7 @@ export async function signedBatch(
     ...[Uint8Array.of(type), batch.sender, u32(generation), batch.nonce, tag, NO_LAST_DAY],
     ...[u64(time), u64(0), u16(items.length), merkleRoot(items.map(leafHash))],
   );
-  const signature = signer.sign(batchDigest(group, head));
+  const signature = await signer.sign(call, batchDigest(group, head));
   const data = concatBytes(head, signature, u32(items.length), ...items.map(string));
   return {
     ...{ trx_id: batchId(group, batch.sender, tag, NO_LAST_DAY), type: TRX_TYPES[type], data: toBase64(data) },

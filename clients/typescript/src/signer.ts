@@ -3,17 +3,27 @@ import { secp256k1 } from "@noble/curves/secp256k1.js";
 
 import { concatBytes, fromHex, toBase64Url, toHex } from "#verify/bytes";
 
+import type { Call } from "./call.js";
 import { InvalidInput } from "./errors.js";
+import { ExternalKey } from "./external-key.js";
 import { randomBytes } from "./random.js";
 
 /** A secp256k1 key. Receipts, posts and changes name its `key` as sender, and no node can sign in its name. */
 export class Signer {
   /** The public key, as `sender` has it. */
   readonly key: string;
-  readonly #secret: Uint8Array;
+  readonly #secret: Uint8Array | ExternalKey;
 
   /** Takes the `secret` of an earlier signer. */
-  constructor(secret: string) {
+  constructor(secret: string);
+  /** @internal */
+  constructor(key: ExternalKey); // eslint-disable-line @typescript-eslint/unified-signatures -- only the first is public
+  constructor(secret: string | ExternalKey) {
+    if (secret instanceof ExternalKey) {
+      this.#secret = secret;
+      this.key = toBase64Url(secret.point);
+      return;
+    }
     const digits = typeof secret === "string" ? secret.trim() : "";
     this.#secret = fromHex(/^[0-9a-f]{64}$/i.test(digits) ? digits : "", "the secret");
     if (!secp256k1.utils.isValidSecretKey(this.#secret)) {
@@ -26,13 +36,29 @@ export class Signer {
     return new Signer(toHex(await randomBytes(32)));
   }
 
-  /** 64 hexadecimal digits. Store them as you would a password. */
+  /**
+   * A signer whose private key is elsewhere, for example in a key management service. `publicKey` is a
+   * SubjectPublicKeyInfo in DER or PEM, a point, or the text of `key`. `sign` receives a digest of 32 bytes, which it must
+   * not hash again, and returns an ECDSA signature in DER or as the 64 bytes of r and s. The client verifies each signature
+   * before it sends it, and throws `SignerError` if `sign` fails.
+   */
+  static fromCallback(
+    publicKey: string | Uint8Array,
+    sign: (digest: Uint8Array) => Uint8Array | Promise<Uint8Array>,
+  ): Signer {
+    return new Signer(new ExternalKey(publicKey, sign));
+  }
+
+  /** 64 hexadecimal digits. Store them as you would a password. A signer with a callback has none, and throws. */
   get secret(): string {
+    if (this.#secret instanceof ExternalKey)
+      throw new InvalidInput("a signer with a callback has no secret", "create it again with Signer.fromCallback");
     return toHex(this.#secret);
   }
 
   /** @internal R, S and V over a digest. */
-  sign(digest: Uint8Array): Uint8Array {
+  async sign(call: Call, digest: Uint8Array): Promise<Uint8Array> {
+    if (this.#secret instanceof ExternalKey) return this.#secret.sign(call, digest);
     const signed = secp256k1.sign(digest, this.#secret, { prehash: false, lowS: true, format: "recovered" });
     return concatBytes(signed.subarray(1), signed.subarray(0, 1));
   }

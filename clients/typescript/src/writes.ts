@@ -132,7 +132,7 @@ export async function sendSigned(
   let [acceptedUnder, sentAt] = [-1, 0];
   const send = async (call: Call): Promise<void> => {
     const { generation } = keys;
-    const trx = await sign({ group: ledger.id, generation, key: keys.inForce });
+    const trx = await sign({ call, group: ledger.id, generation, key: keys.inForce });
     try {
       await call.repeat(() => call.post(`/api/v1/node/${ledger.id}/trx`, trx), mayPass);
       acceptedUnder = generation;

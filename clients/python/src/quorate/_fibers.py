@@ -4,6 +4,7 @@ Where a thread would block, a fiber hands an awaitable to its task. So one imple
 """
 
 import asyncio
+import inspect
 import threading
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Future
@@ -12,7 +13,8 @@ from typing import Any, TypeVar, cast
 
 from greenlet import getcurrent, greenlet
 
-from ._waits import Waits
+from ._deadline import left
+from ._waits import Waits, call_back
 from .errors import QuorateError
 
 T = TypeVar("T")
@@ -128,21 +130,41 @@ class _Lock:
         self._released.notify_all()
 
 
-def _blocking(work: Callable[[], None]) -> None:
+def _blocking(work: Callable[[], T], seconds: float | None = None) -> T:
     """Gives the work a thread of its own. In a pool, a few silent streams would keep all others waiting."""
-    outcome: Future[None] = Future()
+    outcome: Future[T] = Future()
     outcome.set_running_or_notify_cancel()
 
     def main() -> None:
         try:
-            work()
+            result = work()
         except BaseException as error:
             outcome.set_exception(error)
         else:
-            outcome.set_result(None)
+            outcome.set_result(result)
 
     threading.Thread(target=main, name="quorate-read", daemon=True).start()
-    block(lambda: asyncio.wrap_future(outcome), None)
+    return block(lambda: asyncio.wrap_future(outcome), seconds)
+
+
+def calling_back_to(loop: asyncio.AbstractEventLoop, work: Callable[[], T]) -> T:
+    """Runs the work of a fiber. Its callbacks are awaited on the application's loop, which owns their connections."""
+
+    def run_callback(callback: Callable[[], object]) -> object:
+        seconds = left() or None
+        # Only its result shows whether a function blocks or returns an awaitable.
+        result = _blocking(callback, seconds)
+        if not inspect.isawaitable(result):
+            return result
+
+        async def awaited() -> object:
+            return await result
+
+        return block(lambda: asyncio.wrap_future(asyncio.run_coroutine_threadsafe(awaited(), loop)), seconds and left())
+
+    # Each fiber has its own context.
+    call_back.set(run_callback)
+    return work()
 
 
 @contextmanager

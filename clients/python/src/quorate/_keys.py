@@ -37,6 +37,8 @@ class GroupKeys:
         self.is_keyless = False
         """Whether the client writes without any key, because the node gives its token none."""
         self._asked_at: float | None = None
+        self._signed = (b"", b"")
+        """The digest and signature of the last request. A pending write polls, and a callback can be slow or costly."""
 
     def do_without(self) -> None:
         """Takes from the charter what a writer must know without the keys."""
@@ -54,7 +56,9 @@ class GroupKeys:
                 raise
             refusal = error
         digest = hash_fields("quorate.keys-request.v1", self._group.encode(), http.token.encode())
-        body = {"member": signer.key, "signature": signer.sign(digest).hex()}
+        if (signed := self._signed)[0] != digest:
+            self._signed = signed = digest, signer.sign(digest)
+        body = {"member": signer.key, "signature": signed[1].hex()}
         try:
             return http.repeated(lambda: http.post(path, body))
         except NodeError as error:

@@ -4,6 +4,7 @@ import operator
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextvars import ContextVar
 from typing import Any, NamedTuple, Protocol
 
 from ._deadline import left
@@ -38,6 +39,9 @@ class Waits(NamedTuple):
 
 
 THREADS = Waits(threading.Event, threading.Lock, threading.Condition, operator.call, nullcontext)
+
+call_back: ContextVar[Callable[[Callable[[], object]], object]] = ContextVar("quorate.call_back", default=operator.call)
+"""Runs a callback of the application. It is not in `Waits`, because a signer belongs to no client."""
 
 
 @contextmanager

@@ -6,6 +6,7 @@ import weakref
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import nullcontext
+from functools import partial
 from typing import Any, TypeVar
 
 from . import _fibers
@@ -136,7 +137,8 @@ class Worker:
     async def run(self, work: Callable[[], T], *, is_counted: bool = True) -> T:
         """A cancellation returns when `work` has ended. Its cause then has the names of any write."""
         thread, outcome = self._thread(), _pending()
-        if not thread.send(lambda: thread.begin(work, is_counted, outcome)):
+        in_fiber = partial(_fibers.calling_back_to, asyncio.get_running_loop(), work)
+        if not thread.send(lambda: thread.begin(in_fiber, is_counted, outcome)):
             raise ClientClosed(_CLOSED)
         if not (cancellation := await _outlasting(outcome, lambda: thread.send(lambda: thread.cancel(outcome)))):
             result: T = outcome.result()

@@ -42,6 +42,15 @@ class Cancelled(QuorateError):
     hint = "retry a write only with this error's idempotency_key"
 
 
+class SignerError(QuorateError):
+    """A signer's callback has failed, or has returned no valid signature. `__cause__` is the callback's exception.
+
+    The request was not sent. If the client was signing a pending write again, that write may still take effect.
+    """
+
+    hint = "check the signer's callback; retry a write only with this error's idempotency_key"
+
+
 class Unreachable(QuorateError):
     """The node has not answered. A write may have reached it nevertheless."""
 

@@ -1,6 +1,7 @@
 """Signatures: secp256k1 of members, Ed25519 of the producers of a view."""
 
 import hashlib
+from contextlib import suppress
 from functools import lru_cache
 
 from Crypto.Hash import keccak
@@ -117,8 +118,25 @@ def key_signed(key: bytes, digest: bytes, signature: bytes) -> bool:
 def sign(secret: ec.EllipticCurvePrivateKey, digest: bytes) -> bytes:
     """A member's signature: R, a low S, and V."""
     r, s = utils.decode_dss_signature(secret.sign(digest, ec.ECDSA(utils.Prehashed(SHA256()))))
+    return _canonical(secret.public_key(), digest, r, s)
+
+
+def _canonical(key: ec.EllipticCurvePublicKey, digest: bytes, r: int, s: int) -> bytes:
     s = min(s, _SECP_ORDER - s)
-    return r.to_bytes(32) + s.to_bytes(32) + bytes([_parity(secret.public_key(), digest, r, s)])
+    return r.to_bytes(32) + s.to_bytes(32) + bytes([_parity(key, digest, r, s)])
+
+
+def from_external(point: bytes, digest: bytes, signature: bytes) -> bytes | None:
+    """Converts an ECDSA signature, in DER or as R and S, to a member's. None unless it verifies with this key."""
+    # DER with short numbers can have 64 bytes too, so the length does not decide the encoding.
+    readings = [(int.from_bytes(signature[:32]), int.from_bytes(signature[32:]))] if len(signature) == 64 else []
+    with suppress(ValueError):
+        readings.append(utils.decode_dss_signature(signature))
+    key = _secp_key(point)
+    for r, s in readings:
+        if ecdsa_signed(key, digest, utils.encode_dss_signature(r, s)):
+            return _canonical(key, digest, r, s)
+    return None
 
 
 def _ed_point(encoded: bytes) -> EccPoint:
