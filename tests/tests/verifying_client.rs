@@ -3,6 +3,7 @@
 mod anchors;
 mod blocks;
 mod bulk;
+mod callbacks;
 mod cases;
 mod consortium;
 mod counters;

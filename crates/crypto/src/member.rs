@@ -7,6 +7,7 @@
 //! prefix, with S in the lower half of the order: the other half would let anybody make a second
 //! valid signature, so it is refused.
 
+mod external;
 mod points;
 
 use std::fmt;
@@ -20,6 +21,7 @@ use secp256k1::{Message, PublicKey, SecretKey};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zeroize::Zeroizing;
 
+pub use self::external::SignatureError;
 use crate::hash::{Digest, keccak256};
 use crate::hook::hook;
 

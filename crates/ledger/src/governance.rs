@@ -55,7 +55,7 @@ pub use self::act::{Act, OwnerItem, WrappedKey};
 pub use self::binding::BindingError;
 pub use self::draft::Draft;
 pub use self::failed_check::FailedCheck;
-pub use self::file::{FileError, ProposalFile};
+pub use self::file::{FileError, ProposalFile, UnsignedVote};
 pub use self::member::{Invitation, Member, Role, RoleError, Standing};
 pub use self::message::{Application, Join, Message};
 pub use self::name::{Name, NameError};

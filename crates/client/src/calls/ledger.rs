@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use quorate_crypto::hash::{Digest, Hasher};
-use quorate_crypto::member::MemberKey;
+use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
 use quorate_ledger::chain::anchor::Anchor;
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::encoding::ids::GroupId;
@@ -305,9 +305,22 @@ impl Api {
         group: GroupId,
         member: &MemberKey,
     ) -> Result<GroupKeys, ApiError> {
-        let signature = member.sign(&keys_request(group, self.token().unwrap_or_default().trim()));
-        let body =
-            json!({ "member": member.public().to_string(), "signature": hex::encode(signature.0) });
+        let signature = member.sign(&self.keys_request(group));
+        self.group_keys_signed(group, member.public(), signature).await
+    }
+
+    /// The digest to sign for [`Self::group_keys_signed`].
+    pub(crate) fn keys_request(&self, group: GroupId) -> Digest {
+        keys_request(group, self.token().unwrap_or_default().trim())
+    }
+
+    pub(crate) async fn group_keys_signed(
+        &self,
+        group: GroupId,
+        member: MemberPublicKey,
+        signature: MemberSignature,
+    ) -> Result<GroupKeys, ApiError> {
+        let body = json!({ "member": member.to_string(), "signature": hex::encode(signature.0) });
         self.post_patiently(&format!("/api/v1/group/{group}/keys"), &body, &[]).await
     }
 }

@@ -42,7 +42,7 @@ impl Group {
     /// Also after the erasure, if the node says that values of other members remain: see [`Error::is_versions_remain`].
     pub async fn erase(&mut self, map: &str, key: impl AsRef<[u8]>) -> Result<Committed, Error> {
         let request = Erase { map: map.to_owned(), key: key.as_ref().to_vec(), version: None };
-        let erased = match self.signer.as_ref().map(|Signer(signer)| signer.public()) {
+        let erased = match self.signer.as_ref().map(Signer::public) {
             Some(signer) => {
                 let query = format!("{}&signer={signer}", named(map, &request.key));
                 self.check_erasure(&query).await.map(|()| None)

@@ -5,7 +5,7 @@ use quorate_ledger::chain::seed::SeedError;
 use quorate_ledger::governance::FailedCheck;
 use quorate_ledger::proofs::ProofError;
 
-use super::RefusedByRule;
+use super::{RefusedByRule, SignerError};
 use crate::ApiError;
 use crate::answers::error::Cause;
 
@@ -22,7 +22,7 @@ pub enum Error {
     /// The seed or anchor is malformed, or the owner has not signed the seed.
     #[error(transparent)]
     Seed(#[from] SeedError),
-    /// The node has not answered, or has refused. A refusal has no proof.
+    /// The node has not answered or has refused, or [the signer has failed](Self::signer_error). A refusal has no proof.
     #[error(transparent)]
     Node(#[from] ApiError),
     /// The node's proof does not hold, or not with the client's demands.
@@ -59,6 +59,13 @@ impl Error {
             self,
             Self::Stale(_) | Self::Proof(ProofError::TooOld { .. } | ProofError::FromFuture { .. })
         )
+    }
+
+    /// Why the signer's callback has produced no signature for a request.
+    #[must_use]
+    pub const fn signer_error(&self) -> Option<&SignerError> {
+        let Self::Node(ApiError::Signer(error)) = self else { return None };
+        Some(error)
     }
 
     /// Whether a write would take its member above its quota of the state.

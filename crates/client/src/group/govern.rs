@@ -130,13 +130,15 @@ impl Group {
     }
 
     /// Lets a signer write in a closed group, as an application of the node's member and on its quota.
-    pub async fn register(&mut self, Signer(key): &Signer, name: Name) -> Result<Committed, Error> {
+    pub async fn register(&mut self, signer: &Signer, name: Name) -> Result<Committed, Error> {
         self.require_blocks()?;
         let group = self.id.to_string();
         let members = self.api.some_members(&group, 0).await?.answer.members;
         let own = members.iter().find(|member| member.own).and_then(|own| Sender::parse(&own.key));
         let own = own.ok_or(Error::Unverifiable("the node's member has no name in this group"))?;
-        let consent = Application::sign(self.id, &address_of(&own), key, name);
+        let digest = Application::digest(self.id, &address_of(&own), &name);
+        let signature = signer.sign(digest).await?;
+        let consent = Application { key: signer.public(), name, signature };
         let (public, signature) = (consent.key.to_string(), hex::encode(consent.signature.0));
         let sent = self
             .api

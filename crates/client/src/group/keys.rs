@@ -1,6 +1,8 @@
 //! Gets the generations of a group's key from the node, and takes only those to which the ledger commits.
 
 use quorate_crypto::cipher::{SymmetricKey, commit};
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::MemberSignature;
 use quorate_ledger::chain::block::{Block, BlockSecret};
 use quorate_ledger::chain::generation::{Generation, Generations as _};
 use quorate_ledger::chain::group::{Charter, Encryption};
@@ -32,6 +34,9 @@ pub(crate) struct Keys {
     is_private: bool,
     /// The application's key, whose signature gets the keys where the token alone does not.
     signer: Option<Signer>,
+    /// The signer's last request for the keys. A pending write polls for them, and a callback can be slow or charge
+    /// for each signature.
+    request: Option<(Digest, MemberSignature)>,
     /// Whether the client writes without any key, because the node gives its token none.
     is_keyless: bool,
 }
@@ -145,12 +150,18 @@ impl Keys {
         Ok(())
     }
 
-    async fn ask(&self, api: &Api, trail: &Trail) -> Result<GroupKeys, ApiError> {
+    async fn ask(&mut self, api: &Api, trail: &Trail) -> Result<GroupKeys, ApiError> {
         match (api.group_keys(&trail.group().to_string()).await, &self.signer) {
-            (Err(refusal), Some(Signer(key))) if refusal.status() == Some(403) => {
+            (Err(refusal), Some(signer)) if refusal.status() == Some(403) => {
                 // Nodes before release 0.5 take no signed request.
                 let lacks_path = |error: &ApiError| matches!(error.status(), Some(404 | 405));
-                let signed = api.group_keys_of(trail.group(), key).await;
+                let digest = api.keys_request(trail.group());
+                let signature = match self.request {
+                    Some((known, signature)) if known == digest => signature,
+                    _ => signer.sign(digest).await?,
+                };
+                self.request = Some((digest, signature));
+                let signed = api.group_keys_signed(trail.group(), signer.public(), signature).await;
                 signed.map_err(|error| if lacks_path(&error) { refusal } else { error })
             }
             (answer, _) => answer,

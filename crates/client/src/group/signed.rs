@@ -48,8 +48,9 @@ impl Group {
                 true => signed.payload.clone(),
                 false => encrypt_payload(key, &mut rand::rng(), &signed.payload),
             };
-            let trx =
-                trx::build(&signed.signer.0, self.id, signed.kind, data, signed.id, now_ns(), 0);
+            let (sender, times) = (signed.signer.public(), (now_ns(), 0));
+            let mut trx = trx::unsigned(&sender, self.id, signed.kind, data, signed.id, times);
+            trx.sender_sign = signed.signer.sign(trx.digest()).await?.0.to_vec();
             match self.api.send_signed(&trx).await {
                 Ok(_) => {
                     signed.accepted_under = generation;

@@ -31,7 +31,7 @@ impl Group {
     /// The tag and the id of the batch with an idempotency key.
     pub(super) fn batch_id(&self, signer: &Signer, key: &str) -> Result<(BatchTag, TrxId), Error> {
         let tag = BatchTag::of_key(self.keys.first()?, 0, key.as_bytes());
-        Ok((tag, tag.id(self.id, &signer.0.public(), Day::NEVER)))
+        Ok((tag, tag.id(self.id, &signer.public(), Day::NEVER)))
     }
 
     /// Sends payloads as one batch with the tag of an idempotency key, and returns its proved items. If the group's key
@@ -50,10 +50,12 @@ impl Group {
             let (generation, sealing) = self.keys.in_force()?;
             let (group, last_day, time) = (self.id, Day::NEVER, now_ns());
             let draft = BatchDraft { group, kind, tag, last_day, time, expiry: 0 };
-            let envelope =
-                draft.seal(&signer.0, &InForce(generation, sealing), &mut rand::rng(), payloads);
-            let envelope =
-                envelope.map_err(|_| Error::Invalid("the payloads do not fit into a batch"))?;
+            let keys = InForce(generation, sealing);
+            let batch = draft.seal_unsigned(signer.public(), &keys, &mut rand::rng(), payloads);
+            let batch =
+                batch.map_err(|_| Error::Invalid("the payloads do not fit into a batch"))?;
+            let signature = signer.sign(batch.digest()).await?;
+            let envelope = batch.envelope(&signature);
             let error = match self.api.send_signed(&envelope).await {
                 // A repetition has other bytes than the batch that the node has under this id. The items decide.
                 Ok(_) | Err(ApiError::Refused { cause: Some(Cause::TrxIdTaken), .. }) => {

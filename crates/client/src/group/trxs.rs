@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep};
 use super::idempotency::{RequestKey, named_in};
 use super::rules::{self, RefusedByRule};
 use super::signed::Signed;
-use super::{Committed, Error, Group, OTHER_REQUEST, Signer, Write, require};
+use super::{Committed, Error, Group, OTHER_REQUEST, Write, require};
 use crate::ApiError;
 use crate::answers::ledger::EncodedReceipt;
 use crate::answers::quorum::{AcceptedTrx, EncryptionKeys};
@@ -199,7 +199,7 @@ impl Group {
             return Ok(id);
         }
         let cipher = self.keys.first()?;
-        let Some(Signer(signer)) = &self.signer else {
+        let Some(signer) = &self.signer else {
             return Ok(TrxId::of_key(cipher, key.as_bytes()));
         };
         // Two applications may choose the same idempotency key.

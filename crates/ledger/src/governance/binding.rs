@@ -141,18 +141,27 @@ impl Record {
         verdict: Verdict,
         newcomer: Option<MemberPublicKey>,
     ) -> Result<Vote, BindingError> {
+        let id = self.proposal.digest();
+        Ok(match self.key_to_name(verdict, newcomer)? {
+            None => Vote::sign(key, &id, verdict),
+            Some(named) => Vote::sign_for(key, &id, named),
+        })
+    }
+
+    /// The key that a vote with this verdict must name, given the `newcomer` that the voter has specified.
+    pub(super) fn key_to_name(
+        &self,
+        verdict: Verdict,
+        newcomer: Option<MemberPublicKey>,
+    ) -> Result<Option<MemberPublicKey>, BindingError> {
         let (proposal, approves) = (&self.proposal, verdict == Verdict::Approve);
-        let (id, bound_to) =
-            (proposal.digest(), proposal.sole_invitation().and_then(|it| it.bound_to));
+        let bound_to = proposal.sole_invitation().and_then(|it| it.bound_to);
         let needs_key = approves && proposal.replacement().is_some() && !self.votes.is_empty();
         match (newcomer, bound_to) {
             (None, _) if needs_key => Err(BindingError::NeedsKey),
-            (None, _) => Ok(Vote::sign(key, &id, verdict)),
             (Some(named), Some(bound)) if named != bound => Err(BindingError::OtherKey(bound)),
-            (Some(_), Some(_)) => Ok(Vote::sign(key, &id, verdict)),
-            (Some(named), None) if approves && proposal.takes_key() => {
-                Ok(Vote::sign_for(key, &id, named))
-            }
+            (None, _) | (Some(_), Some(_)) => Ok(None),
+            (Some(named), None) if approves && proposal.takes_key() => Ok(Some(named)),
             (Some(_), None) => Err(BindingError::TakesNoKey),
         }
     }

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_crypto::hash::sha256;
-use quorate_crypto::member::{MemberKey, MemberPublicKey};
+use quorate_crypto::hash::{Digest, sha256};
+use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
 use serde::{Deserialize, Serialize};
 
 use super::maps::{RULES, WRITERS};
-use super::{BindingError, Message, Name, Names, Proposal, Record, Verdict, Vote, sponsors, words};
+use super::{
+    Binding, BindingError, Message, Name, Names, Proposal, Record, Verdict, Vote, sponsors, words,
+};
 use crate::chain::result::Reason;
 use crate::encoding::codec::{Canonical, CodecError};
 use crate::encoding::limits::MAX_PROPOSAL_FILE;
@@ -43,6 +45,21 @@ struct Json {
     names: BTreeMap<MemberPublicKey, String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     replaced: Vec<String>,
+}
+
+/// A vote that is waiting for its signature.
+#[derive(Clone, Copy, Debug)]
+pub struct UnsignedVote {
+    vote: Vote,
+    digest: Digest,
+}
+
+impl UnsignedVote {
+    /// What the voter signs.
+    #[must_use]
+    pub const fn digest(&self) -> Digest {
+        self.digest
+    }
 }
 
 /// A proposal with the votes that it has so far.
@@ -133,16 +150,53 @@ impl ProposalFile {
         verdict: Verdict,
         newcomer: Option<MemberPublicKey>,
     ) -> Result<Vote, FileError> {
+        let unsigned = self.vote_of(key.public(), verdict, newcomer)?;
+        let signature = key.sign(&unsigned.digest());
+        self.add_signed(&unsigned, signature)
+    }
+
+    /// The vote that [`Self::sign_for`] would add, for a key that signs elsewhere. It fails if the vote would not count.
+    pub fn vote_of(
+        &self,
+        key: MemberPublicKey,
+        verdict: Verdict,
+        newcomer: Option<MemberPublicKey>,
+    ) -> Result<UnsignedVote, FileError> {
         let mut record = self.record.clone();
         if record.votes.is_empty() {
-            if verdict != Verdict::Approve || !record.proposal.owners.contains(&key.public()) {
+            if verdict != Verdict::Approve || !record.proposal.owners.contains(&key) {
                 return Err(Reason::NotAnOwner.into());
             }
-            record.proposal.proposer = key.public();
+            record.proposal.proposer = key;
         }
-        let consent = record.proposal.consent(&key.public());
+        let consent = record.proposal.consent(&key);
         let verdict = consent.filter(|_| verdict == Verdict::Approve).unwrap_or(verdict);
-        let vote = record.sign(key, verdict, newcomer)?;
+        let (id, named) = (record.proposal.digest(), record.key_to_name(verdict, newcomer)?);
+        let digest = match &named {
+            None => Vote::digest(&id, verdict),
+            Some(named) => Vote::bound_digest(&id, named),
+        };
+        let signature = MemberSignature([0; 65]);
+        let vote = Vote { key, verdict, signature, binding: named.map(Binding::Key) };
+        if !record.add(vote)? {
+            return Err(Reason::AlreadyVoted.into());
+        }
+        Ok(UnsignedVote { vote, digest })
+    }
+
+    /// Adds a vote from [`Self::vote_of`] with its signature.
+    pub fn add_signed(
+        &mut self,
+        unsigned: &UnsignedVote,
+        signature: MemberSignature,
+    ) -> Result<Vote, FileError> {
+        let (vote, mut record) = (Vote { signature, ..unsigned.vote }, self.record.clone());
+        if record.votes.is_empty() {
+            record.proposal.proposer = vote.key;
+        }
+        if !vote.verify(&record.proposal.digest()) {
+            return Err(FileError::Forged);
+        }
         if !record.add(vote)? {
             return Err(Reason::AlreadyVoted.into());
         }

@@ -192,7 +192,7 @@ pub struct Vote {
 }
 
 impl Vote {
-    fn digest(proposal: &Digest, verdict: Verdict) -> Digest {
+    pub(super) fn digest(proposal: &Digest, verdict: Verdict) -> Digest {
         Hasher::new("quorate.verdict.v5").field(&proposal.0).field(&[verdict as u8]).finish()
     }
 

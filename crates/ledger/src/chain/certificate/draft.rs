@@ -1,6 +1,7 @@
 //! A takeover that waits for signatures, as an owner without a node reads and signs it.
 
-use quorate_crypto::member::{MemberKey, MemberPublicKey};
+use quorate_crypto::hash::Digest;
+use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
 
 use super::Takeover;
 use crate::chain::header::BlockHeader;
@@ -61,6 +62,20 @@ impl TakeoverDraft {
     /// Adds an owner's signature. Returns whether the key is an owner's.
     pub fn sign(&mut self, key: &MemberKey) -> bool {
         self.takeover.sign(key, &self.header.hash())
+    }
+
+    /// What the owners sign.
+    #[must_use]
+    pub fn digest(&self) -> Digest {
+        Takeover::digest(&self.takeover.base.hash(), &self.header.hash())
+    }
+
+    /// Adds an owner's signature of [`Self::digest`], if it is valid. Returns whether the draft now contains a signature
+    /// of this owner.
+    pub fn add_signed(&mut self, key: &MemberPublicKey, signature: MemberSignature) -> bool {
+        let Ok(at) = self.takeover.owners.keys().binary_search(key) else { return false };
+        self.takeover.add(&[(at as u16, signature)], &self.header.hash());
+        self.takeover.signatures.iter().any(|(known, _)| usize::from(*known) == at)
     }
 
     /// What a signature does, in sentences. `name` gives the text for a key.

@@ -14,7 +14,7 @@ pub(crate) mod tests;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::MemberSignature;
 
-pub use self::draft::{BatchDraft, BatchError, BatchTag, fitting};
+pub use self::draft::{BatchDraft, BatchError, BatchTag, UnsignedBatch, fitting};
 pub use self::head::{BatchHead, BatchKeys};
 pub use self::item::BatchItem;
 use super::is_signed_by;

@@ -3,7 +3,7 @@
 use quorate_crypto::cipher::{COMMITTED_OVERHEAD, SymmetricKey};
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::mac::MacKey;
-use quorate_crypto::member::{MemberKey, MemberPublicKey};
+use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
 use quorate_crypto::recipient::is_age_file;
 use rand_core::CryptoRng;
 
@@ -110,11 +110,23 @@ impl BatchDraft {
         rng: &mut impl CryptoRng,
         payloads: &[impl AsRef<[u8]>],
     ) -> Result<Trx, BatchError> {
-        let head = self.head(member, keys.in_force(), rng, payloads, COMMITTED_OVERHEAD)?;
+        let batch = self.seal_unsigned(member.public(), keys, rng, payloads)?;
+        Ok(batch.envelope(&member.sign(&batch.digest())))
+    }
+
+    /// As [`Self::seal`], for a sender that signs elsewhere.
+    pub fn seal_unsigned(
+        &self,
+        sender: MemberPublicKey,
+        keys: &dyn Generations,
+        rng: &mut impl CryptoRng,
+        payloads: &[impl AsRef<[u8]>],
+    ) -> Result<UnsignedBatch<Vec<u8>>, BatchError> {
+        let head = self.head(sender, keys.in_force(), rng, payloads, COMMITTED_OVERHEAD)?;
         let keys = head.keys(keys).ok_or(BatchError::Key(head.generation))?;
         let both = keys.items(head.count).zip(payloads);
         let stored = Vec::from_iter(both.map(|(key, payload)| key.seal(payload.as_ref())));
-        Ok(sign_items(member, self.group, head, &stored))
+        Ok(UnsignedBatch::new(self.group, head, stored))
     }
 
     /// The signed envelope of items that are stored as they are: the age files of a private group's posts.
@@ -125,14 +137,15 @@ impl BatchDraft {
         rng: &mut impl CryptoRng,
         files: &[impl AsRef<[u8]>],
     ) -> Result<Trx, BatchError> {
-        let head = self.head(member, generation, rng, files, 0)?;
-        Ok(sign_items(member, self.group, head, files))
+        let head = self.head(member.public(), generation, rng, files, 0)?;
+        let batch = UnsignedBatch::new(self.group, head, Vec::from_iter(files));
+        Ok(batch.envelope(&member.sign(&batch.digest())))
     }
 
     /// Checks the limits, and returns a head without its root.
     fn head(
         &self,
-        member: &MemberKey,
+        sender: MemberPublicKey,
         generation: Generation,
         rng: &mut impl CryptoRng,
         items: &[impl AsRef<[u8]>],
@@ -158,7 +171,7 @@ impl BatchDraft {
         }
         let mut nonce = [0; 16];
         rng.fill_bytes(&mut nonce);
-        let (sender, count, root) = (member.public(), items.len() as u16, Digest::default());
+        let (count, root) = (items.len() as u16, Digest::default());
         Ok(BatchHead { kind, sender, generation, nonce, tag, last_day, time, expiry, count, root })
     }
 }
@@ -195,17 +208,35 @@ fn encoded_length(stored: impl Iterator<Item = usize>) -> usize {
     SIGNED_HEAD + 4 + stored.map(|length| 4 + length).sum::<usize>()
 }
 
-fn sign_items(
-    member: &MemberKey,
+/// A batch that is waiting for its sender's signature.
+#[derive(Debug)]
+pub struct UnsignedBatch<T> {
     group: GroupId,
     head: BatchHead,
-    stored: &[impl AsRef<[u8]>],
-) -> Trx {
-    let head = BatchHead { root: MerkleTree::from_leaves(stored).root(), ..head };
-    let bytes = encoded_length(stored.iter().map(|item| item.as_ref().len()));
-    sign(member, group, &head, bytes, |writer| {
-        writer.list(stored, |writer, item| writer.bytes(item.as_ref()));
-    })
+    stored: Vec<T>,
+}
+
+impl<T: AsRef<[u8]>> UnsignedBatch<T> {
+    fn new(group: GroupId, head: BatchHead, stored: Vec<T>) -> Self {
+        let root = MerkleTree::from_leaves(stored.as_slice()).root();
+        Self { group, head: BatchHead { root, ..head }, stored }
+    }
+
+    /// What the sender signs.
+    #[must_use]
+    pub fn digest(&self) -> Digest {
+        self.head.digest(self.group)
+    }
+
+    /// The envelope with this signature.
+    #[must_use]
+    pub fn envelope(&self, signature: &MemberSignature) -> Trx {
+        let stored = self.stored.as_slice();
+        let bytes = encoded_length(stored.iter().map(|item| item.as_ref().len()));
+        envelope(signature, self.group, &self.head, bytes, |writer| {
+            writer.list(stored, |writer, item| writer.bytes(item.as_ref()));
+        })
+    }
 }
 
 /// The envelope of a batch of so many bytes. `items` writes its list.
@@ -216,10 +247,19 @@ pub(super) fn sign(
     bytes: usize,
     items: impl FnOnce(&mut Writer),
 ) -> Trx {
-    let signature = member.sign(&head.digest(group));
+    envelope(&member.sign(&head.digest(group)), group, head, bytes, items)
+}
+
+fn envelope(
+    signature: &MemberSignature,
+    group: GroupId,
+    head: &BatchHead,
+    bytes: usize,
+    items: impl FnOnce(&mut Writer),
+) -> Trx {
     let mut writer = Writer::with_capacity(bytes);
     head.write(&mut writer);
     signature.write(&mut writer);
     items(&mut writer);
-    Trx { data: writer.finish(), ..head.bare_envelope(group, &signature) }
+    Trx { data: writer.finish(), ..head.bare_envelope(group, signature) }
 }
