@@ -121,7 +121,7 @@ test-build:
 # One more test runs at a time than there are cores, because many tests wait for timers.
 RUST_TESTS = QUORATE_BIN=$(TESTED) $(WITH_SEED) $(TEST_CARGO)
 NEXTEST = $(RUST_TESTS) nextest run --locked --workspace --tests --test-threads $$(($$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 1))
-RUST_TOOLS := proxy age git openssl ps deb:curl deb:jq
+RUST_TOOLS := proxy age git openssl pkcs11 ps deb:curl deb:jq
 
 # macOS gives a process 256 open files unless it asks for more, and some tests run many nodes in one process.
 test: test-build ## The Rust tests, those with real processes included, but for the slow ones.

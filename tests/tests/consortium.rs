@@ -16,6 +16,7 @@ mod founder;
 mod functions;
 mod generations;
 mod handover;
+mod hardware_keys;
 mod heirs;
 mod history;
 mod holdings;

@@ -191,7 +191,7 @@ impl Terminal {
         unlockpt(&master).expect("allowed");
         let name = ptsname(&master, Vec::new()).expect("it has a name");
         let end = move || {
-            let flags = OFlags::RDWR | OFlags::NOCTTY;
+            let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
             File::from(rustix::fs::open(name.as_c_str(), flags, Mode::empty()).expect("there"))
         };
         (Self { master, shown: String::new() }, end)
@@ -221,10 +221,31 @@ impl Terminal {
     /// As [`Terminal::answer`], once the terminal no longer echoes input.
     fn answer_unseen(&mut self, question: &str, answer: &str) {
         self.asked(question);
+        self.types_unseen(answer);
+    }
+
+    fn types_unseen(&self, answer: &str) {
         while tcgetattr(&self.master).expect("modes").local_modes.contains(LocalModes::ECHO) {
             std::thread::sleep(Duration::from_millis(5));
         }
         self.types(answer);
+    }
+
+    /// Answers every prompt that contains `word`, and confirms every question, until the programs close the terminal.
+    /// Returns all that it has shown.
+    #[cfg(target_os = "linux")]
+    pub fn answer_all_unseen(mut self, word: &str, answer: &str) -> String {
+        let mut bytes = [0; 1024];
+        while let Ok(read @ 1..) = rustix::io::read(&self.master, &mut bytes) {
+            self.shown.push_str(&String::from_utf8_lossy(&bytes[..read]));
+            let line = self.shown.rsplit('\n').next().unwrap_or_default();
+            if line.contains(word) && line.ends_with(": ") {
+                self.types_unseen(answer);
+            } else if self.shown.ends_with("[y/N]\r\n") {
+                self.types("y");
+            }
+        }
+        self.shown
     }
 }
 

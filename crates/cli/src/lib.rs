@@ -55,7 +55,16 @@ pub fn main_with(run: impl AsyncFnOnce(Cli) -> Result<Option<Report>>) -> ExitCo
             return ExitCode::from(error.kind.exit_code());
         }
     };
-    let cli = Cli::read(&arguments).unwrap_or_else(|error| error.exit());
+    let cli = Cli::read(&arguments);
+    // Other commands take no key, and must accept any text as data.
+    if let Ok(Cli { command: Command::Keys(_) | Command::Proposal(_) | Command::Group(_), .. })
+    | Err(_) = &cli
+        && let Err(error) = commands::reject_pin_in(&arguments)
+    {
+        output::print_error(&error, cli.as_ref().map_or(Format::Human, |cli| cli.global.output));
+        return ExitCode::from(error.kind.exit_code());
+    }
+    let cli = cli.unwrap_or_else(|error| error.exit());
     notes.iter().for_each(|note| output::print_note(note));
     let format = match &cli.command {
         // An error in JSON would go to standard output, into the backup.

@@ -319,9 +319,9 @@ pub struct ApplicationArgs {
     pub group: String,
     /// The application's name.
     pub name: String,
-    /// File with the application's key, as saved by a client's `Signer`. The command uses it to sign the application's
-    /// consent.
-    #[arg(long, value_name = "FILE")]
+    /// File with the application's key, as saved by a client's `Signer`, or the PKCS#11 URI of a key in a hardware
+    /// token. The command uses it to sign the application's consent.
+    #[arg(long, value_name = "FILE|URI")]
     pub key_file: Option<PathBuf>,
     /// The application's public key, if its secret key is not available to this command.
     #[arg(long, requires = "signature")]
@@ -397,10 +397,12 @@ pub struct VoteArgs {
 pub struct SignArgs {
     /// A file written by `quorate proposal show --out`, or by an owner's command with --out.
     pub file: PathBuf,
-    /// Key file written by `quorate keys create`.
-    #[arg(long, value_name = "FILE")]
+    /// Key file written by `quorate keys create`, or the PKCS#11 URI of a key in a hardware token, such as
+    /// 'pkcs11:token=LABEL;object=LABEL?module-path=FILE'.
+    #[arg(long, value_name = "FILE|URI")]
     pub key_file: PathBuf,
-    /// File with the key's password; otherwise the command asks for it on the terminal.
+    /// File with the key's password or the token's PIN; otherwise the command asks for it on the terminal. A PIN can
+    /// also come from pin-source=FILE in the URI, or from QUORATE_PKCS11_PIN.
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
     /// Approve an invitation or a replacement only for this key, which the newcomer's `group join` shows.

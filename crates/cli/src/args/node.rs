@@ -75,8 +75,22 @@ pub enum KeysCommand {
         #[arg(long, value_name = "FILE")]
         password_file: Option<PathBuf>,
     },
-    /// List the keys in a node's keystore, never their secrets.
-    List(KeystoreArgs),
+    /// List the public keys in a node's keystore, or print the public key of a key file or hardware token.
+    List {
+        /// The node's data directory.
+        #[arg(long, value_name = "DIR", required_unless_present = "key_file")]
+        data_dir: Option<PathBuf>,
+        /// Configuration file of the node (TOML).
+        #[arg(long, value_name = "FILE")]
+        config: Option<PathBuf>,
+        /// Print the public key of this key file, or of the key that this PKCS#11 URI selects in a hardware token.
+        #[arg(long, value_name = "FILE|URI", conflicts_with_all = ["data_dir", "config"])]
+        key_file: Option<PathBuf>,
+        /// File with the keystore's password or the token's PIN; otherwise QUORATE_KEYSTORE_PASSWORD or
+        /// QUORATE_PKCS11_PIN is read.
+        #[arg(long, value_name = "FILE")]
+        password_file: Option<PathBuf>,
+    },
     /// Check that the password decrypts every key.
     Check(KeystoreArgs),
     /// Change the password of the keystore. The node may keep running.

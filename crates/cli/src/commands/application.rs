@@ -6,7 +6,7 @@ use quorate_ledger::encoding::ids::GroupId;
 use quorate_ledger::encoding::limits::MAX_SPONSORED;
 use quorate_ledger::governance::{Application, Name, NameError};
 
-use super::keys;
+use super::keys::OfflineKey;
 use crate::args::{ApplicationArgs, ApplicationCommand, WaitFlags};
 use crate::error::{CliError, Result};
 use crate::output::{Report, inline, or_blank, table};
@@ -76,8 +76,9 @@ async fn consent(api: &Api, args: &ApplicationArgs) -> Result<(String, String)> 
         CliError::usage(error.to_string())
             .hint(hint.as_deref().unwrap_or("a name like shop is allowed"))
     })?;
-    let consent = Application::sign(id, &sponsor.address(), &keys::file::open(path, None)?, name);
-    Ok((consent.key.to_string(), hex::encode(consent.signature)))
+    let key = OfflineKey::open(path, None)?;
+    let signature = key.sign(&Application::digest(id, &sponsor.address(), &name))?;
+    Ok((key.public().to_string(), hex::encode(signature)))
 }
 
 /// The group, and the key of this node's member in it.

@@ -1,6 +1,8 @@
 //! `quorate keys`: manages the keystore of a node without printing its secrets.
 
-pub mod file;
+mod file;
+mod offline;
+mod pkcs11;
 
 use std::io::IsTerminal as _;
 use std::path::Path;
@@ -17,6 +19,8 @@ use quorate_node::keystore::{GroupKeys, Keystore, KeystoreError, password_in, pa
 use quorate_node::tokens::Tokens;
 use serde::Serialize;
 
+pub use self::offline::OfflineKey;
+pub use self::pkcs11::reject_pin_in;
 use crate::args::{KeysCommand, KeystoreArgs};
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_note, table, to_json};
@@ -25,6 +29,7 @@ use crate::output::{Report, print_note, table, to_json};
 #[serde(untagged)]
 enum KeysResult {
     Listed { node_pubkey: MemberPublicKey, groups: Vec<ListedKeys> },
+    Offline { key: MemberPublicKey },
     Checked { ok: bool, groups: usize },
     PasswordChanged { ok: bool },
     Rotated { revoked: Vec<String> },
@@ -60,7 +65,14 @@ pub fn run(command: KeysCommand) -> Result<Report> {
         KeysCommand::Create { file, password_file } => {
             file::create(&file, password_file.as_deref())
         }
-        KeysCommand::List(args) => list(&args),
+        KeysCommand::List { key_file: Some(location), password_file, .. } => {
+            let key = OfflineKey::public_at(&location, password_file.as_deref())?;
+            Ok(Report::of(&KeysResult::Offline { key }, key.to_string()))
+        }
+        KeysCommand::List { data_dir, config, password_file, .. } => {
+            let data_dir = data_dir.expect("clap requires a data directory or a key file");
+            list(&KeystoreArgs { data_dir, config, password_file })
+        }
         KeysCommand::Check(args) => check(&args),
         KeysCommand::ChangePassword { keystore, new_password_file } => {
             change_password(&keystore, new_password_file.as_deref())

@@ -67,6 +67,7 @@ mod writers;
 use quorate_client::Api;
 use quorate_node::NodeKind;
 
+pub(crate) use self::keys::reject_pin_in;
 // For `quorate dev`, the benchmarks and the fuzzer.
 #[doc(hidden)]
 pub use self::{bulk::rows::read as read_rows, rules::file::RulesFile};

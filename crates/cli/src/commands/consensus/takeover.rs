@@ -16,7 +16,7 @@ use quorate_node::health::clock_obstacle;
 use serde_json::Value;
 
 use crate::args::{SignArgs, TakeoverArgs};
-use crate::commands::keys;
+use crate::commands::keys::OfflineKey;
 use crate::commands::proposal::{NAMES_UNSIGNED, Signed, write_for_owners};
 use crate::commands::trx::write_json;
 use crate::error::{CliError, Result};
@@ -203,8 +203,9 @@ pub fn sign(args: &SignArgs, (file, mut draft): (TakeoverFile, TakeoverDraft)) -
         return Err(CliError::failed("this takeover may lose writes")
             .hint("if no member has later blocks, add --accept-lost-writes"));
     }
-    let key = keys::file::open(&args.key_file, args.password_file.as_deref())?;
-    if !draft.sign(&key) {
+    let key = OfflineKey::open(&args.key_file, args.password_file.as_deref())?;
+    let is_owner = draft.takeover().owners.keys().contains(&key.public());
+    if !is_owner || !draft.add_signed(&key.public(), key.sign(&draft.digest())?) {
         return Err(CliError::failed(format!("key {} is not an owner of the group", key.public())));
     }
     write_json(&args.file, &TakeoverFile::new(&draft, file.names))?;

@@ -11,7 +11,7 @@ use quorate_node::config::Secret;
 use quorate_node::keystore::password_in;
 use serde::{Deserialize, Serialize};
 
-use super::{ask, ask_for_new, has_terminal};
+use super::{ask, ask_for_new, has_terminal, pkcs11};
 use crate::error::{CliError, Result};
 use crate::input;
 use crate::output::{Report, pretty, print_note, to_json};
@@ -47,6 +47,11 @@ fn password(file: Option<&Path>, asked: impl FnOnce() -> Result<String>) -> Resu
 
 /// `quorate keys create`. Standard output has the public key alone.
 pub fn create(path: &Path, password_file: Option<&Path>) -> Result<Report> {
+    if pkcs11::is_uri(path) {
+        return Err(CliError::usage("this command creates key files, not keys in a token").hint(
+            "generate the key with the token's own tools; `quorate keys list --key-file URI` then prints its public key",
+        ));
+    }
     if path.exists() {
         let message = format!("{} exists, and may hold the only copy of a key", path.display());
         return Err(CliError::usage(message).hint("choose another file name"));
@@ -72,24 +77,47 @@ pub fn create(path: &Path, password_file: Option<&Path>) -> Result<Report> {
     Ok(Report::of(&Created { key: key.public(), file: path }, key.public().to_string()))
 }
 
-/// The key in a file of [`create`], or in that of a client's signer, which has 64 hexadecimal digits.
-pub fn open(path: &Path, password_file: Option<&Path>) -> Result<MemberKey> {
+/// What a key file contains.
+enum Stored {
+    Plain(MemberKey),
+    Sealed(MemberPublicKey, Vec<u8>),
+}
+
+fn no_key(path: &Path) -> CliError {
+    CliError::usage(format!("{} is not a key file", path.display()))
+        .hint("`quorate keys create FILE` creates one")
+}
+
+/// Reads a file of [`create`], or that of a client's signer, which has 64 hexadecimal digits.
+fn read(path: &Path) -> Result<Stored> {
     let text = input::text(path)?;
-    let no_key = || {
-        CliError::usage(format!("{} is not a key file", path.display()))
-            .hint("`quorate keys create FILE` creates one")
-    };
     let mut plain = [0; 32];
     if hex::decode_to_slice(text.trim(), &mut plain).is_ok() {
-        return MemberKey::from_bytes(&plain).ok_or_else(no_key);
+        return MemberKey::from_bytes(&plain).map(Stored::Plain).ok_or_else(|| no_key(path));
     }
-    let KeyFile::Sealed { key, secret } = serde_json::from_str(&text).map_err(|_| no_key())?;
-    let sealed = STANDARD.decode(secret).map_err(|_| no_key())?;
+    let KeyFile::Sealed { key, secret } = serde_json::from_str(&text).map_err(|_| no_key(path))?;
+    Ok(Stored::Sealed(key, STANDARD.decode(secret).map_err(|_| no_key(path))?))
+}
+
+/// The public key in a key file.
+pub fn public(path: &Path) -> Result<MemberPublicKey> {
+    Ok(match read(path)? {
+        Stored::Plain(key) => key.public(),
+        Stored::Sealed(key, _) => key,
+    })
+}
+
+/// The key in a key file.
+pub fn open(path: &Path, password_file: Option<&Path>) -> Result<MemberKey> {
+    let (key, sealed) = match read(path)? {
+        Stored::Plain(key) => return Ok(key),
+        Stored::Sealed(key, sealed) => (key, sealed),
+    };
     let password =
         password(password_file, || ask(&format!("password of the key {}: ", path.display())))?;
     let secret = open_with_password(password.expose(), &sealed).map_err(|_| {
         CliError::failed(format!("the password does not decrypt {}", path.display()))
     })?;
     let secret = secret.as_slice().try_into().ok().and_then(MemberKey::from_bytes);
-    secret.filter(|secret| secret.public() == key).ok_or_else(no_key)
+    secret.filter(|secret| secret.public() == key).ok_or_else(|| no_key(path))
 }

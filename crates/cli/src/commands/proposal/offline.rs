@@ -12,7 +12,7 @@ use super::newcomer::key_to_approve;
 use crate::args::SignArgs;
 use crate::commands::advice::with_file;
 use crate::commands::consensus::takeover;
-use crate::commands::keys;
+use crate::commands::keys::OfflineKey;
 use crate::commands::trx::write_json;
 use crate::error::{CliError, Result};
 use crate::input;
@@ -138,7 +138,7 @@ pub fn sign(args: &SignArgs) -> Result<Report> {
             Some(new) => key_to_approve(&new, args.key, !file.record.votes.is_empty())?,
             None => args.key,
         };
-    let key = keys::file::open(&args.key_file, args.password_file.as_deref())?;
+    let key = OfflineKey::open(&args.key_file, args.password_file.as_deref())?;
     let (verdict, command) = match (args.reject, args.withdraw) {
         (true, _) => (governance::Verdict::Reject, "reject"),
         (_, true) => (governance::Verdict::Withdraw, "withdraw"),
@@ -147,7 +147,8 @@ pub fn sign(args: &SignArgs) -> Result<Report> {
     let refused = |error: FileError| {
         CliError::failed(format!("key {} cannot {command} this proposal: {error}", key.public()))
     };
-    let vote = file.sign_for(&key, verdict, newcomer).map_err(refused)?;
+    let unsigned = file.vote_of(key.public(), verdict, newcomer).map_err(refused)?;
+    let vote = file.add_signed(&unsigned, key.sign(&unsigned.digest())?).map_err(refused)?;
     write_json(&args.file, &file.to_json())?;
     let (group, id) = (file.record.proposal.group, file.record.proposal.digest().to_string());
     let human = format!(
