@@ -78,7 +78,7 @@ pub struct ConsortiumBenchArgs {
     /// Number of times that each system runs each load. The result is the median.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=100))]
     pub rounds: u16,
-    /// Duration of each concurrent write load, in seconds. The other loads run for a tenth as long.
+    /// Duration of each concurrent write load, in seconds. Linearizable reads run for half as long, and the other loads for a tenth.
     #[arg(long, default_value_t = 30, value_parser = time::seconds(1..=3600))]
     pub seconds: u64,
     /// Write the result into the section `consortium` or `steady` of this Markdown file.

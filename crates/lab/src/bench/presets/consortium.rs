@@ -76,6 +76,16 @@ fn middle(rounds: &[Spent], figure: impl Fn(&Spent) -> f64) -> f64 {
     median(rounds.iter().map(figure).collect()).unwrap_or(f64::NAN)
 }
 
+/// The duration of one turn at a load, where `whole` is the duration for concurrent writes.
+fn length_of(calls: Calls, callers: usize, whole: Duration) -> Duration {
+    match calls {
+        Calls::Put | Calls::KeyedPut | Calls::Bulk(_) if callers > 1 => whole,
+        // With many keys, etcd reaches its full rate of reads only after a few seconds.
+        Calls::LinearizableGet => whole / 2,
+        _ => whole / 10,
+    }
+}
+
 pub async fn run(args: &ConsortiumBenchArgs) -> Result<Report> {
     if let Some(rate) = args.steady {
         return steady::run(args, rate).await;
@@ -93,8 +103,7 @@ pub async fn run(args: &ConsortiumBenchArgs) -> Result<Report> {
     let (whole, mut rows, mut runs) = (Duration::from_secs(args.seconds), Vec::new(), Vec::new());
     for (name, calls, callers) in LOADS {
         bar.set_message(name);
-        let is_long = callers > 1 && matches!(calls, Calls::Put | Calls::KeyedPut | Calls::Bulk(_));
-        let load = (calls, callers, if is_long { whole } else { whole / 10 });
+        let load = (calls, callers, length_of(calls, callers, whole));
         let mut rounds: [Vec<Spent>; 3] = Default::default();
         for place in turns(args.rounds.into(), SYSTEMS.len()) {
             let mut spent = Spent::default();

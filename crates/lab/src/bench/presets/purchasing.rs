@@ -137,16 +137,27 @@ impl Bench {
         Some(self.offer(program, Some(rate), limit.max(self.unit)).await)
     }
 
-    /// Offers each program its highest steady rate until the load contains a commit, which short trials avoid.
-    async fn hold(&self, searches: &[Search], limit: Duration) -> Vec<Option<Trial>> {
-        let mut trials = Vec::new();
-        for (program, search) in searches.iter().enumerate() {
-            trials.push(match search.steady {
-                Some(rate) => self.until_commit(program, rate, limit).await,
-                None => None,
-            });
+    /// Searches for each program's highest rate that is steady in a load with a whole commit, which short trials
+    /// avoid. Returns the trial at that rate.
+    async fn hold(&self, between_commits: &[Search], limit: Duration) -> Vec<Option<Trial>> {
+        let mut searches = Vec::from_iter(between_commits.iter().map(Search::through_commits));
+        let mut held = Vec::from_iter(searches.iter().map(|_| None));
+        while searches.iter().flatten().any(|search| search.next_rate().is_some()) {
+            for (program, slot) in searches.iter_mut().enumerate() {
+                let Some(search) = slot else { continue };
+                let Some(rate) = search.next_rate() else { continue };
+                match self.until_commit(program, rate, limit).await {
+                    Some(trial) if trial.flaw().is_some() => search.note(rate, false),
+                    Some(trial) if trial.commits.has_whole_one_in(&trial.window) => {
+                        search.note(rate, true);
+                        held[program] = Some(trial);
+                    }
+                    // A load without a whole commit shows nothing, and a further one would be no longer.
+                    _ => *slot = None,
+                }
+            }
         }
-        trials
+        held
     }
 }
 

@@ -70,6 +70,11 @@ impl Commits {
         spans.last().is_some_and(|last| last.start > moment && last.end + GAP < Instant::now())
     }
 
+    /// Whether a commit has begun and ended within this time.
+    pub fn has_whole_one_in(&self, time: &Range<Instant>) -> bool {
+        self.0.borrow().iter().any(|span| time.start < span.start && span.end + GAP < time.end)
+    }
+
     pub fn overlap(&self, time: &Range<Instant>) -> bool {
         self.0.borrow().iter().any(|span| span.start < time.end && time.start < span.end)
     }
@@ -107,5 +112,8 @@ mod tests {
         let tasks = [(1, 9), (9, 11), (9, 20), (15, 29)];
         let touched = tasks.map(|(due, ended)| commits.overlap(&(at(due)..at(ended))));
         assert_eq!(touched, [false, true, true, false]);
+        let loads = [(5, 20), (11, 20), (5, 14), (20, 31)];
+        let whole = loads.map(|(began, ended)| commits.has_whole_one_in(&(at(began)..at(ended))));
+        assert_eq!(whole, [true, false, false, false]);
     }
 }

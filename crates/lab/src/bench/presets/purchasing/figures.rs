@@ -19,7 +19,7 @@ const KINDS: [Kind; 3] = [
 /// Each list has this program first, and then the earlier one if there is one.
 pub struct Results {
     pub searches: Vec<Search>,
-    /// The loads at the highest steady rates that have waited for a commit.
+    /// The loads at the highest rates that were steady through a commit.
     pub held: Vec<Option<Trial>>,
     /// The orders a second of `turns` and `long`.
     pub half: f64,
@@ -66,14 +66,13 @@ impl Results {
     fn programs(&self, figures: &mut Figures) -> Vec<String> {
         let steady = self.searches.iter().map(|it| it.steady.map(transactions));
         let unsteady = self.searches.iter().map(|it| it.unsteady.map(transactions));
-        let held =
-            || self.held.iter().map(|it| it.as_ref().filter(|trial| trial.commits.count() > 0));
+        let held = || self.held.iter().map(Option::as_ref);
         let done = held().map(|it| Some(transactions(it?.orders_per_second())));
         let p99 = held().map(|it| quantile(it?.offered(Task::is_step), 0.99));
         let mut rows = vec![
             compare(figures, ("steady", "highest steady rate, transactions a second"), steady),
             compare(figures, ("unsteady", "lowest rate that was not steady"), unsteady),
-            compare(figures, ("held", "done when the steady rate lasts through a commit"), done),
+            compare(figures, ("held", "highest rate that is steady through a commit"), done),
             compare(figures, ("held_p99_ms", "p99 of a step in that load, ms"), p99),
         ];
         for (name, label, kind) in KINDS {

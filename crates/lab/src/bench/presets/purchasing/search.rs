@@ -4,11 +4,14 @@
 const STRIDE: f64 = 1.25;
 /// The search ends when its bounds differ by less than this factor, which takes two bisections.
 const RESOLUTION: f64 = 1.06;
+/// The same for trials that wait for a commit. Each takes minutes, so their search has one bisection.
+const COARSE_RESOLUTION: f64 = 1.12;
 const MOST_TRIALS: usize = 8;
 
 /// All rates are orders a second.
 pub struct Search {
     estimate: f64,
+    resolution: f64,
     trials: usize,
     /// The highest rate that was steady.
     pub steady: Option<f64>,
@@ -18,7 +21,12 @@ pub struct Search {
 
 impl Search {
     pub const fn around(estimate: f64) -> Self {
-        Self { estimate, trials: 0, steady: None, unsteady: None }
+        Self { estimate, resolution: RESOLUTION, trials: 0, steady: None, unsteady: None }
+    }
+
+    /// A search with long trials, which starts below this search's result. `None` if no rate was steady.
+    pub fn through_commits(&self) -> Option<Self> {
+        Some(Self { resolution: COARSE_RESOLUTION, ..Self::around(self.steady? / STRIDE) })
     }
 
     /// `None` if the search has ended.
@@ -28,7 +36,7 @@ impl Search {
             (None, None) => Some(self.estimate),
             (Some(low), None) => Some(low * STRIDE),
             (None, Some(high)) => Some(high / STRIDE),
-            (Some(low), Some(high)) => (high / low > RESOLUTION).then(|| (low * high).sqrt()),
+            (Some(low), Some(high)) => (high / low > self.resolution).then(|| (low * high).sqrt()),
         }
     }
 
@@ -51,12 +59,27 @@ impl Search {
 mod tests {
     use super::*;
 
-    fn found(capacity: f64) -> Option<f64> {
-        let mut search = Search::around(100.0);
+    fn finish(mut search: Search, capacity: f64) -> Search {
         while let Some(rate) = search.next_rate() {
             search.note(rate, rate <= capacity);
         }
-        search.steady
+        search
+    }
+
+    fn found(capacity: f64) -> Option<f64> {
+        finish(Search::around(100.0), capacity).steady
+    }
+
+    #[test]
+    fn the_search_through_commits_needs_few_trials() {
+        let between = finish(Search::around(100.0), 100.0);
+        for capacity in (55..100).map(f64::from) {
+            let through = finish(between.through_commits().expect("a steady rate"), capacity);
+            let rate = through.steady.expect("a steady rate");
+            assert!((capacity / COARSE_RESOLUTION..=capacity).contains(&rate), "{capacity}");
+            assert!(through.trials <= 4, "{} trials for {capacity}", through.trials);
+        }
+        assert!(finish(Search::around(100.0), 0.0).through_commits().is_none());
     }
 
     #[test]
