@@ -86,3 +86,5 @@ podLabels: {}
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
+# Sidecars, such as an agent that ships the access log from the volume `data`.
+extraContainers: []

@@ -2,10 +2,12 @@
 
 mod forward_proxy;
 mod lifetime;
+pub mod log;
 mod matrix;
 mod members;
 mod production;
 mod protection;
+mod sign_on;
 
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener};

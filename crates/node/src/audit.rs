@@ -1,22 +1,37 @@
-//! The audit log: who has done which administrative act, and when.
+//! The audit log and the access log: who has done what, and when.
 //!
-//! Each record is a line of JSON in `<data>/audit.jsonl`, and a line of the node's log. Commands that work on the data
-//! directory append to the same file. Records name tokens by id and name, and never contain them.
+//! The audit log, `<data>/audit.jsonl`, contains the administrative acts that have succeeded. The access log, in
+//! `<data>/access/`, also contains rejections, failures, downloads and erasures, in one flat schema for a SIEM. Commands
+//! that work on the data directory append to the same files. Records name tokens by id and name, and never contain them.
+//!
+//! | module | what it does |
+//! |---|---|
+//! | `queue` | writes the frequent records of a running node in batches |
+//! | `limiter` | limits the rate of rejections and failures |
+//! | `files` | appends lines, and rotates files |
+//! | `record`, `text` | define a line of the access log, and make callers' text safe |
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::os::unix::fs::FileExt as _;
+mod files;
+mod limiter;
+mod queue;
+mod record;
+mod text;
+
+use std::fs;
+use std::io;
 use std::path::Path;
 
 use quorate_client::answers::operations::AuditRecord;
 use quorate_storage::private_file;
 use serde_json::Value;
 
+pub use self::queue::{AccessLog, Receipt};
+pub use self::record::{Actor, Category, Object, Outcome, Record};
+pub use self::text::{escape, redact, redact_all};
 use crate::limits::MAX_AUDIT_FILE;
 use crate::tokens::{now, text_of};
 
-const CURRENT: &str = "audit.jsonl";
-const PREVIOUS: &str = "audit.1.jsonl";
+const AUDIT: &str = "audit";
 
 /// An act that a caller without a token does now.
 #[must_use]
@@ -27,47 +42,46 @@ pub fn act(act: &str, caller: impl Into<String>, details: Value) -> AuditRecord 
 
 /// Records an act that this process does now on a data directory, without the API. Waits for the disk.
 pub fn store_command(dir: &Path, name: &str, details: Value) -> io::Result<()> {
-    store(dir, &act(name, format!("uid {}", rustix::process::getuid().as_raw()), details))
+    let record = act(name, format!("uid {}", rustix::process::getuid().as_raw()), details);
+    store(dir, &record, Record::of_act(&record))
 }
 
-/// Records an act of a running node. A full disk must not keep an operator from clearing a group, so a failure
-/// is only logged.
+/// Records an act that a running node does by itself.
 pub async fn store_or_warn(dir: &Path, record: AuditRecord) {
+    let access = Record::of_act(&record);
+    store_request(dir, record, access).await;
+}
+
+/// Records an act in the form of each log. A full disk must not keep an operator from clearing a group, so a failure
+/// is only logged.
+pub async fn store_request(dir: &Path, record: AuditRecord, access: Record) {
     let dir = dir.to_owned();
-    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store(&dir, &record)).await {
-        tracing::warn!(%error, "{CURRENT} cannot be written, so this action is not recorded in it");
+    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store(&dir, &record, access)).await
+    {
+        tracing::warn!(%error, "audit.jsonl or the access log cannot be written, so this action is missing from it");
     }
 }
 
-fn store(dir: &Path, record: &AuditRecord) -> io::Result<()> {
+fn store(dir: &Path, record: &AuditRecord, access: Record) -> io::Result<()> {
     let AuditRecord { act, caller, token_name, token_id, details, .. } = record;
+    let details = escape(&details.to_string());
     tracing::info!(act, caller, token_name, token_id, %details, "administrative act");
-    append(dir, record, MAX_AUDIT_FILE)
+    let line = access.into_line();
+    let divert = |_: &io::Error| queue::divert(Category::Admin, &line);
+    let _lock = private_file::lock(dir, "audit.lock").inspect_err(divert)?;
+    let audited = append(dir, record, MAX_AUDIT_FILE);
+    files::append_access(dir, Category::Admin, &line).inspect_err(divert).and(audited)
 }
 
 fn append(dir: &Path, record: &AuditRecord, max_file: u64) -> io::Result<()> {
-    let _lock = private_file::lock(dir, "audit.lock")?;
-    if fs::metadata(dir.join(CURRENT)).is_ok_and(|file| file.len() >= max_file) {
-        fs::rename(dir.join(CURRENT), dir.join(PREVIOUS))?;
-    }
-    let mut file = private_file::open(dir, CURRENT)?;
-    let mut last = [b'\n'];
-    match file.metadata()?.len().checked_sub(1) {
-        Some(offset) => file.read_exact_at(&mut last, offset)?,
-        None => File::open(dir)?.sync_all()?,
-    }
-    // A crash or a full disk may have left half a line.
-    let mut line = if last == [b'\n'] { Vec::new() } else { vec![b'\n'] };
-    serde_json::to_writer(&mut line, record)?;
-    line.push(b'\n');
-    file.write_all(&line)?;
-    file.sync_data()
+    let line = escape(&serde_json::to_string(record)?) + "\n";
+    files::append(dir, AUDIT, &line, max_file)?.sync_data()
 }
 
 /// The latest `count` records of a data directory, oldest first. Skips lines that were not written completely.
 pub fn latest(dir: &Path, count: usize) -> io::Result<Vec<AuditRecord>> {
     let mut records: Vec<AuditRecord> = Vec::new();
-    for name in [CURRENT, PREVIOUS] {
+    for name in files::names(AUDIT) {
         let bytes = match fs::read(dir.join(name)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             other => other?,
@@ -103,8 +117,8 @@ mod tests {
     #[test]
     fn half_a_line_does_not_take_the_next_record_with_it() {
         let dir = tempfile::tempdir().expect("a directory");
-        fs::write(dir.path().join(CURRENT), "{\"time\":").expect("written");
-        store(dir.path(), &act("a\nb", "test", json!({}))).expect("written");
+        fs::write(dir.path().join("audit.jsonl"), "{\"time\":").expect("written");
+        store_command(dir.path(), "a\nb", json!({})).expect("written");
         assert_eq!(acts(dir.path(), 10), ["a\nb"]);
     }
 }

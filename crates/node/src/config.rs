@@ -6,6 +6,7 @@
 //!
 //! A new setting is one row in `table.rs`, and one in `docs/reference/configuration.md`.
 
+pub(crate) mod oidc;
 mod readers;
 mod rows;
 mod table;
@@ -20,11 +21,12 @@ use reqwest::Url;
 use serde::{Serialize, Serializer};
 use toml::Value;
 
+pub use self::oidc::OidcGrant;
 pub use self::readers::{millis, size};
 use self::table::ROWS;
 pub use self::table::{
     ApiConfig, ArchiveConfig, FilesCleanup, IncidentConfig, KeystoreConfig, LogConfig,
-    NetworkConfig, NodeConfig, ParallelConfig, ServiceConfig, SourceConfig,
+    NetworkConfig, NodeConfig, OidcConfig, ParallelConfig, ServiceConfig, SourceConfig,
 };
 use crate::limits::MAX_CONNECTION_THREADS;
 
@@ -398,6 +400,7 @@ impl NodeConfig {
             (chunks_key, chunks.is_none() || !service.read_only_directories.is_empty(), no_copies),
         ];
         let broken = rules.into_iter().find_map(|(key, holds, why)| (!holds).then_some((key, why)));
+        let broken = broken.or(self.api.oidc.fault());
         let Some((key, why)) = broken.or(service.member.fault()) else { return Ok(()) };
         let place = "configuration".to_owned();
         Err(ConfigError::Value { place, key: key.to_owned(), why: why.to_owned() })

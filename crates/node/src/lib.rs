@@ -23,7 +23,7 @@
 //! | [`detached`] | shares a group's blob store and its keeper among tasks and threads |
 //! | [`cosigner`] | cosigns the checkpoints of other logs |
 //! | [`data_dir`] | locks the data directory, and stores the seeds of groups in it |
-//! | [`audit`] | records administrative acts |
+//! | [`audit`] | writes the audit log and the access log |
 //! | [`tokens`] | makes, checks and revokes access tokens |
 //! | [`keystore`] | stores keys encrypted |
 //! | [`telemetry`] | logs and metrics |
@@ -31,6 +31,7 @@
 //! | [`dropped`] | announces accepted trxs that a group has dropped |
 //! | [`memory`], [`open_files`] | the process's memory, with the share of each state in it, and its file descriptors |
 //! | `peer_shares` | keeps one peer from taking all of a queue of packets |
+//! | `role` | the roles of access tokens |
 //! | [`release`] | the version of the program |
 //! | [`clock`], [`stop`], [`limits`] | the wall clock, the signal that ends a node, and all bounds |
 
@@ -61,6 +62,7 @@ mod peer_shares;
 pub mod release;
 pub mod resources;
 pub mod review;
+mod role;
 pub mod stop;
 pub mod stream;
 pub mod telemetry;

@@ -49,6 +49,34 @@ pub const MAX_PAGE_SCANS: usize = 2;
 /// some 15,000 records, and both are small enough to be part of every backup.
 pub const MAX_AUDIT_FILE: u64 = 4 << 20;
 
+/// Size in bytes at which a file of the access log replaces the previous one of its category: some 40,000 records.
+pub const MAX_ACCESS_FILE: u64 = 16 << 20;
+
+/// Bytes of one category's records that can wait for the disk. That is about 10,000 records.
+/// Further records go to the node's log.
+pub const MAX_ACCESS_QUEUE: usize = 4 << 20;
+
+/// Longest name, key or header in the access log, in bytes after escaping. Longer ones are truncated.
+pub const MAX_ACCESS_TEXT: usize = 256;
+
+/// Longest `details` in the access log, in bytes after escaping. It holds several full details of an audit record.
+pub const MAX_ACCESS_DETAILS: usize = 4096;
+
+/// The period of the rate limits below. Each applies to rejections, and separately to failures.
+pub const ACCESS_PERIOD: Duration = Duration::from_secs(60);
+
+/// Records of one caller in a period. A person or a misconfigured program rarely causes more.
+pub const MAX_ACCESS_LINES_OF_CALLER: u32 = 100;
+
+/// Records of all callers without a token at one address in a period, which may be that of a proxy.
+pub const MAX_ACCESS_LINES_OF_ADDRESS: u32 = 1000;
+
+/// Records in a period after which only each new caller's first one is written.
+pub const MAX_ACCESS_LINES: u32 = 5000;
+
+/// Callers that the rate limit tells apart in a period, in about 2 MiB. The records of further ones are only counted.
+pub const MAX_ACCESS_CALLERS: usize = 4096;
+
 /// Largest `master.age` in a backup, in bytes.
 pub const MAX_MASTER: usize = 1 << 16;
 
@@ -271,6 +299,32 @@ pub const MAX_LISTED_TOKENS: usize = 10_000;
 
 /// Longest accepted token, in bytes.
 pub const MAX_TOKEN: usize = 4096;
+
+/// Longest accepted token of an OpenID Connect issuer, in bytes. Entra ID lists up to 200 groups in a token, which then
+/// has about 12 KiB, and the headers of an HTTP/2 request may have 16 KiB.
+pub const MAX_SIGN_ON_TOKEN: usize = 14 * 1024;
+
+/// How long after its `iat` the node accepts a token of the issuer at most, in seconds. This bounds the life of the
+/// local tokens that a compromised issuer can create, and how long the node stores a revocation.
+pub const MAX_SIGN_ON_SECONDS: i64 = 24 * 3600;
+
+/// Longest `sub` claim, in bytes, as in OpenID Connect Core.
+pub const MAX_SUBJECT: usize = 255;
+
+/// Largest number of entries in `api.oidc.grants`. The node compares each new token with all of them.
+pub const MAX_OIDC_GRANTS: usize = 1000;
+
+/// Largest discovery document or key set, in bytes. A key with its certificate has about 2 KiB.
+pub const MAX_ISSUER_DOCUMENT: usize = 256 * 1024;
+
+/// How many verified tokens of the issuer the node remembers. Others cost one signature check.
+pub const MAX_CACHED_SIGN_ONS: usize = 4096;
+
+/// How many requests may wait for an unknown key of the issuer. They are not authenticated, and each holds a connection.
+pub const MAX_WAITING_FOR_ISSUER: usize = 32;
+
+/// Largest number of people who have signed out or were revoked within [`MAX_SIGN_ON_SECONDS`].
+pub const MAX_REVOKED_PEOPLE: usize = 10_000;
 
 /// KiB of a group's posts on their way from requests with many posts to its thread. A request that does not fit is
 /// refused as busy. Each post counts as one at least, because a single trx takes about so much.

@@ -35,6 +35,7 @@ use tokio::sync::{SetOnce, broadcast};
 pub use self::address::address_of;
 use self::groups::stop_group;
 use crate::archive::Archive;
+use crate::audit::AccessLog;
 use crate::backup::last::LastBackup;
 use crate::config::NodeConfig;
 use crate::cosigner::Cosigner;
@@ -195,6 +196,7 @@ struct Inner {
     config: Arc<NodeConfig>,
     network: Network,
     tokens: Arc<Tokens>,
+    access_log: Arc<AccessLog>,
     last_backup: Arc<LastBackup>,
     identity: MemberKey,
     events: broadcast::Sender<Committed>,
@@ -308,6 +310,11 @@ impl Node {
             archive: Arc::clone(&archive),
             tokens: Arc::clone(&tokens),
         };
+        if let Some(issuer) = tokens.issuer() {
+            stop.spawn(Arc::clone(issuer).refresh_keys(config.network.proxy.clone()));
+        }
+        let access_log = AccessLog::new(&config.data_dir);
+        stop.spawn(Arc::clone(&access_log).flush_regularly());
         let disk = DiskMonitor::start(&config);
         let health = Observer::new(
             network.clone(),
@@ -324,6 +331,7 @@ impl Node {
             config: Arc::new(config),
             network,
             tokens,
+            access_log,
             last_backup,
             identity,
             events: events(),
@@ -509,6 +517,7 @@ impl Node {
         };
         futures::stream::iter(groups).for_each_concurrent(MAX_STOPPING_GROUPS, stop).await;
         self.inner.network.stop().await;
+        self.inner.access_log.flush().await;
         let inner = Arc::clone(&self.inner);
         // The thread has already reported any panic.
         let _ = tokio::task::spawn_blocking(move || {

@@ -3,10 +3,14 @@
 //! A token is valid if this node's key signed it, it has not expired, and it is neither revoked nor suspended. Revoked
 //! tokens, and those made on request, are listed in a file of the data directory (`register`). Tokens in seeds are not
 //! listed, because every seed has a new one. No token outlives the token with which its caller made it.
+//!
+//! The node also accepts the access tokens of one OpenID Connect issuer (`issuer`, `people`).
 
 mod claims;
 mod ending;
+mod issuer;
 mod links;
+mod people;
 mod register;
 
 use std::io;
@@ -20,15 +24,19 @@ use quorate_ledger::encoding::ids::GroupId;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-pub use claims::{Claims, Role};
+pub use claims::Claims;
 pub use ending::{EndingTokens, ending_in};
+pub use issuer::{Discovery, Issuer};
 pub use links::Link;
+pub use people::Person;
+use people::{CLOCK_SKEW, PERSON};
 use register::{Content, Register, Restore};
 pub use register::{Holder, Membership, TokenEntry};
 
 use crate::config::NodeConfig;
 use crate::keystore::{Keystore, KeystoreError};
 use crate::limits::{MAX_LISTED_TOKENS, MAX_LIVE_TOKENS, MAX_TOKEN_GROUPS, MAX_TOKEN_NAME};
+pub use crate::role::Role;
 
 /// Shortest `api.jwt_key`, in bytes: the size of the hash (RFC 7518, section 3.2). Every seed contains a signature,
 /// against which its holder can try keys offline.
@@ -38,12 +46,12 @@ const SEED_SECONDS: i64 = 5 * 365 * 24 * 3600;
 /// How long a refreshed token is valid at most: 30 days, in seconds, as in quorum.
 const REFRESH_SECONDS: i64 = 30 * 24 * 3600;
 
-/// The rights of a token that this node has signed.
+/// The rights of a token that this node or its issuer has signed.
 #[derive(Clone, Debug)]
 pub struct Grant {
-    /// The id under which it is revoked.
+    /// The id under which it is revoked. All tokens of a person have the id `oidc:SUBJECT`.
     pub id: String,
-    /// Its content.
+    /// Its content. For a person, this is one of [`Self::rights`].
     pub claims: Claims,
     /// The time that neither a refresh nor a token made with it may pass, in seconds since the Unix epoch.
     pub end: i64,
@@ -51,9 +59,29 @@ pub struct Grant {
     pub holder: Option<Holder>,
     /// Whether it comes from a seed.
     pub of_seed: bool,
+    /// `None` for a local token.
+    pub person: Option<Arc<Person>>,
 }
 
 impl Grant {
+    /// Each role of the token with its groups. A local token has exactly one.
+    #[must_use]
+    pub fn rights(&self) -> &[Claims] {
+        self.person.as_ref().map_or(std::slice::from_ref(&self.claims), |person| &person.rights)
+    }
+
+    /// The name by which rules and shares of limits know the caller. For a person this is the id, because people can
+    /// often change their name at the issuer, and could choose that of a local token.
+    #[must_use]
+    pub fn principal(&self) -> &str {
+        if self.person.is_some() { &self.id } else { &self.claims.name }
+    }
+
+    /// Whether the tokens that are created with this one expire with it at the latest.
+    fn bounds_new_tokens(&self) -> bool {
+        self.person.as_ref().is_none_or(|person| !person.creates_lasting_tokens)
+    }
+
     /// For a seed's token: entries of the deny list up to this time are older than the seed. In nanoseconds since the
     /// Unix epoch.
     #[must_use]
@@ -78,6 +106,23 @@ pub enum TokenError {
     /// It was revoked.
     #[error("revoked jwt: this token was revoked on this node")]
     Revoked,
+    /// It is not a valid access token of the issuer for this node.
+    #[error("invalid jwt: {0}")]
+    NotAccepted(&'static str),
+    /// The issuer has signed it, but none of its claims is mapped to a role.
+    #[error("you are signed in, but this node gives you no role")]
+    NoRole {
+        /// The person's id.
+        id: String,
+        /// The person's readable name.
+        name: String,
+    },
+    /// The node has no current keys of the issuer, so it cannot tell whether the token is valid.
+    #[error("the node cannot get the current keys of its OpenID Connect issuer")]
+    IssuerUnavailable,
+    /// A token of the issuer was sent to be refreshed.
+    #[error("the node does not refresh the tokens of its OpenID Connect issuer")]
+    NotRefreshable,
     /// No link waits for this code.
     #[error("this link was already used, has expired, or belongs to another node")]
     SpentLink,
@@ -175,7 +220,7 @@ fn listed(id: &str, entry: &TokenEntry) -> ListedToken {
 pub enum Revoke {
     /// One token, and all that were refreshed from it.
     Token(String),
-    /// A listed token, by its name or id.
+    /// A listed token, by its name or id, or the present tokens of the person `oidc:SUBJECT`.
     Named(String),
     /// The tokens in all seeds of a group that this node has made until now.
     Seeds(GroupId),
@@ -201,6 +246,7 @@ pub struct Tokens {
     register: Register,
     /// `api.public_url` without a last slash; empty if that is not set.
     public_url: String,
+    issuer: Option<Arc<Issuer>>,
 }
 
 impl Tokens {
@@ -223,7 +269,15 @@ impl Tokens {
         };
         let public_url = config.api.public_url.as_deref().unwrap_or_default();
         let public_url = public_url.trim_end_matches('/').to_owned();
-        Ok(Self { key: ArcSwap::from_pointee((rotations, key)), keystore, register, public_url })
+        let issuer = Issuer::of(&config.api.oidc).map(Arc::new);
+        let key = ArcSwap::from_pointee((rotations, key));
+        Ok(Self { key, keystore, register, public_url, issuer })
+    }
+
+    /// The OpenID Connect issuer; `None` if single sign-on is not configured.
+    #[must_use]
+    pub const fn issuer(&self) -> Option<&Arc<Issuer>> {
+        self.issuer.as_ref()
     }
 
     /// The signing key. Reads it again if the list shows that another process has replaced it.
@@ -249,6 +303,7 @@ impl Tokens {
         self.register.change(now(), |content| {
             keystore.replace_token_key()?;
             content.rotations += 1;
+            content.people.add_everybody(now());
             let valid = content.tokens.iter_mut().filter(|(_, entry)| entry.revoked_at.is_none());
             let revoke = |(id, entry): (&String, &mut TokenEntry)| {
                 entry.revoked_at = Some(now());
@@ -268,16 +323,18 @@ impl Tokens {
     ) -> Result<String, TokenError> {
         let (group, content) = (group.to_string(), self.register.content());
         let exp = content.end_of_new_seed(&group, now());
+        let by = by.filter(|by| by.bounds_new_tokens());
         let claims = Claims {
             by: by.map(|by| (by.id.clone(), by.end)),
+            by_iat: by.and_then(|by| Some(by.person.as_ref()?.issued_at)),
             dny: Some(denial.unwrap_or_default()),
             ..Claims::new(format!("allow-{group}"), Role::Node, vec![group], exp)
         };
         Ok(claims.sign(&self.key(&content)?.1))
     }
 
-    /// Makes a token for a caller with the token `by`, and returns it with its entry. It ends with `by` at the latest.
-    /// The list is durable when this returns. Waits for the disk.
+    /// Makes a token for a caller with the token `by`, and returns it with its entry. It ends with `by` at the latest,
+    /// unless `api.oidc.lasting_tokens` exempts a person. The list is durable when this returns. Waits for the disk.
     pub fn create(&self, new: NewToken, by: Option<&Grant>) -> Result<CreatedToken, TokenError> {
         self.enter(new, by, None)
     }
@@ -303,7 +360,8 @@ impl Tokens {
                 member";
             return Err(TokenError::Invalid(why.to_owned()));
         }
-        let exp = by.map_or(expires_at, |by| by.end.min(expires_at));
+        let bound = by.filter(|by| by.bounds_new_tokens());
+        let exp = bound.map_or(expires_at, |by| by.end.min(expires_at));
         let id = hex::encode(rand::random::<[u8; 8]>());
         let claims = Claims { jti: id.clone(), ..Claims::new(name, role, groups, exp) };
         let entry = TokenEntry {
@@ -315,7 +373,9 @@ impl Tokens {
         };
         self.register.change(now(), |content| {
             // Another thread may have revoked the caller's token since the check.
-            if by.is_some_and(|by| content.is_revoked(&by.id)) {
+            if by.is_some_and(|by| {
+                content.is_revoked(&by.id) || (by.person.is_some() && content.revokes(by))
+            }) {
                 return Err(TokenError::Revoked);
             }
             let valid = content.tokens.values().filter(|entry| entry.revoked_at.is_none()).count();
@@ -334,6 +394,9 @@ impl Tokens {
     /// Makes a token with the same rights that is valid for 30 days from now, or until the end of the first one if
     /// that is earlier. Revoking one of the two revokes both.
     pub fn refresh(&self, grant: Grant) -> Result<String, TokenError> {
+        if grant.person.is_some() {
+            return Err(TokenError::NotRefreshable);
+        }
         let content = self.register.content();
         let claims = Claims {
             exp: grant.end.min(now().saturating_add(REFRESH_SECONDS)),
@@ -375,11 +438,24 @@ impl Tokens {
                     content.seeds.insert(group.to_string(), until);
                     return Ok(Vec::new());
                 }
+                Revoke::Named(id) if id.starts_with(PERSON) => {
+                    let mut ids = content.revoke_person(id, now + CLOCK_SKEW, i64::MAX, now)?;
+                    // A local token can have such a name, and must not shield the person or be overlooked.
+                    match named(content, id) {
+                        Err(TokenError::Unknown(_)) => {}
+                        namesake => ids.extend(content.revoke(namesake?, now)),
+                    }
+                    return Ok(ids);
+                }
                 Revoke::Named(name) => named(content, name)?,
                 // Clients of quorum send back what the list shows in place of the token.
                 Revoke::Token(id) if content.tokens.contains_key(id) => id.clone(),
                 Revoke::Token(token) => {
-                    let Grant { id, claims, end, .. } = self.verified(content, token)?;
+                    let Grant { id, claims, end, person, .. } =
+                        self.verified(content, token, now)?;
+                    if let Some(person) = person {
+                        return content.revoke_person(&id, person.issued_at, i64::MAX, now);
+                    }
                     if !content.tokens.contains_key(&id)
                         && content.tokens.len() >= MAX_LISTED_TOKENS
                     {
@@ -424,23 +500,34 @@ impl Tokens {
         self.check_at(token, now())
     }
 
+    /// Whose token this is, if its signature is right. It may have expired or been revoked, so this grants nothing.
+    #[must_use]
+    pub fn identify(&self, token: &str) -> Option<Grant> {
+        self.verified(&self.register.content(), token, now()).ok()
+    }
+
     fn check_at(&self, token: &str, now: i64) -> Result<Grant, TokenError> {
         let content = self.register.content();
-        let grant = self.verified(&content, token)?;
+        let grant = self.verified(&content, token, now)?;
         let claims = &grant.claims;
         if claims.exp <= now || claims.by.as_ref().is_some_and(|(_, end)| *end <= now) {
             Err(TokenError::Expired)
         } else if content.revokes(&grant) {
             Err(TokenError::Revoked)
-        } else if content.suspends(&grant) {
+        } else if grant.person.is_none() && content.suspends(&grant) {
             Err(TokenError::Suspended(Box::new(grant)))
         } else {
             Ok(grant)
         }
     }
 
-    /// The rights of a token that this node has signed, whether it is still valid or not.
-    fn verified(&self, content: &Content, token: &str) -> Result<Grant, TokenError> {
+    /// The rights of a token that this node or its issuer has signed, whether it is still valid or not.
+    fn verified(&self, content: &Content, token: &str, now: i64) -> Result<Grant, TokenError> {
+        if let Some(issuer) = &self.issuer
+            && let Some(header) = issuer::foreign_header(token)
+        {
+            return issuer.check(token, &header, now);
+        }
         let (claims, id) = Claims::verify(token, &self.key(content)?.1)?;
         let entry = content.tokens.get(&id);
         let named_as_seed =
@@ -449,6 +536,7 @@ impl Tokens {
             end: entry.map(|entry| entry.expires_at).or(claims.end).unwrap_or(claims.exp),
             holder: entry.and_then(|entry| entry.holder.clone()),
             of_seed: entry.is_none() && claims.role == Role::Node && named_as_seed,
+            person: None,
             id,
             claims,
         })
@@ -464,6 +552,8 @@ pub(crate) fn note_restore(dir: &Path, suspend: bool) -> Result<(), TokenError> 
             // A browser may have used the link after the backup.
             entry.link = entry.link.and(Some(Link::Spent));
         }
+        // The backup does not show who has signed out or was revoked since.
+        content.people.add_everybody(now());
         // Each revocation of seeds can move the end of the next one by a second. A minute covers that, and a small
         // difference between the clocks of the lost machine and this one.
         let seeds_until = now().saturating_add(SEED_SECONDS + 60);

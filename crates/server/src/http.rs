@@ -6,7 +6,8 @@
 //! | [`upload`], [`download`], [`websocket`] | bound the time and the memory of a transfer |
 //! | [`tus`], [`range`], [`precondition`] | read the headers with which a caller resumes a transfer |
 //! | [`route`], [`boxed`], [`openapi`] | describe a path, and make `/openapi.json` of all |
-//! | [`access`], [`policy`], [`acts`] | check a request before its handler runs, and write the audit log |
+//! | [`access`], [`policy`] | check a request before its handler runs |
+//! | [`visit`], [`acts`], [`statuses`] | write the access log and the audit log, and count responses |
 //! | [`context`], [`group`], [`input`], [`terms`], [`headers`] | give a handler the node, its group and its request |
 //! | [`error`], [`refusal`] | answer with an error, in quorum's form and in CCF's |
 
@@ -28,10 +29,12 @@ pub mod precondition;
 pub mod range;
 pub mod refusal;
 pub mod route;
+pub mod statuses;
 pub mod terms;
 pub mod transport;
 pub mod tus;
 pub mod upload;
+pub mod visit;
 pub mod websocket;
 
 use tokio::sync::watch;

@@ -12,6 +12,7 @@
 //! | [`stream`] | many requests on one connection |
 //! | [`writes`] | many writes in one request |
 //! | [`detached`] | uploads, downloads and erasures of detached values |
+//! | `marks` | erasures among ordinary writes |
 //! | [`ops`] | operations and results in JSON |
 //! | [`names`] | maps and keys in a query |
 //! | [`past`] | the parameter `at` |
@@ -21,6 +22,7 @@ pub mod app;
 pub mod detached;
 pub mod history;
 pub mod key;
+mod marks;
 pub mod names;
 pub mod ops;
 pub mod past;

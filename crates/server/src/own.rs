@@ -15,6 +15,7 @@ pub mod peers;
 pub mod posts;
 pub mod proofs;
 pub mod resume;
+pub mod sign_on;
 pub mod status;
 pub mod stream;
 pub mod tlog;

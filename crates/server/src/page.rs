@@ -3,11 +3,14 @@
 //! Its sources are in `web/`. What `npm run build` makes of them there is in the folder `page` and part of the program,
 //! so that neither building nor running a node needs Node.js, a database or another host.
 
+use std::sync::Arc;
+
 use axum::Router;
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use quorate_crypto::hash::sha256;
+use quorate_node::tokens::Issuer;
 
 use crate::ApiError;
 
@@ -47,9 +50,19 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
     connect-src 'self'; worker-src 'self'; base-uri 'none'; form-action 'none'; \
     frame-ancestors 'none'";
 
-fn headers() -> [(HeaderName, &'static str); 5] {
+/// For single sign-on the page may also call the issuer's token endpoint.
+fn policy(issuer: Option<&Issuer>) -> String {
+    match issuer.and_then(|issuer| issuer.discovery()?.token_origin()) {
+        Some(origin) => {
+            POLICY.replace("connect-src 'self'", &format!("connect-src 'self' {origin}"))
+        }
+        None => POLICY.to_owned(),
+    }
+}
+
+fn headers(policy: &str) -> [(HeaderName, &str); 5] {
     [
-        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::CONTENT_SECURITY_POLICY, policy),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         // Where a browser sends no `Sec-Fetch-Site`, the node recognises its own page by `Referer`.
         (header::REFERRER_POLICY, "same-origin"),
@@ -60,27 +73,30 @@ fn headers() -> [(HeaderName, &'static str); 5] {
 }
 
 /// The paths of the page. It holds nothing about the node, so everybody may have it.
-pub(crate) fn routes<S>() -> Router<S>
+pub(crate) fn routes<S>(issuer: Option<&Arc<Issuer>>) -> Router<S>
 where
     S: Clone + Send + Sync + 'static,
 {
     FILES.iter().fold(Router::new(), |router, file| {
         let tag = format!("\"{}\"", sha256(file.content));
-        let answer = async move |headers: HeaderMap| answer(file, &tag, &headers);
+        let issuer = issuer.cloned();
+        let answer = async move |headers: HeaderMap| {
+            answer(file, &tag, &policy(issuer.as_deref()), &headers)
+        };
         router.route(file.path, get(answer))
     })
 }
 
-fn answer(file: &File, tag: &str, asked: &HeaderMap) -> Response {
+fn answer(file: &File, tag: &str, policy: &str, asked: &HeaderMap) -> Response {
     if file.path == "/" && wants_json(asked) {
         return ApiError::not_found("Not Found").into_response();
     }
     let known = asked.get(header::IF_NONE_MATCH);
     if known.is_some_and(|known| known.as_bytes() == tag.as_bytes()) {
-        return (StatusCode::NOT_MODIFIED, headers()).into_response();
+        return (StatusCode::NOT_MODIFIED, headers(policy)).into_response();
     }
     let own = [(header::CONTENT_TYPE, file.kind), (header::ETAG, tag)];
-    (headers(), own, file.content).into_response()
+    (headers(policy), own, file.content).into_response()
 }
 
 /// Whether the caller is a program that reads the API, which has no path `/`.
@@ -100,7 +116,7 @@ mod tests {
     async fn ask(path: &str, name: HeaderName, value: &str) -> (StatusCode, HeaderMap, String) {
         let request = Request::get(path).header(name, value).body(Body::empty());
         let response =
-            routes::<()>().oneshot(request.expect("a request")).await.expect("infallible");
+            routes::<()>(None).oneshot(request.expect("a request")).await.expect("infallible");
         let (parts, body) = response.into_parts();
         let body = to_bytes(body, 1 << 24).await.expect("a body");
         (parts.status, parts.headers, String::from_utf8_lossy(&body).into_owned())

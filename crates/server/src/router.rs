@@ -28,7 +28,8 @@ pub fn all(context: &Context, endpoints: &[Endpoint]) -> Router {
     // These have limits of their own, and no answers for browsers.
     let kv = routes(Router::new(), context, endpoints.iter().filter(is_kv))
         .method_not_allowed_fallback(no_kv_method);
-    routes(page::routes(), context, endpoints.iter().filter(|endpoint| !is_kv(endpoint)))
+    let page = page::routes(context.node.tokens().issuer());
+    routes(page, context, endpoints.iter().filter(|endpoint| !is_kv(endpoint)))
         .method_not_allowed_fallback(|| async { ApiError::method() })
         // Outermost first. Each further call of `layer` would box and clone the route for every request.
         .layer((

@@ -183,12 +183,12 @@ fn of_ledgers() -> Vec<Endpoint> {
         endpoint!(GET "/api/v1/group/{gid}/keys", Generations, own::keys::keys,
             "The generations of the group's key, with which a client seals transactions and opens blocks. Whoever \
              has them reads the group until its next key. A token of no member or application gets 403, with \
-             `details.open_keys` if it can write with open idempotency keys"; strict()),
+             `details.open_keys` if it can write with open idempotency keys"; strict().download("download group keys")),
         endpoint!(POST "/api/v1/group/{gid}/keys", Post, own::keys::for_signer,
             "The generations of the group's key, for a member or an application that signs the request. `member` \
              is its key. `signature`, in hexadecimal, covers the hash of the fields `quorate.keys-request.v1`, \
              the group's id as text, and the token",
-            [must("member", Text), must("signature", Text)]; strict()),
+            [must("member", Text), must("signature", Text)]; strict().download("download group keys")),
         endpoint!(GET "/api/v1/group/{gid}/receipt/{trx_id}", Read, own::ledger::receipt,
             "Proof that a transaction is on the ledger"; strict()),
         endpoint!(GET "/api/v1/group/{gid}/genesis", Read, own::ledger::genesis, "The genesis documents"),

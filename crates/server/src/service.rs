@@ -21,7 +21,7 @@ use tower::Service;
 use crate::http::acceptor::Acceptor;
 use crate::http::connections::Activity;
 use crate::http::route::Manner;
-use crate::http::{tus, upload};
+use crate::http::{statuses, tus, upload};
 use crate::limits::{Limits, TIMEOUT};
 use crate::{ApiError, Context, kv, router, routes};
 
@@ -38,6 +38,7 @@ impl Api {
     /// The API of a node.
     pub fn new(node: Node, limits: Limits) -> Self {
         let (endpoints, has_maps) = (routes::endpoints(node.kind()), node.kind() == NodeKind::Full);
+        statuses::register();
         let context = Context::new(node, limits, routes::endpoints);
         let (router, posts) =
             (router::all(&context, &endpoints), router::posts(&context, &endpoints));
@@ -116,7 +117,9 @@ impl Service<Request<Body>> for ConnectionService {
             drop(received);
             let is_kv = is_key || answer.extensions().get() == Some(&Manner::Kv);
             let read = reads.then_some(if is_kv { Manner::Kv } else { Manner::Lenient });
-            Ok(connections.downloads.guard(answer, read, &activity))
+            let answer = connections.downloads.guard(answer, read, &activity);
+            statuses::count(answer.status());
+            Ok(answer)
         })
     }
 }

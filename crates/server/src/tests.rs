@@ -5,6 +5,7 @@ mod groups;
 mod metrics;
 mod older_clients;
 mod parallel;
+mod recording;
 mod refusals;
 mod resumable;
 mod transfers;

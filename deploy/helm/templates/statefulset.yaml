@@ -85,6 +85,7 @@ spec:
             - {name: tls, mountPath: /etc/quorate/tls, readOnly: true}
             {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+        {{- with .Values.extraContainers }}{{ toYaml . | nindent 8 }}{{ end }}
       volumes:
         # TMPDIR. Temporary files can be as large as a ledger, so they get neither memory nor the ledger's volume.
         - name: tmp

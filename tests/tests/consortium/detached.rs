@@ -13,6 +13,7 @@ mod others;
 mod owning;
 mod privacy;
 mod readmitted;
+mod recording;
 mod references;
 mod remains;
 mod restarts;

@@ -317,7 +317,7 @@ fn of_stopped(args: &BackupArgs, dir: &Path, out: impl Write) -> Result<Taken> {
         saving::stopped(&config, &keystore, &groups, settings.is_some(), ledgers, &mut out)
             .map_err(failed)?;
     out.flush().map_err(|e: io::Error| CliError::file("write", &args.file, &e))?;
-    super::keys::record(dir, &Act::TakeBackup {});
+    super::keys::record(dir, &Act::TakeBackup { detached: args.detached });
     let origin = Origin::Stopped { dir: dir.to_owned(), written, _lock: held };
     Ok(Taken { left_out: groups.left_out(), origin })
 }

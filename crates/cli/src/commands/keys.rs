@@ -190,7 +190,13 @@ pub enum Act<'a> {
     ImportKeys {
         groups: usize,
     },
-    TakeBackup {},
+    TakeBackup {
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        detached: bool,
+    },
+    RecoverGroup {
+        group_id: &'a str,
+    },
     SaveSecrets {
         group_id: GroupId,
     },
@@ -220,7 +226,8 @@ pub fn record(dir: &Path, act: &Act<'_>) {
         Act::ChangePassword {} => "change password",
         Act::RotateTokenKey { .. } => "rotate token key",
         Act::ImportKeys { .. } => "import keys",
-        Act::TakeBackup {} => "take backup",
+        Act::TakeBackup { .. } => "take backup",
+        Act::RecoverGroup { .. } => "recover group",
         Act::SaveSecrets { .. } => "save incident with secrets",
         Act::CreateToken { .. } => "create token",
         Act::RevokeToken { .. } => "revoke token",

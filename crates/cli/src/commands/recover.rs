@@ -13,7 +13,7 @@ use quorate_node::node::address_of;
 use serde::Serialize;
 
 use super::cft_ledger::read_ledger;
-use super::keys::config_of;
+use super::keys::{Act, config_of, record};
 use super::member::confirm;
 use crate::args::{Format, RecoverArgs};
 use crate::error::{CliError, Result};
@@ -91,6 +91,7 @@ pub fn run(args: &RecoverArgs, format: Format) -> Result<Report> {
         confirm("recover?", format)?;
     }
     let recovered = recover(config, &group, dir.clone())?;
+    record(&args.data_dir, &Act::RecoverGroup { group_id: &group });
     let after = read_ledger(&dirs)?;
     let certificate = dir.join(CERTIFICATE);
     std::fs::write(&certificate, &recovered.service_certificate)

@@ -235,5 +235,5 @@ fn line(record: &AuditRecord) -> String {
     let details = record.details.as_object().into_iter().flatten();
     let details = details.filter(|(_, value)| !value.is_null());
     line.extend(details.map(|(name, value)| format!("  {name}={value}")));
-    line
+    audit::escape(&line)
 }

@@ -9,6 +9,7 @@ use quorate_p2p::Proxy;
 use quorate_replica::cft::api::Settings as MemberSettings;
 use quorate_replica::parallel::commits::Settings as CommitSettings;
 
+use super::oidc::{self, OidcGrant};
 use super::readers::{
     addresses, bytes, cache_size, flag, long_time, number, origins, parsed, path, paths, place,
     proxy, relays, restart, ring_size, some, text, texts, time,
@@ -94,6 +95,28 @@ settings! {
         require_token: bool = false => ("api.require_token", flag, Plain);
         /// Origins of web pages that need no token in a browser on this machine, as browsers write them.
         allowed_origins: Vec<String> = Vec::new() => ("api.allowed_origins", origins, Plain);
+        /// Single sign-on.
+        oidc: OidcConfig = OidcConfig::default();
+    }
+
+    /// Single sign-on with OpenID Connect.
+    OidcConfig [api.oidc] {
+        /// The issuer's URL, exactly as its tokens contain it. `None`: the node accepts only its own tokens.
+        issuer: Option<String> = None => ("api.oidc.issuer", oidc::issuer, Plain);
+        /// The value that the `aud` claim of an access token must contain.
+        audience: Option<String> = None => ("api.oidc.audience", place, Plain);
+        /// The dashboard's client id at the issuer. `None`: the dashboard does not offer single sign-on.
+        client_id: Option<String> = None => ("api.oidc.client_id", place, Plain);
+        /// The scopes that the dashboard requests.
+        scopes: Vec<String> = vec!["openid".into(), "profile".into()] => ("api.oidc.scopes", texts, Plain);
+        /// The claim that contains a person's readable name.
+        name_claim: String = "preferred_username".into() => ("api.oidc.name_claim", text, Plain);
+        /// Whether people may create local tokens that outlive their own token.
+        lasting_tokens: bool = false => ("api.oidc.lasting_tokens", flag, Plain);
+        /// Time between two downloads of the issuer's keys, in milliseconds.
+        refresh_interval_ms: u64 = 5 * 60 * 1000 => ("api.oidc.refresh_interval", long_time, Millis);
+        /// Which claims give which roles.
+        grants: Vec<OidcGrant> = Vec::new() => ("api.oidc.grants", oidc::grants, Plain);
     }
 
     /// The peer-to-peer network.
@@ -107,7 +130,7 @@ settings! {
         external: Vec<Multiaddr> = Vec::new() => ("network.external", addresses, Plain);
         /// Nodes to which the node connects first (`--peer`).
         bootstrap: Vec<Multiaddr> = Vec::new() => ("network.bootstrap", addresses, Plain);
-        /// The HTTP proxy through which the node reaches peers, the nodes of seeds, and witnesses.
+        /// The HTTP proxy through which the node reaches peers, the nodes of seeds, witnesses and the issuer.
         proxy: Option<Proxy> = None => ("network.proxy", proxy, Never);
         /// Largest number of connected peers.
         max_peers: u32 = 50 => ("network.max_peers", number, Plain, incidents);

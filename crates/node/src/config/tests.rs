@@ -278,6 +278,8 @@ fn a_backup_gives_back_every_setting_or_names_it() {
         "7MB",
         &relay,
         &id,
+        "https://login.example/realms/shop",
+        "[{ claim = 'a.b', value = 'c', role = 'vote', groups = ['00000000-0000-4000-8000-000000000007'] }]",
     ];
     let default = NodeConfig::default();
     for row in ROWS {

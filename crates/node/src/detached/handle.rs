@@ -17,6 +17,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 
 use super::{Callers, DetachedError, Machine, Result, Shares, blocking};
+use crate::audit::AccessLog;
 use crate::limits::{MAX_COPIES, MAX_RELAYS};
 
 /// How long a caller waits for the keeper to start, and for a restored node to catch up.
@@ -75,6 +76,7 @@ pub struct Traffic {
 /// values, so other groups never open a store.
 pub struct Handle {
     pub network: Network,
+    pub access_log: Arc<AccessLog>,
     pub traffic: Traffic,
     pub callers: Callers,
     /// The task that runs the driver.
@@ -89,7 +91,13 @@ pub struct Handle {
 
 impl Handle {
     /// For a group with this [storage key](crate::keystore::Keystore::storage_key). It reads nothing yet.
-    pub fn new(dir: PathBuf, storage_key: SymmetricKey, space: Space, network: Network) -> Self {
+    pub fn new(
+        dir: PathBuf,
+        storage_key: SymmetricKey,
+        space: Space,
+        network: Network,
+        access_log: Arc<AccessLog>,
+    ) -> Self {
         let files = Files { dir, storage_key, space, store: None, is_closed: false };
         let traffic = Traffic {
             waiting: Mutex::default(),
@@ -99,6 +107,7 @@ impl Handle {
         };
         Self {
             network,
+            access_log,
             traffic,
             callers: Callers::default(),
             driver: OnceLock::new(),

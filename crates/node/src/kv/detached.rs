@@ -20,6 +20,7 @@
 //! | `references` | checks the references of a write against the uploads |
 //! | `driver`, `tasks` | give the keeper each new state, and carry out its tasks |
 //! | `peers`, `serving`, `transfer` | the two sides of a transfer, and the pieces that either sends |
+//! | `recording` | finds the erasures that the access log records |
 //! | `context` | what all of these know of the group |
 
 mod context;
@@ -30,6 +31,7 @@ mod driver;
 mod dropped;
 mod erasing;
 mod peers;
+mod recording;
 mod references;
 mod relay;
 mod repetition;
@@ -50,6 +52,7 @@ pub(super) use self::context::Context;
 pub use self::download::Download;
 pub(crate) use self::driver::drive;
 pub use self::dropped::{Selection, destroy_dropped, list_dropped};
+pub use self::recording::{can_erase, marks_in};
 pub(super) use self::references::References;
 pub use self::resumable::{Idle, Resumable, Turn};
 pub(crate) use self::serving::serve;

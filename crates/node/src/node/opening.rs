@@ -136,6 +136,7 @@ impl Node {
                     dir,
                     detached_dir: crate::data_dir::detached_dir(&inner.config.data_dir, id),
                     space: inner.space.clone(),
+                    access_log: Arc::clone(&inner.access_log),
                     sealing_key,
                     keystore,
                     network,

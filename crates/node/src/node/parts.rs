@@ -11,6 +11,7 @@ use tokio::sync::broadcast;
 
 use super::{Node, NodeKind};
 use crate::archive::Archive;
+use crate::audit::AccessLog;
 use crate::backup::last::Missing;
 use crate::backup::{BackupError, Ledgers, save};
 use crate::config::NodeConfig;
@@ -80,6 +81,11 @@ impl Node {
     /// The access tokens.
     pub fn tokens(&self) -> &Tokens {
         &self.inner.tokens
+    }
+
+    /// The access log.
+    pub fn access_log(&self) -> &Arc<AccessLog> {
+        &self.inner.access_log
     }
 
     /// The key by which peers know the node.

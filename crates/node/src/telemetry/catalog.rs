@@ -87,6 +87,8 @@ pub const METRICS: &[(&str, &str)] = &[
     ("quorate_groups_unopened", "Groups that the node could not open."),
     ("quorate_clock_ahead_seconds", "This machine's clock minus the median of its peers' clocks."),
     ("quorate_log_lines_lost_total", "Log lines that could not be written."),
+    ("quorate_access_log_dropped_total", "Records that are missing from the access log."),
+    ("quorate_api_requests_total", "Responses of the API, by their HTTP status."),
     ("quorate_api_connections", "Open connections to the API."),
     ("quorate_api_connections_closed_total", "Connections to the API that the node has closed."),
     ("quorate_api_certificate_expiry_timestamp_seconds", "When the API's TLS certificate expires."),

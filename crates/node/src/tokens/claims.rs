@@ -7,55 +7,12 @@ use quorate_crypto::mac::MacKey;
 use serde::{Deserialize, Serialize};
 
 use super::TokenError;
+use super::people::PERSON;
 use crate::limits::MAX_TOKEN;
+use crate::role::Role;
 
-/// What a token allows. The server's `http/access/rules.rs` has the paths of each role.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Role {
-    /// The API for light clients of some groups; reading, in `cft` groups.
-    Node,
-    /// Everything.
-    Chain,
-    /// Reading some groups.
-    Read,
-    /// Reading some groups, and posting or writing to them.
-    Post,
-    /// Metrics and health checks.
-    Monitor,
-    /// Backups and the archive.
-    Backup,
-    /// Peers, groups and their producers, but neither their contents nor tokens.
-    Operate,
-    /// Reading some groups, and voting on their proposals.
-    Vote,
-    /// As `Post` and `Vote`, and proposing changes of members and rules.
-    Govern,
-}
-
-impl Role {
-    /// The names of all roles, in the order of the variants.
-    pub const NAMES: [&str; 9] =
-        ["node", "chain", "read", "post", "monitor", "backup", "operate", "vote", "govern"];
-
-    /// The name in the API.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        Self::NAMES[self as usize]
-    }
-
-    /// The role with this name.
-    #[must_use]
-    pub fn from_name(name: &str) -> Option<Self> {
-        serde_json::from_value(name.into()).ok()
-    }
-
-    /// Whether a token of this role names the groups for which it is valid.
-    #[must_use]
-    pub const fn is_for_groups(self) -> bool {
-        matches!(self, Self::Node | Self::Read | Self::Post | Self::Vote | Self::Govern)
-    }
-}
+/// The encoded header of every token that the node signs, `{"alg":"HS256","typ":"JWT"}`, and the dot after it.
+pub(super) const HEADER: &str = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9.";
 
 /// The content of a token. Both spellings of the groups are read and written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,6 +39,9 @@ pub struct Claims {
     /// Of a seed's token: id and end of the token with which the caller asked for the seed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<(String, i64)>,
+    /// Of a seed's token that a person asked for: when the issuer issued that person's token.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by_iat: Option<i64>,
     /// Of a seed's token: the time of the newest entry that the group's deny list had, in nanoseconds since the Unix
     /// epoch, or 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -101,6 +61,7 @@ impl Claims {
             jti: String::new(),
             end: None,
             by: None,
+            by_iat: None,
             dny: None,
         }
     }
@@ -114,7 +75,8 @@ impl Claims {
     }
 
     /// The groups, each once.
-    pub(super) fn groups(&self) -> Vec<String> {
+    #[must_use]
+    pub fn groups(&self) -> Vec<String> {
         let mut groups = self.allow_groups.clone();
         if !self.allow_group.is_empty() && !groups.contains(&self.allow_group) {
             groups.push(self.allow_group.clone());
@@ -125,9 +87,8 @@ impl Claims {
     /// The token with these claims.
     #[must_use]
     pub fn sign(&self, key: &MacKey) -> String {
-        let header = URL_SAFE_NO_PAD.encode(br#"{"alg":"HS256","typ":"JWT"}"#);
         let body = serde_json::to_vec(self).expect("claims are JSON");
-        let signed = format!("{header}.{}", URL_SAFE_NO_PAD.encode(body));
+        let signed = format!("{HEADER}{}", URL_SAFE_NO_PAD.encode(body));
         let tag = key.tag(signed.as_bytes());
         format!("{signed}.{}", URL_SAFE_NO_PAD.encode(tag))
     }
@@ -156,6 +117,8 @@ impl Claims {
             serde_json::from_slice(&decode(body)?).map_err(|_| TokenError::Malformed)?;
         let id = match claims.jti.as_str() {
             "" => hex::encode(&sha256(signed.as_bytes()).0[..8]),
+            // Another program that knows `api.jwt_key` must not appear in the audit log as a person.
+            id if id.starts_with(PERSON) => return Err(TokenError::Malformed),
             id => id.to_owned(),
         };
         Ok((claims, id))

@@ -58,8 +58,14 @@ impl Tokens {
         })
     }
 
-    /// Revokes the token of a link for its holder. Other tokens may have several holders, so none of these ends them.
+    /// Revokes the token of a link or of a person for its holder. Other tokens may have several holders, so none of
+    /// these ends them.
     pub fn sign_out(&self, grant: Grant) -> Result<Vec<String>, TokenError> {
+        if let Some(person) = &grant.person {
+            return self.register.change(now(), |content| {
+                content.revoke_person(&grant.id, person.issued_at, grant.end, now())
+            });
+        }
         if self.register.content().tokens.get(&grant.id).is_none_or(|entry| entry.link.is_none()) {
             let why =
                 "this token was not issued through a link; revoke it with `quorate token revoke`";

@@ -16,6 +16,7 @@ use quorate_ledger::encoding::ids::GroupId;
 use quorate_storage::private_file;
 use serde::{Deserialize, Serialize};
 
+use super::people::RevokedPeople;
 use super::{Claims, Grant, Link, Role, SEED_SECONDS, TokenError};
 
 /// The format that this release writes, and the newest that it reads.
@@ -130,6 +131,9 @@ pub struct Content {
     /// `None` if the node was never restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<Restore>,
+    /// The revoked tokens of the OpenID Connect issuer.
+    #[serde(default, skip_serializing_if = "RevokedPeople::is_empty")]
+    pub people: RevokedPeople,
 }
 
 impl Content {
@@ -148,10 +152,16 @@ impl Content {
     /// Whether a token is revoked, by itself or with others.
     pub fn revokes(&self, grant: &Grant) -> bool {
         let claims = &grant.claims;
+        if let Some(person) = &grant.person {
+            return self.people.contains(&grant.id, person.issued_at);
+        }
         if grant.of_seed {
             let until = claims.name.strip_prefix("allow-").and_then(|group| self.seeds.get(group));
             return until.is_some_and(|until| grant.end <= *until)
-                || claims.by.as_ref().is_some_and(|(id, _)| self.is_revoked(id));
+                || claims.by.as_ref().is_some_and(|(id, _)| {
+                    self.is_revoked(id)
+                        || claims.by_iat.is_some_and(|at| self.people.contains(id, at))
+                });
         }
         // The lost node listed this token after the backup, so the operator can neither see nor revoke it.
         let lost = self.restore.is_some() && !claims.jti.is_empty() && claims.end.is_none();
@@ -187,10 +197,31 @@ impl Content {
         revoked
     }
 
+    /// Revokes a person's tokens that were issued up to `until`, and the local tokens that the person has created and
+    /// that expire by `expiring_by`. Returns their ids, `id` first.
+    pub fn revoke_person(
+        &mut self,
+        id: &str,
+        until: i64,
+        expiring_by: i64,
+        now: i64,
+    ) -> Result<Vec<String>, TokenError> {
+        self.people.add(id, until)?;
+        let created = self.tokens.iter().filter(|(_, entry)| {
+            entry.made_by.as_deref() == Some(id)
+                && entry.revoked_at.is_none()
+                && entry.expires_at <= expiring_by
+        });
+        let created: Vec<String> = created.map(|(id, _)| id.clone()).collect();
+        let revoked = created.into_iter().flat_map(|id| self.revoke(id, now));
+        Ok(std::iter::once(id.to_owned()).chain(revoked).collect())
+    }
+
     /// Removes tokens that have expired.
     fn prune(&mut self, now: i64) {
         self.tokens.retain(|_, entry| entry.expires_at > now);
         self.seeds.retain(|_, until| *until > now);
+        self.people.prune(now);
     }
 }
 

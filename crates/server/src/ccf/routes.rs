@@ -66,12 +66,12 @@ fn of_nodes() -> Vec<Endpoint> {
         endpoint!(GET "/node/ledger_chunk", KvRead, files::find_chunk,
             "Redirects (308) to the ledger file that contains an entry", SINCE; statuses(&[308]).obeys(OF_FILES)),
         endpoint!(GET "/node/ledger_chunk/{name}", KvRead, files::chunk_file,
-            "A committed ledger file"; gives(Bytes).obeys(OF_FILES)
+            "A committed ledger file"; gives(Bytes).obeys(OF_FILES).download("download ledger file")
             .statuses(&[200, 206, 304]).refusals(&[412, 416])),
         endpoint!(GET "/node/snapshot", KvRead, files::find_snapshot, "Redirects (308) to the latest snapshot",
             SINCE; statuses(&[308]).obeys(OF_FILES)),
         endpoint!(GET "/node/snapshot/{name}", KvRead, files::snapshot_file, "A committed snapshot";
-            gives(Bytes).obeys(OF_FILES)
+            gives(Bytes).obeys(OF_FILES).download("download snapshot")
             .statuses(&[200, 206, 304]).refusals(&[412, 416])),
     ]
 }

@@ -16,7 +16,7 @@ mod rules;
 pub mod seeds;
 mod source;
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::MethodRouter;
 use quorate_ledger::encoding::ids::GroupId;
 use quorate_node::kv::guest::is_other_member;
-use quorate_node::tokens::{Grant, Role, TokenError};
+use quorate_node::tokens::{Claims, Grant, Role, TokenError};
 use serde_json::Map;
 
 use super::acts::Act;
@@ -38,6 +38,7 @@ use super::input::{Declared, Params, bytes_of, in_path};
 use super::policy::Policy;
 use super::refusal::refusal_of;
 use super::route::{Endpoint, Manner};
+use super::visit::{Subject, Visit};
 use crate::limits::START_WAIT;
 use crate::{ApiError, Context};
 pub use rules::Access;
@@ -56,9 +57,15 @@ pub struct Authorization {
     /// Whether the node would have admitted the caller without a token.
     is_trusted: bool,
     is_guest: bool,
+    visit: Arc<Visit>,
 }
 
 impl Authorization {
+    /// The request, for the access log.
+    pub const fn visit(&self) -> &Arc<Visit> {
+        &self.visit
+    }
+
     /// The rights of the caller's token; `None` if it needed none.
     pub fn grant(&self) -> Option<&Grant> {
         self.token.as_deref().map(|(_, grant)| grant)
@@ -76,7 +83,14 @@ impl Authorization {
 
     /// Whether the caller may know that this node has a group.
     pub fn sees(&self, group: GroupId) -> bool {
-        self.grant().is_none_or(|grant| grant.claims.covers(&group.to_string()))
+        let Some(grant) = self.grant() else { return true };
+        let group = group.to_string();
+        if grant.person.is_none() {
+            return grant.claims.covers(&group);
+        }
+        // The role `monitor` covers the whole node, but may list no groups, so it must not widen another role's list.
+        let lists = |claims: &Claims| role_permits(grant, claims, Access::Overview, &group);
+        grant.rights().iter().any(|claims| lists(claims) && claims.covers(&group))
     }
 
     /// Whether the caller may know the key of a group.
@@ -109,9 +123,10 @@ impl Authorization {
         self.is_guest
     }
 
-    /// Whether the caller's token is still valid.
+    /// Whether the caller's token is still valid. The access log records the first time that it is not.
     pub fn still_holds(&self, context: &Context) -> bool {
-        self.token.as_deref().is_none_or(|(token, _)| valid(context, token).is_ok())
+        let Some(token) = self.token() else { return true };
+        valid(context, token).inspect_err(|error| self.visit.lose_token(error)).is_ok()
     }
 
     /// Reads the body of an admitted request. The caller can hold it back until its token has ended, so the node checks
@@ -127,7 +142,7 @@ impl Authorization {
     ) -> Result<Bytes, ApiError> {
         let bytes = bytes_of(body, limit).await?;
         if let Some((token, _)) = self.token.as_deref() {
-            valid(context, token)?;
+            valid(context, token).inspect_err(|error| self.visit.refuse_token(error))?;
         }
         Ok(bytes)
     }
@@ -150,6 +165,7 @@ struct Guard {
     context: Context,
     access: Access,
     act: Option<Act>,
+    subject: Subject,
     declared: Declared,
     policy: Policy,
     manner: Manner,
@@ -163,6 +179,7 @@ pub fn guard(endpoint: &Endpoint, context: &Context) -> MethodRouter<Context> {
         context: context.clone(),
         access: endpoint.access,
         act: Act::of(endpoint),
+        subject: Subject::of(endpoint),
         declared: Declared::of(endpoint),
         policy: Policy::of(endpoint),
         manner: endpoint.manner,
@@ -178,14 +195,16 @@ async fn check(
     request: Request,
     next: Next,
 ) -> Response {
-    let Guard { context, access, act, declared, policy, manner, streams } = &*guard;
+    let Guard { context, access, act, subject, declared, policy, manner, streams } = &*guard;
+    let visit = Visit::begin(context, subject.clone(), peer.ip(), &request);
     let is_kv = *manner == Manner::Kv;
     let answer = async {
         let path = path.map_err(|error| ApiError::invalid(error.body_text()))?;
         let group = in_path(&path, "gid");
         let (mut parts, body) = request.into_parts();
         wait_for_start(context, *access).await;
-        let pass = allowed(context, *access, peer.ip(), group, &parts)?;
+        wait_for_issuer(context, &parts).await;
+        let pass = allowed(context, *access, &visit, group, &parts)?;
         if let Err(refusal) = policy.apply(context, group, &pass, &parts).await {
             return if is_kv { Ok(refusal.into_response()) } else { Err(refusal.into_api()) };
         }
@@ -205,9 +224,9 @@ async fn check(
             .iter()
             .map(|(name, value)| (name.replace("gid", "group_id"), value.into()))
             .collect();
-        act.run(context.clone(), peer.ip(), details, request, next).await
+        act.run(context.clone(), pass, details, request, next).await
     };
-    match answer.await {
+    let response = match answer.await {
         Ok(mut response) if is_kv => {
             // For the refusal that may yet replace a large answer.
             response.extensions_mut().insert(Manner::Kv);
@@ -216,7 +235,8 @@ async fn check(
         Ok(response) => response,
         Err(error) if is_kv => refusal_of(error).into_response(),
         Err(error) => error.into_response(),
-    }
+    };
+    visit.finish(response).await
 }
 
 /// Takes the permission of CORS from answers to a foreign page on this machine that has sent no token. The browser then
@@ -258,6 +278,16 @@ pub async fn wait_for_start(context: &Context, access: Access) {
     }
 }
 
+/// Holds a request whose token names an unknown key of the OpenID Connect issuer, while the node downloads the keys.
+pub async fn wait_for_issuer(context: &Context, parts: &Parts) {
+    if let Some(issuer) = context.node.tokens().issuer()
+        && let Some(token) = token(parts)
+    {
+        // The box keeps this future out of the requests of nodes without an issuer.
+        Box::pin(issuer.await_key(&token)).await;
+    }
+}
+
 /// Checks whether a caller may use a path. `group` is the group that the path names. If it names none and its class is
 /// about one group, that is the main service.
 ///
@@ -266,7 +296,7 @@ pub async fn wait_for_start(context: &Context, access: Access) {
 pub fn allowed(
     context: &Context,
     access: Access,
-    peer: IpAddr,
+    visit: &Arc<Visit>,
     group: Option<&str>,
     parts: &Parts,
 ) -> Result<Authorization, ApiError> {
@@ -275,7 +305,7 @@ pub fn allowed(
         return Err(ApiError::starting());
     }
     let config = &context.node.config().api;
-    let source = RequestOrigin::of(peer, parts, &config.allowed_origins);
+    let source = RequestOrigin::of(visit.peer(), parts, &config.allowed_origins);
     let trusted =
         source == RequestOrigin::Local || (source == RequestOrigin::Browser && !access.is_local());
     let is_trusted = trusted && !config.require_token;
@@ -283,11 +313,15 @@ pub fn allowed(
     // The node also looks at a token that the caller does not need, so that the audit log names it, and so that
     // streams and new tokens end with it.
     let checked = token(parts).map(|token| {
-        let grant = authorize(context, access, group, &token)?;
+        let grant = authorize(context, access, group, &token, visit)?;
         Ok(Arc::new((token, grant)))
     });
     let may_be_remote = !access.is_local()
         || matches!(&checked, Some(Ok(token)) if token.1.claims.role == Role::Backup);
+    let admit = |token, is_guest| {
+        visit.admit();
+        Ok(Authorization { token, source, is_trusted, is_guest, visit: Arc::clone(visit) })
+    };
     match checked {
         _ if !source.is_here() && !may_be_remote => {
             Err(ApiError::forbidden("this request is allowed only from the node's own machine").hint(
@@ -299,11 +333,14 @@ pub fn allowed(
             let is_guest = token.1.holder.as_ref().is_some_and(|holder| {
                 context.node.group(holder.group).is_none_or(|group| is_other_member(&group, &holder.member))
             });
-            Ok(Authorization { token: Some(token), source, is_trusted, is_guest })
+            admit(Some(token), is_guest)
         }
-        _ if needs_none => Ok(Authorization { token: None, source, is_trusted, is_guest: false }),
+        _ if needs_none => admit(None, false),
         Some(Err(error)) => Err(error),
-        None => Err(no_token(access, source)),
+        None => {
+            visit.miss_token();
+            Err(no_token(access, source))
+        }
     }
 }
 
@@ -321,32 +358,55 @@ fn authorize(
     access: Access,
     group: Option<&str>,
     token: &str,
+    visit: &Visit,
 ) -> Result<Grant, ApiError> {
-    let grant = match valid(context, token) {
+    let mut grant = match valid(context, token) {
         // Members find a restored node by their seeds, also before its operator has resumed them.
         Err(TokenError::Suspended(grant)) if access == Access::Join && grant.of_seed => *grant,
         // The holder of a closed group's seed finds this node, and is then admitted or told why not.
         Err(TokenError::Closed(grant)) if access == Access::Join => *grant,
-        other => other?,
+        other => other.inspect_err(|error| {
+            // A revoked or expired token is the one whose holder an operator wants to know.
+            if !matches!(error, TokenError::Malformed | TokenError::Signature)
+                && let Some(grant) = context.node.tokens().identify(token)
+            {
+                visit.identify(&grant);
+            }
+            visit.refuse_token(error);
+        })?,
     };
+    visit.identify(&grant);
     let main = || context.node.main_service().map(|service| service.id().to_string());
     let group = group.map(str::to_owned).or_else(main).unwrap_or_default();
-    // The role `node` reads no decrypted posts, and so no values of a group that has posts.
-    let has_posts = access == Access::KvRead
-        && grant.claims.role == Role::Node
-        && context.group(&group).is_ok();
-    let access = if has_posts { Access::Read } else { access };
-    if permits(&grant, access, &group) {
-        Ok(grant)
-    } else if access == Access::Generations && Access::Post.roles().contains(&grant.claims.role) {
-        Err(ApiError::needs_no_keys())
-    } else {
-        Err(ApiError::not_allowed(&grant))
+    let admits = |claims: &Claims| {
+        // The role `node` reads no decrypted posts, and so no values of a group that has posts.
+        let has_posts =
+            access == Access::KvRead && claims.role == Role::Node && context.group(&group).is_ok();
+        role_permits(&grant, claims, if has_posts { Access::Read } else { access }, &group)
+    };
+    let may_post = |claims: &Claims| Access::Post.roles().contains(&claims.role);
+    match grant.rights().iter().position(admits) {
+        Some(0) => Ok(grant),
+        // Handlers see only the role that has admitted the request, so a person's other roles cannot add to it.
+        Some(index) => {
+            grant.claims = grant.rights()[index].clone();
+            visit.identify(&grant);
+            Ok(grant)
+        }
+        None if access == Access::Generations && grant.rights().iter().any(may_post) => {
+            Err(ApiError::needs_no_keys())
+        }
+        None => Err(ApiError::not_allowed(&grant)),
     }
 }
 
 fn permits(grant: &Grant, access: Access, group: &str) -> bool {
-    let Grant { claims, holder, of_seed, .. } = grant;
+    grant.rights().iter().any(|claims| role_permits(grant, claims, access, group))
+}
+
+/// Whether one of the token's roles permits a class of paths in a group.
+fn role_permits(grant: &Grant, claims: &Claims, access: Access, group: &str) -> bool {
+    let Grant { holder, of_seed, .. } = grant;
     let is_member = || holder.as_ref().is_some_and(|holder| holder.group.to_string() == group);
     claims.role == Role::Chain
         || (access.roles().contains(&claims.role)

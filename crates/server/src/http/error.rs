@@ -3,9 +3,9 @@
 pub mod owners;
 pub mod proofs;
 
-use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
 use quorate_client::answers::error::{Cause, ErrorBody, see};
 use quorate_client::answers::rules::RefusedWrite;
 use quorate_ledger::encoding::ids::TrxId;
@@ -21,6 +21,8 @@ use quorate_node::tokens::{Grant, TokenError};
 
 use quorate_node::node::NodeError;
 use quorate_p2p::NetworkError;
+
+use super::visit::Reason;
 
 /// What to do with a service that is closed until its recovery.
 pub const RECOVER: &str = "stop the node, run `quorate recover --data-dir DIR --group GROUP`, and start it again; do not \
@@ -246,6 +248,8 @@ impl ApiError {
         Self::forbidden("this token does not allow this request").hint(if grant.of_seed {
             "the token in a seed only lets a node join its group, and serves light clients of poa and bft groups; ask \
              the node's operator for a token of your own"
+        } else if grant.person.is_some() {
+            "your roles do not allow it in this group; the node's operator assigns them in api.oidc.grants"
         } else {
             "the token has a different role or is for other groups; `quorate token create --help` explains the roles"
         })
@@ -349,7 +353,7 @@ impl ApiError {
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let (retry_seconds, (status, body)) = (self.retry_seconds, self.into_body());
-        let mut response = (status, Json(body)).into_response();
+        let mut response = (status, Extension(Reason::of(&body)), Json(body)).into_response();
         if let Some(seconds) = retry_seconds {
             response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
         }
@@ -486,6 +490,16 @@ impl From<TokenError> for ApiError {
             | TokenError::Expired
             | TokenError::Revoked
             | TokenError::Removed => Self::unauthorized(message),
+            TokenError::NotAccepted(_) => Self::unauthorized(message)
+                .hint("send an access token that the node's OpenID Connect issuer has issued for this node"),
+            TokenError::NoRole { .. } => Self::forbidden(message).hint(
+                "ask the node's operator for access: no claim of your token matches an entry of api.oidc.grants",
+            ),
+            TokenError::IssuerUnavailable => Self::unavailable("issuer_unavailable", message)
+                .hint("retry later, or use a local token; the node's log has the reason"),
+            TokenError::NotRefreshable => {
+                Self::forbidden(message).hint("get a new token from the issuer")
+            }
             TokenError::SpentLink => Self::unauthorized(message).hint(
                 "ask the node's operator for a new link; if you have not used this one, tell the operator",
             ),

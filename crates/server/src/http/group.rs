@@ -73,11 +73,11 @@ impl Caller for Authorization {
     fn share(&self) -> String {
         let Some(grant) = self.grant() else { return String::new() };
         let member = grant.holder.as_ref().map_or("", |holder| holder.member.as_str());
-        format!("{member} {}", grant.claims.name)
+        format!("{member} {}", grant.principal())
     }
 
     fn stamp(&self) -> stamp::Caller {
-        let name = self.grant().map(|grant| grant.claims.name.as_str().into());
+        let name = self.grant().map(|grant| grant.principal().into());
         name.map_or(stamp::Caller::Local, stamp::Caller::Token)
     }
 }

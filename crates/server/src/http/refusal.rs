@@ -21,6 +21,7 @@ use serde_json::{Value, json};
 
 use super::error::{OPEN, PRUNED_TRX, UPGRADE, challenge};
 use super::headers::{TRANSACTION, tx_header};
+use super::visit;
 use crate::ApiError;
 
 /// The hint for a write that would show a private value to all members.
@@ -409,8 +410,9 @@ pub fn line_of(error: ApiError, id: u64) -> StreamRefusal {
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         let Self { status, code, tx, no_cache, .. } = self;
-        let mut response =
-            (status, axum::Json(NestedError { error: self.into_body() })).into_response();
+        let error = self.into_body();
+        let reason = axum::Extension(visit::Reason::of(&error));
+        let mut response = (status, reason, axum::Json(NestedError { error })).into_response();
         let headers = response.headers_mut();
         if matches!(status, StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS)
             || code == Code::TransactionPendingOrUnknown.name()

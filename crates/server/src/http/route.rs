@@ -102,6 +102,19 @@ pub enum Manner {
     Kv,
 }
 
+/// What the access log records of a route, besides its rejections.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Recorded {
+    /// An administrative action with this name. [`Endpoint::act`] declares it.
+    Act(&'static str),
+    /// It hands out private data, under this name.
+    Download(&'static str),
+    /// It erases detached values.
+    Erasure,
+    /// An upload, which can give an existing detached value to further readers.
+    Sharing,
+}
+
 /// One path with one method. [`endpoint!`] makes it, and the methods below change its defaults.
 #[derive(Clone)]
 pub struct Endpoint {
@@ -125,7 +138,7 @@ pub struct Endpoint {
     pub refusals: &'static [u16],
     pub tag: Option<Tag>,
     pub id: Option<&'static str>,
-    pub act: Option<&'static str>,
+    pub recorded: Option<Recorded>,
     pub manner: Manner,
     /// Whether the path changes nothing, whatever the request says.
     pub reads: bool,
@@ -165,7 +178,7 @@ impl Endpoint {
             refusals: &[],
             tag: None,
             id: None,
-            act: None,
+            recorded: None,
             manner: Manner::Lenient,
             reads: matches!(method, Method::Get | Method::Head | Method::Options)
                 || access == Access::Light,
@@ -261,9 +274,24 @@ impl Endpoint {
         Self { id: Some(id), ..self }
     }
 
-    /// The audit log records every success under this name.
+    /// The access log records every request under this name, and the audit log every success.
     pub fn act(self, act: &'static str) -> Self {
-        Self { act: Some(act), ..self }
+        Self { recorded: Some(Recorded::Act(act)), ..self }
+    }
+
+    /// The access log records every request as a download with this name.
+    pub fn download(self, name: &'static str) -> Self {
+        Self { recorded: Some(Recorded::Download(name)), ..self }
+    }
+
+    /// See [`Recorded::Erasure`].
+    pub fn erases(self) -> Self {
+        Self { recorded: Some(Recorded::Erasure), ..self }
+    }
+
+    /// See [`Recorded::Sharing`].
+    pub fn shares(self) -> Self {
+        Self { recorded: Some(Recorded::Sharing), ..self }
     }
 
     /// See [`Manner::Strict`].

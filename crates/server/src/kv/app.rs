@@ -22,6 +22,7 @@ use quorate_replica::kv::read_state;
 use serde::Deserialize;
 
 use super::key::{redirection, written};
+use super::marks::marks_in;
 use super::names::{bound, bytes_of, continuing, end_of, filter_of, map_of, next, range_request};
 use super::ops::{Encoding, Operation, json_of, operations, results};
 use super::{Served, past};
@@ -320,6 +321,7 @@ pub async fn batch(State(ctx): State<Context>, store: Store, request: Request) -
     let json = text::json(&body).map_err(|error| Refusal::input(format!("JSON: {error}")))?;
     let Batch { ops, encoding } = json_of(&json)?;
     let ops = operations(ops, encoding)?;
+    store.caller.visit().erase(marks_in(&store, &ops));
     let (terms, writes) = (terms_of(&store, &parts)?, !only_gets(&ops));
     let is_local = !writes && terms.read_level() == Some(Consistency::Local);
     let call = terms.batch(&store, ops)?;

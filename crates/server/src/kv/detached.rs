@@ -79,19 +79,19 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(PUT "/app/detached", Post, write,
             "Writes a detached value of up to 1 GiB, sent as the body or shared from `from_map` and `from_key`. Each \
              `reader` is a member's name; if neither `reader` nor `only_writer` is given, all members can read it", WRITE;
-            json::<TransactionStatus>().statuses(&[200, 202]).streams().refusals(&[409])
+            json::<TransactionStatus>().statuses(&[200, 202]).streams().shares().refusals(&[409])
             .handler_obeys(&[Condition, Version, Session, Consistency, Idempotency, Wait]).for_applications()),
         endpoint!(GET "/app/detached", KvRead, reading::read,
             "Reads the bytes of a key's detached value, or of the one with this `writer` and `commitment`", READ;
             gives(Bytes).headers(RANGE).statuses(&[200, 206]).refusals(&[409, 410, 412, 416, 429])
-            .obeys(&[Session, Consistency, Version])
+            .obeys(&[Session, Consistency, Version]).download("download detached value")
             .note("with manifest=true the salt and the hash of each MiB come first").for_applications()),
         endpoint!(GET "/app/uploads", Post, room,
             "Checks that the node would accept an upload of this `size`", ROOM; refusals(&[409, 413])),
         endpoint!(PUT "/app/uploads", Post, upload,
             "Uploads the bytes of a detached value, or shares the value of `from_map` and `from_key`. Any write to the \
              key can then use the `reference` as its value", UPLOAD;
-            streams().refusals(&[409]).handler_obeys(&[Idempotency]).for_applications()),
+            streams().shares().refusals(&[409]).handler_obeys(&[Idempotency]).for_applications()),
         endpoint!(POST "/app/uploads", Post, upload_all,
             "Uploads up to 1,024 detached values of up to 60 KiB each", MANY;
             refusals(&[409]).handler_obeys(&[Idempotency])),

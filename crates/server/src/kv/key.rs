@@ -23,19 +23,21 @@ use quorate_node::kv::past::Past;
 use quorate_node::kv::{Answer, Content, Known, Op, Proved, TxStatus};
 use serde_json::json;
 
+use super::marks::marks_in;
 use super::names::{bytes_of, map_of};
 use super::ops::write_op;
 use super::proved::json_of;
 use super::routes::{READING, WRITING};
 use super::{Served, past, version};
 use crate::Context;
-use crate::http::access::{Access, allowed, wait_for_start};
+use crate::http::access::{Access, Authorization, allowed, wait_for_issuer, wait_for_start};
 use crate::http::group::{Store, hosted};
 use crate::http::headers::{REPLAYED, TRANSACTION, tx_header};
 use crate::http::input::{self, anchor_of};
 use crate::http::precondition;
 use crate::http::refusal::{Refusal, base64, refusal_of};
 use crate::http::terms::{condition_of, parameter, terms_of, wrong_header};
+use crate::http::visit::{Subject, Visit};
 use crate::limits::MAX_BODY;
 
 const AT_ROOT: &str = "/app/kv/";
@@ -67,19 +69,29 @@ pub async fn serve(
     gid: Option<&str>,
     request: Request,
 ) -> Response {
+    // A request that has come through the router has a visit already.
+    let routed = request.extensions().get::<Authorization>().map(|pass| Arc::clone(pass.visit()));
+    let visit = routed.unwrap_or_else(|| {
+        let route = if request.uri().path().starts_with(AT_ROOT) {
+            "/app/kv/{map}/{key}"
+        } else {
+            "/api/v1/group/{gid}/app/kv/{map}/{key}"
+        };
+        Visit::begin(context, Subject::of_fast_path(route), peer.ip(), &request)
+    });
     let (parts, body) = request.into_parts();
-    let answer = answer(context, peer, gid, &parts, body).await;
+    let answer = answer(context, &visit, gid, &parts, body).await;
     let mut response = answer.unwrap_or_else(Refusal::into_response);
     if response.status() == StatusCode::METHOD_NOT_ALLOWED {
         let methods = HeaderValue::from_static("GET,HEAD,PUT,DELETE");
         response.headers_mut().insert(header::ALLOW, methods);
     }
-    response
+    visit.finish(response).await
 }
 
 async fn answer(
     context: &Context,
-    peer: SocketAddr,
+    visit: &Arc<Visit>,
     gid: Option<&str>,
     parts: &Parts,
     body: Body,
@@ -90,7 +102,8 @@ async fn answer(
     let reads = matches!(parts.method, Method::GET | Method::HEAD);
     let (access, policy) = if reads { (Access::KvRead, READING) } else { (Access::Post, WRITING) };
     wait_for_start(context, access).await;
-    let caller = allowed(context, access, peer.ip(), gid, parts).map_err(refusal_of)?;
+    wait_for_issuer(context, parts).await;
+    let caller = allowed(context, access, visit, gid, parts).map_err(refusal_of)?;
     policy.check(parts)?;
     let store = Store { group: hosted(context, gid)?, caller };
     let (map, key) = match name {
@@ -120,6 +133,7 @@ async fn answer(
                 return Err(Refusal::input("a DELETE must have no body").hint(hint));
             }
             let op = conditional(parts, Arc::from(&*map), key, value)?;
+            visit.erase(marks_in(&store, std::slice::from_ref(&op)));
             let call = terms_of(&store, parts)?.transaction(&store, vec![op])?;
             Ok(written(&store.call(call).await?, None))
         }

@@ -16,7 +16,7 @@ use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::http::request::Parts;
 use quorate_client::answers::bulk::{AcceptedPosts, StreamPosts};
-use quorate_client::answers::kv::StreamAnswer;
+use quorate_client::answers::kv::{StreamAnswer, StreamRefusal};
 use quorate_client::calls::kv::Consistency;
 use quorate_node::groups::Hosted;
 use quorate_node::kv::{
@@ -31,11 +31,13 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::Served;
 use super::key::redirection;
+use super::marks::marks_in;
 use super::ops::{Encoding, Operation, Text, json_of, operations, results};
 use crate::http::access::Authorization;
 use crate::http::group::Store;
 use crate::http::refusal::{Refusal, line_of, refusal_of};
 use crate::http::terms::{WaitMode, consistency, good_idempotency_key, good_timeout};
+use crate::http::visit::Item;
 use crate::http::websocket::{KeepAlive, close, dismiss};
 use crate::http::{download, stopped};
 use crate::limits::{MAX_BODY, MAX_UNDER_WAY, MAX_UNSENT_BYTES};
@@ -167,7 +169,7 @@ struct Request<'a> {
 
 impl Request<'_> {
     /// The call that the request stands for.
-    fn call(self, store: &Store) -> Result<Call, Refusal> {
+    fn call(self, store: &Store) -> Result<(Call, Item), Refusal> {
         let ops = operations(self.ops, self.encoding)?;
         let wrong = || Refusal::input("session must be a transaction id");
         let session =
@@ -180,11 +182,12 @@ impl Request<'_> {
             idempotency: key.transpose()?,
             session,
         };
-        Ok(if only_gets(&ops) {
-            terms.read(ops)
-        } else {
-            terms.transaction(store, ops)?.sharing(self.share)
-        })
+        if only_gets(&ops) {
+            return Ok((terms.read(ops), Item::default()));
+        }
+        let marks = marks_in(store, &ops);
+        let call = terms.transaction(store, ops)?.sharing(self.share);
+        Ok((call, Item::new(store.caller.visit(), marks)))
     }
 }
 
@@ -230,7 +233,7 @@ struct Outline {
 /// Takes the requests of a stream and collects the answers.
 struct Dispatcher {
     /// Each call has the id and the encoding of its request.
-    calls: Pipeline<Authorization, (u64, Encoding)>,
+    calls: Pipeline<Authorization, (u64, Encoding, Item)>,
     posts: JoinSet<Posted>,
     /// The rest of the last message.
     unread: Bytes,
@@ -307,17 +310,24 @@ impl Dispatcher {
             };
         }
         let read = request.and_then(|request| {
-            Ok(((request.id, request.encoding), request.call(self.calls.store())?))
+            let (id, encoding) = (request.id, request.encoding);
+            let (call, item) = request.call(self.calls.store())?;
+            Ok(((id, encoding, item), call))
         });
         match read {
             Ok((tag, call)) => self.calls.push(tag, call, now),
-            Err(refusal) => self.say(&refusal.into_line(id)),
+            Err(refusal) => self.refuse(Item::default(), &refusal.into_line(id)),
         }
     }
 
-    fn finish(&mut self, (id, encoding): (u64, Encoding), answer: Result<Answer, Error>) {
+    fn finish(
+        &mut self,
+        (id, encoding, item): (u64, Encoding, Item),
+        answer: Result<Answer, Error>,
+    ) {
         match answer.map_err(Refusal::from).and_then(|answer| answer_to(id, encoding, &answer)) {
             Ok(answer) => {
+                item.succeed(self.calls.store().caller.visit(), &answer);
                 let before = self.unsaid.len();
                 self.say(&answer);
                 // Only a write has a status. Its caller must learn what has become of it.
@@ -327,7 +337,7 @@ impl Dispatcher {
                     self.say(&refusal_of(ApiError::overloaded()).into_line(Some(id)));
                 }
             }
-            Err(refusal) => self.say(&refusal.into_line(Some(id))),
+            Err(refusal) => self.refuse(item, &refusal.into_line(Some(id))),
         }
     }
 
@@ -336,8 +346,13 @@ impl Dispatcher {
             Ok(AcceptedPosts { trx_ids, replayed }) => {
                 self.say(&StreamPosts { id, trx_ids, replayed })
             }
-            Err(error) => self.say(&line_of(error, id)),
+            Err(error) => self.refuse(Item::default(), &line_of(error, id)),
         }
+    }
+
+    fn refuse(&mut self, item: Item, line: &StreamRefusal) {
+        item.fail(self.calls.store().caller.visit(), line);
+        self.say(line);
     }
 
     fn say(&mut self, answer: &impl Serialize) {

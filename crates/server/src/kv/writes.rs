@@ -11,12 +11,14 @@ use serde_json::json;
 use super::Served;
 use super::app::Batch;
 use super::key::redirection;
+use super::marks::marks_in;
 use super::ops::{Encoding, operations};
 use super::stream::answer_to;
 use crate::http::group::Store;
 use crate::http::input::{self, lines};
 use crate::http::refusal::{Refusal, refusal_of};
 use crate::http::terms::{flag, terms_of};
+use crate::http::visit::Item;
 use crate::limits::MAX_WRITTEN_LINES;
 use crate::shared::posts::require_sender;
 use crate::{ApiError, Context};
@@ -47,11 +49,27 @@ pub async fn write(State(ctx): State<Context>, store: Store, request: Request) -
     }
     let query = parts.uri.query().unwrap_or_default();
     let packing = Packing { must_batch: flag(query, "batch")?, may_share: flag(query, "share")? };
-    let answers = store.write_all(terms_of(&store, &parts)?, writes, packing).await?;
-    let writes = (0..).zip(answers).zip(encodings).map(|((id, answer), encoding)| {
+    let (terms, visit) = (terms_of(&store, &parts)?, store.caller.visit());
+    let items = Vec::from_iter(writes.iter().map(|ops| Item::new(visit, marks_in(&store, ops))));
+    let answers = match store.write_all(terms, writes, packing).await {
+        Ok(answers) => answers,
+        Err(error) => {
+            items.into_iter().for_each(|item| item.abandon(visit));
+            return Err(error.into());
+        }
+    };
+    let lines = (0..).zip(answers).zip(encodings.into_iter().zip(items));
+    let writes = lines.map(|((id, answer), (encoding, item))| {
         match answer.map_err(Refusal::from).and_then(|answer| answer_to(id, encoding, &answer)) {
-            Ok(answer) => WrittenLine::from(answer),
-            Err(refusal) => refusal.into_line(Some(id)).into(),
+            Ok(answer) => {
+                item.succeed(visit, &answer);
+                WrittenLine::from(answer)
+            }
+            Err(refusal) => {
+                let line = refusal.into_line(Some(id));
+                item.fail(visit, &line);
+                line.into()
+            }
         }
     });
     Ok(Json(WrittenLines { writes: writes.collect() }).into_response())

@@ -5,9 +5,9 @@
 //! for each, with the first digits of its id. `GET /api/v1/group/:gid/status` names groups and members in full.
 
 use std::fmt::Write as _;
-use std::net::SocketAddr;
 
-use axum::extract::{ConnectInfo, State};
+use axum::Extension;
+use axum::extract::State;
 use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
@@ -15,7 +15,7 @@ use quorate_client::answers::own::{Finding, Health, Level};
 use quorate_ledger::encoding::ids::GroupId;
 
 use crate::Context;
-use crate::http::access::{Access, allowed};
+use crate::http::access::{Access, Authorization, allowed};
 use crate::http::input::Params;
 use crate::http::route::{Endpoint, endpoint, may};
 
@@ -63,10 +63,10 @@ async fn live(uri: Uri) -> Response {
 /// `GET /readyz`
 async fn ready(
     State(ctx): State<Context>,
-    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    Extension(pass): Extension<Authorization>,
     parts: Parts,
 ) -> Response {
-    let monitors = allowed(&ctx, Access::Monitor, peer.ip(), None, &parts).is_ok();
+    let monitors = allowed(&ctx, Access::Monitor, pass.visit(), None, &parts).is_ok();
     // Before the groups: a list from the middle of the start must not pass as complete.
     let starting = ctx.node.is_starting();
     let network = &ctx.node.network();

@@ -19,7 +19,8 @@ use crate::{ApiError, Context};
 pub fn endpoints() -> Vec<Endpoint> {
     vec![endpoint!(GET "/api/v1/group/{gid}/incident", Operate, take,
         "The last turns of a group or of one of its parallel chains on this node, without contents and keys",
-        [may("chain", Text)]; gives(Bytes).note("the file, which `quorate replay` reads"))]
+        [may("chain", Text)]; gives(Bytes).download("download incident")
+        .note("the file, which `quorate replay` reads"))]
 }
 
 /// `GET /api/v1/group/:gid/incident`. It also serves a group that the node has left or cannot open.

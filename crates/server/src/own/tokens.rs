@@ -15,6 +15,7 @@ use quorate_node::tokens::{
     Grant, Holder, NewToken, Resume, Revoke, Role, TokenError, Tokens, seconds_of,
 };
 
+use super::sign_on;
 use crate::http::access::{Authorization, members, token, valid};
 use crate::http::blocking;
 use crate::http::input::{JsonInput, Params, texts};
@@ -53,8 +54,8 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(DELETE "/app/api/v1/token", Chain, remove,
             "Revokes a token and removes it from the list", REVOKE; act("revoke token")),
         endpoint!(POST "/app/api/v1/token/revoke", Chain, revoke,
-            "Revokes a token and the tokens created with it: by `token`, by `id` (or its name), or with `seeds_of` \
-             those in all seeds of a group so far",
+            "Revokes a token and the tokens created with it: by `token`, by `id` (or its name, or `oidc:SUBJECT` \
+             for a person), or with `seeds_of` those in all seeds of a group so far",
             REVOKE; act("revoke token")),
         endpoint!(POST "/app/api/v1/token/refresh", Everybody, refresh,
             "A new token with the same rights as this request's token, valid for 30 days but not beyond that token's \
@@ -63,8 +64,11 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(POST "/api/v1/token/sign-in", Everybody, sign_in,
             "Exchanges the `code` of a link for its token, once", [must("code", Text)];
             act("sign in").refusals(&[401])),
+        endpoint!(GET "/api/v1/token/sign-in", Everybody, sign_on::describe,
+            "The parameters for single sign-on, and the name and roles of this request's token if it has one";
+            refusals(&[503])),
         endpoint!(POST "/api/v1/token/sign-out", Everybody, sign_out,
-            "Revokes the token of this request, which must come from a link";
+            "Revokes the token of this request, which must come from a link or from single sign-on";
             act("sign out").refusals(&[401, 403])),
         endpoint!(GET "/app/api/v1/token/list", Chain, list,
             "Tokens that were created or revoked, until they expire"),

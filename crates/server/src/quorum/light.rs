@@ -41,6 +41,7 @@ pub async fn forward(
     group: &Arc<Group>,
     trx: Trx,
 ) -> Result<Json<AcceptedTrx>, ApiError> {
+    pass.visit().erase_later(kv::detached::marks_in(group, &trx));
     seeds::check_sender(pass, group, &trx, has_posted(ctx, group, &trx.sender_pubkey)).await?;
     let has_one_caller = trx.item_count() == 1;
     kv::send_signed(group, trx).await.map(accepted).map_err(|error| match error {
@@ -146,6 +147,7 @@ pub async fn content(
 ) -> Result<Response, ApiError> {
     let group = ctx.group(&gid)?;
     if seeds::check_reader(&pass, &group).is_err() {
+        pass.visit().reject("request", "withheld");
         return Ok(([(WITHHELD, seeds::WITHHELD)], Json(json!([]))).into_response());
     }
     Pages::new(&ctx, &group, &params)?.answer(|_, (trx, _)| ShownTrx::new(trx, None)).await

@@ -277,8 +277,8 @@ fn is_service(endpoint: &Endpoint) -> bool {
 fn digests(dir: &Path, files: &mut BTreeMap<PathBuf, [u8; 32]>) {
     for entry in std::fs::read_dir(dir).expect("a directory") {
         let path = entry.expect("an entry").path();
-        // The ring records every turn, also those of timers.
-        if path.ends_with("incidents") {
+        // The ring records every turn, also those of timers, and the access log records refusals.
+        if path.ends_with("incidents") || path.ends_with("access") {
             continue;
         }
         if path.is_dir() {

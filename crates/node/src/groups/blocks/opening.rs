@@ -32,6 +32,7 @@ use super::{
     BlockWorker, Committed, Group, GroupDriver, Lag, Live, Port, Retention, UnreachedAnchor, limit,
     trx_ids,
 };
+use crate::audit::AccessLog;
 use crate::data_dir::AnchorFile;
 use crate::detached;
 use crate::dropped::Drops;
@@ -124,6 +125,8 @@ pub(crate) struct Opening {
     pub detached_dir: PathBuf,
     /// The node's account of disk space for detached values.
     pub space: Space,
+    /// Records the destruction of erased values.
+    pub access_log: Arc<AccessLog>,
     /// The key that encrypts the group's secrets on the disk.
     pub sealing_key: SymmetricKey,
     /// The keystore, which also stores the keys of a producer without which the group could order
@@ -234,6 +237,7 @@ impl Group {
             opening.sealing_key.clone(),
             opening.space,
             opening.network.clone(),
+            opening.access_log,
         );
         let mut worker = BlockWorker {
             block_users: block_users.clone(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_ledger::encoding::ids::Address;
 use quorate_ledger::governance::Message;
-use quorate_ledger::governance::detached::{self, BlobId, is_large};
+use quorate_ledger::governance::detached::{self, BlobId, BlobIndex as _, is_large};
 use quorate_replica::blocks::govern;
 use quorate_replica::detached::Task;
 use quorate_replica::detached::wire::{Reply, Request, Row};
@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::context::Context;
 use super::peers::{self, Peer};
+use super::recording::destructions;
 use super::transfer::{Failure, put_from_peer};
 use crate::detached::{DetachedError, Machine, aside, blocking};
 use crate::groups::blocks::Group;
@@ -29,7 +30,7 @@ const REST: u32 = 3;
 pub async fn run(group: &Group, machine: &Arc<Machine>, task: &Task) -> Result<(), Failure> {
     match task.clone() {
         Task::Name(ids) => machine.on_disk(move |store| store.name(&ids)).await?,
-        Task::Destroy(ids) => machine.on_disk(move |store| store.destroy(&ids)).await?,
+        Task::Destroy(ids) => destroy(group, machine, ids).await?,
         Task::EndRestore => machine.on_disk(BlobStore::clear_restored).await?,
         Task::Check(id) => check(machine, id).await?,
         Task::Fetch { peer, rows } => fetch(group, machine, peer, rows).await?,
@@ -49,6 +50,21 @@ pub async fn run(group: &Group, machine: &Arc<Machine>, task: &Task) -> Result<(
         }
     }
     Ok(())
+}
+
+async fn destroy(group: &Group, machine: &Machine, ids: Vec<BlobId>) -> Result<(), DetachedError> {
+    let state = machine.ask(|keeper, _| keeper.ledger().state.clone()).await;
+    let (log, group) = (Arc::clone(&group.detached.access_log), group.id().to_string());
+    let destroyed = machine.on_disk(move |store| {
+        let mut held = Vec::from_iter(ids.iter().copied().filter(|id| store.info(id).is_some()));
+        held.sort_unstable();
+        store.destroy(&ids)?;
+        for record in destructions(&group, &state, &held) {
+            log.push(record);
+        }
+        Ok(())
+    });
+    destroyed.await
 }
 
 /// Returns when the keeper has followed all blocks that the node has now.

@@ -32,12 +32,12 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(DELETE "/app/detached", Post, erase_all,
             "Erases the detached values of a key that this member has written, and those that a rule lets it erase",
             [MAP, KEY, WAIT, TIMEOUT];
-            json::<TransactionStatus>().statuses(&[200, 202]).refusals(&[409, 412])
+            json::<TransactionStatus>().statuses(&[200, 202]).refusals(&[409, 412]).erases()
             .handler_obeys(&[Session, Consistency, Idempotency, Wait]).for_applications()),
         endpoint!(POST "/app/erasures", Post, erase,
             "Erases one `version` of a key's detached values. Without `version`, erases all versions that this \
              member may erase";
-            json::<TransactionStatus>().query(ERASE).statuses(&[200, 202]).refusals(&[409, 412])
+            json::<TransactionStatus>().query(ERASE).statuses(&[200, 202]).refusals(&[409, 412]).erases()
             .handler_obeys(&[Session, Consistency, Idempotency, Wait])),
         endpoint!(GET "/app/erasures", KvRead, check,
             "Checks that a key's detached values are erased: all, or those up to the block `until`. With the \

@@ -48,7 +48,7 @@ pub fn endpoints() -> Vec<Endpoint> {
             "Begins a resumable upload of a detached value, by tus 1.0. With `from_map` and `from_key` it shares that \
              key's value, and needs only its completion";
             json::<OpenUpload>().query(UPLOAD).headers(CREATE).statuses(&[201]).handler_obeys(&[Idempotency])
-            .for_applications()),
+            .shares().for_applications()),
         endpoint!(GET "/app/resumable/{upload}", Post, status,
             "Reports how many bytes of an upload the node has received. It aborts any request that is still appending";
             refusals(&[409, 413]).for_applications()),

@@ -1,0 +1,66 @@
+//! Appends lines to a log that consists of a current and a previous file.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _, lchown};
+use std::path::{Path, PathBuf};
+
+use quorate_storage::private_file;
+
+use super::record::Category;
+use crate::limits::MAX_ACCESS_FILE;
+
+/// A subdirectory keeps the access log out of backups.
+const ACCESS_DIR: &str = "access";
+
+/// The names of a log's current and previous file.
+pub fn names(log: &str) -> [String; 2] {
+    [format!("{log}.jsonl"), format!("{log}.1.jsonl")]
+}
+
+/// Appends whole lines, and returns the file. A full file is renamed first, so an agent that has it open reads its end.
+/// The caller must be the only writer.
+pub fn append(dir: &Path, log: &str, lines: &str, max_file: u64) -> io::Result<File> {
+    let [current, previous] = names(log);
+    if fs::metadata(dir.join(&current)).is_ok_and(|file| file.len() >= max_file) {
+        fs::rename(dir.join(&current), dir.join(previous))?;
+    }
+    let mut file = private_file::open(dir, &current)?;
+    let mut last = [b'\n'];
+    match file.metadata()?.len().checked_sub(1) {
+        Some(offset) => file.read_exact_at(&mut last, offset)?,
+        None => File::open(dir)?.sync_all()?,
+    }
+    // A crash or a full disk may have left half a line.
+    if last != [b'\n'] {
+        file.write_all(b"\n")?;
+    }
+    file.write_all(lines.as_bytes())?;
+    Ok(file)
+}
+
+/// Appends to the access log. Only administrative actions and erasures are synced, because the others can be frequent.
+pub fn append_access(data_dir: &Path, category: Category, lines: &str) -> io::Result<()> {
+    let file = append(&access_dir(data_dir)?, category.name(), lines, MAX_ACCESS_FILE)?;
+    if matches!(category, Category::Admin | Category::Erasure) {
+        file.sync_data()?;
+    }
+    Ok(())
+}
+
+/// Creates the directory of the access log if it is missing.
+pub fn access_dir(data_dir: &Path) -> io::Result<PathBuf> {
+    let dir = data_dir.join(ACCESS_DIR);
+    match DirBuilder::new().mode(0o700).create(&dir) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(dir),
+        created => created?,
+    }
+    // A command under `sudo` would otherwise lock the node out of it.
+    let owner = fs::metadata(data_dir)?;
+    if rustix::process::geteuid().is_root() && owner.uid() != 0 {
+        // Root in a container may lack the right. The node is then root, too.
+        let _ = lchown(&dir, Some(owner.uid()), Some(owner.gid()));
+    }
+    File::open(data_dir)?.sync_all()?;
+    Ok(dir)
+}

@@ -1,0 +1,130 @@
+//! Makes callers' text safe for a log: without credentials, bounded, and harmless in a terminal.
+
+use std::fmt::Write as _;
+
+use serde_json::Value;
+
+const REDACTED: &str = "[redacted]";
+/// The length of `\uXXXX`.
+const ESCAPE: usize = 6;
+
+/// Whether a terminal acts on a character or hides it: controls, line separators, direction marks and invisible text.
+fn is_unsafe(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}'
+            | '\u{2060}'..='\u{206f}' | '\u{feff}' | '\u{e0000}'..='\u{e007f}')
+}
+
+/// Replaces each unsafe character with its JSON escape. Compact JSON keeps its meaning.
+#[must_use]
+pub fn escape(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len() + 1);
+    for c in text.chars() {
+        if is_unsafe(c) {
+            for unit in c.encode_utf16(&mut [0; 2]) {
+                write!(escaped, "\\u{unit:04x}").expect("a string accepts every write");
+            }
+        } else {
+            escaped.push(c);
+        }
+    }
+    escaped
+}
+
+/// Truncates a text so that it takes about `limit` bytes at most after escaping, and marks the cut.
+pub(super) fn truncate(text: &mut String, limit: usize) {
+    let mut size = 0;
+    let is_beyond = |(_, c): &(usize, char)| {
+        size += match c {
+            '"' | '\\' => 2,
+            _ if is_unsafe(*c) => ESCAPE * c.len_utf16(),
+            _ => c.len_utf8(),
+        };
+        size > limit
+    };
+    if let Some((at, _)) = text.char_indices().find(is_beyond) {
+        text.truncate(at);
+        text.push('…');
+    }
+}
+
+/// Removes what can be a credential: tokens, and the user, password, query and fragment of a URL. Seeds, invitations
+/// and sign-in links are URLs. Callers paste all of these into the wrong field by mistake.
+#[must_use]
+pub fn redact(text: &str) -> String {
+    let text = without_tokens(text);
+    let Some((scheme, rest)) = text.split_once("://") else { return text };
+    let (user_end, query) = (rest.rfind('@'), rest.find(['?', '#']));
+    let start = user_end.map_or(0, |at| at + 1);
+    let user = if user_end.is_some() { "[redacted]@" } else { "" };
+    match query {
+        None => format!("{scheme}://{user}{}", &rest[start..]),
+        Some(query) if start <= query => {
+            format!("{scheme}://{user}{}{REDACTED}", &rest[start..=query])
+        }
+        // Either the password contains a `?`, or the query contains an `@`.
+        Some(_) => format!("{scheme}://{REDACTED}"),
+    }
+}
+
+/// Applies [`redact`] to every string in a value.
+pub fn redact_all(value: &mut Value) {
+    match value {
+        Value::String(text) => *text = redact(text),
+        Value::Array(items) => items.iter_mut().for_each(redact_all),
+        Value::Object(fields) => fields.values_mut().for_each(redact_all),
+        _ => {}
+    }
+}
+
+/// A JWT has three parts in URL-safe base64, and the first one begins with the encoding of `{"`.
+fn without_tokens(text: &str) -> String {
+    let is_outside = |c: char| !c.is_ascii_alphanumeric() && !matches!(c, '-' | '_' | '.');
+    let mut kept = String::with_capacity(text.len());
+    for word in text.split_inclusive(is_outside) {
+        match word.find("eyJ").filter(|at| word[*at..].matches('.').count() >= 2) {
+            Some(at) => {
+                let end = word.trim_end_matches(is_outside).len();
+                kept.extend([&word[..at], REDACTED, &word[end..]]);
+            }
+            None => kept.push_str(word),
+        }
+    }
+    kept
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn credentials_are_removed_and_other_text_stays() {
+        for (text, expected) in [
+            ("Bearer eyJhbGci.eyJleHAi.c2ln, next", "Bearer [redacted], next"),
+            ("eyJhIjoxfQ==", "eyJhIjoxfQ=="),
+            ("rum://seed?v=1&k=secret", "rum://seed?[redacted]"),
+            ("https://node.example/#code", "https://node.example/#[redacted]"),
+            ("https://user:p/w@host/path", "https://[redacted]@host/path"),
+            ("https://user:p?w@host/path", "https://[redacted]"),
+            ("https://host/path", "https://host/path"),
+            ("mailto:a@b.example?x", "mailto:a@b.example?x"),
+        ] {
+            assert_eq!(redact(text), expected);
+        }
+    }
+
+    #[test]
+    fn escaped_json_is_ascii_for_unsafe_text_and_keeps_its_meaning() {
+        let text = "a\n\u{1b}[2J\u{7f}\u{9b}\u{202e}\u{e0041}";
+        let line = escape(&Value::from(text).to_string());
+        assert!(line.bytes().all(|byte| byte.is_ascii_graphic()), "{line}");
+        assert_eq!(serde_json::from_str::<String>(&line).expect("JSON"), text);
+    }
+
+    #[test]
+    fn the_limit_counts_escapes() {
+        let mut text = "\u{202e}".repeat(100);
+        truncate(&mut text, 13);
+        assert_eq!(text, "\u{202e}\u{202e}…");
+    }
+}

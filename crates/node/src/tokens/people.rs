@@ -1,0 +1,69 @@
+//! People who have signed in at the issuer, and the revocation of their tokens.
+//!
+//! The node does not list these tokens. It stores one time for each person, and rejects the tokens that were issued up
+//! to that time. So nobody can fill the list by signing in and out.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Claims, TokenError};
+use crate::limits::{MAX_REVOKED_PEOPLE, MAX_SIGN_ON_SECONDS};
+
+/// The prefix of a person's id, which the issuer's `sub` follows. No local token has such an id.
+pub(super) const PERSON: &str = "oidc:";
+
+/// How far the issuer's clock may be ahead of the node's, in seconds.
+pub(super) const CLOCK_SKEW: i64 = 60;
+
+/// What the node knows about the holder of a token from the issuer.
+#[derive(Debug)]
+pub struct Person {
+    /// One entry for each of the person's roles, with the groups in which the person has that role.
+    pub rights: Vec<Claims>,
+    /// When the token was issued, by the issuer's clock, in seconds since the Unix epoch.
+    pub(super) issued_at: i64,
+    /// Whether local tokens that the person creates may outlive this token.
+    pub(super) creates_lasting_tokens: bool,
+}
+
+/// The issuer's tokens that the node rejects. All times are in seconds since the Unix epoch.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct RevokedPeople {
+    /// All tokens that were issued up to this time.
+    everybody: Option<i64>,
+    /// By id, the person's tokens that were issued up to this time.
+    by_id: BTreeMap<String, i64>,
+}
+
+impl RevokedPeople {
+    pub fn is_empty(&self) -> bool {
+        self.everybody.is_none() && self.by_id.is_empty()
+    }
+
+    pub fn contains(&self, id: &str, issued_at: i64) -> bool {
+        self.by_id.get(id).copied().max(self.everybody).is_some_and(|until| issued_at <= until)
+    }
+
+    /// Revokes the tokens of one person that were issued up to `until`.
+    pub fn add(&mut self, id: &str, until: i64) -> Result<(), TokenError> {
+        if self.by_id.len() >= MAX_REVOKED_PEOPLE && !self.by_id.contains_key(id) {
+            return Err(TokenError::Full(self.by_id.len()));
+        }
+        let known = self.by_id.entry(id.to_owned()).or_insert(until);
+        *known = until.max(*known);
+        Ok(())
+    }
+
+    /// Revokes every token that the node would accept at `now`.
+    pub fn add_everybody(&mut self, now: i64) {
+        self.everybody = self.everybody.max(Some(now + CLOCK_SKEW));
+    }
+
+    /// Removes the entries whose tokens have all expired.
+    pub fn prune(&mut self, now: i64) {
+        let matters = |until: i64| until.saturating_add(MAX_SIGN_ON_SECONDS) > now;
+        self.everybody = self.everybody.filter(|until| matters(*until));
+        self.by_id.retain(|_, until| matters(*until));
+    }
+}

@@ -1,0 +1,113 @@
+//! Single sign-on with an issuer that consists of two documents and a key. `web/tests/browser/sign-on*.test.ts` use a
+//! real provider.
+
+use std::io::Write as _;
+
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use quorate_crypto::ed25519::SecretKey;
+use quorate_node::config::{NodeConfig, Overrides};
+use quorate_node::tokens::{now, text_of};
+
+use super::*;
+
+/// Serves the documents of an issuer with this key, and returns its URL.
+fn serve(key: &SecretKey) -> String {
+    let (listener, port) = listener();
+    let url = format!("http://127.0.0.1:{port}");
+    let discovery = json!({ "issuer": url, "jwks_uri": format!("{url}/keys") });
+    let x = URL_SAFE_NO_PAD.encode(key.public().as_bytes());
+    let keys = json!({ "keys": [{ "kty": "future" }, { "kty": "OKP", "crv": "Ed25519", "kid": "k", "x": x }] });
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let wants_keys =
+                request_head(&stream).first().is_some_and(|line| line.contains("/keys"));
+            let body = if wants_keys { &keys } else { &discovery };
+            // The node may have stopped.
+            let _ = write!(stream, "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{body}");
+        }
+    });
+    url
+}
+
+#[tokio::test]
+async fn a_person_gets_the_mapped_roles_and_nothing_that_outlives_the_token() {
+    let key = SecretKey::from_seed(&[7; 32]);
+    let issuer = serve(&key);
+    let mut cluster = peers(1).await;
+    let own = cluster.group("bft", "own", &["p1"]).await.id;
+    let other = cluster.group("bft", "other", &["p1"]).await.id;
+    let grants = format!(
+        "[{{ claim = 'realm.roles', value = 'clerk', role = 'read', groups = ['{own}'] }}, \
+         {{ claim = 'realm.roles', value = 'admin', role = 'chain' }}]"
+    );
+    let settings = [
+        ("api.oidc.issuer", &*issuer),
+        ("api.oidc.audience", "ledger"),
+        ("api.oidc.grants", &grants),
+    ];
+    cluster.node_mut("p1").set_settings(&settings);
+    cluster.restart("p1").await;
+    let end = now() + 3600;
+    let signed = |role: &str, audience: &str, exp: i64| {
+        let claims = json!({ "iss": issuer, "aud": audience, "sub": "7", "iat": now(), "exp": exp,
+            "preferred_username": "alice", "realm": { "roles": [role] } });
+        let parts = [json!({ "alg": "EdDSA", "kid": "k" }), claims];
+        let message = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+        format!("{message}.{}", URL_SAFE_NO_PAD.encode(key.sign(message.as_bytes())))
+    };
+    for (token, group, expected) in [
+        (signed("clerk", "ledger", end), &own, 200),
+        (signed("clerk", "ledger", end), &other, 403),
+        (signed("guest", "ledger", end), &own, 403),
+        (signed("clerk", "mail", end), &own, 401),
+        (signed("clerk", "ledger", now()), &own, 401),
+    ] {
+        assert_eq!(code(&cluster, &token, &format!("/api/v1/group/{group}")).await, expected);
+    }
+
+    let admin = signed("admin", "ledger", end);
+    let request = json!({ "name": "kept", "role": "chain", "expires_at": "2099-01-01T00:00:00Z" });
+    let created = remote(&cluster, &admin, "/app/api/v1/token", Some(request)).await;
+    let created: Value = created.json().await.expect("JSON");
+    assert_eq!(created["expires_at"], json!(text_of(end)));
+    let refreshed = remote(&cluster, &admin, "/app/api/v1/token/refresh", Some(json!({}))).await;
+    assert_eq!(refreshed.status(), 403);
+    let log = cluster.run(&["token", "log"]);
+    let last = log["records"].as_array().and_then(|all| all.last()).expect("a record");
+    assert_eq!((&last["token_name"], &last["token_id"]), (&json!("alice"), &json!("oidc:7")));
+
+    cluster.run(&["token", "revoke", "oidc:7", "--data-dir", &cluster.data_dir("p1")]);
+    for token in [admin.as_str(), created["token"].as_str().expect("a token")] {
+        assert_eq!(code(&cluster, token, "/api/v1/groups").await, 401);
+    }
+    cluster.stop().await;
+}
+
+#[test]
+fn a_wrong_setting_is_named_before_the_node_starts() {
+    const GOOD: &str = "[api.oidc]\nissuer = 'https://login.example'\naudience = 'ledger'\nclient_id = 'page'\n\
+        [[api.oidc.grants]]\nclaim = 'roles'\nvalue = 'admin'\nrole = 'chain'\n";
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let load = |text: &str| {
+        std::fs::write(file.path(), text).expect("written");
+        NodeConfig::load(Some(file.path()), [], Overrides::default())
+    };
+    load(GOOD).expect("valid settings");
+    for (good, wrong, message) in [
+        ("https://login", "http://login", "must be an https:// URL"),
+        ("issuer = 'https://login.example'", "", "`api.oidc.issuer` is required"),
+        ("audience = 'ledger'", "", "`api.oidc.audience` is required"),
+        ("'page'", "'ledger'", "must differ from `api.oidc.client_id`"),
+        ("client_id", "clientid", "did you mean `api.oidc.client_id`"),
+        ("[[api.oidc.grants]]", "[api.oidc.grants]", "must be a list of tables"),
+        ("value =", "values =", "entry 1: unknown field `values`"),
+        ("'chain'", "'root'", "unknown variant `root`"),
+        ("'chain'", "'backup'", "requires a local token"),
+        ("'chain'", "'vote'", "requires `groups`"),
+        ("'chain'", "'vote'\ngroups = ['trade']", "`trade` is not a group id"),
+        ("'chain'", "'chain'\ngroups = ['trade']", "applies to the whole node"),
+    ] {
+        let error = load(&GOOD.replace(good, wrong)).expect_err(message).to_string();
+        assert!(error.contains(message), "{error}");
+    }
+}
