@@ -266,6 +266,7 @@ class Answers(unittest.TestCase):
         created = self.post("/app/api/v1/token", token | {"name": "first"})
         link = self.post("/app/api/v1/token/create", token | {"name": "second", "link": True})["link"]
         session = self.post("/api/v1/token/sign-in", {"code": re.split("[#/=]", link)[-1]})
+        self.call("GET", "/api/v1/token/sign-in", headers={"Authorization": f"Bearer {session['token']}"})
         self.post("/api/v1/token/sign-out", headers={"Authorization": f"Bearer {session['token']}"})
         chain = self.post("/app/api/v1/token", token | {"name": "third", "role": "chain"})
         self.post("/app/api/v1/token/refresh", headers={"Authorization": f"Bearer {chain['token']}"})

@@ -13,6 +13,7 @@ import { SignInPage } from "./pages/sign-in";
 import { VerifyPage } from "./pages/verify";
 import { Prose, Trouble } from "./parts/basics";
 import { Header } from "./parts/header";
+import { SignOnButton } from "./parts/sign-on";
 import { TokenForm } from "./parts/token";
 import { useLacks } from "./session";
 import { token } from "./token";
@@ -104,7 +105,8 @@ export function App(): JSX.Element {
         {showsNode && refused && (
           <section class="part gate">
             <h1>This node requires a token</h1>
-            <p>Open the sign-in link that the node's operator has sent you, or paste a token.</p>
+            <SignOnButton offersSignOut={token.farewell() !== ""} />
+            <p>If the node's operator has sent you a sign-in link, open it. You can also paste a token.</p>
             {entered !== "" && <Trouble problem={problem} />}
             <TokenForm />
           </section>

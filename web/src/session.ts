@@ -2,6 +2,7 @@
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
 
+import { token as current, type Holder } from "./token";
 import { useToken } from "./use";
 
 /** The roles that have each right, the weakest first. */
@@ -15,23 +16,16 @@ export const ROLES = {
 
 export type Right = keyof typeof ROLES;
 
-export interface Holder {
-  name: string;
-  role: string;
-  /** Empty if the role is not for groups. */
-  groups: unknown[];
-  /** Milliseconds since 1970. */
-  until: number;
-}
-
-/** What a token says of itself; `undefined` for any other text. */
+/** What the node has said of a person's token, or a local token says of itself; `undefined` for any other text. */
 export function holderOf(token: string): Holder | undefined {
+  const person = current.personOf(token);
+  if (person) return person;
   try {
     const claims = atob((token.split(".")[1] ?? "").replaceAll("-", "+").replaceAll("_", "/"));
     const text = new TextDecoder().decode(Uint8Array.from(claims, (letter) => letter.charCodeAt(0)));
     const { name = "", role, allowGroups: groups = [], exp } = JSON.parse(text) as Record<string, unknown>;
     if (typeof name !== "string" || typeof role !== "string" || !Array.isArray(groups)) return undefined;
-    return { name, role, groups, until: 1000 * Number(exp) };
+    return { name, roles: [{ role, groups }], until: 1000 * Number(exp) };
   } catch {
     return undefined;
   }
@@ -45,8 +39,10 @@ export function useLacks(right: Right, group?: string): boolean {
   const [holder, open] = [holderOf(useToken()), useContext(OpenGroupId)];
   if (!holder) return false;
   const id = group ?? open;
-  const isForOthers = id !== undefined && holder.groups.length > 0 && !holder.groups.includes(id);
-  return holder.role !== "chain" && (isForOthers || !ROLES[right].includes(holder.role));
+  return !holder.roles.some(({ role, groups }) => {
+    const isForOthers = id !== undefined && groups.length > 0 && !groups.includes(id);
+    return role === "chain" || (!isForOthers && ROLES[right].includes(role));
+  });
 }
 
 /** Whether the page has a token with which it can try this. */

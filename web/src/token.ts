@@ -1,4 +1,13 @@
-/** The token with which the page calls its node: one that was pasted into this tab, or the session of a link. */
+/** The token with which the page calls its node: one that was pasted into this tab, or the session of a sign-in. */
+
+/** Whose a token is, and what it allows. */
+export interface Holder {
+  name: string;
+  /** `groups` is empty if the role is not for groups. */
+  roles: { role: string; groups: unknown[] }[];
+  /** Milliseconds since 1970. */
+  until: number;
+}
 
 const PASTED = "quorate.token";
 /** A proxy may serve several nodes below one origin, and none is to be sent another's token. */
@@ -18,8 +27,21 @@ const keep = (storage: Storage, name: string, value: string): void =>
 
 const readSession = (): string => stored(() => localStorage.getItem(shared())) ?? "";
 
+/** A provider's token does not state its roles, so the node's description is stored beside it. */
+const readHolder = (): Holder | undefined =>
+  stored(
+    () => (JSON.parse(localStorage.getItem(`${shared()}.holder`) ?? "null") as Holder | null) ?? undefined,
+  );
+
+function writeSession(value: string, described?: Holder): void {
+  // In this order, another tab that sees the new token also finds its holder.
+  stored(() => keep(localStorage, `${shared()}.holder`, described ? JSON.stringify(described) : ""));
+  stored(() => keep(localStorage, shared(), value));
+}
+
 let pasted = stored(() => sessionStorage.getItem(PASTED)) ?? "";
 let session = readSession();
+let holder = readHolder();
 let farewell = "";
 const listeners = new Set<() => void>();
 const tell = (): void => listeners.forEach((listener) => listener());
@@ -27,6 +49,8 @@ const tell = (): void => listeners.forEach((listener) => listener());
 export const token = {
   get: (): string => pasted || session,
   isSession: (): boolean => pasted === "" && session !== "",
+  /** The person who has signed in through the provider, if this is that session's token. */
+  personOf: (value: string): Holder | undefined => (value !== "" && value === session ? holder : undefined),
   /** Why the last session has ended, until there is a token again. */
   farewell: (): string => (token.get() === "" ? farewell : ""),
   paste(value: string): void {
@@ -34,16 +58,16 @@ export const token = {
     stored(() => keep(sessionStorage, PASTED, value));
     tell();
   },
-  begin(value: string): void {
-    session = value;
-    stored(() => keep(localStorage, shared(), value));
+  begin(value: string, person?: Holder): void {
+    [session, holder] = [value, person];
+    writeSession(value, person);
     token.paste("");
   },
   /** Ends the session only if it still has this token, so that a late answer does not end the next one. */
   end(value: string, why: string): void {
     if (value === "" || value !== session) return;
     [session, farewell] = ["", why];
-    if (readSession() === value) stored(() => keep(localStorage, shared(), ""));
+    if (readSession() === value) writeSession("");
     tell();
   },
   listen(listener: () => void): () => void {
@@ -52,13 +76,13 @@ export const token = {
   },
 };
 
-export const SESSION_ENDED = "Your session has ended. To sign in again, ask for a new link.";
+export const SESSION_ENDED = "Your session has ended. Sign in again to continue.";
 
 /** Follows the other tabs when they sign in or out. */
 export function followTabs(): void {
   addEventListener("storage", () => {
     if (readSession() === session) return;
-    [session, farewell] = [readSession(), SESSION_ENDED];
+    [session, holder, farewell] = [readSession(), readHolder(), SESSION_ENDED];
     tell();
   });
 }

@@ -1,9 +1,14 @@
-/** Where a link of `quorate token create --link` leads. Mail scanners open links, so only a button spends its code. */
+/**
+ * Where a link of `quorate token create --link` leads, and where the identity provider returns to. Mail scanners open
+ * links, so only a button spends a link's code.
+ */
 import type { JSX } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 
 import { path, problemOf, write, type Problem } from "../api";
 import { Foreign, Trouble } from "../parts/basics";
+import { SignOnButton } from "../parts/sign-on";
+import { takeRedirect } from "../provider";
 import { holderOf } from "../session";
 import { token } from "../token";
 import { useTitle, useToken } from "../use";
@@ -21,6 +26,13 @@ export function SignInPage({ inAddress }: { inAddress: string }): JSX.Element {
     // Bookmarks, shared screens and the Back button must not have the code.
     location.replace("#/sign-in");
   }, [inAddress]);
+  const [redirect] = useState(takeRedirect);
+  useLayoutEffect(() => {
+    redirect?.then(
+      (hash) => location.replace(hash),
+      (error: unknown) => setProblem(problemOf(error)),
+    );
+  }, [redirect]);
   const signIn = (): void => {
     setBusy(true);
     write<{ token: string; groups: string[] }>("api/v1/token/sign-in", JSON.stringify({ code }), {
@@ -37,8 +49,10 @@ export function SignInPage({ inAddress }: { inAddress: string }): JSX.Element {
   return (
     <section class="part gate">
       <h1>Sign in</h1>
-      {code === "" && <p>Open your link again. This page forgets it when it is reloaded.</p>}
+      {code === "" && !redirect && <p>Open your link again. This page forgets it when it is reloaded.</p>}
+      {code === "" && redirect && !problem && <p class="note">Signing in…</p>}
       {problem && <Trouble problem={problem} />}
+      {code === "" && (!redirect || problem) && <SignOnButton offersSignOut={problem !== undefined} />}
       {holder && (
         <p>
           You are signed in as <Foreign>{holder.name}</Foreign>. <a href="#/">Continue with this session</a>

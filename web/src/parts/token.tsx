@@ -4,10 +4,13 @@ import { useState } from "preact/hooks";
 
 import { send } from "../api";
 import { holderOf, ROLES, type Right } from "../session";
-import { SESSION_ENDED, token } from "../token";
+import { SESSION_ENDED, token, type Holder } from "../token";
 import { useToken } from "../use";
 import { Foreign, When } from "./basics";
 import { Dialog } from "./dialog";
+import { SignOnButton } from "./sign-on";
+
+const rolesOf = (holder: Holder): string => holder.roles.map(({ role }) => role).join(", ");
 
 export function TokenForm({ done }: { done?: () => void }): JSX.Element {
   const [text, setText] = useState("");
@@ -70,16 +73,17 @@ export function Needs({ right, open = false, cancel }: NeedsProps): JSX.Element 
     <>
       {holder ? (
         <p class="note">
-          {DOING[right]} needs the role {role}. Yours is{" "}
+          {DOING[right]} needs the role {role}. {holder.roles.length > 1 ? "Yours are" : "Yours is"}{" "}
           <code>
-            <Foreign>{holder.role}</Foreign>
+            <Foreign>{rolesOf(holder)}</Foreign>
           </code>
-          {ROLES[right].includes(holder.role) && ", for other groups"}. The node's operator can give you
-          another.
+          {holder.roles.some((own) => ROLES[right].includes(own.role)) && ", for other groups"}. The node's
+          operator can give you another.
         </p>
       ) : (
         <details open={open}>
           <summary>{DOING[right]} needs a token</summary>
+          <SignOnButton />
           <p class="note">
             Ask the node's operator for a sign-in link with the role {role}, or paste a token.
           </p>
@@ -105,7 +109,7 @@ export function Who(): JSX.Element | null {
         <strong>
           <Foreign>{holder.name}</Foreign>
         </strong>{" "}
-        · <Foreign>{holder.role}</Foreign>
+        · <Foreign>{rolesOf(holder)}</Foreign>
       </span>
       <span>
         until <When at={holder.until} brief />
@@ -148,7 +152,8 @@ export function TokenButton(): JSX.Element {
       </button>
       {open && (
         <Dialog title="Token of this node" close={() => setOpen(false)}>
-          <p>You need a sign-in link or a token to vote, to write, and to read from another machine.</p>
+          <p>You must sign in or enter a token to vote, to write, and to read from another machine.</p>
+          <SignOnButton offersSignOut={token.farewell() !== ""} />
           <TokenForm done={() => setOpen(false)} />
         </Dialog>
       )}

@@ -1,0 +1,388 @@
+/** The API with the tokens of a real provider, and what a compromised provider cannot do (docs/reference/threats.md). */
+import { createHmac, createPublicKey, randomUUID } from "node:crypto";
+import { readFileSync, writeFileSync } from "node:fs";
+import type { ServerResponse } from "node:http";
+
+import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+
+import { endAll, Node, startNode, waitFor } from "../../../tests/harness/node.mjs";
+import { ask, create } from "./network";
+import { AUDIENCE, CLIENT, encoded, Issuer, newKey, now } from "./provider";
+
+const DAY = 24 * 3600;
+const FOREVER = "2099-01-01T00:00:00Z";
+const DISCOVERY = "/.well-known/openid-configuration";
+
+let issuer: Issuer;
+/** The node with single sign-on, and that of its partner in `trade`. */
+let node: Node;
+let partner: Node;
+let trade: string;
+let other: string;
+let service: string;
+let local: string;
+
+interface Answer {
+  status: number;
+  headers: Headers;
+  body: Record<string, unknown>;
+  text: string;
+}
+
+/** A request from another machine, as a proxy forwards it. */
+function request(token: string, path: string, init: RequestInit = {}, at = node): Promise<Response> {
+  const headers = { authorization: `Bearer ${token}`, "x-forwarded-for": "203.0.113.9" };
+  return fetch(`${at.api}/${path}`, { ...init, headers });
+}
+
+async function call(token: string, path: string, body?: object, at = node): Promise<Answer> {
+  const response = await request(token, path, body && { method: "POST", body: JSON.stringify(body) }, at);
+  const text = await response.text();
+  const json = (text.startsWith("{") ? JSON.parse(text) : {}) as Answer["body"];
+  return { status: response.status, headers: response.headers, body: json, text };
+}
+
+const status = async (token: string, path = "api/v1/groups", body?: object): Promise<number> =>
+  (await call(token, path, body)).status;
+const put = async (token: string, group: string, map = "orders"): Promise<number> =>
+  (await request(token, `api/v1/group/${group}/app/kv/${map}/1`, { method: "PUT", body: "1" })).status;
+const person = async (roles: string[], seconds = 3600, subject: string = randomUUID()): Promise<string> =>
+  (await issuer.signIn(subject, { claims: { roles, preferred_username: "alice" }, seconds })).access_token;
+const claimsOf = (token: string): { exp: number; iat: number; by?: unknown } =>
+  JSON.parse(Buffer.from(token.split(".")[1] ?? "", "base64url").toString()) as { exp: number; iat: number };
+const secondsOf = (time: unknown): number => Date.parse(String(time)) / 1000;
+
+async function createToken(by: string, fields: object = {}): Promise<Record<string, unknown>> {
+  const made = await call(by, "app/api/v1/token", {
+    name: "kept",
+    role: "chain",
+    expires_at: FOREVER,
+    ...fields,
+  });
+  expect(made.status, made.text).toBe(200);
+  return made.body;
+}
+
+async function seedToken(by: string): Promise<string> {
+  const { text } = await call(by, `api/v1/group/${other}/seed`);
+  return /eyJ[\w-]+\.[\w-]+\.[\w-]+/.exec(decodeURIComponent(text))?.[0] ?? text;
+}
+
+const seedWorks = async (token: string): Promise<boolean> =>
+  (await status(token, `api/v1/node/${other}/info`)) === 200;
+
+const configure = (variables?: Record<string, string>): Promise<void> =>
+  issuer.serve(
+    node,
+    [
+      ["reader", "read", other],
+      ["clerk", "post", other, service],
+      ["voter", "vote", trade],
+      ["manager", "govern", trade],
+      ["monitor", "monitor"],
+      ["operator", "operate"],
+      ["admin", "chain"],
+    ],
+    variables,
+  );
+
+beforeAll(async () => {
+  [issuer, node, partner] = await Promise.all([new Issuer().start(), startNode(), startNode()]);
+  ({ group: trade } = await create(node, "--consortium", "--as", "Alice GmbH"));
+  const invited = { name: "Bob Ltd", role: "partner" };
+  const { invitation } = await ask<{ invitation: string }>(
+    node.api,
+    `api/v1/group/${trade}/invitations`,
+    invited,
+  );
+  await partner.run("group", "join", invitation);
+  ({ group: other } = await create(node, "--consensus", "bft"));
+  ({ group: service } = await create(node, "--consensus", "cft"));
+  local = (await node.runOnData("token", "create", "--name", "shop")).trim();
+  await configure();
+});
+
+afterEach(() => void (issuer.intercept = undefined));
+
+afterAll(async () => {
+  await endAll();
+  await issuer.stop();
+});
+
+describe("tokens", () => {
+  test("a person has the union of the grants, but no role in the group of another", async () => {
+    const token = await person(["clerk", "voter", "monitor", "unknown"]);
+    const { groups } = (await call(token, "api/v1/groups")).body as { groups: { group_id: string }[] };
+    expect(groups.map((group) => group.group_id).sort()).toEqual([trade, other, service].sort());
+    expect(await put(token, other)).toBeLessThan(300);
+    expect(await put(token, trade)).toBe(403);
+    expect(
+      await status(token, `api/v1/group/${other}/proposals/${"0".repeat(64)}`, { action: "approve" }),
+    ).toBe(403);
+    expect(await status(token, "metrics")).toBe(200);
+    const listed = await call(await person(["reader", "monitor"]), "api/v1/groups");
+    expect([listed.text.includes(other), listed.text.includes(trade)]).toEqual([true, false]);
+    // Leaving a consortium takes a path of `operate` and the right to vote, which no single role but `chain` has.
+    const left = await call(await person(["operator", "manager"]), "api/v1/group/leave", { group_id: trade });
+    expect([left.status, left.text]).toEqual([403, expect.stringContaining("right to vote")]);
+  });
+
+  test("only an unexpired access token of this issuer for this audience is accepted", async () => {
+    const roles = ["admin"];
+    const real = await issuer.signIn("alice", { claims: { roles } });
+    const [, payload = "", signature = ""] = real.access_token.split(".");
+    const withHmac = (alg: string): string => {
+      const message = `${encoded({ alg, kid: issuer.key.kid })}.${payload}`;
+      const pem = createPublicKey(issuer.key.secret).export({ type: "spki", format: "pem" });
+      return `${message}.${createHmac(`sha${alg.slice(2)}`, pem)
+        .update(message)
+        .digest("base64url")}`;
+    };
+    const second = await new Issuer().start();
+    second.publish(issuer.key);
+    const rejected: Record<string, string> = {
+      "another issuer with the same key": (await second.signIn("alice", { claims: { roles } })).access_token,
+      "another audience": (await issuer.signIn("alice", { claims: { roles } }, "https://mail.example"))
+        .access_token,
+      "an ID token": real.id_token,
+      "an ID token with the audience": issuer.forge({ roles, aud: [CLIENT, AUDIENCE], at_hash: "x" }),
+      "an ID token of Keycloak": issuer.forge({ roles, typ: "ID" }),
+      "a logout token": issuer.forge({ roles }, { typ: "logout+jwt" }),
+      "a token that is bound to a key": issuer.forge({ roles, cnf: { jkt: "x" } }),
+      "no algorithm": `${encoded({ alg: "none" })}.${payload}.`,
+      "HS256 with the public key": withHmac("HS256"),
+      "HS384 with the public key": withHmac("HS384"),
+      "the algorithm of another key type": issuer.forge({ roles }, { alg: "ES256" }),
+      "another key with the same id": issuer.forge({ roles }, { kid: issuer.key.kid }, newKey()),
+      "a changed payload": issuer.forge({ roles }).replace(/[^.]+$/, signature),
+      expired: issuer.forge({ roles, exp: now() }),
+      "older than a day": issuer.forge({ roles, iat: now() - DAY }),
+      "not valid yet": issuer.forge({ roles, nbf: now() + 600 }),
+      "issued in the future": issuer.forge({ roles, iat: now() + 600 }),
+      "an empty subject": issuer.forge({ roles, sub: "" }),
+    };
+    await second.stop();
+    for (const claim of ["exp", "iat", "iss", "aud", "sub"])
+      rejected[`no ${claim}`] = issuer.forge({ roles, [claim]: undefined });
+    for (const [why, token] of Object.entries(rejected)) expect(await status(token), why).toBe(401);
+    expect(await status(real.access_token)).toBe(200);
+    expect(await status(issuer.forge({ roles: "admin", typ: "Bearer", nonce: "x" }))).toBe(200);
+    for (const unmapped of [[], ["Admin"], ["admin "]]) {
+      const answer = await call(await person(unmapped), "api/v1/groups");
+      expect([answer.status, answer.text]).toEqual([403, expect.stringContaining("no role")]);
+    }
+  });
+
+  test("a token with 200 directory groups fits", async () => {
+    const token = await person([...Array.from({ length: 200 }, () => randomUUID()), "clerk"]);
+    expect(token.length).toBeGreaterThan(10_000);
+    expect(await put(token, other)).toBeLessThan(300);
+  });
+
+  test("a stream ends when its token expires", async () => {
+    const token = await person(["reader"], 8);
+    const stream = await request(token, `api/v1/group/${other}/stream`);
+    expect(stream.status).toBe(200);
+    await stream.text();
+    expect(now()).toBeGreaterThanOrEqual(claimsOf(token).exp);
+    expect((await call(token, "api/v1/groups")).text).toContain("expired");
+  });
+
+  test("tokens, links and seeds that a person creates end with the person's token", async () => {
+    const token = await person(["admin"], 8);
+    const child = await createToken(token);
+    const grandchild = await createToken(String(child["token"]));
+    const link = await createToken(token, { link: true });
+    for (const made of [child, grandchild, link])
+      expect(secondsOf(made["expires_at"])).toBe(claimsOf(token).exp);
+    const refreshed = await call(String(child["token"]), "app/api/v1/token/refresh", {});
+    expect(claimsOf(String(refreshed.body["token"])).exp).toBe(claimsOf(token).exp);
+    expect(await status(token, "app/api/v1/token/refresh", {})).toBe(403);
+    const seed = await seedToken(token);
+    const renewed = String((await call(seed, "app/api/v1/token/refresh", {})).body["token"]);
+    expect([await seedWorks(seed), await seedWorks(renewed)]).toEqual([true, true]);
+    await waitFor("the expiry", async () => (await status(token)) === 401);
+    expect([await seedWorks(seed), await seedWorks(renewed)]).toEqual([false, false]);
+  });
+
+  test("signing out and revoking end a person's tokens, also after a restart", async () => {
+    const earlier = issuer.forge({ roles: ["admin"], sub: "leaver", iat: now() - 10 });
+    const [child, seed] = [String((await createToken(earlier))["token"]), await seedToken(earlier)];
+    const colleague = await person(["admin"]);
+    expect(await status(earlier, "api/v1/token/sign-out", {})).toBe(200);
+    const later = await person(["admin"], 3600, "leaver");
+    expect([await status(earlier), await status(child), await seedWorks(seed)]).toEqual([401, 401, false]);
+    expect([await status(later), await seedWorks(await seedToken(later))]).toEqual([200, true]);
+    await node.run("token", "revoke", "oidc:leaver");
+    await node.restart();
+    expect([await status(later), await status(colleague)]).toEqual([401, 200]);
+    await node.run("token", "revoke", colleague);
+    expect(await status(colleague)).toBe(401);
+  });
+
+  test("a restored node has the settings, and revives no token that was revoked after the backup", async () => {
+    const [token, backup] = [await person(["admin"]), `${node.dir}.backup`];
+    const [lost, restored] = [await startNode(node.options), new Node()];
+    await lost.run("backup", backup);
+    expect((await call(token, "api/v1/token/sign-out", {}, lost)).status).toBe(200);
+    await lost.remove();
+    await restored.runOnData("restore", backup);
+    restored.options.flags = ["--config", `${restored.dir}/quorate.toml`];
+    await restored.start();
+    expect((await call(token, "api/v1/groups", undefined, restored)).text).toContain("revoked");
+    await restored.remove();
+  });
+
+  test("the operator can allow tokens that outlive the person's", async () => {
+    await configure({ QUORATE_API_OIDC_LASTING_TOKENS: "true" });
+    const token = await person(["admin"], 3600, "builder");
+    const [child, seed] = [await createToken(token), await seedToken(token)];
+    expect([child["expires_at"], child["made_by"]]).toEqual([FOREVER, "oidc:builder"]);
+    expect(await status(token, "app/api/v1/token/refresh", {})).toBe(403);
+    await call(token, "api/v1/token/sign-out", {});
+    expect([await status(String(child["token"])), await seedWorks(seed)]).toEqual([200, true]);
+    await node.run("token", "revoke", "oidc:builder");
+    expect(await status(String(child["token"]))).toBe(401);
+    await configure();
+  });
+});
+
+describe("a compromised issuer", () => {
+  test("cannot exceed the grants, or pose as a local token, a member or a seed", async () => {
+    const { user_pubkey: member } = await ask<{ user_pubkey: string }>(partner.api, `api/v1/group/${trade}`);
+    const posing = { role: "chain", allowGroups: [trade], jti: "1", name: `allow-${other}`, member };
+    const token = issuer.forge({ ...posing, roles: ["clerk"], sub: "mallory", preferred_username: "shop" });
+    for (const path of ["app/api/v1/token/list", `api/v1/group/${trade}`, `api/v1/group/${other}/keys`])
+      expect(await status(token, path), path).toBe(403);
+    expect((await call(token, "api/v1/token/sign-in")).body["caller"]).toMatchObject({
+      id: "oidc:mallory",
+      roles: [{ role: "post", groups: [other, service].sort() }],
+    });
+    const rules = `${node.dir}.toml`;
+    writeFileSync(rules, `[map.prices]\nrule = 'sender.name in ["token:shop", "token:oidc:buyer"]'\n`);
+    await node.run("kv", "rules", "apply", rules, "--group", service, "--wait");
+    expect(await put(local, service, "prices")).toBeLessThan(300);
+    expect(await put(await person(["clerk"], 3600, "buyer"), service, "prices")).toBeLessThan(300);
+    expect(await put(token, service, "prices")).toBe(403);
+  });
+
+  test("cannot take a backup, sign a payment or stop the node from another machine", async () => {
+    const token = issuer.forge({ roles: ["admin", "backup"] });
+    expect(await status(token, "api/v1/backup")).toBe(403);
+    expect(await status(token, "api/v1/keystore/signtx", {})).toBe(403);
+    expect(await status(token, "api/quit")).toBe(403);
+    expect(await status(token, "app/api/v1/token", { name: "b", role: "backup", expires_at: FOREVER })).toBe(
+      403,
+    );
+  });
+
+  test("cannot obtain a token for more than a day", async () => {
+    const token = issuer.forge({ roles: ["admin"], exp: now() + 3650 * DAY });
+    const end = claimsOf(token).iat + DAY;
+    expect(secondsOf((await createToken(token))["expires_at"])).toBe(end);
+    expect(claimsOf(await seedToken(token)).by).toEqual([expect.stringMatching(/^oidc:/), end]);
+  });
+
+  test("cannot cast more than its member's vote, or use another member's node", async () => {
+    const path = `api/v1/group/${trade}`;
+    const admin = (sub: string): string =>
+      issuer.forge({ roles: ["admin"], sub, preferred_username: "a\nb" });
+    const proposed = await call(admin("first"), `${path}/invitations`, { name: "Mallory", role: "partner" });
+    const proposal = `${path}/proposals/${String(proposed.body["proposal_id"])}`;
+    await waitFor("the proposal", () => ask(partner.api, proposal));
+    await call(admin("second"), proposal, { action: "approve" });
+    expect((await call(admin("third"), proposal, { action: "approve" }, partner)).status).toBe(401);
+    await node.run("kv", "put", "orders", "after", "the votes", "--group", trade);
+    expect(await ask(node.api, proposal)).toMatchObject({ status: "open" });
+    const { records } = await ask<{ records: object[] }>(node.api, "api/v1/audit");
+    expect(records).toContainEqual(
+      expect.objectContaining({ token_id: "oidc:first", token_name: "a\ufffdb" }),
+    );
+  });
+
+  test("cannot disturb local tokens or ordering, or give the dashboard a script, through its documents", async () => {
+    const usual = (await (await fetch(issuer.url + DISCOVERY)).json()) as object;
+    const json = (fields: object) => (response: ServerResponse) =>
+      response.end(JSON.stringify({ ...usual, ...fields }));
+    const cases: [string, (response: ServerResponse) => unknown][] = [
+      ["not an https:// URL", json({ authorization_endpoint: "javascript:alert(1)" })],
+      ["must equal the issuer", json({ issuer: "https://login.example" })],
+      ["is larger than", json({ padding: "x".repeat(1 << 20) })],
+      ["does not follow redirects", (response) => response.writeHead(302, { location: "/jwks" }).end()],
+      ["timed out", (response) => response.write("{")],
+    ];
+    for (const [reason, respond] of cases) {
+      issuer.intercept = (_, response) => (respond(response), true);
+      await node.restart();
+      await waitFor("a write", async () => (await put(local, trade)) < 300);
+      await waitFor(reason, () => readFileSync(node.log, "utf8").includes(reason));
+      expect(await status("", "api/v1/token/sign-in"), reason).toBe(503);
+    }
+    issuer.intercept = undefined;
+    await node.restart();
+  });
+});
+
+describe("keys", () => {
+  test("the first token of a new key is accepted, and a flood of unknown keys causes few downloads", async () => {
+    const [old, before] = [issuer.key, await person(["reader"])];
+    expect(await status(before)).toBe(200);
+    issuer.publish(newKey(), old);
+    expect([await put(await person(["clerk"]), other), await status(before)]).toEqual([200, 200]);
+
+    const [downloads, started] = [issuer.downloads, Date.now()];
+    const flood = Array.from({ length: 300 }, () => status(issuer.forge({}, { kid: randomUUID() })));
+    expect(await status(local)).toBe(200);
+    for (const refused of await Promise.all(flood)) expect([401, 503]).toContain(refused);
+    // The node pauses for 3 s between downloads, however slow this machine is.
+    expect(issuer.downloads - downloads).toBeLessThanOrEqual(2 + (Date.now() - started) / 3000);
+  });
+
+  test("an unusable key spoils no other, and a symmetric one verifies nothing", async () => {
+    const key = newKey();
+    const jwk = createPublicKey(key.secret).export({ format: "jwk" });
+    const keys = [7, { kty: "RSA", kid: "bad", n: "!", e: "!" }, { kty: "oct", kid: "oct", k: "c2VjcmV0" }];
+    keys.push({ ...jwk, kid: key.kid } as never, { ...jwk, kid: "enc", use: "enc" } as never);
+    issuer.intercept = ({ url }, response) =>
+      url === "/jwks" && (response.end(JSON.stringify({ keys })), true);
+    const roles = ["admin"];
+    expect(await status(issuer.forge({ roles }, {}, key))).toBe(200);
+    expect(await status(issuer.forge({ roles }, { kid: "enc" }, key))).toBe(401);
+    const message = issuer.forge({ roles }, { alg: "HS512", kid: "oct" }).replace(/\.[^.]+$/, "");
+    expect(
+      await status(`${message}.${createHmac("sha512", "secret").update(message).digest("base64url")}`),
+    ).toBe(401);
+  });
+
+  test("a withdrawn key stops working by itself, and its streams end", async () => {
+    await configure({ QUORATE_API_OIDC_REFRESH_INTERVAL: "1s" });
+    const token = await person(["reader"]);
+    const stream = await request(token, `api/v1/group/${other}/stream`);
+    expect(stream.status).toBe(200);
+    issuer.publish(newKey());
+    await stream.text();
+    expect(await status(token)).toBe(401);
+  });
+
+  test("while the issuer is down, its keys last for a bounded time, and local tokens and ordering go on", async () => {
+    await configure({ QUORATE_API_OIDC_REFRESH_INTERVAL: "1s" });
+    const [used, unused] = [await person(["reader"]), await person(["reader"])];
+    expect(await status(used)).toBe(200);
+    await issuer.stop();
+    expect(await status(unused)).toBe(200);
+    await waitFor("the end of the keys", async () => (await status(used)) === 503);
+    await node.restart();
+    await waitFor("a write", async () => (await put(local, trade)) < 300);
+    const { body, headers } = await call(used, "api/v1/groups");
+    expect([body["code"], headers.has("retry-after")]).toEqual(["issuer_unavailable", true]);
+    await issuer.start();
+    expect(await status(used)).toBe(200);
+  });
+
+  test("rotating the node's token key also ends every person's token", async () => {
+    const token = await person(["reader"]);
+    expect(await status(token)).toBe(200);
+    await node.runOnData("keys", "rotate-token-key");
+    expect(await status(token)).toBe(401);
+  });
+});
