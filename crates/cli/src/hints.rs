@@ -78,7 +78,6 @@ impl From<ApiError> for CliError {
                     None => error.hint(hint),
                 }
             }
-            ApiError::Signer(_) => Self::failed(message),
             ApiError::Unexpected { .. } => {
                 Self::failed(message).hint("is this the API of a quorate node?")
             }

@@ -76,7 +76,6 @@ pub(crate) use self::trail::Trail;
 pub use self::transaction::{Transacted, Transaction};
 pub use self::write::Write;
 use crate::answers::kv::{ProvedValue, Written};
-pub use crate::http::SignerError;
 use crate::http::{if_found, key_or_random};
 use crate::{Api, ApiError};
 

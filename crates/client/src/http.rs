@@ -2,10 +2,8 @@
 
 mod retry;
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_crypto::member::SignatureError;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -58,21 +56,6 @@ pub enum ApiError {
         /// What is wrong with it.
         reason: String,
     },
-    /// The application's signer could not sign the request, so the request was not sent.
-    #[error(transparent)]
-    Signer(#[from] SignerError),
-}
-
-/// Why a signer with a callback has produced no signature.
-#[derive(Clone, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum SignerError {
-    /// The callback returned this error.
-    #[error("the signer's callback failed: {0}")]
-    Callback(Arc<dyn std::error::Error + Send + Sync>),
-    /// The callback's result is not a signature of the digest by the signer's key.
-    #[error("the signer's callback returned an unusable result: {0}")]
-    Signature(#[from] SignatureError),
 }
 
 impl ApiError {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use quorate_client::group::{Error, Group, Options, Signer, SignerError, Write};
+use quorate_client::group::{Error, Group, Options, Signer, Write};
 use quorate_tests::prelude::*;
 
 use super::{Lie, World};
@@ -94,13 +94,11 @@ async fn a_callback_signs_every_kind_of_request_and_a_retry_counts_once() {
     world.tell(Lie::Drop(Arc::clone(&sent)));
     let error = open(&world.proxy, &down.expect("a key")).batch(&add, Some("last")).await;
     let error = error.expect_err("the service is down");
-    let Some(SignerError::Callback(cause)) = error.signer_error() else { panic!("{error}") };
-    let kind = cause.downcast_ref::<std::io::Error>().map(std::io::Error::kind);
-    assert_eq!(kind, Some(std::io::ErrorKind::TimedOut));
+    assert_eq!(error.signer_error(), Some("timed out"), "{error}");
     let mut mistaken = open(&world.proxy, &other.signer(signer.key()).expect("a key"));
     for result in mistaken.write_all(&[add.clone(), add.clone()], None).await {
         let error = result.expect_err("another key has signed");
-        assert!(matches!(error.signer_error(), Some(SignerError::Signature(_))), "{error}");
+        assert!(error.signer_error().is_some_and(|why| why.contains("signature")), "{error}");
     }
     assert_eq!(sent.load(Ordering::Relaxed), 0);
 

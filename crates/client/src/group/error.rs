@@ -5,7 +5,8 @@ use quorate_ledger::chain::seed::SeedError;
 use quorate_ledger::governance::FailedCheck;
 use quorate_ledger::proofs::ProofError;
 
-use super::{RefusedByRule, SignerError};
+use super::RefusedByRule;
+use super::signer::CALLBACK;
 use crate::ApiError;
 use crate::answers::error::Cause;
 
@@ -63,9 +64,9 @@ impl Error {
 
     /// Why the signer's callback has produced no signature for a request.
     #[must_use]
-    pub const fn signer_error(&self) -> Option<&SignerError> {
-        let Self::Node(ApiError::Signer(error)) = self else { return None };
-        Some(error)
+    pub fn signer_error(&self) -> Option<&str> {
+        let Self::Node(ApiError::Unexpected { path, reason }) = self else { return None };
+        (path == CALLBACK).then_some(reason.as_str())
     }
 
     /// Whether a write would take its member above its quota of the state.

@@ -11,8 +11,12 @@ use std::sync::Arc;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
 
-use super::{Error, SignerError};
+use super::Error;
 use crate::ApiError;
+
+/// The `path` of the [`ApiError::Unexpected`] that reports a failed callback. A variant of its own would break programs
+/// that match on every variant.
+pub(super) const CALLBACK: &str = "the signer's callback";
 
 type CallbackError = Box<dyn std::error::Error + Send + Sync>;
 type Signing = Pin<Box<dyn Future<Output = Result<Vec<u8>, CallbackError>> + Send>>;
@@ -40,7 +44,7 @@ impl Signer {
     /// `public_key` is a `SubjectPublicKeyInfo` in DER or PEM, a SEC 1 point, or the text that [`Self::key`] returns.
     /// `sign` receives a digest, which it must not hash again, and returns an ECDSA signature in DER or as the 64 bytes
     /// of r and s. The client verifies each signature before it sends it. If `sign` fails, the call that needed the
-    /// signature fails with a [`SignerError`], which [`Error::signer_error`] returns.
+    /// signature fails, and [`Error::signer_error`] returns the reason.
     ///
     /// # Errors
     /// [`Error::Invalid`] if `public_key` is not a secp256k1 key in one of these forms.
@@ -74,10 +78,10 @@ impl Signer {
         match &self.0 {
             Key::Local(key) => Ok(key.sign(&digest)),
             Key::External(key, sign) => {
-                let signed = sign(digest.0).await;
-                let bytes = signed.map_err(|error| SignerError::Callback(Arc::from(error)))?;
+                let failed = |reason| ApiError::Unexpected { path: CALLBACK.to_owned(), reason };
+                let bytes = sign(digest.0).await.map_err(|error| failed(error.to_string()))?;
                 MemberSignature::from_external(key, &digest, &bytes)
-                    .map_err(|error| ApiError::Signer(SignerError::Signature(error)))
+                    .map_err(|error| failed(error.to_string()))
             }
         }
     }
