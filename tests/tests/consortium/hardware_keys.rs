@@ -40,13 +40,15 @@ fn follow(firms: &Consortium, heading: &str, (placeholder, value): (&str, &str))
 
 const AS_PRINTED: (&str, &str) = ("\n", "\n");
 
-/// Follows the page until the notary is proposed as an owner. Returns its key.
-fn propose_notary(firms: &Consortium) -> String {
+const NEUTRAL: &str = "Add a neutral owner";
+
+/// Follows the page until the section `heading` has proposed the token's key as an owner. Returns that key.
+fn propose_key(firms: &Consortium, heading: &str) -> String {
     follow(firms, "Prepare a token", AS_PRINTED);
     let created = follow(firms, "Create the key", AS_PRINTED);
     assert!(created.contains("never extractable"), "{created}");
     let key = created.lines().last().expect("the key").trim().to_owned();
-    follow(firms, "Make it an owner", ("KEY", &key));
+    follow(firms, heading, ("KEY", &key));
     key
 }
 
@@ -70,7 +72,7 @@ fn with_token(firms: &Consortium, line: &str, variables: &[(&str, &str)]) -> Val
 #[tokio::test]
 async fn an_owner_in_a_token_votes_and_proposes_by_the_steps_of_the_page() {
     let mut firms = Consortium::found(1, 1).await;
-    let key = propose_notary(&firms);
+    let key = propose_key(&firms, NEUTRAL);
     let id = firms.open_proposal("p1").await;
     let shown = follow(&firms, "Vote", ("ID", &id));
     assert_eq!(shown.matches("PIN of the token owners").count(), 1, "{shown}");
@@ -94,6 +96,35 @@ async fn an_owner_in_a_token_votes_and_proposes_by_the_steps_of_the_page() {
     );
 
     a_device_signs_correctly_or_nothing_is_written(&firms);
+    firms.net.stop().await;
+}
+
+#[tokio::test]
+async fn a_firm_that_moves_its_vote_to_a_token_still_has_one_vote() {
+    let mut firms = Consortium::found(2, 2).await;
+    let key = propose_key(&firms, "Move your firm's vote to it");
+    let id = firms.open_proposal("p2").await;
+    firms.at("p2", &format!("proposal approve trade {id} {PATIENT}"));
+    follow(&firms, "Vote", ("ID", &id));
+    assert_done(&firms, &id);
+    std::fs::remove_file(firms.net.file("vote.json")).expect("removed");
+    firms.level(&[]).await;
+
+    follow(&firms, "Propose", AS_PRINTED);
+    let id = firms.open_proposal("p1").await;
+    firms.refused("p1", &format!("proposal approve trade {id}"));
+    firms.at("p1", "kv put orders 1001 paid");
+    assert_eq!(firms.open_proposal("p2").await, id);
+    firms.at("p2", &format!("proposal approve trade {id} {PATIENT}"));
+    assert_done(&firms, &id);
+    firms.refused("p1", "kv put orders 1001 lost");
+    firms.level(&[]).await;
+
+    firms.at("p2", &format!("group owners set trade --remove {key}"));
+    let id = firms.open_proposal("p1").await;
+    follow(&firms, "Vote", ("ID", &id));
+    assert_done(&firms, &id);
+    assert!(!firms.read("p1", "group owners show trade").contains(&key));
     firms.net.stop().await;
 }
 
@@ -251,7 +282,7 @@ fn a_uri_selects_one_key_or_the_error_says_why_and_never_shows_the_pin() {
 async fn an_owner_in_a_token_signs_a_takeover_by_the_steps_of_the_page() {
     let mut firms = Consortium::found(2, 2).await;
     firms.ordered_by("p1", &["p1", "p2"]).await;
-    let key = propose_notary(&firms);
+    let key = propose_key(&firms, NEUTRAL);
     let id = firms.open_proposal("p2").await;
     firms.at("p2", &format!("proposal approve trade {id} {PATIENT}"));
     assert_done(&firms, &id);

@@ -152,6 +152,12 @@ pub fn whole(proposal: &Proposal, group: &str) -> String {
              {id}"
         );
         text += &newcomer::approval_flag(proposal);
+        if awaited(proposal).iter().any(|key| can_vote(key) && key.name.is_none()) {
+            text += &format!(
+                "\nan offline key votes with `quorate proposal sign` instead, in a file from:\n  quorate proposal \
+                 show {group} {id} --out FILE"
+            );
+        }
     }
     text
 }
