@@ -28,6 +28,8 @@ interface Pending {
   provider: Provider;
   state: string;
   verifier: string;
+  /** Marks the ID token, so that the node can tell it from an access token. Without the scope `openid` there is none. */
+  nonce?: string;
   /** The page to return to. */
   hash: string;
 }
@@ -49,6 +51,7 @@ export async function startSignIn(provider: Provider): Promise<void> {
     provider,
     state: oauth.generateRandomState(),
     verifier: oauth.generateRandomCodeVerifier(),
+    ...(provider.scope.split(" ").includes("openid") && { nonce: oauth.generateRandomNonce() }),
     hash: location.hash.startsWith("#/sign-in") ? "" : location.hash,
   };
   const url = new URL(provider.authorization_endpoint);
@@ -58,6 +61,7 @@ export async function startSignIn(provider: Provider): Promise<void> {
     redirect_uri: redirectUri(),
     scope: provider.scope,
     state: pending.state,
+    ...(pending.nonce !== undefined && { nonce: pending.nonce }),
     code_challenge: await oauth.calculatePKCECodeChallenge(pending.verifier),
     code_challenge_method: "S256",
   };
@@ -75,7 +79,7 @@ export function signOutUrl({ end_session_endpoint: endpoint, client_id }: Provid
 }
 
 async function accessToken(
-  { provider, state, verifier }: Pending,
+  { provider, state, verifier, nonce }: Pending,
   response: URLSearchParams,
 ): Promise<string> {
   const algorithms = provider.id_token_signing_alg_values_supported;
@@ -100,7 +104,8 @@ async function accessToken(
       [oauth.allowInsecureRequests]: provider.token_endpoint.startsWith("http:"),
     },
   );
-  return (await oauth.processAuthorizationCodeResponse(server, client, granted)).access_token;
+  const expected = nonce === undefined ? {} : { expectedNonce: nonce };
+  return (await oauth.processAuthorizationCodeResponse(server, client, granted, expected)).access_token;
 }
 
 function explain(error: unknown): never {

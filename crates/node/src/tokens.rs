@@ -28,8 +28,8 @@ pub use claims::Claims;
 pub use ending::{EndingTokens, ending_in};
 pub use issuer::{Discovery, Issuer};
 pub use links::Link;
-pub use people::Person;
-use people::{CLOCK_SKEW, PERSON};
+use people::pseudonym;
+pub use people::{Creator, PERSON, Person};
 use register::{Content, Register, Restore};
 pub use register::{Holder, Membership, TokenEntry};
 
@@ -61,6 +61,8 @@ pub struct Grant {
     pub of_seed: bool,
     /// `None` for a local token.
     pub person: Option<Arc<Person>>,
+    /// The person who has created this local token, if any.
+    pub creator: Option<Creator>,
 }
 
 impl Grant {
@@ -80,6 +82,13 @@ impl Grant {
     /// Whether the tokens that are created with this one expire with it at the latest.
     fn bounds_new_tokens(&self) -> bool {
         self.person.as_ref().is_none_or(|person| !person.creates_lasting_tokens)
+    }
+
+    /// The person behind the tokens that are created with this one.
+    fn creator_of_new_tokens(&self) -> Option<Creator> {
+        let Some(person) = &self.person else { return self.creator.clone() };
+        let issued_at = self.bounds_new_tokens().then_some(person.issued_at);
+        Some(Creator { id: self.id.clone(), name: self.claims.name.clone(), issued_at })
     }
 
     /// For a seed's token: entries of the deny list up to this time are older than the seed. In nanoseconds since the
@@ -324,8 +333,9 @@ impl Tokens {
         let (group, content) = (group.to_string(), self.register.content());
         let exp = content.end_of_new_seed(&group, now());
         let by = by.filter(|by| by.bounds_new_tokens());
+        let id = |by: &Grant| if by.person.is_some() { pseudonym(&by.id) } else { by.id.clone() };
         let claims = Claims {
-            by: by.map(|by| (by.id.clone(), by.end)),
+            by: by.map(|by| (id(by), by.end)),
             by_iat: by.and_then(|by| Some(by.person.as_ref()?.issued_at)),
             dny: Some(denial.unwrap_or_default()),
             ..Claims::new(format!("allow-{group}"), Role::Node, vec![group], exp)
@@ -367,6 +377,7 @@ impl Tokens {
         let entry = TokenEntry {
             created_at: now(),
             made_by: by.map(|by| by.id.clone()),
+            creator: by.and_then(Grant::creator_of_new_tokens),
             holder,
             link,
             ..TokenEntry::of(&claims)
@@ -439,13 +450,7 @@ impl Tokens {
                     return Ok(Vec::new());
                 }
                 Revoke::Named(id) if id.starts_with(PERSON) => {
-                    let mut ids = content.revoke_person(id, now + CLOCK_SKEW, i64::MAX, now)?;
-                    // A local token can have such a name, and must not shield the person or be overlooked.
-                    match named(content, id) {
-                        Err(TokenError::Unknown(_)) => {}
-                        namesake => ids.extend(content.revoke(namesake?, now)),
-                    }
-                    return Ok(ids);
+                    return content.revoke_person(id, now);
                 }
                 Revoke::Named(name) => named(content, name)?,
                 // Clients of quorum send back what the list shows in place of the token.
@@ -454,7 +459,8 @@ impl Tokens {
                     let Grant { id, claims, end, person, .. } =
                         self.verified(content, token, now)?;
                     if let Some(person) = person {
-                        return content.revoke_person(&id, person.issued_at, i64::MAX, now);
+                        let created = |entry: &TokenEntry| entry.made_by.as_ref() == Some(&id);
+                        return content.revoke_with_person(&id, person.issued_at, now, created);
                     }
                     if !content.tokens.contains_key(&id)
                         && content.tokens.len() >= MAX_LISTED_TOKENS
@@ -537,6 +543,7 @@ impl Tokens {
             holder: entry.and_then(|entry| entry.holder.clone()),
             of_seed: entry.is_none() && claims.role == Role::Node && named_as_seed,
             person: None,
+            creator: entry.and_then(|entry| entry.creator.clone()),
             id,
             claims,
         })

@@ -7,6 +7,8 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use quorate_crypto::ed25519::SecretKey;
 use quorate_node::config::{NodeConfig, Overrides};
 use quorate_node::tokens::{now, text_of};
+use tokio_tungstenite::connect_async;
+use tokio_tungstenite::tungstenite::Message;
 
 use super::*;
 
@@ -27,6 +29,12 @@ fn serve(key: &SecretKey) -> String {
         }
     });
     url
+}
+
+fn sign(key: &SecretKey, claims: Value) -> String {
+    let parts = [json!({ "alg": "EdDSA", "kid": "k" }), claims];
+    let message = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+    format!("{message}.{}", URL_SAFE_NO_PAD.encode(key.sign(message.as_bytes())))
 }
 
 #[tokio::test]
@@ -51,9 +59,7 @@ async fn a_person_gets_the_mapped_roles_and_nothing_that_outlives_the_token() {
     let signed = |role: &str, audience: &str, exp: i64| {
         let claims = json!({ "iss": issuer, "aud": audience, "sub": "7", "iat": now(), "exp": exp,
             "preferred_username": "alice", "realm": { "roles": [role] } });
-        let parts = [json!({ "alg": "EdDSA", "kid": "k" }), claims];
-        let message = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
-        format!("{message}.{}", URL_SAFE_NO_PAD.encode(key.sign(message.as_bytes())))
+        sign(&key, claims)
     };
     for (token, group, expected) in [
         (signed("clerk", "ledger", end), &own, 200),
@@ -80,6 +86,39 @@ async fn a_person_gets_the_mapped_roles_and_nothing_that_outlives_the_token() {
     for token in [admin.as_str(), created["token"].as_str().expect("a token")] {
         assert_eq!(code(&cluster, token, "/api/v1/groups").await, 401);
     }
+    cluster.stop().await;
+}
+
+#[tokio::test]
+async fn a_websocket_ends_when_the_token_of_its_person_expires() {
+    let key = SecretKey::from_seed(&[7; 32]);
+    let issuer = serve(&key);
+    let settings = [
+        ("api.oidc.issuer", &*issuer),
+        ("api.oidc.audience", "ledger"),
+        ("api.oidc.grants", "[{ claim = 'roles', value = 'admin', role = 'chain' }]"),
+    ];
+    let mut cluster = peers_with(1, &settings).await;
+    CftGroup::create(cluster.node("p1"), "cft").await.expect("a service");
+    let end = now() + 5;
+    let claims = json!({ "iss": issuer, "aud": "ledger", "sub": "7", "iat": now(), "exp": end, "roles": "admin" });
+    let url = format!(
+        "{}/app/stream?jwt={}",
+        cluster.url("p1").replace("http", "ws"),
+        sign(&key, claims)
+    );
+    let (mut socket, _) = connect_async(&url).await.expect("a websocket");
+    let reason = loop {
+        match timeout(LIMIT, socket.next()).await.expect("in time") {
+            Some(Ok(Message::Close(Some(frame)))) => break frame.reason,
+            Some(Ok(Message::Ping(_))) => assert!(now() < end + 60, "the websocket stays open"),
+            other => panic!("no reason for the end: {other:?}"),
+        }
+    };
+    assert!(reason.contains("token") && now() >= end, "{reason}");
+    // This machine needs no token, but an expired one of the issuer does not count as none.
+    let refused = connect_async(&url).await.map(drop).expect_err("an expired token").to_string();
+    assert!(refused.contains("401"), "{refused}");
     cluster.stop().await;
 }
 

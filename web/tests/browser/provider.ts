@@ -19,6 +19,8 @@ export interface Account {
   claims: Record<string, unknown>;
   /** The life of its access tokens. */
   seconds?: number;
+  /** Of its access tokens; RS256 by default. */
+  algorithm?: "ES256" | "PS256";
 }
 
 export interface Key {
@@ -108,7 +110,10 @@ export class Issuer {
         resourceIndicators: {
           defaultResource: () => AUDIENCE,
           useGrantedResource: () => true,
-          getResourceServerInfo: (_, audience) => ({ scope: "ledger", audience, accessTokenFormat: "jwt" }),
+          getResourceServerInfo: ({ oidc }, audience) => {
+            const alg = this.accounts.get(oidc.account?.accountId ?? "")?.algorithm ?? "RS256";
+            return { scope: "ledger", audience, accessTokenFormat: "jwt", jwt: { sign: { alg } } };
+          },
         },
       },
     });

@@ -1,11 +1,12 @@
 /** The API with the tokens of a real provider, and what a compromised provider cannot do (docs/reference/threats.md). */
-import { createHmac, createPublicKey, randomUUID } from "node:crypto";
+import { createHmac, createPublicKey, generateKeyPairSync, randomUUID } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import type { ServerResponse } from "node:http";
+import { text as textOf } from "node:stream/consumers";
 
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 
-import { endAll, Node, startNode, waitFor } from "../../../tests/harness/node.mjs";
+import { endAll, Node, Process, startNode, waitFor } from "../../../tests/harness/node.mjs";
 import { ask, create } from "./network";
 import { AUDIENCE, CLIENT, encoded, Issuer, newKey, now } from "./provider";
 
@@ -179,6 +180,39 @@ describe("tokens", () => {
     expect(await put(token, other)).toBeLessThan(300);
   });
 
+  test("an opaque or oversized token gets a hint about the issuer's settings", async () => {
+    for (const token of [
+      "2YotnFZFEjr1zCsicMWpAA",
+      issuer.forge({ roles: ["admin"], pad: "x".repeat(11_000) }),
+    ]) {
+      const answer = await call(token, "api/v1/groups");
+      expect([answer.status, answer.text]).toEqual([401, expect.stringMatching(/14 KiB.*opaque/)]);
+    }
+  });
+
+  test("on the node's machine, a token of the issuer never falls back to the anonymous administrator", async () => {
+    const createLocally = async (token: string): Promise<number> => {
+      const body = JSON.stringify({ name: "fallback", role: "chain", expires_at: FOREVER });
+      const init = { method: "POST", body, headers: { authorization: `Bearer ${token}` } };
+      return (await fetch(`${node.api}/app/api/v1/token`, init)).status;
+    };
+    const roles = ["admin"];
+    const cases: Record<string, [string, number]> = {
+      expired: [issuer.forge({ roles: ["reader"], exp: now() - 5 }), 401],
+      "a weaker role": [issuer.forge({ roles: ["reader"] }), 403],
+      "no role": [issuer.forge({}), 403],
+      "another audience": [issuer.forge({ roles, aud: "mail" }), 401],
+      "too large": [issuer.forge({ roles, pad: "x".repeat(11_000) }), 401],
+      HS256: [issuer.forge({ roles }, { alg: "HS256" }), 401],
+      "no algorithm": [issuer.forge({ roles }, { alg: "none" }), 401],
+      "an administrator": [issuer.forge({ roles }), 200],
+      "an invalid local token": [`${local}x`, 200],
+    };
+    for (const [why, [token, expected]] of Object.entries(cases))
+      expect(await createLocally(token), why).toBe(expected);
+    expect(readFileSync(node.log, "utf8")).toContain("api.oidc is set without api.require_token");
+  });
+
   test("a stream ends when its token expires", async () => {
     const token = await person(["reader"], 8);
     const stream = await request(token, `api/v1/group/${other}/stream`);
@@ -218,6 +252,72 @@ describe("tokens", () => {
     expect([await status(later), await status(colleague)]).toEqual([401, 200]);
     await node.run("token", "revoke", colleague);
     expect(await status(colleague)).toBe(401);
+  });
+
+  test("signing out ends what an earlier, longer token has created, but not what a later one has", async () => {
+    const signed = (age: number, seconds: number): string =>
+      issuer.forge({ roles: ["admin"], sub: "twice", iat: now() - age, exp: now() + seconds });
+    const [long, short, later] = [signed(20, 7200), signed(10, 600), signed(0, 300)];
+    const child = String((await createToken(long))["token"]);
+    const [grandchild, kept] = [await createToken(child), await createToken(later)];
+    expect(await status(short, "api/v1/token/sign-out", {})).toBe(200);
+    const tokens = [long, child, String(grandchild["token"]), later, String(kept["token"])];
+    expect(await Promise.all(tokens.map((token) => status(token)))).toEqual([401, 401, 401, 200, 200]);
+  });
+
+  test("local tokens that are named like a person do not block the person's revocation", async () => {
+    const [token, admin] = [issuer.forge({ roles: ["admin"], sub: "z" }), issuer.forge({ roles: ["admin"] })];
+    const first = String((await createToken(admin, { name: "oidc:z" }))["token"]);
+    const second = String((await createToken(first, { name: "oidc:z" }))["token"]);
+    expect((await node.run("token", "revoke", "oidc:z"))["revoked"]).toHaveLength(3);
+    expect([await status(token), await status(first), await status(second)]).toEqual([401, 401, 401]);
+  });
+
+  test("revoking a person's name instead of the subject warns, and shows the id", async () => {
+    const revoke = async (id: string): Promise<string> => {
+      const { child } = new Process(["token", "revoke", id, "--api", node.api], node.options);
+      if (!child.stdout || !child.stderr) throw new Error("the output is not piped");
+      return (await Promise.all([textOf(child.stdout), textOf(child.stderr)])).join("");
+    };
+    const token = issuer.forge({ roles: ["admin"], sub: "1001", preferred_username: "anna" });
+    await createToken(token);
+    expect(await revoke("oidc:anna")).toMatch(/warning: .*exact `sub` claim.*the id "oidc:1001"/);
+    expect(await revoke("oidc:101")).toMatch(/warning: .*`caller_id` in the access log/);
+    expect(await status(token)).toBe(200);
+    expect(await revoke("oidc:1001")).toMatch(/local tokens revoked: 1\n.*this person as "anna"/);
+    expect(await status(token)).toBe(401);
+  });
+
+  test("a seed does not contain the subject of the person who asked for it", async () => {
+    const seed = await seedToken(issuer.forge({ roles: ["admin"], sub: "anna@firm.example" }));
+    expect([JSON.stringify(claimsOf(seed)).includes("anna"), await seedWorks(seed)]).toEqual([false, true]);
+    await node.run("token", "revoke", "oidc:anna@firm.example");
+    expect(await seedWorks(seed)).toBe(false);
+  });
+
+  test("the audit log names the person behind a vote that is cast through a chain of tokens", async () => {
+    const path = `api/v1/group/${trade}`;
+    const invited = { name: "Carol & Co", role: "writer" };
+    const { proposal_id: id } = await ask<{ proposal_id: string }>(
+      partner.api,
+      `${path}/invitations`,
+      invited,
+    );
+    await waitFor("the proposal", () => ask(node.api, `${path}/proposals/${id}`));
+    const child = await createToken(
+      issuer.forge({ roles: ["admin"], sub: "boss", preferred_username: "berta" }),
+    );
+    const fields = { name: "carol", role: "vote", group_id: trade, link: true };
+    const { link } = await createToken(String(child["token"]), fields);
+    const { body } = await call("", "api/v1/token/sign-in", { code: String(link).split("/").at(-1) });
+    expect(await status(String(body["token"]), `${path}/proposals/${id}`, { action: "reject" })).toBeLessThan(
+      300,
+    );
+    const { records } = await ask<{ records: object[] }>(node.api, "api/v1/audit");
+    expect(records.at(-1)).toMatchObject({
+      token_name: "carol",
+      details: { action: "reject", token_creator_id: "oidc:boss", token_creator_name: "berta" },
+    });
   });
 
   test("a restored node has the settings, and revives no token that was revoked after the backup", async () => {
@@ -280,7 +380,7 @@ describe("a compromised issuer", () => {
     const token = issuer.forge({ roles: ["admin"], exp: now() + 3650 * DAY });
     const end = claimsOf(token).iat + DAY;
     expect(secondsOf((await createToken(token))["expires_at"])).toBe(end);
-    expect(claimsOf(await seedToken(token)).by).toEqual([expect.stringMatching(/^oidc:/), end]);
+    expect(claimsOf(await seedToken(token)).by).toEqual([expect.any(String), end]);
   });
 
   test("cannot cast more than its member's vote, or use another member's node", async () => {
@@ -324,6 +424,21 @@ describe("a compromised issuer", () => {
 });
 
 describe("keys", () => {
+  test("tokens that are signed with ES256 and PS256 are accepted", async () => {
+    const secret = generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey;
+    issuer.publish(issuer.key, { kid: randomUUID(), secret });
+    for (const algorithm of ["ES256", "PS256"] as const) {
+      const { access_token: token } = await issuer.signIn("alice", {
+        claims: { roles: ["reader"] },
+        algorithm,
+      });
+      expect(Buffer.from(token.split(".")[0] ?? "", "base64url").toString()).toContain(
+        `"alg":"${algorithm}"`,
+      );
+      expect(await status(token), algorithm).toBe(200);
+    }
+  });
+
   test("the first token of a new key is accepted, and a flood of unknown keys causes few downloads", async () => {
     const [old, before] = [issuer.key, await person(["reader"])];
     expect(await status(before)).toBe(200);

@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from "vitest
 import { endAll, quorate, startNode, waitFor, type Node } from "../../../tests/harness/node.mjs";
 import { checkPage, checkSizes, HOSTILE, launch, look, type Look } from "./browser";
 import { ask, create } from "./network";
-import { Issuer } from "./provider";
+import { AUDIENCE, CLIENT, Issuer } from "./provider";
 
 let browser: Browser;
 let issuer: Issuer;
@@ -115,6 +115,32 @@ test("a manager signs in, votes under her name, and signs out", async () => {
   expect(await stored()).toBe(0);
   const headers = { authorization: `Bearer ${token}` };
   expect((await fetch(`${bob.api}/api/v1/groups`, { headers })).status).toBe(401);
+});
+
+test("the page's ID token gives no access, even if the provider adds the node's audience", async () => {
+  const granted = view.page.waitForResponse(`${issuer.url}/token`).then((response) => response.json());
+  issuer.accounts.set("1004", { claims: { roles: ["staff"] } });
+  await signIn("1004");
+  const payload = ((await granted) as { id_token: string }).id_token.split(".")[1] ?? "";
+  const claims = JSON.parse(Buffer.from(payload, "base64url").toString()) as object;
+  const statusWith = async (changes: object): Promise<number> => {
+    const token = issuer.forge({ ...claims, aud: [CLIENT, AUDIENCE], at_hash: undefined, ...changes });
+    return (await fetch(`${bob.api}/metrics`, { headers: { authorization: `Bearer ${token}` } })).status;
+  };
+  expect([await statusWith({}), await statusWith({ nonce: undefined })]).toEqual([401, 200]);
+});
+
+test("an ID token with another nonce starts no session", async () => {
+  const asked = view.page.waitForRequest(/\/auth\?/);
+  await button(/^Sign in with/).click();
+  const url = new URL((await asked).url());
+  await view.page.getByLabel("Account").waitFor();
+  url.searchParams.set("nonce", "other");
+  await view.page.goto(url.href);
+  await view.page.getByLabel("Account").fill("1001");
+  await button("Continue").click();
+  expect(await alert()).toContain('"nonce"');
+  expect(await stored()).toBe(0);
 });
 
 test("a hostile name stays text, and an expired session leads back to the sign-in", async () => {

@@ -93,7 +93,8 @@ pub struct CreateTokenArgs {
 /// `quorate token revoke`.
 #[derive(Args, Clone, Debug)]
 pub struct RevokeTokenArgs {
-    /// The token's name or id, or the token itself. `oidc:SUBJECT` revokes the tokens of a person.
+    /// The token's name or id, or the token itself. `oidc:SUBJECT` revokes the tokens of a person; SUBJECT is
+    /// the exact `sub` claim, not the person's name.
     #[arg(value_name = "TOKEN", required_unless_present = "seeds_of")]
     pub which: Option<String>,
     /// Revoke the tokens in all seeds of this group that the node has issued so far.

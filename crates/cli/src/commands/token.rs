@@ -8,7 +8,7 @@ use quorate_client::answers::Received;
 use quorate_client::answers::operations::{AuditLog, AuditRecord, ListedToken};
 use quorate_client::calls::tokens::{Resumption, Revocation, TokenRequest};
 use quorate_node::audit;
-use quorate_node::tokens::{NewToken, Resume, Revoke, Role, TokenError, Tokens, text_of};
+use quorate_node::tokens::{NewToken, PERSON, Resume, Revoke, Role, TokenError, Tokens, text_of};
 use serde::Serialize;
 
 use super::keys::{self, Act};
@@ -18,6 +18,9 @@ use crate::args::{
 use crate::error::{CliError, Result};
 use crate::input;
 use crate::output::{Report, inline, or_blank, print_note, table, to_json};
+
+/// How many records of the audit log `token revoke` searches for a person: enough for weeks of votes, in one response.
+const SEARCHED_RECORDS: usize = 5000;
 
 /// The listed tokens, or the ids of those that a command has changed.
 #[derive(Serialize)]
@@ -185,11 +188,47 @@ async fn revoke(api: &Api, args: RevokeTokenArgs) -> Result<Report> {
         }
         None => api.revoke_tokens(&request).await?.ids,
     };
+    if let Revoke::Named(id) = &what
+        && let Some(subject) = id.strip_prefix(PERSON)
+    {
+        // The revocation has succeeded, and may have revoked the caller's own token.
+        let log = read_log(api, SEARCHED_RECORDS, place.data_dir.as_deref()).await;
+        print_note(&whose_subject(subject, &log.map(|log| log.records).unwrap_or_default()));
+        let human = format!(
+            "the node now rejects the tokens issued so far whose `sub` claim is exactly {}, if there are any; \
+             local tokens revoked: {}",
+            to_json(&subject),
+            ids.len().saturating_sub(1)
+        );
+        return Ok(Report::of(&TokenResult::Revoked(ids), human));
+    }
     let human = match ids.len() {
         0 | 1 => human,
         all => format!("{human}, and {} created with it", all - 1),
     };
     Ok(Report::of(&TokenResult::Revoked(ids), human))
+}
+
+/// Tells whether the audit log knows a subject. The node has no list of people, so it revokes a mistyped one as well.
+fn whose_subject(subject: &str, records: &[AuditRecord]) -> String {
+    let mut people = records.iter().rev().filter_map(|record| {
+        Some((record.token_id.as_deref()?.strip_prefix(PERSON)?, record.token_name.as_deref()?))
+    });
+    if let Some((_, name)) = people.clone().find(|(known, _)| *known == subject) {
+        return format!("the audit log shows this person as {}", to_json(&name));
+    }
+    let advice = match people.find(|(_, name)| name.eq_ignore_ascii_case(subject)) {
+        Some((known, _)) => {
+            format!("A person with that name has the id {}", to_json(&format!("{PERSON}{known}")))
+        }
+        None => {
+            "Compare it with `caller_id` in the access log, or look it up at the issuer".to_owned()
+        }
+    };
+    format!(
+        "warning: this subject was not found in the audit log, so nobody may have lost access. `{PERSON}` must be \
+         followed by the exact `sub` claim of the person's token, not by a name. {advice}"
+    )
 }
 
 async fn resume(api: &Api, args: ResumeTokenArgs) -> Result<Report> {
@@ -211,15 +250,19 @@ async fn resume(api: &Api, args: ResumeTokenArgs) -> Result<Report> {
     Ok(Report::of(&TokenResult::Resumed(ids), format!("reactivated, unless revoked: {human}")))
 }
 
-async fn log(api: &Api, num: usize, dir: Option<&Path>) -> Result<Report> {
-    let log = match dir {
+async fn read_log(api: &Api, num: usize, dir: Option<&Path>) -> Result<AuditLog> {
+    Ok(match dir {
         Some(dir) => {
             // A mistyped directory must not look like an empty log.
             let records = dir.read_dir().and_then(|_| audit::latest(dir, num));
             AuditLog { records: records.map_err(|e| CliError::file("read", dir, &e))? }
         }
         None => api.audit_log(num).await?,
-    };
+    })
+}
+
+async fn log(api: &Api, num: usize, dir: Option<&Path>) -> Result<Report> {
+    let log = read_log(api, num, dir).await?;
     let lines: Vec<String> = log.records.iter().map(line).collect();
     let human =
         if lines.is_empty() { "no administrative actions".to_owned() } else { lines.join("\n") };

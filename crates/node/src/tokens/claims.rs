@@ -36,7 +36,8 @@ pub struct Claims {
     /// Of a token that was refreshed from an unlisted one: the `exp` of that one, which no refresh may pass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end: Option<i64>,
-    /// Of a seed's token: id and end of the token with which the caller asked for the seed.
+    /// Of a seed's token: id and end of the token with which the caller asked for the seed. A person's id is
+    /// hashed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<(String, i64)>,
     /// Of a seed's token that a person asked for: when the issuer issued that person's token.

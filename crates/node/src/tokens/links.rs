@@ -62,9 +62,9 @@ impl Tokens {
     /// these ends them.
     pub fn sign_out(&self, grant: Grant) -> Result<Vec<String>, TokenError> {
         if let Some(person) = &grant.person {
-            return self.register.change(now(), |content| {
-                content.revoke_person(&grant.id, person.issued_at, grant.end, now())
-            });
+            return self
+                .register
+                .change(now(), |content| content.sign_out(&grant.id, person.issued_at, now()));
         }
         if self.register.content().tokens.get(&grant.id).is_none_or(|entry| entry.link.is_none()) {
             let why =

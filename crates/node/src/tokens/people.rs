@@ -5,13 +5,14 @@
 
 use std::collections::BTreeMap;
 
+use quorate_crypto::hash::sha256;
 use serde::{Deserialize, Serialize};
 
 use super::{Claims, TokenError};
 use crate::limits::{MAX_REVOKED_PEOPLE, MAX_SIGN_ON_SECONDS};
 
 /// The prefix of a person's id, which the issuer's `sub` follows. No local token has such an id.
-pub(super) const PERSON: &str = "oidc:";
+pub const PERSON: &str = "oidc:";
 
 /// How far the issuer's clock may be ahead of the node's, in seconds.
 pub(super) const CLOCK_SKEW: i64 = 60;
@@ -27,12 +28,28 @@ pub struct Person {
     pub(super) creates_lasting_tokens: bool,
 }
 
+/// The person who has created a local token, directly or through other local tokens.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Creator {
+    /// `oidc:SUBJECT`.
+    pub id: String,
+    /// The person's readable name at that time.
+    pub name: String,
+    /// When the person's token was issued; `None` if the local token may outlive it.
+    pub(super) issued_at: Option<i64>,
+}
+
+/// Stands for a person's id in seeds, which go to other firms: a subject can be an email address.
+pub(super) fn pseudonym(id: &str) -> String {
+    hex::encode(&sha256(id.as_bytes()).0[..16])
+}
+
 /// The issuer's tokens that the node rejects. All times are in seconds since the Unix epoch.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct RevokedPeople {
     /// All tokens that were issued up to this time.
     everybody: Option<i64>,
-    /// By id, the person's tokens that were issued up to this time.
+    /// By [`pseudonym`], the person's tokens that were issued up to this time.
     by_id: BTreeMap<String, i64>,
 }
 
@@ -42,15 +59,21 @@ impl RevokedPeople {
     }
 
     pub fn contains(&self, id: &str, issued_at: i64) -> bool {
-        self.by_id.get(id).copied().max(self.everybody).is_some_and(|until| issued_at <= until)
+        self.contains_pseudonym(&pseudonym(id), issued_at)
+    }
+
+    pub fn contains_pseudonym(&self, pseudonym: &str, issued_at: i64) -> bool {
+        let until = self.by_id.get(pseudonym).copied().max(self.everybody);
+        until.is_some_and(|until| issued_at <= until)
     }
 
     /// Revokes the tokens of one person that were issued up to `until`.
     pub fn add(&mut self, id: &str, until: i64) -> Result<(), TokenError> {
-        if self.by_id.len() >= MAX_REVOKED_PEOPLE && !self.by_id.contains_key(id) {
+        let id = pseudonym(id);
+        if self.by_id.len() >= MAX_REVOKED_PEOPLE && !self.by_id.contains_key(&id) {
             return Err(TokenError::Full(self.by_id.len()));
         }
-        let known = self.by_id.entry(id.to_owned()).or_insert(until);
+        let known = self.by_id.entry(id).or_insert(until);
         *known = until.max(*known);
         Ok(())
     }

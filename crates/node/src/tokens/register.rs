@@ -16,7 +16,7 @@ use quorate_ledger::encoding::ids::GroupId;
 use quorate_storage::private_file;
 use serde::{Deserialize, Serialize};
 
-use super::people::RevokedPeople;
+use super::people::{CLOCK_SKEW, Creator, RevokedPeople};
 use super::{Claims, Grant, Link, Role, SEED_SECONDS, TokenError};
 
 /// The format that this release writes, and the newest that it reads.
@@ -50,6 +50,9 @@ pub struct TokenEntry {
     /// Id of the token with which its caller made it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub made_by: Option<String>,
+    /// The person at the start of the chain of `made_by`, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub creator: Option<Creator>,
     /// The member to which it belongs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holder: Option<Holder>,
@@ -71,6 +74,7 @@ impl TokenEntry {
             removed: false,
             suspended: false,
             made_by: None,
+            creator: None,
             holder: None,
             link: None,
         }
@@ -160,7 +164,7 @@ impl Content {
             return until.is_some_and(|until| grant.end <= *until)
                 || claims.by.as_ref().is_some_and(|(id, _)| {
                     self.is_revoked(id)
-                        || claims.by_iat.is_some_and(|at| self.people.contains(id, at))
+                        || claims.by_iat.is_some_and(|at| self.people.contains_pseudonym(id, at))
                 });
         }
         // The lost node listed this token after the backup, so the operator can neither see nor revoke it.
@@ -197,24 +201,41 @@ impl Content {
         revoked
     }
 
-    /// Revokes a person's tokens that were issued up to `until`, and the local tokens that the person has created and
-    /// that expire by `expiring_by`. Returns their ids, `id` first.
-    pub fn revoke_person(
+    /// Revokes a person's present tokens and all local tokens that the person has created. Returns their ids, `id`
+    /// first.
+    pub fn revoke_person(&mut self, id: &str, now: i64) -> Result<Vec<String>, TokenError> {
+        // Local tokens can have such a name, and must neither shield the person nor be overlooked.
+        self.revoke_with_person(id, now + CLOCK_SKEW, now, |entry| {
+            entry.made_by.as_deref() == Some(id) || entry.name == id
+        })
+    }
+
+    /// Revokes a person's tokens that were issued up to `until`, and the local tokens that depend on one of them.
+    /// Returns their ids, `id` first.
+    pub fn sign_out(&mut self, id: &str, until: i64, now: i64) -> Result<Vec<String>, TokenError> {
+        let depends = |by: &Creator| by.id == id && by.issued_at.is_some_and(|at| at <= until);
+        self.revoke_with_person(id, until, now, |entry| entry.creator.as_ref().is_some_and(depends))
+    }
+
+    /// Revokes a person's tokens that were issued up to `until`, and the selected local tokens. Returns their ids, `id`
+    /// first.
+    pub fn revoke_with_person(
         &mut self,
         id: &str,
         until: i64,
-        expiring_by: i64,
         now: i64,
+        selects: impl Fn(&TokenEntry) -> bool,
     ) -> Result<Vec<String>, TokenError> {
         self.people.add(id, until)?;
-        let created = self.tokens.iter().filter(|(_, entry)| {
-            entry.made_by.as_deref() == Some(id)
-                && entry.revoked_at.is_none()
-                && entry.expires_at <= expiring_by
-        });
-        let created: Vec<String> = created.map(|(id, _)| id.clone()).collect();
-        let revoked = created.into_iter().flat_map(|id| self.revoke(id, now));
-        Ok(std::iter::once(id.to_owned()).chain(revoked).collect())
+        let selected = self.tokens.iter().filter(|(_, entry)| selects(entry));
+        let selected: Vec<String> = selected.map(|(id, _)| id.clone()).collect();
+        let mut ids = vec![id.to_owned()];
+        for local in selected {
+            if !self.is_revoked(&local) {
+                ids.extend(self.revoke(local, now));
+            }
+        }
+        Ok(ids)
     }
 
     /// Removes tokens that have expired.

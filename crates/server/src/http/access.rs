@@ -1,8 +1,9 @@
 //! Decides which callers may use which paths.
 //!
 //! Programs on this machine may do everything. All other callers need a token of this node, also foreign web pages in
-//! a browser on this machine. With `api.require_token` every caller needs one. The node checks the caller before it
-//! looks for the group, so a refusal tells nothing about which groups exist.
+//! a browser on this machine. With `api.require_token` every caller needs one. A caller that sends a token of the OpenID
+//! Connect issuer has only that token's rights. The node checks the caller before it looks for the group, so a refusal
+//! tells nothing about which groups exist.
 //!
 //! | module | what it decides |
 //! |---|---|
@@ -308,11 +309,17 @@ pub fn allowed(
     let source = RequestOrigin::of(visit.peer(), parts, &config.allowed_origins);
     let trusted =
         source == RequestOrigin::Local || (source == RequestOrigin::Browser && !access.is_local());
-    let is_trusted = trusted && !config.require_token;
+    let token = token(parts);
+    // A person whose token is rejected, or whose role is too weak, must not become the anonymous administrator.
+    let is_of_issuer = |token: &str| {
+        context.node.tokens().issuer().is_some_and(|issuer| issuer.is_named_by(token))
+    };
+    let is_trusted =
+        trusted && !config.require_token && !token.as_deref().is_some_and(is_of_issuer);
     let needs_none = access == Access::Everybody || is_trusted;
     // The node also looks at a token that the caller does not need, so that the audit log names it, and so that
     // streams and new tokens end with it.
-    let checked = token(parts).map(|token| {
+    let checked = token.map(|token| {
         let grant = authorize(context, access, group, &token, visit)?;
         Ok(Arc::new((token, grant)))
     });
@@ -365,6 +372,14 @@ fn authorize(
         Err(TokenError::Suspended(grant)) if access == Access::Join && grant.of_seed => *grant,
         // The holder of a closed group's seed finds this node, and is then admitted or told why not.
         Err(TokenError::Closed(grant)) if access == Access::Join => *grant,
+        Err(error @ TokenError::Malformed) if context.node.tokens().issuer().is_some() => {
+            visit.refuse_token(&error);
+            return Err(ApiError::from(error).hint(
+                "send a token of this node, or an access token of its OpenID Connect issuer that is a signed JWT of \
+                 at most 14 KiB. If the issuer's token is opaque, register the node there as an API with JWT access \
+                 tokens; if it is too large, remove claims such as groups",
+            ));
+        }
         other => other.inspect_err(|error| {
             // A revoked or expired token is the one whose holder an operator wants to know.
             if !matches!(error, TokenError::Malformed | TokenError::Signature)

@@ -92,6 +92,11 @@ impl Act {
         let (parts, body) = request.into_parts();
         let json = quorate_node::config::text::json(&body).unwrap_or_default();
         copy(&self.fields, &json, &mut details);
+        // Whoever creates a token chooses its name, so the name does not identify the person behind it.
+        if let Some(creator) = pass.grant().and_then(|grant| grant.creator.as_ref()) {
+            details.insert("token_creator_id".to_owned(), creator.id.as_str().into());
+            details.insert("token_creator_name".to_owned(), creator.name.as_str().into());
+        }
         pass.visit().describe(details.clone());
         let mut record = audit::act(self.name, caller(pass.visit().source()), Value::Null);
         if let Some(grant) = pass.grant() {

@@ -90,6 +90,7 @@ pub(super) fn grant(
         end,
         holder: None,
         of_seed: false,
+        creator: None,
         person: Some(Arc::new(person)),
     })
 }
