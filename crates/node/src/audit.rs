@@ -7,10 +7,12 @@
 //! | module | what it does |
 //! |---|---|
 //! | `queue` | writes the frequent records of a running node in batches |
-//! | `limiter` | limits the rate of rejections and failures |
+//! | `limiter` | limits the rate of rejections, failures and refreshes |
+//! | `erasures` | ties the erasures in a ledger to their requests |
 //! | `files` | appends lines, and rotates files |
 //! | `record`, `text` | define a line of the access log, and make callers' text safe |
 
+mod erasures;
 mod files;
 mod limiter;
 mod queue;
@@ -25,6 +27,8 @@ use quorate_client::answers::operations::AuditRecord;
 use quorate_storage::private_file;
 use serde_json::Value;
 
+pub use self::erasures::AwaitedErasures;
+pub(crate) use self::files::ACCESS_DIR;
 pub use self::queue::{AccessLog, Receipt};
 pub use self::record::{Actor, Category, Object, Outcome, Record};
 pub use self::text::{escape, redact, redact_all};

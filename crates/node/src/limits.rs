@@ -62,7 +62,27 @@ pub const MAX_ACCESS_TEXT: usize = 256;
 /// Longest `details` in the access log, in bytes after escaping. It holds several full details of an audit record.
 pub const MAX_ACCESS_DETAILS: usize = 4096;
 
-/// The period of the rate limits below. Each applies to rejections, and separately to failures.
+/// Requests of one group whose erasure the access log waits for, at about 1 KiB each. Keys without detached values may
+/// use an eighth of this limit and of the next one.
+pub const MAX_AWAITED_ERASURES: usize = 32_768;
+
+/// The same for one caller, so that it leaves room for the others.
+pub const MAX_AWAITED_ERASURES_OF_CALLER: usize = 8192;
+
+/// How long the access log waits for an undecided erasure. A working group decides within seconds.
+pub const ERASURE_WAIT: Duration = Duration::from_secs(600);
+
+/// The blocks that it waits for in addition, because a group can be stalled for any time.
+pub const ERASURE_WAIT_BLOCKS: u64 = 100;
+
+/// How long it waits for the erasure of a request that has succeeded. It reads the last certified block, which can lag
+/// behind the response.
+pub const ERASURE_WAIT_DECIDED: Duration = Duration::from_secs(60);
+
+/// How long it remembers a request whose erasure it has recorded, so that duplicates in the same block add no record.
+pub const ERASURE_MEMORY: Duration = Duration::from_secs(5);
+
+/// The period of the rate limits below. Each applies separately to rejections, failures and refreshes.
 pub const ACCESS_PERIOD: Duration = Duration::from_secs(60);
 
 /// Records of one caller in a period. A person or a misconfigured program rarely causes more.

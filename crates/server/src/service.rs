@@ -21,6 +21,7 @@ use tower::Service;
 use crate::http::acceptor::Acceptor;
 use crate::http::connections::Activity;
 use crate::http::route::Manner;
+use crate::http::visit::Visit;
 use crate::http::{statuses, tus, upload};
 use crate::limits::{Limits, TIMEOUT};
 use crate::{ApiError, Context, kv, router, routes};
@@ -137,7 +138,9 @@ impl ConnectionService {
         let (peer, activity) = (self.peer, Arc::clone(&self.activity));
         let under_way = activity.request(request.version() == Version::HTTP_2);
         if self.lacks_tls() {
-            return Box::pin(ready(Ok(ApiError::tls_required().into_response())));
+            let response = ApiError::tls_required().into_response();
+            Visit::refuse_plain(&self.api.context, peer.ip(), request, &response);
+            return Box::pin(ready(Ok(response)));
         }
         if is_key {
             let context = self.api.context.clone();

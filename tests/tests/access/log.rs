@@ -7,7 +7,8 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 
 use super::*;
 
-const CATEGORIES: [&str; 5] = ["admin", "download", "erasure", "failure", "rejection"];
+const CATEGORIES: [&str; 7] =
+    ["admin", "download", "erasure", "erasure_request", "failure", "refresh", "rejection"];
 const SECRET: &str = "hunter2-is-secret";
 
 fn text_of(net: &Net, node: &str, category: &str) -> String {
@@ -279,4 +280,31 @@ async fn misplaced_secrets_stay_out_and_hostile_text_stays_text() {
     for secret in [SECRET, admin.rsplit('.').next().expect("a signature"), "eyJ", &query[..40]] {
         assert!(!logs.contains(secret), "{secret} in {logs}");
     }
+}
+
+#[tokio::test]
+async fn refreshes_have_their_own_file_and_sign_in_codes_stay_out() {
+    let mut net = peers(1).await;
+    let (admin, monitor) =
+        (token(&net, "admin", &[]), token(&net, "monitor", &["--role", "monitor"]));
+    assert_eq!(
+        send(&net, PROXIED.1, Some(&monitor), "POST /app/api/v1/token/refresh", "").await,
+        200
+    );
+    assert_eq!(
+        columns(&records(&net, "p1", "refresh"), "action caller result"),
+        ["refresh token monitor success"]
+    );
+    let link = json!({ "name": "l", "role": "monitor", "link": true, "expires_at": "2999-01-01T00:00:00Z" });
+    let created = remote(&net, &admin, "/app/api/v1/token", Some(link)).await;
+    let created: Value = created.json().await.expect("JSON");
+    let code = created["link"].as_str().and_then(|link| link.rsplit('/').next()).expect("a code");
+    let body = json!({ "code": code }).to_string();
+    for status in [200, 401] {
+        assert_eq!(send(&net, PROXIED.1, None, "POST /api/v1/token/sign-in", &body).await, status);
+    }
+    net.stop_node("p1").await;
+    assert!(!text_of(&net, "p1", "admin").contains("refresh"));
+    assert!(text_of(&net, "p1", "admin").contains("sign in"));
+    assert!(!all_logs(&net, "p1").contains(code));
 }

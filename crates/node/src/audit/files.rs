@@ -11,7 +11,7 @@ use super::record::Category;
 use crate::limits::MAX_ACCESS_FILE;
 
 /// A subdirectory keeps the access log out of backups.
-const ACCESS_DIR: &str = "access";
+pub const ACCESS_DIR: &str = "access";
 
 /// The names of a log's current and previous file.
 pub fn names(log: &str) -> [String; 2] {
@@ -42,7 +42,7 @@ pub fn append(dir: &Path, log: &str, lines: &str, max_file: u64) -> io::Result<F
 /// Appends to the access log. Only administrative actions and erasures are synced, because the others can be frequent.
 pub fn append_access(data_dir: &Path, category: Category, lines: &str) -> io::Result<()> {
     let file = append(&access_dir(data_dir)?, category.name(), lines, MAX_ACCESS_FILE)?;
-    if matches!(category, Category::Admin | Category::Erasure) {
+    if matches!(category, Category::Admin | Category::Erasure | Category::ErasureRequest) {
         file.sync_data()?;
     }
     Ok(())
@@ -63,4 +63,27 @@ pub fn access_dir(data_dir: &Path) -> io::Result<PathBuf> {
     }
     File::open(data_dir)?.sync_all()?;
     Ok(dir)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_file_rotates_within_its_bound_and_other_files_keep_their_records() {
+        let data = tempfile::tempdir().expect("a directory");
+        append_access(data.path(), Category::Erasure, "kept\n").expect("written");
+        let batch = "x".repeat(usize::try_from(MAX_ACCESS_FILE / 4).expect("small") - 1) + "\n";
+        for lines in [batch.as_str(); 12].into_iter().chain(["last\n"]) {
+            append_access(data.path(), Category::Download, lines).expect("written");
+        }
+        let files = fs::read_dir(data.path().join(ACCESS_DIR)).expect("a directory").flatten();
+        let mut sizes = Vec::from_iter(files.map(|file| {
+            (file.file_name().display().to_string(), file.metadata().expect("a file").len())
+        }));
+        sizes.sort();
+        let expected =
+            [("download.1.jsonl", MAX_ACCESS_FILE), ("download.jsonl", 5), ("erasure.jsonl", 5)];
+        assert_eq!(sizes, expected.map(|(name, size)| (name.to_owned(), size)));
+    }
 }

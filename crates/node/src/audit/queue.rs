@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::files;
 use super::limiter::Limiter;
-use super::record::{Actor, Category, Record};
+use super::record::{Actor, Category, Outcome, Record};
 use crate::limits::{ACCESS_PERIOD, MAX_ACCESS_QUEUE};
 use crate::telemetry;
 
@@ -40,7 +40,7 @@ pub(super) fn divert(category: Category, lines: &str) {
 struct Lane {
     category: Category,
     lines: String,
-    /// Callers cause rejections and failures at no cost, so only those have a limit.
+    /// Callers cause rejections, failures and refreshes at no cost, so only those have a limit.
     limiter: Option<(Limiter, Counter)>,
     /// The records that were [diverted](divert) in this period.
     lost: u64,
@@ -49,7 +49,8 @@ struct Lane {
 impl Lane {
     fn new(category: Category) -> Self {
         dropped_total(category, UNWRITABLE).increment(0);
-        let is_limited = matches!(category, Category::Failure | Category::Rejection);
+        let is_limited =
+            matches!(category, Category::Failure | Category::Refresh | Category::Rejection);
         let limiter = is_limited.then(|| (Limiter::default(), dropped_total(category, RATE_LIMIT)));
         Self { category, lines: String::new(), limiter, lost: 0 }
     }
@@ -73,7 +74,7 @@ impl Lane {
 
 struct Queue {
     /// In the order of [`Category::ALL`].
-    lanes: [Lane; 5],
+    lanes: [Lane; Category::ALL.len()],
     /// The number of the batch that will contain the queued lines.
     batch: u64,
     has_writer: bool,
@@ -114,7 +115,9 @@ impl AccessLog {
     pub fn push(self: &Arc<Self>, record: Record) -> Option<Receipt> {
         assert_ne!(record.category, Category::Admin);
         let lane = record.category as usize;
-        if !self.queue.lock().lanes[lane].admit(&record.actor) {
+        // An action that may have taken effect needs its record, whatever else its caller has done.
+        let is_exempt = record.result == Outcome::Unknown;
+        if !is_exempt && !self.queue.lock().lanes[lane].admit(&record.actor) {
             return None;
         }
         Some(self.add(lane, &record.into_line()))
@@ -207,5 +210,21 @@ impl AccessLog {
             tokio::time::sleep(ACCESS_PERIOD).await;
             self.flush().await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::limits::MAX_ACCESS_LINES_OF_CALLER;
+
+    #[tokio::test]
+    async fn the_rate_limit_drops_no_unknown_outcome() {
+        let data = tempfile::tempdir().expect("a directory");
+        let log = AccessLog::new(data.path());
+        let push = |result| log.push(Record::new(Category::Failure, "vote", result)).is_some();
+        assert!((0..MAX_ACCESS_LINES_OF_CALLER).all(|_| push(Outcome::Failure)));
+        assert!(!push(Outcome::Failure) && push(Outcome::Unknown));
+        log.flush().await;
     }
 }

@@ -6,7 +6,7 @@ use quorate_client::answers::operations::AuditRecord;
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
-use super::text::{escape, redact, redact_all, truncate};
+use super::text::{escape, fit, redact, redact_all, truncate};
 use crate::clock::{now_ms, utc};
 use crate::limits::{MAX_ACCESS_DETAILS, MAX_ACCESS_TEXT};
 
@@ -17,17 +17,28 @@ pub enum Category {
     Admin,
     /// Private data has left the node.
     Download,
-    /// An erasure, or the destruction of this node's copy.
+    /// An erasure that the ledger shows, or the destruction of this node's copy.
     Erasure,
+    /// A request for an erasure that has not failed, whether or not it erases anything.
+    ErasureRequest,
     /// An admitted caller has attempted one of these, and failed.
     Failure,
+    /// A token was exchanged for a new one.
+    Refresh,
     /// A credential or permission was rejected.
     Rejection,
 }
 
 impl Category {
-    pub(super) const ALL: [Self; 5] =
-        [Self::Admin, Self::Download, Self::Erasure, Self::Failure, Self::Rejection];
+    pub(super) const ALL: [Self; 7] = [
+        Self::Admin,
+        Self::Download,
+        Self::Erasure,
+        Self::ErasureRequest,
+        Self::Failure,
+        Self::Refresh,
+        Self::Rejection,
+    ];
 
     /// Its name in records, file names and metrics.
     pub(super) const fn name(self) -> &'static str {
@@ -35,7 +46,9 @@ impl Category {
             Self::Admin => "admin",
             Self::Download => "download",
             Self::Erasure => "erasure",
+            Self::ErasureRequest => "erasure_request",
             Self::Failure => "failure",
+            Self::Refresh => "refresh",
             Self::Rejection => "rejection",
         }
     }
@@ -168,8 +181,8 @@ impl Record {
         Self { reason, actor, count, ..Self::new(category, "drop records", Outcome::Unknown) }
     }
 
-    /// The record as a line of JSON with the current time.
-    pub(super) fn into_line(mut self) -> String {
+    /// Redacts and truncates its texts.
+    pub(super) fn shorten(&mut self) {
         let Actor { caller, caller_id, forwarded_for, origin, .. } = &mut self.actor;
         let Object { group, map, key, details } = &mut self.object;
         let texts = [caller, caller_id, forwarded_for, origin, group, map, key, &mut self.method];
@@ -180,13 +193,15 @@ impl Record {
         // Anybody can cause a rejection, so its line must be short.
         let is_rejection = self.category == Category::Rejection;
         let limit = if is_rejection { MAX_ACCESS_TEXT } else { MAX_ACCESS_DETAILS };
-        let details = Some(std::mem::take(details)).filter(|it| !it.is_empty()).map(|details| {
-            let mut details = Value::Object(details);
-            redact_all(&mut details);
-            let mut text = details.to_string();
-            truncate(&mut text, limit);
-            text
-        });
+        details.values_mut().for_each(redact_all);
+        fit(details, limit);
+    }
+
+    /// The record as a line of JSON with the current time.
+    pub(super) fn into_line(mut self) -> String {
+        self.shorten();
+        let details = Some(std::mem::take(&mut self.object.details)).filter(|it| !it.is_empty());
+        let details = details.map(|details| Value::Object(details).to_string());
         let now = now_ms();
         let time = format!("{}.{:03}Z", utc(now).trim_end_matches('Z'), now % 1000);
         let json = serde_json::to_string(&Line { time, record: self, details });

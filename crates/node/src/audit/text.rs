@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 const REDACTED: &str = "[redacted]";
 /// The length of `\uXXXX`.
@@ -31,8 +31,9 @@ pub fn escape(text: &str) -> String {
     escaped
 }
 
-/// Truncates a text so that it takes about `limit` bytes at most after escaping, and marks the cut.
-pub(super) fn truncate(text: &mut String, limit: usize) {
+/// Truncates a text so that it takes about `limit` bytes at most after escaping, and marks the cut. Returns whether
+/// it was too long.
+pub(super) fn truncate(text: &mut String, limit: usize) -> bool {
     let mut size = 0;
     let is_beyond = |(_, c): &(usize, char)| {
         size += match c {
@@ -42,9 +43,28 @@ pub(super) fn truncate(text: &mut String, limit: usize) {
         };
         size > limit
     };
-    if let Some((at, _)) = text.char_indices().find(is_beyond) {
-        text.truncate(at);
-        text.push('…');
+    let Some((at, _)) = text.char_indices().find(is_beyond) else { return false };
+    text.truncate(at);
+    text.push('…');
+    true
+}
+
+/// Truncates the longest values until the object's JSON takes about `limit` bytes after escaping. Each value is truncated
+/// separately, so a long one cannot hide another. The names are the node's own, and always stay.
+pub(super) fn fit(object: &mut Map<String, Value>, limit: usize) {
+    let mut longest = limit;
+    while longest >= ESCAPE {
+        let mut json = serde_json::to_string(object).expect("an object is JSON");
+        if !truncate(&mut json, limit) {
+            return;
+        }
+        longest = longest * 3 / 4;
+        for value in object.values_mut() {
+            let mut text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            if truncate(&mut text, longest) {
+                *value = text.into();
+            }
+        }
     }
 }
 
@@ -119,6 +139,15 @@ mod tests {
         let line = escape(&Value::from(text).to_string());
         assert!(line.bytes().all(|byte| byte.is_ascii_graphic()), "{line}");
         assert_eq!(serde_json::from_str::<String>(&line).expect("JSON"), text);
+    }
+
+    #[test]
+    fn a_long_value_hides_no_other() {
+        let long = "\"".repeat(5000);
+        let mut value = serde_json::json!({ "a": long, "b": ["Alice"], "c": [long], "d": 7 });
+        fit(value.as_object_mut().expect("an object"), 256);
+        assert!(value.to_string().len() <= 256, "{value}");
+        assert!(value["b"][0] == "Alice" && value["d"] == 7, "{value}");
     }
 
     #[test]

@@ -99,7 +99,7 @@ pub fn restore_with<E: From<BackupError>>(
 ) -> Result<Contents, E> {
     let mut contents = check(file, password)?;
     let found = match fs::read_dir(dir) {
-        Ok(mut entries) => entries.next().is_some(),
+        Ok(mut entries) => entries.any(|entry| !entry.is_ok_and(|entry| is_empty_log(&entry))),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => false,
         Err(error) => return Err(io(dir)(error).into()),
     };
@@ -118,6 +118,12 @@ pub fn restore_with<E: From<BackupError>>(
         let _ = fs::remove_dir_all(&half);
     }
     done.map(|()| contents)
+}
+
+/// The mount of a log agent can create this directory before the restore.
+fn is_empty_log(entry: &fs::DirEntry) -> bool {
+    entry.file_name() == audit::ACCESS_DIR
+        && fs::read_dir(entry.path()).is_ok_and(|mut files| files.next().is_none())
 }
 
 /// Tells the lists of tokens and of witnessed logs, and the audit log, that they lack what happened after the backup.
@@ -253,8 +259,21 @@ fn settle(half: &Path, dir: &Path) -> Result<(), BackupError> {
     let place = || {
         for name in names {
             let (from, to) = (half.join(&name), dir.join(&name));
-            fs::rename(from, &to).map_err(io(&to))?;
-            moved.push(to);
+            if name == Path::new(audit::ACCESS_DIR) && to.is_dir() {
+                // A rename would replace the directory that an agent has mounted, or fail on a mount point.
+                for entry in fs::read_dir(&from).map_err(io(&from))? {
+                    let entry = entry.map_err(io(&from))?;
+                    let copy = to.join(entry.file_name());
+                    moved.push(copy.clone());
+                    let copied = fs::copy(entry.path(), &copy).and_then(|_| File::open(&copy));
+                    copied.and_then(|file| file.sync_all()).map_err(io(&copy))?;
+                }
+                File::open(&to).and_then(|d| d.sync_all()).map_err(io(&to))?;
+                fs::remove_dir_all(&from).map_err(io(&from))?;
+            } else {
+                fs::rename(from, &to).map_err(io(&to))?;
+                moved.push(to);
+            }
             sync()?;
         }
         fs::remove_dir(half).map_err(io(half))?;

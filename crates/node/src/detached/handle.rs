@@ -17,7 +17,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 
 use super::{Callers, DetachedError, Machine, Result, Shares, blocking};
-use crate::audit::AccessLog;
+use crate::audit::{AccessLog, AwaitedErasures};
 use crate::limits::{MAX_COPIES, MAX_RELAYS};
 
 /// How long a caller waits for the keeper to start, and for a restored node to catch up.
@@ -77,6 +77,7 @@ pub struct Traffic {
 pub struct Handle {
     pub network: Network,
     pub access_log: Arc<AccessLog>,
+    pub awaited_erasures: parking_lot::Mutex<AwaitedErasures>,
     pub traffic: Traffic,
     pub callers: Callers,
     /// The task that runs the driver.
@@ -108,6 +109,7 @@ impl Handle {
         Self {
             network,
             access_log,
+            awaited_erasures: parking_lot::Mutex::default(),
             traffic,
             callers: Callers::default(),
             driver: OnceLock::new(),

@@ -52,7 +52,7 @@ pub(super) use self::context::Context;
 pub use self::download::Download;
 pub(crate) use self::driver::drive;
 pub use self::dropped::{Selection, destroy_dropped, list_dropped};
-pub use self::recording::{can_erase, marks_in};
+pub use self::recording::{Mark, can_erase, marks_in};
 pub(super) use self::references::References;
 pub use self::resumable::{Idle, Resumable, Turn};
 pub(crate) use self::serving::serve;

@@ -113,6 +113,8 @@ pub enum Recorded {
     Erasure,
     /// An upload, which can give an existing detached value to further readers.
     Sharing,
+    /// It exchanges a token for a new one. Any reader may do that, so it is not among the administrative actions.
+    Refresh,
 }
 
 /// One path with one method. [`endpoint!`] makes it, and the methods below change its defaults.
@@ -292,6 +294,11 @@ impl Endpoint {
     /// See [`Recorded::Sharing`].
     pub fn shares(self) -> Self {
         Self { recorded: Some(Recorded::Sharing), ..self }
+    }
+
+    /// See [`Recorded::Refresh`].
+    pub fn refreshes(self) -> Self {
+        Self { recorded: Some(Recorded::Refresh), ..self }
     }
 
     /// See [`Manner::Strict`].

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use quorate_client::answers::kv::{StreamAnswer, StreamRefusal, TxStatus};
 use quorate_node::audit::{AccessLog, Actor, Category, Outcome, Receipt, Record, redact};
 use quorate_node::kv::Position;
+use quorate_node::kv::detached::Mark;
 use quorate_node::tokens::{Grant, TokenError};
 use serde_json::{Map, Value};
 
@@ -24,18 +25,19 @@ pub use self::subject::Subject;
 use self::subject::{Action, group_of};
 pub use self::verdict::Reason;
 use self::verdict::{Verdict, is_rejection, reason_of};
+use super::access::{token, valid};
 use super::terms::pairs;
 use crate::Context;
 use crate::limits::MAX_AUDIT_HEADER;
 
-const ERASURE: Action = (Category::Erasure, "erase detached value");
+const ERASURE: Action = (Category::ErasureRequest, "erase detached value");
 const SHARING: Action = (Category::Download, "share detached value");
 /// Any request that is recorded only because it was rejected.
 const REQUEST: Action = (Category::Rejection, "request");
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 
 /// The maps and keys to which a request writes the erasure mark.
-pub type Marks = Vec<(String, Vec<u8>)>;
+pub type Marks = Vec<Mark>;
 
 /// One request. Its streams and uploads keep it after the response.
 pub struct Visit {
@@ -61,6 +63,8 @@ struct State {
     marks: Marks,
     /// Whether the response does not wait for the block with the marks.
     is_pending: bool,
+    /// Whether the request has had an effect, which an error in its response does not undo.
+    has_effect: bool,
     details: Map<String, Value>,
     /// The latest record that the response must wait for.
     receipt: Option<Receipt>,
@@ -147,6 +151,35 @@ impl Visit {
         }
     }
 
+    /// Notes that the request has taken effect, even if the rest of it fails.
+    pub fn note_effect(&self) {
+        self.state.lock().has_effect = true;
+    }
+
+    /// Records that the node begins to copy a value, and waits for the record. The copy can be used even if the request
+    /// then fails, so the record cannot depend on the response.
+    pub async fn share(&self) {
+        let record = self.record(SHARING, &Verdict::default());
+        if let Some(receipt) = self.log.push(Record { result: Outcome::Success, ..record }) {
+            self.log.written(receipt).await;
+        }
+    }
+
+    /// Records a request that the node has refused before routing, because it came without TLS. Its token may have been
+    /// exposed, so the record names the holder.
+    pub fn refuse_plain(context: &Context, peer: IpAddr, request: Request, response: &Response) {
+        let visit = Self::begin(context, Subject::of_fast_path(""), peer, &request);
+        if let Some(token) = token(&request.into_parts().0)
+            && let Some(grant) =
+                valid(context, &token).ok().or_else(|| context.node.tokens().identify(&token))
+        {
+            visit.identify(&grant);
+        }
+        let record = visit.record(REQUEST, &Verdict::of_response(response));
+        let (category, result) = (Category::Rejection, Outcome::Rejected);
+        visit.log.push(Record { category, result, route: None, ..record });
+    }
+
     /// Notes what an administrative action concerns.
     pub fn describe(&self, details: Map<String, Value>) {
         self.state.lock().details = details;
@@ -190,6 +223,8 @@ impl Visit {
             self.reject("authenticate", fault);
         }
         let action = self.subject.action(&self.uri).filter(|_| is_admitted || is_rejected);
+        // `share` has recorded each sharing that has succeeded.
+        let action = action.filter(|it| *it != SHARING || !response.status().is_success());
         if action.is_none() && marks.is_empty() && !is_rejected {
             return receipt;
         }
@@ -222,10 +257,13 @@ impl Visit {
         if marks.is_empty() {
             return self.push(self.record(action.unwrap_or(REQUEST), verdict));
         }
-        for (map, key) in marks {
+        for mark in marks {
             let mut record = self.record(ERASURE, verdict);
-            record.object.map = Some(map);
-            record.object.key = Some(String::from_utf8_lossy(&key).into_owned());
+            record.object.map = Some(mark.map.clone());
+            record.object.key = Some(String::from_utf8_lossy(&mark.key).into_owned());
+            if record.category == Category::ErasureRequest {
+                mark.follow(record.clone());
+            }
             self.push(record);
         }
     }
@@ -280,16 +318,19 @@ impl Visit {
     fn classify(&self, action: Action, verdict: &Verdict) -> (Category, Outcome) {
         let category = action.0;
         let Some(status) = verdict.status else { return (category, Outcome::Unknown) };
-        if is_rejection(status) {
+        // A timeout, for example, leaves open whether the action takes effect.
+        let is_unknown = status.is_server_error() && category != Category::Download;
+        if action == ERASURE && !status.is_success() && (is_unknown || self.state.lock().has_effect)
+        {
+            (category, Outcome::Unknown)
+        } else if is_rejection(status) {
             (Category::Rejection, Outcome::Rejected)
         } else if status.is_success() || status == StatusCode::NOT_MODIFIED {
             (category, if verdict.is_pending { Outcome::Pending } else { Outcome::Success })
         } else if self.subject.is_open {
             // Anybody can cause these, so they must not push out the failures of admitted callers.
             (Category::Rejection, Outcome::Failure)
-        } else if status.is_server_error() && (category != Category::Download || action == SHARING)
-        {
-            // A timeout, for example, leaves open whether the action takes effect.
+        } else if is_unknown {
             (Category::Failure, Outcome::Unknown)
         } else {
             (Category::Failure, Outcome::Failure)
@@ -305,7 +346,7 @@ impl Drop for Visit {
             return;
         }
         let marks = std::mem::take(&mut state.marks);
-        let action = self.subject.action(&self.uri).filter(|it| [ERASURE, SHARING].contains(it));
+        let action = self.subject.action(&self.uri).filter(|it| *it == ERASURE);
         if action.is_some() || !marks.is_empty() {
             self.write(action, marks, &Verdict::default());
         }

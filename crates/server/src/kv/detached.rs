@@ -164,7 +164,10 @@ async fn begin(
     let latest = Some(Level::Linearizable);
     let pin = [FROM_WRITER.name, FROM_COMMITMENT.name];
     let source = reading::select(store, (&map, &from), query, pin, latest).await?;
-    Ok(store.share(to, (&map, &from), (&source.writer, source.commitment), key.as_deref()).await?)
+    let value = (source.writer.as_str(), source.commitment);
+    let upload = store.share(to, (&map, &from), value, key.as_deref()).await?;
+    store.caller.visit().share().await;
+    Ok(upload)
 }
 
 /// The next bytes of a request's body; `None` at its end.

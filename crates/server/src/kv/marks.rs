@@ -2,7 +2,7 @@
 
 use quorate_ledger::governance::detached::ERASED;
 use quorate_node::kv::Op;
-use quorate_node::kv::detached::can_erase;
+use quorate_node::kv::detached::{Mark, can_erase};
 
 use crate::http::group::Store;
 use crate::http::visit::Marks;
@@ -17,5 +17,11 @@ pub fn marks_in(store: &Store, ops: &[Op]) -> Marks {
         }
         _ => None,
     });
-    marks.filter(|_| store.group.blocks().is_some_and(|group| can_erase(group))).collect()
+    marks.filter_map(|(map, key)| mark_of(store, map, key)).collect()
+}
+
+/// The mark for a key, unless its group has no erasures.
+pub fn mark_of(store: &Store, map: String, key: Vec<u8>) -> Option<Mark> {
+    let group = store.group.blocks().filter(|group| can_erase(group))?;
+    Some(Mark::new(group, map, key))
 }

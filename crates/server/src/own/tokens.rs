@@ -60,7 +60,7 @@ pub fn endpoints() -> Vec<Endpoint> {
         endpoint!(POST "/app/api/v1/token/refresh", Everybody, refresh,
             "A new token with the same rights as this request's token, valid for 30 days but not beyond that token's \
              expiry";
-            refusals(&[401, 403]).for_applications()),
+            refusals(&[401, 403]).refreshes().for_applications()),
         endpoint!(POST "/api/v1/token/sign-in", Everybody, sign_in,
             "Exchanges the `code` of a link for its token, once", [must("code", Text)];
             act("sign in").refusals(&[401])),

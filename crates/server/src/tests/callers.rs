@@ -48,6 +48,11 @@ async fn a_node_with_a_certificate_takes_plain_http_only_from_its_machine() {
             host.send(ELSEWHERE, request(method, &path, &headers, &Value::Null)).await;
         assert_eq!((status.as_u16(), &answer["code"]), (400, &json!("tls_required")), "{path}");
     }
+    host.node.access_log().flush().await;
+    let log = std::fs::read_to_string(host.node.config().data_dir.join("access/rejection.jsonl"));
+    let log = log.expect("the rejections");
+    let names_holder = |line: &&str| line.contains(r#""reason":"tls_required","caller":"all""#);
+    assert_eq!(log.lines().filter(names_holder).count(), 3, "{log}");
     host.stop().await;
 }
 

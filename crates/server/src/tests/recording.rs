@@ -69,7 +69,6 @@ const UNRECORDED: &[(&str, &[&str])] = &[
             "Post /api/v1/trx/ack",
         ],
     ),
-    ("the new token has the same id, rights and final expiry", &["Post /app/api/v1/token/refresh"]),
 ];
 
 fn name_of(endpoint: &Endpoint) -> String {

@@ -1,5 +1,7 @@
 //! The access log records each way in which a detached value leaves a node or is erased.
 
+use std::os::unix::fs::MetadataExt as _;
+
 use futures::{SinkExt as _, StreamExt as _};
 use quorate_client::group::{Group, Options, Signer};
 use quorate_tests::prelude::*;
@@ -93,6 +95,85 @@ async fn downloads_are_recorded_before_their_first_byte_even_if_the_file_fails()
     let backups = firms.recorded("p1", "admin", "take backup");
     assert_eq!(Vec::from_iter(backups.iter().map(|it| details(it)["detached"].take())), [true; 2]);
     assert!(!all_logs(&firms.net, "p1").contains(VALUE));
+
+    // A log agent's mount has created `access/`, and must see the new records.
+    let restored = firms.net.file("restored");
+    let log = format!("{restored}/access");
+    std::fs::create_dir_all(&log).expect("created");
+    let mounted = std::fs::File::open(&log).expect("a directory");
+    firms.net.with_password(&["restore", &file, "--data-dir", &restored]).succeeded();
+    assert_eq!(
+        mounted.metadata().expect("open").ino(),
+        std::fs::metadata(&log).expect("kept").ino()
+    );
+    let actions = std::fs::read_to_string(format!("{log}/admin.jsonl")).expect("a log");
+    assert!(actions.contains("restore backup"), "{actions}");
+}
+
+#[tokio::test]
+async fn neither_a_failure_nor_padding_nor_a_flood_hides_an_effect() {
+    let mut firms = Consortium::found(1, 1).await;
+    let clerk = firms.token_with("p1", "clerk", "--role post");
+    for key in ["pay", "taken", "early", "late"] {
+        firms.attach("p1", key, VALUE.as_bytes(), "");
+    }
+    let send =
+        async |line: &str, body: String| answer_to(firms.by_proxy(&clerk, line).body(body)).await.0;
+    for _ in 0..101 {
+        assert_eq!(send("GET app/detached?map=files&key=no", String::new()).await, 404);
+    }
+    let (padding, readers) = ("x".repeat(4200), "&reader=Alice+GmbH".repeat(20));
+    let line = format!(
+        "PUT app/detached?map=files&key=taken&from_map=files&from_key={padding}&from_key=pay{readers}"
+    );
+    assert_eq!(answer_to(firms.by_proxy(&clerk, &line).header("if-none-match", "*")).await.0, 412);
+    let shared = firms.recorded("p1", "download", "share detached value");
+    assert_eq!(columns(&shared, "caller key"), ["clerk taken"]);
+    assert_eq!(
+        details(&shared[0]),
+        json!({ "from_map": "files", "from_key": "pay", "reader": "Alice GmbH" })
+    );
+
+    let line = |key: &str| {
+        json!({ "ops": [{ "op": "put", "map": "files", "key": key, "value": MARK }] }).to_string()
+    };
+    assert_eq!(send("DELETE app/detached?map=files&key=early", String::new()).await, 200);
+    // This fills the caller's allowance for keys without values.
+    for round in 0..3 {
+        let lines = Vec::from_iter((0..400).map(|n| line(&format!("{round}-{n}"))));
+        assert_eq!(send("POST app/writes?wait=response", lines.join("\n")).await, 200);
+    }
+    assert_eq!(send("POST app/writes?wait=response", vec![line("late"); 20].join("\n")).await, 200);
+    let requests = firms.recorded("p1", "erasure_request", "erase detached value");
+    assert_eq!(requests.len(), 1221);
+    let erasures = async || firms.recorded("p1", "erasure", "erase detached value");
+    let all = wait_for("two erasures", erasures, |all| all.len() >= 2).await;
+    let mut found = columns(&all, "key caller");
+    found.sort();
+    assert_eq!(found, ["early clerk", "late clerk"]);
+    assert!(all.iter().all(|record| details(record)["erased_in_block"].is_u64()));
+    firms.net.stop().await;
+}
+
+#[tokio::test]
+async fn keys_and_incidents_are_recorded_and_invitations_stay_out() {
+    let mut firms = Consortium::found(1, 2).await;
+    let invited = firms.agree("group invite trade --name Bob --role partner");
+    let invitation = field(&invited, "invitation");
+    firms.at("p2", &format!("group join {invitation} {PATIENT}"));
+    for (path, action) in [("keys", "download group keys"), ("incident", "download incident")] {
+        let before = firms.recorded("p1", "download", action).len();
+        assert_eq!(firms.respond("p1", None, &format!("GET {path}")).await.0, 200, "{path}");
+        let all = firms.recorded("p1", "download", action);
+        assert_eq!(columns(&all[before..], "result group"), [format!("success {}", firms.id)]);
+    }
+    for node in ["p1", "p2"] {
+        firms.net.stop_node(node).await;
+        let logs = all_logs(&firms.net, node);
+        let values = invitation.split(['?', '&', '=', '#']).filter(|value| value.len() > 40);
+        let secret = values.max_by_key(|value| value.len()).expect("a long value");
+        assert!(!logs.contains(invitation) && !logs.contains(secret), "{secret} in {logs}");
+    }
 }
 
 #[tokio::test]
@@ -139,7 +220,12 @@ async fn erasures_are_recorded_on_every_route_and_by_every_holder() {
         assert_eq!(found, keys);
         assert!(all.iter().all(|it| field(&details(it), "erased_by").contains("Alice GmbH")));
     }
-    let erasures = || firms.recorded("p1", "erasure", "erase detached value");
+    let confirmed = async || firms.recorded("p1", "erasure", "erase detached value");
+    let confirmed = wait_for("the erasures", confirmed, |all| all.len() >= keys.len()).await;
+    let mut found = columns(&confirmed, "key");
+    found.sort();
+    assert_eq!(found, keys);
+    let erasures = || firms.recorded("p1", "erasure_request", "erase detached value");
     assert_eq!(
         columns(&erasures(), "key caller result"),
         [
@@ -178,9 +264,13 @@ async fn erasures_are_recorded_on_every_route_and_by_every_holder() {
     let queue = async || get(&api, &path).await.1;
     wait_for("the pending erasure", queue, |queue| queue.contains("PENDING")).await;
     drop(stream);
-    let erasures = async || firms.recorded("p1", "erasure", "erase detached value");
+    let erasures = async || firms.recorded("p1", "erasure_request", "erase detached value");
     let all = wait_for("its record", erasures, |all| all.len() > keys.len()).await;
     assert_eq!(columns(&all, "key result status")[keys.len()..], ["kept unknown -"]);
+    firms.net.restart("p2").await;
+    let confirmed = async || firms.recorded("p1", "erasure", "erase detached value");
+    let all = wait_for("its effect", confirmed, |all| all.len() > keys.len()).await;
+    assert_eq!(columns(&all, "key result address")[keys.len()..], ["kept unknown 127.0.0.1"]);
     assert!(!all_logs(&firms.net, "p1").contains(VALUE));
     firms.net.stop().await;
 }

@@ -1,6 +1,7 @@
 //! Which routes the access log records, and what their requests concern.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use axum::http::Uri;
 use percent_encoding::percent_decode_str;
@@ -10,7 +11,7 @@ use quorate_node::config::text;
 use serde_json::Value;
 
 use crate::http::access::Access;
-use crate::http::route::{Endpoint, Field, Kind, Recorded};
+use crate::http::route::{Endpoint, Field, Kind, Manner, Recorded};
 use crate::http::terms::pairs;
 
 /// The query parameters that a record repeats, if its route declares them. None of them holds a secret or a value.
@@ -41,6 +42,8 @@ pub struct Subject {
     pub(super) route: Cow<'static, str>,
     recorded: Option<Recorded>,
     parameters: &'static [Field],
+    /// Whether its handler decodes the names of parameters. The handlers of maps ignore an encoded name.
+    decodes_names: bool,
     /// Whether it admits callers without a token.
     pub(super) is_open: bool,
 }
@@ -54,13 +57,20 @@ impl Subject {
             route: endpoint.path.clone(),
             recorded: endpoint.recorded,
             parameters: endpoint.query,
+            decodes_names: endpoint.manner != Manner::Kv,
             is_open: endpoint.access == Access::Everybody,
         }
     }
 
     /// A route that bypasses the router.
     pub const fn of_fast_path(route: &'static str) -> Self {
-        Self { route: Cow::Borrowed(route), recorded: None, parameters: &[], is_open: false }
+        Self {
+            route: Cow::Borrowed(route),
+            recorded: None,
+            parameters: &[],
+            decodes_names: false,
+            is_open: false,
+        }
     }
 
     /// What a request does, if that is recorded.
@@ -69,6 +79,7 @@ impl Subject {
             Recorded::Act(name) => Some((Category::Admin, name)),
             Recorded::Download(name) => Some((Category::Download, name)),
             Recorded::Erasure => Some(super::ERASURE),
+            Recorded::Refresh => Some((Category::Refresh, "refresh token")),
             Recorded::Sharing => pairs(uri.query().unwrap_or_default())
                 .any(|(name, _)| name.starts_with("from_"))
                 .then_some(super::SHARING),
@@ -92,11 +103,21 @@ impl Subject {
             }
         }
         for field in self.parameters {
-            let given = pairs(uri.query().unwrap_or_default()).filter(|it| it.0 == field.name);
+            let given = pairs(uri.query().unwrap_or_default()).filter(|(name, _)| {
+                *name == field.name || (self.decodes_names && decode(name) == field.name)
+            });
             let mut values = Vec::from_iter(given.map(|it| decode(&it.1.replace('+', " "))));
+            if matches!(field.kind, Kind::Texts) {
+                // Repetitions must not push other entries beyond the limit of the details.
+                let mut seen = BTreeSet::new();
+                values.retain(|value| seen.insert(value.clone()));
+            } else {
+                // Handlers use the last value of a parameter, or refuse two different ones.
+                values = Vec::from_iter(values.pop());
+            }
             let detail: Value = match (field.name, values.len()) {
                 (_, 0) => continue,
-                // An export selects several maps. Other routes use the last value of a parameter.
+                // An export selects several maps.
                 ("map", 2..) if matches!(self.recorded, Some(Recorded::Act(_))) => values.into(),
                 ("map", _) => {
                     object.map = values.pop();

@@ -22,6 +22,7 @@ use crate::http::route::{Endpoint, Field, endpoint, may};
 use crate::http::terms::{pairs, parameter, terms_of};
 use crate::kv::Served;
 use crate::kv::key::written;
+use crate::kv::marks::mark_of;
 
 const ERASE: &[Field] = &[MAP, KEY, may("version", Text), WAIT, TIMEOUT];
 const CHECK: &[Field] = &[MAP, KEY, may("until", Integer), may("signer", Text)];
@@ -52,12 +53,19 @@ fn parsed<T: FromStr>(query: &str, name: &str, form: &str) -> Result<Option<T>, 
     value.map_err(|_| Refusal::parameter(format!("{name} must be {form}")))
 }
 
+/// Tells the access log which key the request may erase.
+fn note(store: &Store, request: &Erase) {
+    let mark = mark_of(store, request.map.clone(), request.key.clone());
+    store.caller.visit().erase(Vec::from_iter(mark));
+}
+
 /// The answer of a write. For a whole key it adds how many values the erasure has left.
 async fn answered(store: &Store, request: &Erase, answer: Answer) -> Served {
     let mut response = written(&answer, None);
     let Some(block) = answer.block.filter(|_| request.version.is_none()) else {
         return Ok(response);
     };
+    store.caller.visit().note_effect();
     let left = match store.require_erased(&request.map, &request.key, Some(block)).await {
         Err(Error::Detached(DetachedError::VersionsRemain { count, .. })) => count,
         checked => checked.map(|()| 0)?,
@@ -80,6 +88,7 @@ async fn erase_all(store: Store, parts: Parts) -> Served {
     }
     let (map, key) = name_of(query)?;
     let request = Erase { map, key, version: None };
+    note(&store, &request);
     let answer = store.erase_named(&request, terms_of(&store, &parts)?).await?;
     answered(&store, &request, answer).await
 }
@@ -97,6 +106,7 @@ async fn erase(store: Store, request: axum::extract::Request) -> Served {
     let (map, key) = name_of(query)?;
     let version = parsed(query, "version", "BLOCK.PLACE, for example 12.0")?;
     let request = Erase { map, key, version };
+    note(&store, &request);
     let answer = match store.erase_named(&request, terms_of(&store, &parts)?).await {
         // Clients use this path in place of a write of the mark, and their callers know that write's refusal.
         Err(Error::Detached(DetachedError::NotDetached)) => {

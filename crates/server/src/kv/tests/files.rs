@@ -33,6 +33,9 @@ async fn ledger_files_are_served_once_they_never_change() {
     assert_eq!(file.status(), StatusCode::OK);
     let digest = format!("sha-256=:{}:", STANDARD.encode(sha256(file.body()).0));
     assert_eq!(file.headers()["repr-digest"], digest);
+    let log = service.host.node.config().data_dir.join("access/download.jsonl");
+    let log = std::fs::read_to_string(log).expect("the downloads");
+    assert!(log.contains(r#""action":"download ledger file","result":"success""#), "{log}");
     let tag = file.headers()[header::ETAG].to_str().expect("visible").to_owned();
     let range = [("range", "bytes=8-15")];
     let part = service.call(Method::GET, &location, &range, Body::empty()).await;
