@@ -51,7 +51,12 @@ impl Requests {
             return Vec::new();
         }
         self.checked = last;
-        let entries = Series::all(state, map, key).flat_map(|series| series.entries(state));
+        // Entries come newest first, and all of those behind a checked erasure of their series are known to be erased.
+        let entries = Series::all(state, map, key).flat_map(|series| {
+            let known = series.erasures(state).find(|erasure| erasure.number <= checked);
+            let erased_in = known.map_or(BlockId(0), |erasure| erasure.block);
+            series.entries(state).take_while(move |entry| entry.version.block > erased_in)
+        });
         let new = entries.filter_map(|entry| entry.erasure(state)).filter(|it| it.number > checked);
         let new = BTreeMap::from_iter(new.map(|erasure| (erasure.number, erasure)));
         self.open = self.open.saturating_sub(new.len());
@@ -64,6 +69,7 @@ impl Requests {
             record.object.details.extend([
                 ("erased_by".to_owned(), governance::name_of(state, &erasure.eraser).into()),
                 ("erased_in_block".to_owned(), erasure.block.0.into()),
+                ("confirmed".to_owned(), (self.record.result == Outcome::Success).into()),
             ]);
             record
         });

@@ -152,6 +152,9 @@ async fn neither_a_failure_nor_padding_nor_a_flood_hides_an_effect() {
     found.sort();
     assert_eq!(found, ["early clerk", "late clerk"]);
     assert!(all.iter().all(|record| details(record)["erased_in_block"].is_u64()));
+    for record in &all {
+        assert_eq!(details(record)["confirmed"], record["result"] == "success", "{record}");
+    }
     firms.net.stop().await;
 }
 
