@@ -183,7 +183,7 @@ export class Governance {
     };
     const before = await isRegistered();
     if (before !== undefined) return before;
-    const signature = toHex(await signer.sign(call, consent));
+    const signature = toHex(await signer.signWithin(call, consent));
     await act(this.#ledger, call, "applications", { action: "register", name, key: signer.key, signature });
     const after = await isRegistered();
     ensure(after !== undefined, "the ledger does not contain the application that the node has registered");

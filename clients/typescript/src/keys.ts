@@ -53,7 +53,7 @@ export class GroupKeys {
       if (!signer || !(refusal instanceof NodeError) || refusal.status !== 403) throw refusal;
       const digest = hashFields("quorate.keys-request.v1", [utf8ToBytes(this.group), utf8ToBytes(call.http.token)]);
       if (!this.#signed || !same(this.#signed.digest, digest))
-        this.#signed = { digest, signature: await signer.sign(call, digest) };
+        this.#signed = { digest, signature: await signer.signWithin(call, digest) };
       const body = { member: signer.key, signature: toHex(this.#signed.signature) };
       // Nodes before 0.5.0 take no signed request.
       const answer = await call.read(() => call.post(path, body)).catch(except(404, 405));

@@ -111,7 +111,7 @@ export async function signedTrx(
   });
   return {
     ...{ trx_id: trxId, type: TRX_TYPES[type], data: toBase64(data), timestamp: String(timeStamp), version },
-    ...{ sender_pubkey: signer.key, sender_sign: toBase64(await signer.sign(call, sha256(unsigned))) },
+    ...{ sender_pubkey: signer.key, sender_sign: toBase64(await signer.signWithin(call, sha256(unsigned))) },
   };
 }
 
@@ -130,7 +130,7 @@ export async function signedBatch(
     ...[Uint8Array.of(type), batch.sender, u32(generation), batch.nonce, tag, NO_LAST_DAY],
     ...[u64(time), u64(0), u16(items.length), merkleRoot(items.map(leafHash))],
   );
-  const signature = await signer.sign(call, batchDigest(group, head));
+  const signature = await signer.signWithin(call, batchDigest(group, head));
   const data = concatBytes(head, signature, u32(items.length), ...items.map(string));
   return {
     ...{ trx_id: batchId(group, batch.sender, tag, NO_LAST_DAY), type: TRX_TYPES[type], data: toBase64(data) },

@@ -57,8 +57,14 @@ export class Signer {
   }
 
   /** @internal R, S and V over a digest. */
-  async sign(call: Call, digest: Uint8Array): Promise<Uint8Array> {
-    if (this.#secret instanceof ExternalKey) return this.#secret.sign(call, digest);
+  async signWithin(call: Call, digest: Uint8Array): Promise<Uint8Array> {
+    return this.#secret instanceof ExternalKey ? this.#secret.sign(call, digest) : this.sign(digest);
+  }
+
+  /** @internal As `signWithin`, for a signer that has its secret. */
+  sign(digest: Uint8Array): Uint8Array {
+    if (this.#secret instanceof ExternalKey)
+      throw new InvalidInput("a signer with a callback cannot sign synchronously", "pass it to a group as `signer`");
     const signed = secp256k1.sign(digest, this.#secret, { prehash: false, lowS: true, format: "recovered" });
     return concatBytes(signed.subarray(1), signed.subarray(0, 1));
   }
