@@ -88,7 +88,7 @@ pub const ACCESS_PERIOD: Duration = Duration::from_secs(60);
 /// Records of one caller in a period. A person or a misconfigured program rarely causes more.
 pub const MAX_ACCESS_LINES_OF_CALLER: u32 = 100;
 
-/// Records of all callers without a token at one address in a period, which may be that of a proxy.
+/// Records of all callers without a token at one address in a period. The address may be a proxy's.
 pub const MAX_ACCESS_LINES_OF_ADDRESS: u32 = 1000;
 
 /// Records in a period after which only each new caller's first one is written.

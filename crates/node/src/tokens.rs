@@ -73,7 +73,7 @@ impl Grant {
     }
 
     /// The name by which rules and shares of limits know the caller. For a person this is the id, because people can
-    /// often change their name at the issuer, and could choose that of a local token.
+    /// often change their name at the issuer, and could choose a local token's name.
     #[must_use]
     pub fn principal(&self) -> &str {
         if self.person.is_some() { &self.id } else { &self.claims.name }

@@ -226,7 +226,7 @@ fn whose_subject(subject: &str, records: &[AuditRecord]) -> String {
         }
     };
     format!(
-        "warning: this subject was not found in the audit log, so nobody may have lost access. `{PERSON}` must be \
+        "warning: this subject was not found in the audit log, so the revocation may have no effect. `{PERSON}` must be \
          followed by the exact `sub` claim of the person's token, not by a name. {advice}"
     )
 }

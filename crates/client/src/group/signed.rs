@@ -48,7 +48,8 @@ impl Group {
                 true => signed.payload.clone(),
                 false => encrypt_payload(key, &mut rand::rng(), &signed.payload),
             };
-            let (sender, times) = (signed.signer.public(), (now_ns(), 0));
+            let sender = signed.signer.public();
+            let times = (now_ns(), 0);
             let mut trx = trx::unsigned(&sender, self.id, signed.kind, data, signed.id, times);
             trx.sender_sign = signed.signer.sign(trx.digest()).await?.0.to_vec();
             match self.api.send_signed(&trx).await {

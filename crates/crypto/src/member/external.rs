@@ -92,7 +92,8 @@ mod tests {
     #[test]
     fn every_form_of_a_signature_converts_to_the_canonical_one() {
         for seed in 1..=16 {
-            let (key, digest) = (key(seed), sha256(&[seed]));
+            let key = key(seed);
+            let digest = sha256(&[seed]);
             let canonical = key.sign(&digest);
             let s = SecretKey::from_secret_bytes(canonical.0[32..64].try_into().unwrap()).unwrap();
             let high = [&canonical.0[..32], &s.negate().to_secret_bytes()[..]].concat();

@@ -171,7 +171,8 @@ impl ProposalFile {
         }
         let consent = record.proposal.consent(&key);
         let verdict = consent.filter(|_| verdict == Verdict::Approve).unwrap_or(verdict);
-        let (id, named) = (record.proposal.digest(), record.key_to_name(verdict, newcomer)?);
+        let id = record.proposal.digest();
+        let named = record.key_to_name(verdict, newcomer)?;
         let digest = match &named {
             None => Vote::digest(&id, verdict),
             Some(named) => Vote::bound_digest(&id, named),

@@ -88,7 +88,7 @@ fn no_key(path: &Path) -> CliError {
         .hint("`quorate keys create FILE` creates one")
 }
 
-/// Reads a file of [`create`], or that of a client's signer, which has 64 hexadecimal digits.
+/// Reads a key file that [`create`] wrote, or a client signer's file, which contains 64 hexadecimal digits.
 fn read(path: &Path) -> Result<Stored> {
     let text = input::text(path)?;
     let mut plain = [0; 32];

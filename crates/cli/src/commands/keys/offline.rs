@@ -25,7 +25,7 @@ impl OfflineKey {
         }
     }
 
-    /// The public key at a location. That of a key file is readable without its password.
+    /// The public key at a location. A key file's public key is readable without its password.
     pub fn public_at(location: &Path, password_file: Option<&Path>) -> Result<MemberPublicKey> {
         if pkcs11::is_uri(location) {
             Ok(TokenKey::open(location, password_file)?.public())

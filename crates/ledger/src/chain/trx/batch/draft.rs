@@ -171,7 +171,8 @@ impl BatchDraft {
         }
         let mut nonce = [0; 16];
         rng.fill_bytes(&mut nonce);
-        let (count, root) = (items.len() as u16, Digest::default());
+        let count = items.len() as u16;
+        let root = Digest::default();
         Ok(BatchHead { kind, sender, generation, nonce, tag, last_day, time, expiry, count, root })
     }
 }
