@@ -8,6 +8,7 @@
 //! | `ledgers` | reads the blocks of a `poa` or `bft` group |
 //! | `cft` | the ledger of a `cft` group of one node |
 //! | `detached` | the bytes of detached values |
+//! | `expected` | finds ledgers that end too early |
 //! | `omissions` | describes what a backup leaves out |
 //! | [`last`] | remembers what the last backup contains, and when the node has made it |
 //! | `survey` | compares that record with the running groups |
@@ -19,6 +20,7 @@
 
 pub(crate) mod cft;
 mod detached;
+mod expected;
 pub mod file;
 pub mod last;
 mod ledgers;

@@ -54,10 +54,54 @@ async fn the_backup_and_the_status_say_what_is_not_saved() {
     // A smaller backup in between does not undo the complete one.
     firms.at("p2", "backup thursday");
     firms.reminds("p2", &[]).await;
+    firms.net.take_copy("p2").await;
+    firms.write("1001", "paid").await;
+    firms.level(&["p2"]).await;
     firms.net.stop().await;
     let stopped =
         firms.try_backup("p2", &format!("friday --data-dir {}", firms.net.data_dir("p2")));
     assert_eq!(each(&json_of(&stopped.succeeded())["omissions"], "code"), codes);
+
+    a_backup_fails_without_the_blocks_that_the_node_has_had(firms).await;
+}
+
+/// All nodes are stopped, and the copy of Bob's data directory is missing his last block.
+async fn a_backup_fails_without_the_blocks_that_the_node_has_had(mut firms: Consortium) {
+    let dir = firms.net.data_dir("p2");
+    let check = |firms: &Consortium, arguments: &str, status: i32, codes: &[&str]| {
+        let saved = firms.try_backup("p2", &format!("{arguments} --ledgers all --detached"));
+        assert_eq!(saved.status.code(), Some(status), "{saved:?}");
+        let said = json_of(&saved);
+        assert_eq!(each(&said["omissions"], "code"), codes, "{said}");
+        assert!(Path::new(&firms.net.file(field(&said, "file"))).exists());
+    };
+    let incomplete = ["ledger_incomplete", "detached_unchecked"];
+    check(&firms, &format!("whole --data-dir {dir}"), 0, &[]);
+    fs::remove_dir_all(format!("{dir}/groups")).expect("removed");
+    check(&firms, &format!("absent --data-dir {dir}"), 1, &incomplete);
+
+    // A node that has just joined has recorded no anchor, and no earlier backup has its ledger.
+    let anchor = format!("{dir}/descriptors/{}.anchor", firms.id);
+    let aside = firms.net.file("anchor");
+    fs::rename(&anchor, &aside).expect("renamed");
+    let joined = firms.try_backup("p2", &format!("joined --data-dir {dir} --ledgers all"));
+    assert!(joined.succeeded().errors().contains("has not caught up"));
+    fs::rename(&aside, &anchor).expect("renamed");
+
+    fs::rename(format!("{dir}.copy/groups"), format!("{dir}/groups")).expect("renamed");
+    check(&firms, &format!("short --data-dir {dir}"), 1, &incomplete);
+    firms.net.restart("p2").await;
+    firms.finds("p2", "lost_blocks").await;
+    check(&firms, "running", 1, &incomplete);
+    assert_eq!(get(&firms.net.api("p2"), "/api/v1/backup?ledgers=all").await.0, 400);
+    firms.at("p2", "backup keys");
+    let refusal = firms.refused("p2", "backup files --ledgers none --detached");
+    assert!(refusal.contains("detached values may be missing"), "{refusal}");
+
+    firms.net.restart("p1").await;
+    firms.level(&["p2"]).await;
+    check(&firms, "regained", 0, &[]);
+    firms.net.stop().await;
 }
 
 /// The node marks an upload as referenced a moment after it has acknowledged the write.

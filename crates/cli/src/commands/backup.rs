@@ -200,7 +200,7 @@ fn require_whole(backup: &str, left_out: &[String], missing: &Missing) -> Result
     }
     Err(CliError::failed(failures.join("\n")).hint(
         "the backup contains everything else. Keep your earlier backups, which may contain the missing data; \
-         `quorate group status` reports missing and damaged values",
+         `quorate group status` reports missing blocks, and missing or damaged values",
     ))
 }
 

@@ -98,11 +98,15 @@ impl LedgerReader {
     }
 }
 
+/// The ledger of an open group; `None` if the node has not received the genesis documents yet.
 pub fn of_running(
     runtime: &tokio::runtime::Handle,
     group: &Arc<Group>,
-) -> Result<LedgerReader, Unread> {
+) -> Result<Option<LedgerReader>, Unread> {
     let live = group.live();
+    if !live.status.ready {
+        return Ok(None);
+    }
     if live.status.first > BlockId(1) {
         return Err(Unread::Pruned { is_producer: live.status.producing });
     }
@@ -117,7 +121,7 @@ pub fn of_running(
         let found = found.map_err(|error| format!("block {id}: {error}"))?;
         Ok([found.block.to_bytes().into(), found.certificate.to_bytes().into()])
     };
-    Ok(LedgerReader { documents, head, blocks: Box::new(blocks), _files: None })
+    Ok(Some(LedgerReader { documents, head, blocks: Box::new(blocks), _files: None }))
 }
 
 /// Opens the files of a group that no thread has open; `None` if there are none.
@@ -169,6 +173,17 @@ pub fn of_files(
     };
     let head = found.last_certificate.0;
     Ok(Some(LedgerReader { documents, head, blocks: Box::new(blocks), _files: None }))
+}
+
+/// The last block in the files of a group that no thread has open, or 0; `None` if the journal cannot be read.
+pub fn stored_head(root: &Path, id: GroupId) -> Option<u64> {
+    let dir = group_dir(root, id);
+    if !dir.is_dir() {
+        return Some(0);
+    }
+    let disk = RealDisk::read_only(&dir);
+    let stored = StoredStates::read(&disk).ok()?;
+    Some(stored.range.end.saturating_sub(1))
 }
 
 fn text(error: impl ToString) -> String {

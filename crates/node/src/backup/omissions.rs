@@ -15,12 +15,28 @@ pub enum Omitted {
     ReplicatedLedger,
     /// The caller has asked for the ledger, and the node cannot read all of it.
     UnreadableLedger(String),
+    /// The ledger ends at `head`, or is absent. The node has had it up to block `seen`, and no peer offers the rest.
+    LostBlocks { head: Option<u64>, seen: u64 },
+    /// The ledger ends at `head`, or is absent, because the node has not fetched the rest yet.
+    UnfetchedBlocks { head: Option<u64> },
+    /// The backup contains the node's ledger, which may not be the history that the group continues.
+    OtherHistory,
     /// The caller has not asked for this many detached values.
     Detached(u64),
     /// The caller has asked for them, and the node cannot open their store.
     UnreadableDetached(String),
     /// The state that lists the detached values cannot be read, so nothing shows whether one is missing.
     UncheckedDetached(String),
+    /// The ledger that lists the detached values is incomplete, so nothing shows whether one is missing. `has_lost_blocks`
+    /// if the node may have lost values too. No peer can resend those that only this member reads.
+    UnlistedDetached { has_lost_blocks: bool },
+}
+
+fn extent(head: Option<u64>) -> String {
+    match head {
+        Some(head) => format!("its ledger in this backup ends at block {head}"),
+        None => "its ledger is not in this backup".to_owned(),
+    }
 }
 
 impl Omitted {
@@ -30,6 +46,8 @@ impl Omitted {
             self,
             Self::PrunedLedger { is_required: true, .. }
                 | Self::UnreadableLedger(_)
+                | Self::LostBlocks { .. }
+                | Self::UnlistedDetached { has_lost_blocks: true }
                 | Self::UnreadableDetached(_)
         )
     }
@@ -40,9 +58,11 @@ impl Omitted {
             Self::PrunedLedger { .. } => "ledger_pruned",
             Self::ReplicatedLedger => "ledger_replicated",
             Self::UnreadableLedger(_) => "ledger_unreadable",
+            Self::LostBlocks { .. } | Self::UnfetchedBlocks { .. } => "ledger_incomplete",
+            Self::OtherHistory => "other_history",
             Self::Detached(_) => "detached_not_requested",
             Self::UnreadableDetached(_) => "detached_unreadable",
-            Self::UncheckedDetached(_) => "detached_unchecked",
+            Self::UncheckedDetached(_) | Self::UnlistedDetached { .. } => "detached_unchecked",
         }
     }
 
@@ -67,6 +87,23 @@ impl Omitted {
                     .to_owned()
             }
             Self::UnreadableLedger(why) => format!("its ledger cannot be saved: {why}"),
+            Self::LostBlocks { head, seen } => format!(
+                "{}, although it must reach block {seen}; take another backup when the running \
+                 node has fetched the missing blocks",
+                extent(*head)
+            ),
+            Self::UnfetchedBlocks { head } => {
+                format!("{}, because this node has not caught up with the group yet", extent(*head))
+            }
+            Self::OtherHistory => {
+                "this node knows of a conflicting history, so the ledger in this backup may contain dropped blocks; \
+                 `quorate group status` shows what to do"
+                    .to_owned()
+            }
+            Self::UnlistedDetached { .. } => {
+                "detached values may be missing, because this node does not have the whole ledger, which lists them"
+                    .to_owned()
+            }
             Self::Detached(1) => {
                 "1 detached value is not in this backup; add `--detached` to include it".to_owned()
             }

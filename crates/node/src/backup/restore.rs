@@ -198,10 +198,11 @@ fn write(
     };
     for group in &mut contents.groups {
         let id: GroupId = group.id.parse().map_err(|_| BackupError::Damaged)?;
+        let seen = group.seen.map_or(0, |seen| seen.anchor.head.0);
         match last_blocks.get(&id) {
             // The backup has met a block that it could not read.
             Some(last) if group.ledger > Some(*last) => group.ledger = Some(*last),
-            _ if group.ledger.is_some() => inventory.add_ledger(&group.id, begun_ms),
+            _ if group.ledger >= Some(seen) => inventory.add_ledger(&group.id, begun_ms),
             _ => {}
         }
         if detached_dir(half, id).is_dir() {

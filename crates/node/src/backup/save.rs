@@ -14,6 +14,7 @@ use quorate_ledger::state::Maps;
 use quorate_replica::blocks::seen::Seen;
 
 use super::detached::{self, Absent};
+use super::expected::Expected;
 use super::file::{MAGIC, Sealer};
 use super::last::{self, Inventory, LastBackup, Missing, Written};
 use super::ledgers::{self, LedgerReader, Unread};
@@ -24,10 +25,12 @@ use super::{
 use crate::clock::{now_ms, now_ns};
 use crate::config::NodeConfig;
 use crate::data_dir::{AnchorFile, Files, GroupRecord, StoredAnchor, group_dir};
+use crate::groups::blocks::Group;
 use crate::groups::{Hosted, Registry};
 use crate::inventory::StoredValues;
 use crate::keystore::{Keystore, ProducerKeys};
 use crate::limits::MAX_SMALL_FILE;
+use crate::witness::Forks;
 
 /// The groups of a node, according to its descriptors.
 ///
@@ -91,6 +94,7 @@ pub(crate) struct Running {
     pub keystore: Arc<Keystore>,
     pub groups: Arc<Registry>,
     pub last_backup: Arc<LastBackup>,
+    pub forks: Arc<Forks>,
 }
 
 impl Running {
@@ -107,7 +111,7 @@ impl Running {
             loop {
                 match (self.groups.get(id), self.groups.unopened(id)) {
                     (Some(Hosted::Group(group)), _) => {
-                        return ledgers::of_running(&runtime, &group).map(Some);
+                        return ledgers::of_running(&runtime, &group);
                     }
                     (Some(Hosted::Cft(_)), _) => return Ok(None),
                     // The node may have the only copy of this ledger.
@@ -136,6 +140,7 @@ impl Running {
             producing: &role,
             seen: &seen,
             hosted: &|id| self.groups.get(id),
+            forks: &self.forks,
             archived,
             knows_settings: true,
             is_stopped: false,
@@ -158,11 +163,13 @@ pub fn stopped(
     let read = |id: GroupId| ledgers::of_files(&config.data_dir, keystore, id);
     let producing = |id: GroupId| ledgers::is_producer(&config.data_dir, keystore, id);
     let archived = |_| (None, None);
+    let forks = Forks::open(&config.data_dir);
     let source = LedgerSource {
         read: &read,
         producing: &producing,
         seen: &|_| None,
         hosted: &|_| None,
+        forks: &forks,
         archived: &archived,
         knows_settings,
         is_stopped: true,
@@ -180,6 +187,7 @@ struct LedgerSource<'a> {
     seen: &'a dyn Fn(GroupId) -> Option<Seen>,
     /// The group, if it is open.
     hosted: &'a dyn Fn(GroupId) -> Option<Hosted>,
+    forks: &'a Forks,
     /// What the node's archive has of a group.
     archived: &'a dyn Fn(GroupId) -> Archived,
     /// Whether the configuration is the one that the node runs with.
@@ -198,6 +206,24 @@ impl LedgerSource<'_> {
                 Omitted::PrunedLedger { is_archived, is_required: false }
             }
             _ => Omitted::Ledger { is_archived },
+        }
+    }
+
+    /// Whether the node knows of a history that conflicts with its ledger.
+    fn has_conflict(&self, id: GroupId, running: Option<&Group>) -> bool {
+        let is_contradicted = |group: &Group| {
+            group.live().status.rival_takeover.is_some()
+                || group.unreached_anchor().is_some_and(|seed| seed.is_refuted)
+        };
+        !self.forks.findings(id).is_empty() || running.is_some_and(is_contradicted)
+    }
+
+    /// The last block of a group's ledger, if that can be determined without opening the group.
+    fn head(&self, root: &Path, id: GroupId, running: Option<&Group>) -> Option<u64> {
+        match running {
+            Some(group) => Some(group.live().status.head.0),
+            None if self.is_stopped => ledgers::stored_head(root, id),
+            None => None,
         }
     }
 
@@ -235,6 +261,8 @@ fn write(
     let mut stores = Vec::new();
     let mut services = Vec::new();
     let mut groups = Vec::new();
+    let mut incomplete = Vec::new();
+    let mut unlisted = Vec::new();
     let mut missing = Missing::default();
     let mut omit = |id: GroupId, omitted: Omitted| {
         if omitted.is_fatal() {
@@ -257,6 +285,10 @@ fn write(
         };
         // Before the ledger, which must reach this anchor.
         let seen = (source.seen)(*id).or_else(|| AnchorFile::new(root, *id).read());
+        let hosted = (source.hosted)(*id);
+        let running: Option<&Group> = hosted.as_ref().and_then(Hosted::blocks).map(|it| &**it);
+        // A node never fetches the ledger of a group that it has left.
+        let expected = record.joined.then(|| Expected::of(running, seen, seed));
         let (archived, state) = (source.archived)(*id);
         let is_archived = archived > Some(0);
         let mut ledger = None;
@@ -273,12 +305,22 @@ fn write(
             services.extend(last.map(|_| *id));
         } else {
             match (source.read)(*id) {
-                Ok(found) => ledger = found,
+                Ok(found) => {
+                    let head = found.as_ref().map(|ledger| ledger.head);
+                    if let Some(omitted) = expected.and_then(|it| it.omission(head)) {
+                        incomplete.push(*id);
+                        omit(*id, omitted)?;
+                    }
+                    ledger = found;
+                }
                 Err(Unread::Pruned { is_producer }) => {
                     omit(*id, Omitted::PrunedLedger { is_archived, is_required: is_producer })?;
                 }
                 Err(Unread::Failed(why)) => omit(*id, Omitted::UnreadableLedger(why))?,
             }
+        }
+        if (ledger.is_some() || last.is_some()) && source.has_conflict(*id, running) {
+            omit(*id, Omitted::OtherHistory)?;
         }
         groups.push(Saved {
             id: id.to_string(),
@@ -298,8 +340,12 @@ fn write(
         if is_cft {
             continue;
         }
-        let hosted = (source.hosted)(*id);
         if from.with_detached {
+            let head = source.head(root, *id, running);
+            if let Some(omitted) = expected.zip(head).and_then(|(it, head)| it.unlisted(head)) {
+                unlisted.push(*id);
+                omit(*id, omitted)?;
+            }
             match StoredValues::open(root, keystore, *id, hosted.as_ref()) {
                 Ok(values) => stores.push((seed, values)),
                 Err(error) => omit(*id, Omitted::UnreadableDetached(error.to_string()))?,
@@ -344,6 +390,7 @@ fn write(
     }
     for (id, ledger) in open {
         match ledger.write(&mut sealer, id)? {
+            None if incomplete.contains(&id) => {}
             None => inventory.add_ledger(&id.to_string(), begun_ms),
             Some(why) => omit(id, Omitted::UnreadableLedger(why))?,
         }
@@ -362,7 +409,9 @@ fn write(
         };
         let absent = absent.unwrap_or_else(|| Absent::unlisted(&values));
         unsaved.extend(detached::save(&mut sealer, id, &values, absent)?);
-        inventory.add_detached(&id.to_string(), begun_ms);
+        if !unlisted.contains(&id) {
+            inventory.add_detached(&id.to_string(), begun_ms);
+        }
     }
     sealer.end().map_err(BackupError::Write)?;
     missing.unsaved = unsaved;

@@ -198,6 +198,7 @@ impl Node {
             keystore: Arc::clone(&self.inner.keystore),
             groups: Arc::clone(&self.inner.groups),
             last_backup: Arc::clone(&self.inner.last_backup),
+            forks: Arc::clone(&self.inner.forks),
         }
     }
 }

@@ -47,8 +47,8 @@ pub struct ConfirmedBackup {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct BackupOmission {
     pub group_id: String,
-    /// `ledger_not_requested`, `ledger_pruned`, `ledger_replicated`, `ledger_unreadable`, `detached_not_requested`,
-    /// `detached_unreadable` or `detached_unchecked`.
+    /// `ledger_not_requested`, `ledger_pruned`, `ledger_replicated`, `ledger_unreadable`, `ledger_incomplete`,
+    /// `other_history`, `detached_not_requested`, `detached_unreadable` or `detached_unchecked`.
     pub code: String,
     /// What is left out, and what to do.
     pub message: String,
