@@ -179,7 +179,9 @@ impl Takeover {
                     assert_eq!(plan["dropped"]["last"], self.old_head);
                     let writes = firms.lost_writes(&evidence);
                     assert!(writes.contains("orders  1002 = owed"), "{writes}");
-                    assert!(writes.contains("GOVERN") && !writes.contains("1001"), "{writes}");
+                    assert!(!writes.contains("orders  1001"), "{writes}");
+                    let removal = r#"done with 3 votes: Remove "Frank Oy""#;
+                    assert!(writes.contains(removal), "{writes}");
                     assert_eq!(names_in(evidence.join("ledger/vault")), [""; 0]);
                 }
             }
@@ -534,16 +536,43 @@ async fn an_old_anchor_does_not_give_up_blocks_without_a_takeover() {
 
 #[tokio::test]
 #[ignore = "slow"]
-async fn the_plan_warns_of_an_anchor_that_is_older_than_the_dropped_blocks() {
+async fn the_plan_the_backup_and_the_evidence_tell_the_operator_about_dropped_blocks() {
     let mut firms = Consortium::of_alice_and_bob(2).await;
     firms.save(&["p1"], "--ledgers all");
     firms.write("1002", "owed").await;
     let abandoned = firms.anchor("p1");
+    // The key is overwritten, so its erasure is a request, and writes no mark.
+    let key = "'7\n\u{1b}[2J\u{202e}'";
+    firms.attach("p1", key, b"an address", "--reader 'Alice GmbH'");
+    firms.at("p1", &format!("kv put files {key} closed {PATIENT}"));
+    firms.at("p1", &format!("kv erase files {key}"));
+    firms.agree("kv rules set stock 'new != 13'");
     let current = firms.rewrite("void").await;
     firms.net.restart("p2").await;
     let backwards = firms.read("p1", &resume(&abandoned));
     assert!(backwards.contains("are newer than the anchor's block"), "{backwards}");
     assert_eq!(firms.plan("p2", &current)["warnings"], json!([]));
+
+    firms.finds("p2", "forked").await;
+    let saved = firms.at("p2", "backup forked.backup --ledgers all");
+    assert_eq!(saved["omissions"][0]["code"], "other_history", "{saved}");
+    firms.move_to("p2", &current);
+    assert_eq!(firms.at("p2", "backup moved.backup --ledgers all")["omissions"], json!([]));
+
+    let evidence = firms.path_at("p2", "dropped/GROUP_1");
+    let lost = firms.lost_writes(&evidence);
+    let erasure = r#"GOVERN from Alice GmbH: erases key "7\n\u{1b}[2J\u{202e}" in map "files""#;
+    assert!(lost.lines().any(|line| line == erasure), "{lost}");
+    let is_rule = |line: &str| line.contains("of Alice GmbH, done") && line.contains("new != 13");
+    assert!(lost.lines().any(is_rule) && !lost.contains(['\u{1b}', '\u{202e}']), "{lost}");
+    let json = firms.net.with_password(&["ledger", "dropped", utf8(&evidence), "--output", "json"]);
+    let json = json.succeeded().printed();
+    let mut events = json.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
+    let erases = |event: Value| {
+        let mut all = event["data"]["other_trxs"].as_array().into_iter().flatten();
+        all.any(|trx| trx["payload"]["erases_key"] == key.trim_matches('\''))
+    };
+    assert!(events.any(erases), "{json}");
 }
 
 #[tokio::test]

@@ -9,7 +9,8 @@ use clap::{Args, Subcommand};
 pub enum LedgerCommand {
     /// Print blocks with their contents; in a cft group, transactions.
     Show(ShowArgs),
-    /// Print the writes in the blocks that `restore --resume --anchor` has dropped on this machine.
+    /// Print the writes, erasures and proposals in the blocks that `restore --resume --anchor` has dropped on this
+    /// machine.
     Dropped(DroppedArgs),
 }
 

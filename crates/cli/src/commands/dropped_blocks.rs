@@ -1,14 +1,11 @@
-//! `quorate ledger dropped`: prints the lost writes from the evidence of a move to another history.
-
-use std::collections::BTreeMap;
+//! `quorate ledger dropped`: prints the lost writes, erasures and proposals from the evidence of a move to another history.
 
 use quorate_client::stream::data::BlockEnd;
 use quorate_client::stream::{Event, EventKind, Offset};
-use quorate_ledger::chain::block::Block;
-use quorate_ledger::chain::trx::TrxType;
 use quorate_node::history::{DroppedBlock, DroppedLedger};
 use serde::Serialize;
 
+use super::dropped_trxs::{self, Shown};
 use super::keys::{config_of, existing};
 use super::stream::{heading, print};
 use crate::args::{DroppedArgs, Format};
@@ -17,20 +14,21 @@ use crate::output::{count, print_line};
 
 /// The `block` event of a dropped block.
 #[derive(Serialize)]
-struct Summary {
+struct Summary<'a> {
     #[serde(flatten)]
     end: BlockEnd,
-    /// The number of its transactions that are neither posts nor writes, such as votes, by type.
-    other_trxs: BTreeMap<&'static str, u64>,
+    /// Its transactions that are neither posts nor writes.
+    other_trxs: Vec<Shown<'a>>,
 }
 
-fn other_trxs(block: &Block) -> BTreeMap<&'static str, u64> {
-    let kinds = block.trxs.iter().filter_map(|trx| trx.trx_type());
-    let mut counts = BTreeMap::new();
-    for kind in kinds.filter(|kind| !matches!(kind, TrxType::Post | TrxType::MapWrite)) {
-        *counts.entry(kind.as_str_name()).or_default() += 1;
+/// Why the output for a block is incomplete, if it is.
+fn gap_in(dropped: &DroppedBlock) -> Option<String> {
+    let id = dropped.block.header.id.0;
+    if dropped.writes_unknown {
+        return Some(format!("the writes of block {id} are not recorded"));
     }
-    counts
+    let unreadable = dropped.other_trxs.iter().find(|trx| trx.payload.is_none())?;
+    Some(format!("transaction {} of block {id} cannot be decrypted", unreadable.id))
 }
 
 pub fn run(args: &DroppedArgs, format: Format) -> Result<()> {
@@ -46,7 +44,7 @@ pub fn run(args: &DroppedArgs, format: Format) -> Result<()> {
         let problem = match ledger.block(id) {
             Ok(block) => {
                 show(&block, format);
-                block.writes_unknown.then(|| format!("the writes of block {id} are not recorded"))
+                gap_in(&block)
             }
             Err(error) => Some(error.to_string()),
         };
@@ -68,17 +66,18 @@ fn show(dropped: &DroppedBlock, format: Format) {
         writes_unknown: dropped.writes_unknown,
         ..BlockEnd::of(&dropped.block)
     };
-    let summary = Summary { end, other_trxs: other_trxs(&dropped.block) };
     if format == Format::Human {
-        print_line(&heading(&summary.end));
-        for (kind, number) in &summary.other_trxs {
-            print_line(&format!("{} of type {kind}", count(*number, "transaction")));
+        print_line(&heading(&end));
+        for trx in &dropped.other_trxs {
+            print_line(&dropped_trxs::line(trx));
         }
     }
     for event in &dropped.events {
         print(event, format, None);
     }
     if format == Format::Json {
+        let other_trxs = dropped.other_trxs.iter().map(Shown::of).collect();
+        let summary = Summary { end, other_trxs };
         let offset = Offset::after(header.id.0);
         print(&Event::new(EventKind::Block, Some(offset), &summary), format, None);
     }

@@ -20,6 +20,7 @@ mod consortium;
 mod detached;
 mod doctor;
 mod dropped_blocks;
+mod dropped_trxs;
 mod export;
 mod future;
 mod group;

@@ -42,6 +42,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize as _, Serialize};
 use serde_json::Value;
 
+pub(super) use self::contents::decode_payload;
 use self::contents::{ShownTrx, describe};
 pub(super) use self::footing::Footing;
 use self::footing::Origin;
@@ -173,7 +174,7 @@ fn bytes_named(text: &str) -> Result<Vec<u8>> {
 }
 
 /// The inverse of [`bytes_named`].
-fn name_of(bytes: &[u8]) -> String {
+pub(super) fn name_of(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) if !text.starts_with(BASE64) => text.to_owned(),
         _ => format!("{BASE64}{}", STANDARD.encode(bytes)),

@@ -4,7 +4,7 @@
 //! ```text
 //! <data>/dropped/<gid>_<n>/evidence.json      the group, the new anchor and the range of the dropped blocks
 //! <data>/dropped/<gid>_<n>/ledger/            the group's former directory, without its secrets
-//! <data>/dropped/<gid>_<n>/keys               the keys that decrypt it, encrypted with a key of the keystore
+//! <data>/dropped/<gid>_<n>/keys               its keys and its members' names, encrypted with a key of the keystore
 //! <data>/dropped/<gid>_<n>/fork_*.json        proofs of the fork
 //! <data>/dropped/<gid>_<n>/checkpoint_*.txt   checkpoints of the dropped history that witness servers have cosigned
 //! ```
@@ -13,9 +13,10 @@ use std::fs;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
+use quorate_client::answers::consortium::name_in;
 use quorate_client::answers::operations::DroppedBlocks;
 use quorate_client::stream::changes::{self, ValueOpener};
-use quorate_client::stream::{Event, Filter, Offset};
+use quorate_client::stream::{Event, EventKind, Filter, Offset};
 use quorate_crypto::cipher::{self, SymmetricKey};
 use quorate_crypto::hash::Digest;
 use quorate_crypto::recipient::EncryptKey;
@@ -26,11 +27,14 @@ use quorate_ledger::chain::group::Encryption;
 use quorate_ledger::chain::keyring::KeyRing;
 use quorate_ledger::chain::map_write::SYSTEM;
 use quorate_ledger::chain::post::Opener;
+use quorate_ledger::chain::result::TrxResult;
 use quorate_ledger::chain::stored;
 use quorate_ledger::encoding::codec::Canonical as _;
-use quorate_ledger::encoding::ids::{BlockId, GroupId};
-use quorate_ledger::state::State;
+use quorate_ledger::encoding::ids::{BlockId, GroupId, TrxId};
+use quorate_ledger::encoding::proto::TrxType;
+use quorate_ledger::governance::maps::{MEMBERS, PROPOSALS, SPELLINGS};
 use quorate_ledger::state::write_log::{BlockWrites, LostValues, SentValues};
+use quorate_ledger::state::{State, WriteSet};
 use quorate_storage::blocks::BlockFiles;
 use quorate_storage::disk::RealDisk;
 use quorate_storage::private_file;
@@ -66,6 +70,36 @@ struct Keys {
     /// The member's own key, for the values and posts of a private group.
     encrypt: String,
     is_private: bool,
+    /// The rows that give the members' names. Computing the dropped state again would take as long as a replay.
+    #[serde(default)]
+    names: Vec<NameRow>,
+}
+
+/// A row of a system map, with its key and value in hexadecimal.
+#[derive(Serialize, Deserialize)]
+struct NameRow {
+    map: String,
+    key: String,
+    value: String,
+}
+
+impl NameRow {
+    fn all_in(state: &State) -> Vec<Self> {
+        let rows_of = |map: &'static str| {
+            state.iter(map).map(move |(key, value)| Self {
+                map: map.to_owned(),
+                key: hex::encode(&*key),
+                value: hex::encode(&*value),
+            })
+        };
+        [MEMBERS, SPELLINGS].into_iter().flat_map(rows_of).collect()
+    }
+
+    fn to_write(&self) -> Option<WriteSet> {
+        let mut write = WriteSet::new();
+        write.put(&self.map, hex::decode(&self.key).ok()?, hex::decode(&self.value).ok()?).ok()?;
+        Some(write)
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -167,6 +201,7 @@ impl Evidence {
             generations: generations.collect(),
             encrypt: group.keys().encrypt.to_secret_text().to_string(),
             is_private: group.descriptor().encryption == Encryption::Private,
+            names: group.permissions().map(|it| NameRow::all_in(it.state())).unwrap_or_default(),
         };
         let plain = serde_json::to_vec(&keys).expect("numbers and texts are JSON");
         let key = keystore.storage_key(group.id());
@@ -174,12 +209,30 @@ impl Evidence {
     }
 }
 
+/// A transaction that is neither a post nor a write, such as an erasure request or a vote.
+pub struct OtherTrx {
+    /// Its id.
+    pub id: TrxId,
+    /// Its type.
+    pub kind: TrxType,
+    /// Its sender's key or address.
+    pub sender: String,
+    /// Its sender's name in the dropped history.
+    pub sender_name: Option<String>,
+    /// Its result; `None` in block format 1.
+    pub result: Option<TrxResult>,
+    /// `None` if it cannot be decrypted.
+    pub payload: Option<Vec<u8>>,
+}
+
 /// A block that a move has dropped.
 pub struct DroppedBlock {
     /// The block.
     pub block: Block,
-    /// Its posts and writes, as a stream reports them.
+    /// Its posts, writes and changes of proposals, as a stream reports them.
     pub events: Vec<Event>,
+    /// Its other transactions.
+    pub other_trxs: Vec<OtherTrx>,
     /// Whether the record of its writes is missing, so that `events` contains only the posts.
     pub writes_unknown: bool,
 }
@@ -193,6 +246,8 @@ pub struct DroppedLedger {
     keys: KeyRing,
     posts: Opener,
     values: ValueOpener,
+    /// A state that contains only the members' names.
+    names: State,
 }
 
 impl DroppedLedger {
@@ -217,7 +272,12 @@ impl DroppedLedger {
             Some((EncryptKey::from_secret_text(&keys.encrypt).ok()?, keys))
         };
         let opened = open().ok_or("the file is damaged, or belongs to another keystore");
-        let (encrypt, Keys { generations, is_private, .. }) = opened.map_err(at(&path))?;
+        let (encrypt, Keys { generations, is_private, names: rows, .. }) =
+            opened.map_err(at(&path))?;
+        let mut names = State::new();
+        for write in rows.iter().filter_map(NameRow::to_write) {
+            names.apply(&write);
+        }
         let mut keys = KeyRing::default();
         for GroupKey { generation, first_block, key } in generations {
             let generation = Generation(generation);
@@ -239,6 +299,7 @@ impl DroppedLedger {
             values: ValueOpener::new(keys.clone(), Some(encrypt)),
             keys,
             posts,
+            names,
         })
     }
 
@@ -256,20 +317,41 @@ impl DroppedLedger {
         let block = self.blocks.get(id).and_then(|bytes| stored::block(&bytes).ok());
         let block = block.ok_or_else(|| format!("block {id} is damaged, or was pruned"));
         let block = block.map_err(at(&self.dir))?;
-        let filter = Filter { overwritten: true, ..Filter::default() };
+        let kinds = vec![EventKind::Post, EventKind::Write, EventKind::Proposal];
+        let filter = Filter { kinds, overwritten: true, ..Filter::default() };
         let from = Offset::default();
-        let mut events = changes::posts(&block, Some(&self.posts), &State::new(), &filter, from);
+        let mut events = changes::posts(&block, Some(&self.posts), &self.names, &filter, from);
         let writes = self.writes_of(&block);
         if let Some(all) = &writes {
             let start = Offset::new(id, changes::count_posts(&block));
-            // The system maps are binary, and record what the transactions have caused.
-            let placed =
-                all.writes.iter().enumerate().filter(|(_, (map, ..))| !map.starts_with(SYSTEM));
+            // The other system maps are binary, and record what the transactions have caused.
+            let is_shown = |map: &str| map == PROPOSALS || !map.starts_with(SYSTEM);
+            let placed = all.writes.iter().enumerate().filter(|(_, (map, ..))| is_shown(map));
             let time = block.header.timestamp;
             let changes = changes::of_writes(start, time, all, placed, &filter, from);
-            events.extend(changes.iter().map(|change| change.event(&self.values)));
+            events.extend(
+                changes.iter().filter_map(|it| it.event_for(&filter, &self.values, &self.names)),
+            );
         }
-        Ok(DroppedBlock { block, events, writes_unknown: writes.is_none() })
+        let other_trxs = self.other_trxs(&block);
+        Ok(DroppedBlock { block, events, other_trxs, writes_unknown: writes.is_none() })
+    }
+
+    fn other_trxs(&self, block: &Block) -> Vec<OtherTrx> {
+        let keys = self.keys.at(block.header.id);
+        let others = block.items().filter_map(|item| {
+            let kind = item.kind().filter(|it| !matches!(it, TrxType::Post | TrxType::MapWrite))?;
+            let sender = item.sender_text().into_owned();
+            Some(OtherTrx {
+                id: item.id,
+                kind,
+                sender_name: name_in(&self.names, &sender),
+                sender,
+                result: item.result,
+                payload: item.open(&keys),
+            })
+        });
+        others.collect()
     }
 
     fn writes_of(&mut self, block: &Block) -> Option<BlockWrites> {

@@ -225,6 +225,15 @@ fn readers(trx: &Trx, keys: usize, genesis: Option<&GenesisBlock>) -> Vec<String
 
 /// The decoded payload of a trx that is no post.
 fn item(proved: &ProvedItem, kind: TrxType, payload: &[u8]) -> Option<Value> {
+    if kind != TrxType::MapWrite {
+        return decode_payload(kind, payload);
+    }
+    let writes = map_write::read_map_writes(payload).ok()?.entries;
+    Some(to_json(&Payload::Writes(writes.iter().map(|write| map_write(proved, write)).collect())))
+}
+
+/// The decoded payload of a trx that is neither a post nor a write.
+pub fn decode_payload(kind: TrxType, payload: &[u8]) -> Option<Value> {
     macro_rules! decoded {
         ($message:ty, $($field:literal: $choices:ty),+) => {{
             let mut item = to_json(&decode_message::<$message>("item", payload, payload.len()).ok()?);
@@ -233,10 +242,6 @@ fn item(proved: &ProvedItem, kind: TrxType, payload: &[u8]) -> Option<Value> {
         }};
     }
     Some(match kind {
-        TrxType::MapWrite => {
-            let writes = map_write::read_map_writes(payload).ok()?.entries;
-            to_json(&Payload::Writes(writes.iter().map(|write| map_write(proved, write)).collect()))
-        }
         TrxType::Consensus => {
             let bundle = ChangeConsensusResultBundle::read(payload).ok()?;
             let (result, req) = (bundle.result().as_str_name(), bundle.req?);
@@ -273,7 +278,9 @@ fn item(proved: &ProvedItem, kind: TrxType, payload: &[u8]) -> Option<Value> {
             })
         }
         TrxType::Govern => to_json(&act(&governance::Message::from_bytes(payload).ok()?)),
-        TrxType::Post | TrxType::ReqBlock | TrxType::ReqBlockResp => return None,
+        TrxType::Post | TrxType::MapWrite | TrxType::ReqBlock | TrxType::ReqBlockResp => {
+            return None;
+        }
     })
 }
 
