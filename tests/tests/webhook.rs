@@ -144,6 +144,34 @@ async fn each_change_arrives_signed_with_its_writer_and_its_earlier_value() {
     succeeds(&setup.once(&anchor), "copied 1 events");
     let data = &setup.receiver.take()[0].json()["data"];
     assert_eq!([&data["before"], &data["before_known"]], [&Value::Null, &json!(false)]);
+
+    index_rows_arrive_only_on_request(&setup).await;
+}
+
+async fn index_rows_arrive_only_on_request(setup: &Setup) {
+    let id = &setup.node.id;
+    let index =
+        format!("kv index add scans n --name by_code --type number --where codes[] --group {id}");
+    succeeds(&setup.node.command(&index), "");
+    let mut alice = setup.client(None);
+    alice.put("scans", "1", r#"{"n":1,"codes":["a","b","c"]}"#).await.expect("written");
+    let line = format!("stream {id} --from genesis --once --output json");
+    let streamed =
+        async || setup.node.command(&line).printed().matches(r#""quorate.order""#).count();
+    let rows = wait_for("the rows of the index", streamed, |rows| *rows >= 6).await;
+
+    let run = |flags: &[&str]| {
+        let mut command = sink(&setup.node.api, id, &setup.receiver, setup.directory.path());
+        let output = command.arg("--once").args(flags).output().expect("it starts");
+        let requests = setup.receiver.take();
+        succeeds(&output, &format!("copied {} events", requests.len()));
+        Vec::from_iter(requests.iter().map(|request| request.json()["data"]["map"].clone()))
+    };
+    setup.start_over();
+    let maps = run(&[]);
+    assert!(maps.contains(&json!("scans")) && !maps.contains(&json!("quorate.order")), "{maps:?}");
+    setup.start_over();
+    assert_eq!(run(&["--map", "quorate.order"]), vec![json!("quorate.order"); rows]);
 }
 
 #[tokio::test]

@@ -22,6 +22,11 @@ pub trait SinkTarget: Sized {
     /// The advice for a copy that cannot go on.
     const ANOTHER_COPY: &str;
 
+    /// Whether [`Self::store`] only moves the position past an event, so that the event does not count as copied.
+    fn skips(&self, event: &Event) -> bool {
+        event.kind == EventKind::Heartbeat
+    }
+
     /// The stored position; `None` if the copy has not begun.
     async fn position(&mut self) -> Result<Option<Position>>;
 
@@ -174,8 +179,7 @@ impl Copier<'_> {
             if let Some(last) = events.last() {
                 target.store(&position, &events).await?;
                 self.has_stored |= last.offset.is_some();
-                self.copied +=
-                    events.iter().filter(|event| event.kind != EventKind::Heartbeat).count();
+                self.copied += events.iter().filter(|event| !target.skips(event)).count();
             } else if !is_first && !is_last {
                 target.check().await?;
             }

@@ -13,8 +13,10 @@ use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use quorate_client::stream::data::Write;
 use quorate_client::stream::{Event, EventKind, Offset};
 use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::state::ordered::ORDER;
 use tokio::time::Instant;
 
 use self::backoff::Backoff;
@@ -143,6 +145,18 @@ impl Webhook<'_> {
 impl SinkTarget for Webhook<'_> {
     const ANOTHER_COPY: &'static str = ANOTHER_COPY;
 
+    /// One write can change hundreds of rows of an ordered index. They contain only hashes, and each would cost a request
+    /// and a disk sync, so they are sent only if the user has selected their map.
+    fn skips(&self, event: &Event) -> bool {
+        match event.kind {
+            EventKind::Heartbeat => true,
+            EventKind::Write if self.job.selection.map.as_deref() != Some(ORDER) => {
+                event.read::<Write>().is_some_and(|write| write.map == ORDER)
+            }
+            _ => false,
+        }
+    }
+
     async fn position(&mut self) -> Result<Option<Position>> {
         let stored = self.file.load().map_err(SinkError::Lasting)?;
         let Some((position, rewind)) = stored else { return Ok(None) };
@@ -161,7 +175,7 @@ impl SinkTarget for Webhook<'_> {
         copier::require_complete_history(events)?;
         let (mut position, received) = (before.clone(), Instant::now());
         for event in events {
-            if event.kind == EventKind::Heartbeat {
+            if self.skips(event) {
                 position.take(event);
                 continue;
             }
