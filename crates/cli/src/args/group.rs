@@ -43,8 +43,9 @@ pub enum GroupCommand {
         /// of format 4 does not support rules for values, and its proofs disclose the group's key.
         #[arg(long, value_name = "NUMBER")]
         block_format: Option<u8>,
-        /// Revision of the logic with which nodes execute blocks of format 5 (default: the newest). Use 1 if nodes of
-        /// release 0.5 must be able to join, and 0 for release 0.4; `quorate group upgrade` raises it later.
+        /// Revision of the logic with which nodes execute blocks of format 5 (default: the newest). Use 2 if nodes of
+        /// release 0.6 must be able to join, 1 for release 0.5, and 0 for release 0.4; `quorate group upgrade` raises
+        /// it later.
         #[arg(long, value_name = "NUMBER")]
         revision: Option<u8>,
     },
@@ -297,7 +298,8 @@ pub struct UpgradeArgs {
     #[arg(long, value_name = "NUMBER", default_value_t = Format::NEWEST.0)]
     #[arg(value_parser = clap::value_parser!(u8).range(2..=i64::from(Format::NEWEST.0)))]
     pub block_format: u8,
-    /// Upgrade only to this revision. Release 0.5 supports revision 1, and release 0.4 supports revision 0.
+    /// Upgrade only to this revision. Release 0.6 supports revision 2, release 0.5 revision 1, and release 0.4
+    /// revision 0.
     #[arg(long, value_name = "NUMBER")]
     #[arg(value_parser = clap::value_parser!(u8).range(0..=i64::from(Revision::NEWEST.0)))]
     pub revision: Option<u8>,
