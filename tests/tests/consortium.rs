@@ -15,6 +15,7 @@ pub mod firms;
 mod founder;
 mod functions;
 mod generations;
+mod guest_rules;
 mod handover;
 mod hardware_keys;
 mod heirs;

@@ -182,7 +182,7 @@ impl<C: Caller> Store<C> {
             && let Some(guest) = Box::pin(Guest::of(&self.group, &self.caller)).await?
         {
             let write = blocks::values::plain(&call.ops);
-            guest.check("", &write.entries, &write.checks)?;
+            guest.check(&write.entries, &write.checks)?;
         }
         let compared = match call.ops.as_slice() {
             [Op::CompareAndSet { map, key, .. }] => Some((Arc::clone(map), key.clone(), false)),

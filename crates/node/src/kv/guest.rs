@@ -2,21 +2,24 @@
 //!
 //! The node sends a *guest's* writes in the name of its own member, the *host*, so the group judges only the host. The
 //! node does not know the state at a write's place. It therefore takes a write only if the rules accept the guest in every
-//! state in which they accept the host. Proposed rules count too, because they can come into force while the write waits.
+//! state in which they accept the host. Proposed rules and upgrades count too, because they can come into force while the
+//! write waits.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use prost::Message as _;
 use quorate_cel::{Budget, Edition, Rule, TwoSenders, Write};
 use quorate_consensus::raft::NodeId;
 use quorate_crypto::hash::Digest;
+use quorate_ledger::chain::consensus_change::Contract;
 use quorate_ledger::chain::group::Encryption;
 use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::proto::{
     MapWrite, MapWriteOp, ParallelAction, ParallelItem, WritersItem,
 };
-use quorate_ledger::governance::detached::{ERASED, ERASING};
+use quorate_ledger::encoding::revision::Revision;
+use quorate_ledger::governance::detached::ERASED;
 use quorate_ledger::governance::maps::{WRITERS, rule_key};
 use quorate_ledger::governance::{self, Act, Coverage, OwnerItem};
 use quorate_ledger::service::ccf::maps::GENESIS;
@@ -26,7 +29,7 @@ use quorate_ledger::state::{Maps, State, StateView};
 use quorate_replica::cft::api::Command;
 use quorate_replica::cft::rules::{self as cft, Stated};
 use quorate_replica::executor::access::Target;
-use quorate_replica::executor::values::{self, Asker, Case};
+use quorate_replica::executor::values::{self, Asker, Case, RuleKind};
 use quorate_replica::executor::writers;
 use quorate_replica::limits::MAX_TRX_UNITS;
 
@@ -40,7 +43,7 @@ use crate::groups::Hosted;
 use crate::groups::blocks::Group;
 use crate::groups::cft::CftGroup;
 
-/// Most units for checking one write. The check evaluates parts of each rule several times, for two senders.
+/// Most units for checking one write in one [`Dialect`]. The check evaluates parts of each rule several times, for two senders.
 const MAX_UNITS: u64 = 8 * MAX_TRX_UNITS;
 
 /// Whether the caller's token belongs to another member of the group than this node's.
@@ -63,14 +66,62 @@ enum Senders {
     Nodes { host: Stated, guest: Stated },
 }
 
-/// A rule for values that reads `sender`.
+/// A rule of any [kind](RuleKind) that reads `sender`.
 struct SenderRule {
     coverage: Coverage,
     rule: Rule,
     is_proposed: bool,
 }
 
+/// How a group evaluates rules at one revision.
+#[derive(Clone, Copy)]
+struct Dialect {
+    edition: Edition,
+    has_wait_rules: bool,
+    is_proposed: bool,
+}
+
+/// The writes of a transaction to one ledger.
+#[derive(Clone, Copy)]
+struct Part<'a> {
+    /// The title of a parallel chain, or empty for the group.
+    ledger: &'a str,
+    writes: &'a [MapWrite],
+    /// The key checks of the transaction.
+    checks: &'a [MapWrite],
+    /// Whether the writes can become pending until a chain has decided (PAR-9).
+    may_wait: bool,
+}
+
+impl<'a> Part<'a> {
+    /// Rules see one change of each key.
+    fn changes(self) -> Vec<Change<'a>> {
+        let mut changes = BTreeMap::new();
+        for write in self.writes {
+            let change = Change { first: write, last: write };
+            changes.entry((&write.map, &write.key)).or_insert(change).last = write;
+        }
+        for check in self.checks {
+            let change = changes.get_mut(&(&check.map, &check.key));
+            if let Some(change) = change.filter(|change| !change.fixes_old()) {
+                change.first = check;
+            }
+        }
+        changes.into_values().collect()
+    }
+}
+
+/// A change that the group would ask a rule about, and what this node knows of the values that the rule would see.
+#[derive(Clone, Copy)]
+struct Question<'a> {
+    change: Change<'a>,
+    edition: Edition,
+    knows_old: bool,
+    knows_new: bool,
+}
+
 /// What a write does to one key, as a rule sees it.
+#[derive(Clone, Copy)]
 struct Change<'a> {
     /// The first write to the key, or a key check. Its condition applies to the value before the transaction.
     first: &'a MapWrite,
@@ -93,7 +144,7 @@ pub struct Guest {
     senders: Senders,
     /// The system maps of a group with blocks.
     state: State,
-    edition: Edition,
+    dialects: Vec<Dialect>,
     is_private: bool,
     rules: Vec<SenderRule>,
     /// [`Caller::may_send`] checks the lists in force.
@@ -136,7 +187,7 @@ impl Guest {
                 host: Sender::Key(group.keys().member.public()),
                 guest: Sender::parse(holder).ok_or_else(unknown_holder)?,
             },
-            edition: values::edition(&state),
+            dialects: dialects(&state, &acts),
             is_private: group.descriptor().encryption == Encryption::Private,
             rules: sender_rules(&state, &acts),
             proposed_lists: acts.into_iter().filter_map(list_of).collect(),
@@ -166,26 +217,26 @@ impl Guest {
                 guest: Stated::new(&NodeId(node.0), &caller.stamp()),
             },
             state: State::new(),
-            edition: cft::EDITION,
+            dialects: vec![Dialect {
+                edition: cft::EDITION,
+                has_wait_rules: false,
+                is_proposed: false,
+            }],
             is_private: false,
             rules: sender_rules(&named, &proposed_acts(&named)),
             proposed_lists: Vec::new(),
         })
     }
 
-    /// Checks writes to the parallel chain with the title `ledger`, or to the group if that is empty. `checks` are the
-    /// key checks of the same transaction.
-    pub(super) fn check(
-        &self,
-        ledger: &str,
-        writes: &[MapWrite],
-        checks: &[MapWrite],
-    ) -> Result<(), Error> {
-        self.check_lists(ledger, writes)?;
-        let mut budget = Budget::new(MAX_UNITS);
-        self.check_rules(ledger, writes, checks, |rule, change| {
-            self.may_favour_host(rule, change, &mut budget)
-        })
+    /// Checks a transaction with these writes to the group, and these key checks.
+    pub(super) fn check(&self, writes: &[MapWrite], checks: &[MapWrite]) -> Result<(), Error> {
+        self.check_part(Part { ledger: "", writes, checks, may_wait: false })
+    }
+
+    fn check_part(&self, part: Part<'_>) -> Result<(), Error> {
+        self.check_lists(part.ledger, part.writes)?;
+        let mut budget = Budget::new(MAX_UNITS * self.dialects.len() as u64);
+        self.check_rules(part, |rule, question| self.may_favour_host(rule, question, &mut budget))
     }
 
     /// Checks a PARALLEL trx.
@@ -194,12 +245,16 @@ impl Guest {
             let why = "the request would use the assets, seat or vote of the node's member";
             return Err(Error::NeedsSigner(why.to_owned()));
         }
+        // A condition in the chain's part makes the group's part wait, and so does a rule that the chain gets meanwhile.
+        let writes_to_chain = item.parts.iter().any(|part| !part.title.is_empty());
         item.parts.iter().try_for_each(|part| {
             let writes = part.writes.as_ref().map_or(&[][..], |batch| &batch.entries);
+            let may_wait = writes_to_chain && part.title.is_empty();
+            let part = Part { ledger: &part.title, writes, checks: &[], may_wait };
             match self.senders {
-                Senders::Members { .. } => self.check(&part.title, writes, &[]),
+                Senders::Members { .. } => self.check_part(part),
                 // These rules see the key that has signed, and the token names no key to compare it with.
-                Senders::Nodes { .. } => self.check_rules(&part.title, writes, &[], |_, _| true),
+                Senders::Nodes { .. } => self.check_rules(part, |_, _| true),
             }
         })
     }
@@ -226,59 +281,72 @@ impl Guest {
 
     fn check_rules(
         &self,
-        ledger: &str,
-        writes: &[MapWrite],
-        checks: &[MapWrite],
-        mut may_favour_host: impl FnMut(&Rule, &Change<'_>) -> bool,
+        part: Part<'_>,
+        mut may_favour_host: impl FnMut(&Rule, &Question<'_>) -> bool,
     ) -> Result<(), Error> {
-        // Rules see one change of each key, and no encrypted map of a private group.
-        let mut changes = BTreeMap::new();
-        for write in writes {
-            let change = Change { first: write, last: write };
-            changes.entry((&write.map, &write.key)).or_insert(change).last = write;
-        }
-        for check in checks {
-            let change = changes.get_mut(&(&check.map, &check.key));
-            if let Some(change) = change.filter(|change| !change.fixes_old()) {
-                change.first = check;
-            }
-        }
-        changes.retain(|(map, _), _| !(self.is_private && ledger.is_empty() && is_encrypted(map)));
+        let changes = part.changes();
         for SenderRule { coverage, rule, is_proposed } in &self.rules {
-            if changes
-                .values()
-                .any(|it| covers(coverage, ledger, it.last) && may_favour_host(rule, it))
-            {
-                let which = if *is_proposed { "a proposed rule" } else { "the rule" };
-                let why = format!(
-                    "{which} for {} reads `sender`, and may treat the token's member differently from the node's \
-                     member",
-                    coverage.words()
-                );
-                return Err(Error::NeedsSigner(why));
+            for dialect in &self.dialects {
+                let mut questions = RuleKind::ALL.into_iter().flat_map(|kind| {
+                    let covered = changes
+                        .iter()
+                        .filter(move |it| covers(coverage, kind, part.ledger, it.last));
+                    covered.filter_map(move |change| self.question(kind, *dialect, part, *change))
+                });
+                if questions.any(|question| may_favour_host(rule, &question)) {
+                    let which = if *is_proposed { "a proposed rule" } else { "the rule" };
+                    let when = if dialect.is_proposed { " after the proposed upgrade" } else { "" };
+                    let why = format!(
+                        "{which} for {} reads `sender`, and may treat the token's member differently from the node's \
+                         member{when}",
+                        coverage.words()
+                    );
+                    return Err(Error::NeedsSigner(why));
+                }
             }
         }
         Ok(())
     }
 
-    fn may_favour_host(&self, rule: &Rule, change: &Change<'_>, budget: &mut Budget) -> bool {
+    /// What the group would ask the rules of one kind about a change. `None` if it does not evaluate them.
+    fn question<'a>(
+        &self,
+        kind: RuleKind,
+        dialect: Dialect,
+        part: Part<'_>,
+        change: Change<'a>,
+    ) -> Option<Question<'a>> {
+        let write = change.last;
+        let is_own = part.ledger.is_empty();
+        let is_readable = !(self.is_private && is_own && is_encrypted(&write.map));
+        let is_sealed = looks_encrypted(&write.value);
+        let question = Question {
+            change,
+            edition: dialect.edition,
+            knows_old: is_readable && change.fixes_old(),
+            knows_new: is_readable && write.amount().is_none() && !is_sealed,
+        };
+        match kind {
+            RuleKind::Value => is_readable.then_some(question),
+            // Such a rule sees the erased reference as `old`.
+            RuleKind::Erasure => (is_own && write.value == ERASED)
+                .then_some(Question { knows_old: false, ..question }),
+            // A key can be locked even if no rule can read its value.
+            RuleKind::Wait => (part.may_wait && dialect.has_wait_rules).then_some(question),
+        }
+    }
+
+    fn may_favour_host(&self, rule: &Rule, question: &Question<'_>, budget: &mut Budget) -> bool {
+        let Question { change, edition, knows_old, knows_new } = *question;
         let [host, guest] = match &self.senders {
             Senders::Members { host, guest } => [Asker::Signer(host), Asker::Signer(guest)],
             Senders::Nodes { host, guest } => [host.asker(), guest.asker()],
         };
         let state = &StateView::new(&self.state);
-        let host = Case {
-            edition: self.edition,
-            state,
-            private: self.is_private,
-            time_ns: 0,
-            sender: host,
-        };
+        let host = Case { edition, state, private: self.is_private, time_ns: 0, sender: host };
         let guest = Case { sender: guest, ..host };
         let write = change.last;
         let new = write.has_value().then_some(&write.value[..]);
-        let knows_new = write.amount().is_none() && !looks_encrypted(&write.value);
-        let knows_old = change.fixes_old();
         let old = change.first.expected_value().filter(|_| knows_old);
         let writes = [Write { map: &write.map, key: &write.key, old, new }];
         host.in_scope(&writes, |signer| {
@@ -293,17 +361,35 @@ fn unknown_holder() -> Error {
     Error::new(Code::InternalError, "the token identifies its member in an unknown format")
 }
 
-/// Whether a rule judges a write to this ledger, or permits it as an erasure.
-fn covers(coverage: &Coverage, ledger: &str, write: &MapWrite) -> bool {
-    let names_map = |map: &str| map == write.map || map == Coverage::ALL_MAPS;
-    let covers_map = if ledger.is_empty() {
-        let erases = write.value == ERASED;
-        names_map(&coverage.map)
-            || (erases && coverage.map.strip_prefix(ERASING).is_some_and(names_map))
+/// Whether a rule is of this kind, and covers the key of a write to this ledger.
+fn covers(coverage: &Coverage, kind: RuleKind, ledger: &str, write: &MapWrite) -> bool {
+    let name = if ledger.is_empty() {
+        Some(coverage.map.as_str())
     } else {
-        coverage.map.split_once('/').is_some_and(|(title, map)| title == ledger && names_map(map))
+        coverage.map.strip_prefix(ledger).and_then(|rest| rest.strip_prefix('/'))
     };
-    covers_map && write.key.starts_with(coverage.prefix.as_bytes())
+    let map = name.and_then(|name| name.strip_prefix(kind.prefix()));
+    map.is_some_and(|map| map == write.map || map == Coverage::ALL_MAPS)
+        && write.key.starts_with(coverage.prefix.as_bytes())
+}
+
+/// The dialect in force, and those of the upgrades that are proposed or approved.
+fn dialects(state: &State, proposed: &[Act]) -> Vec<Dialect> {
+    let in_force = governance::revision(state);
+    let approved = governance::approved_change(state).map(|change| change.request);
+    let requests = proposed.iter().filter_map(|act| match act {
+        Act::Change(request) => Some(&**request),
+        _ => None,
+    });
+    let asked = requests.chain(&approved).map(|request| Contract::of(request).asked_revision());
+    let later = asked.map(|it| it.min(Revision::NEWEST)).filter(|it| *it > in_force);
+    let revisions: BTreeSet<Revision> = later.chain([in_force]).collect();
+    let dialect = |revision: Revision| Dialect {
+        edition: values::edition_of(revision),
+        has_wait_rules: revision.has_wait_rules(),
+        is_proposed: revision > in_force,
+    };
+    revisions.into_iter().map(dialect).collect()
 }
 
 fn list_of(act: Act) -> Option<WritersItem> {

@@ -86,7 +86,7 @@ async fn check_write(
     if let Some(refused) = rules::foresee(group, entries) {
         return Err(Error::Rule(Box::new(refused)));
     }
-    guest.map_or(Ok(()), |guest| guest.check("", entries, &write.checks))
+    guest.map_or(Ok(()), |guest| guest.check(entries, &write.checks))
 }
 
 /// The checks that do not depend on the sender. Returns a context if the write has an effect on detached values.

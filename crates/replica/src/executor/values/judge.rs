@@ -8,8 +8,7 @@ use quorate_cel::{Budget, Edition, Error, Fault, Rule, Scope, Span, Store, Trans
 use quorate_ledger::chain::result::{Breach, BreachCause};
 use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::encoding::proto::MapWrite;
-use quorate_ledger::governance::detached::ERASING;
-use quorate_ledger::governance::{self, Coverage, FailedCheck, Owners, WAITING, privacy, visible};
+use quorate_ledger::governance::{self, Coverage, FailedCheck, Owners, privacy, visible};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::sealed::is_encrypted;
 use quorate_ledger::state::{Maps, SYSTEM, StateView, WriteSet, index};
@@ -19,7 +18,7 @@ use super::act::located_at;
 use super::outline::Citation;
 use super::parsed::{Parsed, ParsedRules};
 use super::search::{Covering, Search, Stored};
-use super::waiting_budget;
+use super::{RuleKind, waiting_budget};
 use crate::executor::access::Target;
 use crate::limits::MAX_TRX_UNITS;
 
@@ -353,7 +352,7 @@ impl Judge {
     ) -> bool {
         let mut budget = Budget::new(*units);
         let rules = Search::new(case.state)
-            .about(case.state, ERASING, (write.map, write.key), &mut budget)
+            .about(case.state, RuleKind::Erasure, (write.map, write.key), &mut budget)
             .unwrap_or_default();
         let permits = !rules.is_empty()
             && case.in_scope(&[write], |scope| {
@@ -409,7 +408,7 @@ impl Judge {
             }
             let rules = match question {
                 // A key can be locked even if no rule can read its value.
-                Question::Wait => search.about(case.state, WAITING, (map, key), budget),
+                Question::Wait => search.about(case.state, RuleKind::Wait, (map, key), budget),
                 _ if case.reads(map) => search.covering(case.state, (map, key), budget),
                 _ => continue,
             };

@@ -11,6 +11,8 @@ use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::{Key, StateView, Value};
 use smallvec::SmallVec;
 
+use super::RuleKind;
+
 /// The units for one look into the map of rules.
 const LOOK: u64 = 4;
 
@@ -91,10 +93,11 @@ impl Search {
     pub(super) fn about(
         &mut self,
         state: &StateView<'_>,
-        topic: &str,
+        kind: RuleKind,
         (map, key): (&str, &[u8]),
         budget: &mut Budget,
     ) -> Result<Covering, Fault> {
+        let topic = kind.prefix();
         let mut found = Covering::new();
         for map in [Coverage::ALL_MAPS, map] {
             if mutated(Mutant::RulesWaitForAllIgnored) && map == Coverage::ALL_MAPS {
