@@ -131,6 +131,17 @@ mutants! {
         /// A follower takes a postponed trx for bad luck although a paused account has spent the budget.
         IgnoredPauseExcused,
     }
+    /// Those of the rules that share a block's room for writes among accounts.
+    ROOM {
+        /// An account whose writes find no room in a block never gets a block of its own.
+        CrowdedOutNeverStarves,
+        /// A follower blames the leader for the blocks that other starving accounts get first.
+        AwaitedTurnsCount,
+        /// A post or vote waits behind all writes of its account that blocks have no room for.
+        ExemptTrxsWaitForWrites,
+        /// The pool accepts a batch that no block has room for.
+        OversizedBatchAdmitted,
+    }
     /// Those of flow control.
     FLOW {
         /// A member takes no notice of the bytes that are under way, and repeats by its timers alone.

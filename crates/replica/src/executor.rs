@@ -75,6 +75,7 @@ pub use layout::{
     announced_user, app_config, chain_config, excludes_some, holds_permissions, known_nonce,
     known_request, last_nonce, permitted, proof, proofs, view_entry, views,
 };
+pub(crate) use order::admit_size;
 pub use rules::{
     Admitted, Payload, Refusal, RuleContext, admit, admit_id, configurable, permit, read_payload,
     sign_app_config, sign_chain_config,
@@ -427,7 +428,8 @@ fn assemble(
     let payloads = admitted.iter().map(Arc::as_ref);
     let executed = execute::execute_with_digests(ground, position, &trxs, &digests, payloads);
     let Executed { writes, log, results, next_view: chosen, salting, postponed, costs } = executed;
-    let spending = spending::by_account(ground.state, &admitted, &costs, &order.crowded_out);
+    let spending =
+        spending::by_account(ground, position.view, &admitted, &costs, &order.crowded_out);
     execute::leave_out(&mut trxs, &postponed);
     execute::leave_out(&mut checked, &postponed);
     let next_view = next_view.or(chosen);
@@ -587,7 +589,7 @@ where
     if !block.header.announces(next_view.as_ref()) {
         return Ok(Err(ReplayError::NextView));
     }
-    let spending = spending::by_account(ground.state, &admitted, &executed.costs, &BTreeSet::new());
+    let spending = spending::by_account(ground, view, &admitted, &executed.costs, &BTreeSet::new());
     let compared = compare(ground, block, executed);
     Ok(compared.map(|(writes, log)| Replayed { writes, log, next_view, spending }))
 }

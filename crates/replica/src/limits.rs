@@ -129,6 +129,9 @@ pub const OVERTAKEN_BLOCKS: u32 = 8;
 /// accounts that share a full block each get as much.
 pub const BACKLOG_WEIGHT: usize = WINDOW_BYTES / 16;
 
+/// JDG-13: the reserved writes that show such a backlog. It is the same part of a block as [`BACKLOG_WEIGHT`].
+pub const BACKLOG_WRITES: usize = quorate_ledger::state::MAX_WRITES / 16;
+
 /// RAT-1: the units of the rule budget that an account may spend in each block without a pause. One trx never exceeds
 /// it, and what it leaves of the block's budget admits a batch of another account (VAL-4).
 pub const RATION_UNITS: u64 = MAX_TRX_UNITS;
@@ -144,6 +147,18 @@ pub const HEAVY_BLOCKS: u64 = 8;
 /// RAT-4: after so many blocks without a write an account starves. An early proposal and an odd epoch can add two
 /// blocks, which is still fewer than [`OVERTAKEN_BLOCKS`].
 pub const STARVED_BLOCKS: u64 = 3;
+
+/// RAT-5: one epoch in so many can be without metered trxs. It is even, so that RAT-4 keeps its epochs, and leaves one
+/// epoch for all accounts.
+pub const EXEMPT_EPOCH_PERIOD: u64 = 4;
+
+/// RAT-5: so many blocks must have overtaken an exempt trx before writes wait for it. An early proposal and the wait for
+/// its epoch can add four, which leaves one block for late gossip before [`OVERTAKEN_BLOCKS`].
+pub const EXEMPT_OVERTAKEN_BLOCKS: u32 = 2;
+
+/// JDG-12: the most turns of starving accounts that a follower waits for. It bounds how long a leader that makes other
+/// accounts starve can leave a write out, to 72 blocks.
+pub const MAX_AWAITED_TURNS: u32 = 32;
 
 /// JDG-11: the number of blocks that one excuse covers: its own, the early proposal that was made without knowing it,
 /// and the one in which a pause ends.

@@ -15,7 +15,7 @@ use quorate_testbed::signatures;
 use crate::share;
 
 /// A `bft` consortium of the newest revision, in which epochs overlap.
-fn consortium(partners: usize) -> Plan {
+pub(crate) fn consortium(partners: usize) -> Plan {
     let format = Some(Format::WITH_HISTORY);
     Plan { protocol: Protocol::Bft, format, consortium: true, ..Plan::quiet(partners) }
 }
@@ -41,7 +41,7 @@ fn holds(plan: Plan, seed: u64, trial: GreedTrial) -> SeedResult {
     result
 }
 
-fn count(result: &SeedResult, kind: &str) -> u64 {
+pub(crate) fn count(result: &SeedResult, kind: &str) -> u64 {
     result.faults.0.get(kind).map_or(0, |count| *count)
 }
 

@@ -5,6 +5,7 @@ mod audit;
 mod batches;
 mod cft;
 mod consortium;
+mod crowding;
 mod detached;
 mod flow;
 mod greed;

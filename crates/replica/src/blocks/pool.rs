@@ -10,9 +10,9 @@
 //!   most three quarters of the pool. They may be dropped at any time, because their senders send
 //!   them again.
 //!
-//! From block format 5 on, each account has a share of the pool ([`shares`]), and of the rule budget of
-//! blocks ([`rations`]). Proposals, votes and the results of consensus changes have a [`reserve`] on top of the
-//! pool's limits.
+//! From block format 5 on, each account has a share of the pool ([`shares`]), and of the rule budget and
+//! the room of blocks ([`rations`]). Proposals, votes and the results of consensus changes have a [`reserve`] on top
+//! of the pool's limits.
 
 mod fairness;
 mod load;
@@ -41,6 +41,7 @@ use crate::limits::{
     RESEND_MAX_MS, RESEND_MS, WINDOW_BYTES, WINDOW_SMALL, WINDOW_TRXS,
 };
 use fairness::Fairness;
+pub use fairness::Patience;
 use load::{ItemCounts, Load};
 use pace::{Arrival, Pace};
 pub use rations::Rations;

@@ -5,23 +5,26 @@
 //! | ORD-1 | From block format 5 on, each proposal with trxs has fresh random bytes. The block's *draw* is a hash over these and the parent's hash. Only producers can compute it; for all others the certificate vouches for it. |
 //! | ORD-2 | The block has the accounts in the order of a hash of draw and account. The accounts are those of the state at the parent. |
 //! | ORD-3 | If not all trxs fit, consensus results enter first. Then the account that has used the least of the block adds its oldest trx, again and again. An account whose next trx does not fit adds no more. |
+//! | ORD-4 | No pool keeps a batch that an empty block has no room for. Followers would blame every leader for it. |
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::threshold::NodeIndex;
 use quorate_ledger::chain::block::{MAX_CONTENT, MAX_ITEMS, MAX_TRXS};
+use quorate_ledger::chain::result::Reason;
 use quorate_ledger::chain::trx::Sender;
 use quorate_ledger::chain::view::View;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::{Address, TrxId};
 use quorate_ledger::encoding::proto::Trx;
 use quorate_ledger::governance;
+use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::ordered::ORDERED_INDEXES;
 use quorate_ledger::state::{MAX_WRITES, Maps, StateView};
 
 use super::ordered::room::{self, RowBounds, TooLarge};
-use super::rules::{Admitted, Payload, RuleContext};
+use super::rules::{Admitted, Payload, Refusal, RuleContext};
 use super::{Candidate, committee, generations, proposal};
 
 /// ORD-1: the draw of the block after `previous` that these proposals make; zeros before format 5.
@@ -213,6 +216,28 @@ fn is_result(candidate: &Candidate) -> bool {
     matches!(candidate.admitted.payload, Payload::Consensus(_))
 }
 
+/// ORD-4. Only a pool applies this: in a proposal such a batch ends its account's turn, and that must stay so.
+pub(crate) fn admit_size(
+    ground: &RuleContext<'_>,
+    view: &View,
+    trx: &Admitted,
+) -> Result<(), Refusal> {
+    if !matches!(trx.payload, Payload::Writes(_)) || mutated(Mutant::OversizedBatchAdmitted) {
+        return Ok(());
+    }
+    let empty = BlockUsage::new(ground, view);
+    let room = MAX_WRITES.saturating_sub(empty.writes);
+    let needed = empty.reservations.without_ordered_rows(&trx.payload);
+    if needed <= room {
+        return Ok(());
+    }
+    let why = format!(
+        "the batch can cause {needed} writes, including those for detached values, but a block of this group has \
+         room for {room}: split the batch"
+    );
+    Err(Refusal::Govern(Reason::InvalidAct, why))
+}
+
 /// EXE-6: the writes that a block reserves for each trx.
 pub(super) struct Reservations<'a> {
     format: Format,
@@ -222,7 +247,7 @@ pub(super) struct Reservations<'a> {
 }
 
 impl<'a> Reservations<'a> {
-    fn new(ground: &RuleContext<'a>, view: &View) -> Self {
+    pub(super) fn new(ground: &RuleContext<'a>, view: &View) -> Self {
         Self::after(ground.state, view.format, RowBounds::of(ground))
     }
 
@@ -246,10 +271,10 @@ impl<'a> Reservations<'a> {
         ground.state.has_rows(ORDERED_INDEXES).then(|| Self::new(ground, view))
     }
 
-    fn without_ordered_rows(&self, payload: &Payload) -> usize {
+    pub(super) fn without_ordered_rows(&self, payload: &Payload) -> usize {
         const _: () = assert!(
-            crate::limits::MAX_BATCH_WRITES + crate::limits::MAX_DETACHED_WRITES <= MAX_WRITES / 2,
-            "a block with indexes must have room for the largest batch"
+            2 * crate::limits::MAX_BATCH_WRITES <= MAX_WRITES / 2,
+            "a block with indexes must have room for the largest batch without detached values"
         );
         let detached = if self.has_detached { super::detached::writes(payload) } else { 0 };
         let checks = if self.has_key_checks { super::key_checks::room(payload) } else { 0 };

@@ -1,7 +1,8 @@
 //! A leader that chooses its draw (ORD-1).
 //!
 //! It proposes all that a correct leader would, and adds expensive writes of its own that it has not gossiped. Then it
-//! tries entropies until its account comes first, so that the block postpones the writes of all others (VAL-4).
+//! tries entropies until its account comes first, so that the block postpones the writes of all others (VAL-4), or has
+//! no room for them (ORD-3).
 
 use std::cell::RefCell;
 
@@ -12,6 +13,7 @@ use quorate_ledger::chain::certificate::BlockVote;
 use quorate_ledger::encoding::ids::{Address, BlockId};
 use quorate_ledger::encoding::proto::Trx;
 use quorate_replica::executor::proposal::{Entropy, Proposal};
+use quorate_replica::limits::COMPACT_BYTES;
 
 /// So many writes that exhaust their own budgets leave nothing of a block's.
 const WRITES_PER_BLOCK: usize = 5;
@@ -78,7 +80,10 @@ pub(super) fn rig(member: &MemberPublicKey, encoded: &mut Vec<u8>) {
         if plot.leader != *member || is_spared {
             return;
         }
-        let secret: Vec<Vec<u8>> = stock.drain(..WRITES_PER_BLOCK.min(stock.len())).collect();
+        // The replica would send a larger proposal in compact form, which lists only its own choice of trxs.
+        let fitting = stock.first().map_or(0, |write| COMPACT_BYTES / 2 / write.len());
+        let count = WRITES_PER_BLOCK.min(fitting).min(stock.len());
+        let secret: Vec<Vec<u8>> = stock.drain(..count).collect();
         let mut proposal = Proposal::decode(encoded).expect("its own replica has made it");
         proposal.trxs.extend(secret.iter().map(Vec::as_slice));
         *encoded = proposal.encode_with(Some(&winning_entropy(plot, hash)));

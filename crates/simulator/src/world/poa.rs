@@ -73,7 +73,7 @@ use quorate_storage::store::GroupStore;
 use rand::Rng;
 use rand_chacha::ChaCha20Rng;
 
-pub use self::consortium::{Greed, GreedTrial};
+pub use self::consortium::{CrowdingTrial, Greed, GreedTrial};
 pub use self::leaders::LeaderTrial;
 use super::network::Packet;
 use super::play::{SimulatedProtocol, StartResult};

@@ -4,7 +4,7 @@
 //! so depose a correct leader. A follower therefore looks past another node's sender whose account gets a large part of
 //! a block. The leader cannot bring that about for an account with few trxs. The follower also looks past the trxs
 //! that JDG-11 excuses, but not past the other trxs of their senders. It never looks past a reserved trx, which waits
-//! behind no backlog (RSV-4).
+//! behind no backlog (RSV-4). JDG-12 and JDG-13 change only how long it follows a trx.
 
 use std::collections::BTreeSet;
 
@@ -12,11 +12,12 @@ use quorate_consensus::image::Image;
 use quorate_ledger::chain::block::Block;
 use quorate_ledger::encoding::ids::TrxId;
 use quorate_ledger::encoding::proto::Trx;
+use quorate_ledger::mutants::{Mutant, mutated};
 
 use super::{Pool, block_weight};
 use crate::executor::CheckedTrx;
 use crate::executor::order::Accounts;
-use crate::limits::{BACKLOG_WEIGHT, OVERTAKEN_BLOCKS};
+use crate::limits::{BACKLOG_WEIGHT, MAX_AWAITED_TURNS, OVERTAKEN_BLOCKS};
 
 impl Pool {
     /// Looks for the trx to follow after a block with this timestamp, in nanoseconds.
@@ -34,6 +35,11 @@ impl Pool {
             !trx.is_expired(time_ns) && (!is_excused || self.is_reserved(id))
         });
         self.fairness.note_block(oldest.map(|(place, _)| *place));
+    }
+
+    /// The followed trx, if it still waits.
+    pub(super) fn followed(&self) -> Option<TrxId> {
+        self.order.get(&self.fairness.oldest).copied()
     }
 
     /// The followed trx, if more blocks have overtaken it than the ways of gossip explain.
@@ -58,8 +64,30 @@ impl Pool {
         if accounts.trxs_of(account, &block.trxs).map(weight).sum::<usize>() >= BACKLOG_WEIGHT {
             let sender = trx.trx.sender_pubkey.clone();
             self.fairness.excused.insert(sender);
-            self.fairness.overtaken = 0;
+            self.fairness.restart();
         }
+    }
+}
+
+/// JDG-12: for how many blocks a follower lets a trx wait.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Image)]
+pub struct Patience {
+    /// The blocks that have served a starving account while the trx has waited.
+    turns: u32,
+}
+
+impl Patience {
+    /// Takes a block that has served a starving account.
+    pub fn await_turn(&mut self) {
+        if !mutated(Mutant::AwaitedTurnsCount) {
+            self.turns = (self.turns + 1).min(MAX_AWAITED_TURNS);
+        }
+    }
+
+    /// The number of blocks. Only every second epoch is a turn (RAT-4).
+    #[must_use]
+    pub const fn blocks(self) -> u32 {
+        OVERTAKEN_BLOCKS + 2 * self.turns
     }
 }
 
@@ -68,9 +96,12 @@ impl Pool {
 pub struct Fairness {
     /// The highest place of a trx that was ordered since the last block was noted.
     taken: u64,
+    /// The [`OVERTAKEN_BLOCKS`] highest values that `taken` has had for a block, in descending order.
+    highest_taken: Vec<u64>,
     oldest: u64,
     /// How many blocks have taken a later trx and left the oldest one waiting.
     overtaken: u32,
+    pub(super) patience: Patience,
     /// The senders whose ordinary trxs do not count as the oldest, until the followed trx has left the pool.
     excused: BTreeSet<String>,
     /// JDG-11: the trxs that do not count as the oldest after the block that is noted next.
@@ -86,6 +117,16 @@ impl Fairness {
     /// JDG-11: whether a trx is among those that were last excused.
     pub fn is_rationed(&self, id: &TrxId) -> bool {
         self.rationed.contains(id)
+    }
+
+    /// The place below which each waiting trx has been overtaken by so many blocks, from 1 to [`OVERTAKEN_BLOCKS`].
+    pub fn overtaken_below(&self, blocks: u32) -> u64 {
+        self.highest_taken.get(blocks as usize - 1).copied().unwrap_or(0)
+    }
+
+    /// Forgets the blocks that have overtaken the followed trx.
+    pub const fn restart(&mut self) {
+        self.overtaken = 0;
     }
 
     /// Notes that the trx at this place is in the block that is noted next.
@@ -104,16 +145,19 @@ impl Fairness {
     /// trx that can still be ordered.
     pub fn note_block(&mut self, oldest: Option<u64>) {
         let taken = std::mem::take(&mut self.taken);
+        let rank = self.highest_taken.partition_point(|it| *it > taken);
+        self.highest_taken.insert(rank, taken);
+        self.highest_taken.truncate(OVERTAKEN_BLOCKS as usize);
         let oldest = oldest.unwrap_or(u64::MAX);
         if oldest != self.oldest {
-            (self.oldest, self.overtaken) = (oldest, 0);
+            (self.oldest, self.overtaken, self.patience) = (oldest, 0, Patience::default());
         }
         self.overtaken = self.overtaken.saturating_add(u32::from(taken > oldest));
     }
 
-    /// Whether [`OVERTAKEN_BLOCKS`] blocks have taken later trxs than the oldest one.
+    /// Whether more blocks have taken later trxs than the oldest one can be expected to wait for.
     pub const fn is_broken(&self) -> bool {
-        self.overtaken >= OVERTAKEN_BLOCKS
+        self.overtaken >= self.patience.blocks()
     }
 }
 
@@ -141,5 +185,15 @@ mod tests {
         fair.take(100);
         fair.note_block(None);
         assert!(!fair.is_broken(), "it is ordered");
+    }
+
+    #[test]
+    fn only_blocks_with_later_trxs_overtake_a_place() {
+        let mut fair = Fairness::default();
+        for place in [9, 1, 5, 2] {
+            fair.take(place);
+            fair.note_block(None);
+        }
+        assert_eq!([1, 2, 3, 4, 5].map(|blocks| fair.overtaken_below(blocks)), [9, 5, 2, 1, 0]);
     }
 }

@@ -86,4 +86,8 @@ fn a_plan_names_the_accounts_that_have_found_no_room_for_their_writes() {
     let usage = |number| planned.spending[&address_of(&Sender::Key(member(number).public()))];
     assert!(usage(1).is_crowded_out && usage(1).trxs > 0);
     assert!(!usage(2).is_crowded_out && usage(2).trxs == 1);
+    assert_eq!((usage(1).metered, usage(2).metered), (usage(1).trxs, 0));
+    let planned = world.draw_with(&trxs[..1], 0);
+    let metered = Vec::from_iter(planned.spending.values().map(|usage| usage.metered));
+    assert_eq!(metered, [1], "a block in which all fits ends an account's starving");
 }

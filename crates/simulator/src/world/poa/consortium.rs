@@ -7,6 +7,7 @@
 //! | module | job |
 //! |---|---|
 //! | `clocks` | a partner whose clock is wrong, and the time of blocks |
+//! | `crowding` | another story: members take all the room that blocks have for writes |
 //! | `detached` | another story: members write and erase detached values |
 //! | `greed` | another story: a member exhausts the rule budget of blocks |
 //! | `intrusions` | attempts with replaced keys, ended invitations, and keys that the approvals do not name |
@@ -22,6 +23,7 @@
 //! | `trading` | members that trade and cheat under rules |
 
 mod clocks;
+mod crowding;
 mod detached;
 mod greed;
 mod intrusions;
@@ -55,6 +57,7 @@ use rand::RngExt;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand_chacha::ChaCha20Rng;
 
+pub use self::crowding::CrowdingTrial;
 pub(super) use self::detached::Detached;
 pub use self::greed::{Greed, GreedTrial};
 use self::operators::{Goal, Stance};

@@ -18,6 +18,7 @@ use quorate_ledger::encoding::proto::Trx;
 use quorate_ledger::governance::maps::{DELETED, GENERATIONS, USAGE};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::entry::MAPS;
+use quorate_ledger::state::index::INDEXES;
 use quorate_ledger::state::{SYSTEM, WriteSet};
 
 use super::{Early, Judge, Mempool};
@@ -31,12 +32,16 @@ pub(crate) enum Scope {
     Time,
     /// Maps of the system have changed: trxs whose payload the rules compare with them.
     System,
-    /// Permissions or the key in force have changed: any trx.
+    /// Permissions, the key in force or the room of blocks have changed: any trx.
     All,
 }
 
 impl Scope {
     fn of(writes: &WriteSet) -> Self {
+        // Only a new index writes this counter, and the first one halves the room of blocks (IDX-5).
+        if writes.get(INDEXES, &[]).is_some() {
+            return Self::All;
+        }
         let system = writes
             .iter()
             .filter(|(map, ..)| map.starts_with(SYSTEM) && ![MAPS, USAGE, DELETED].contains(map));

@@ -70,7 +70,9 @@ impl<'a, G: KeyGeneration> Judge<'a, G> {
             _ => trx.trx.time_stamp.clamp(chain.head.timestamp, self.local.time()),
         };
         self.admit_signer(pool, chain, admitted, time)?;
-        executor::admit_payload(&self.local.rules(chain), chain.view(), time, admitted)
+        let rules = self.local.rules(chain);
+        executor::admit_size(&rules, chain.view(), admitted)?;
+        executor::admit_payload(&rules, chain.view(), time, admitted)
     }
 
     /// Whether the next block could take a trx that has passed TRX-1 and is not in the ledger.
@@ -125,6 +127,14 @@ impl<'a, G: KeyGeneration> Judge<'a, G> {
             {
                 let forbidden = executor::permit(&rules, &checked.sender, checked.kind).err();
                 return forbidden.or(Some(refusal));
+            }
+            if scope == Scope::All
+                && checked.kind == TrxType::MapWrite
+                && checked.items > 1
+                && let Ok(admitted) = checked.open(rules.descriptor, rules.keys)
+                && let Err(refusal) = executor::admit_size(&rules, chain.view(), &admitted)
+            {
+                return Some(refusal);
             }
             match checked.kind {
                 TrxType::Committee

@@ -3,12 +3,12 @@
 //! The timeout cannot do that, because it learns from the leader. The votes for a block do not depend on the leader,
 //! because the fastest `n - f` producers set their pace. With `f = 0` they do, and another leader would gain nothing, so
 //! these rules need `f > 0`. [`super::tenure`] has JDG-3 to JDG-7, which lead from the measurements to a verdict.
-//! [`super::omission`] has JDG-9 to JDG-11, about trxs that the leader does not propose.
+//! [`super::omission`] has JDG-9 to JDG-13, about trxs that the leader does not propose.
 //!
 //! | line | rule |
 //! |---|---|
 //! | JDG-1 | A follower notes when trxs enter its pool, for a sample of [`WATCHED_BYTES_PER_MS`]. It leaves out the leader's trxs, and those above [`MAX_WATCHED_BYTES`]. An own trx counts from the time at which it has reached the others. It drops the sample while its links to `f + 1` producers are late: votes overtake trxs there, so every leader would look slow. |
-//! | JDG-2 | The leader's *share* of a block is the longer of two waits that end with the proposal. The first begins when a trx waits, the block before is certified, and the leader's wait for callers (RHY-4) is over. The second begins with the oldest trx that the block leaves out, unless the block is half full or JDG-11 excuses the trx. Under a correct leader neither exceeds a round trip and a sync, however the epochs overlap. |
+//! | JDG-2 | The leader's *share* of a block is the longer of two waits that end with the proposal. The first begins when a trx waits, the block before is certified, and the leader's wait for callers (RHY-4) is over. The second begins with the oldest trx that the block leaves out, unless the block is half full, a recent one has crowded out an account (RAT-5), or JDG-11 excuses the trx. Under a correct leader neither exceeds a round trip and a sync, however the epochs overlap. |
 //! | JDG-8 | While the leader is slow, the follower says STOP in each epoch (DIS-1). |
 //!
 //! A leader that serves only `n - f - 1` followers and delays its own votes slows the votes themselves. These followers
@@ -128,7 +128,8 @@ impl Observed {
                 !trx.trx.is_expired(header.timestamp) && !pool.explains_wait(ground, trx, accounts)
             })
         });
-        let left_out = self.oldest().filter(|_| !is_half_full(block));
+        let left_out =
+            self.oldest().filter(|_| !is_half_full(block) && !pool.rations().is_room_scarce());
         self.free_at = now;
 
         let proposed = self.proposals.remove(&header.epoch);
@@ -225,14 +226,14 @@ impl<C: Core> Ordering<C> {
         let Some(producing) = &mut self.producing else { return };
         let Some(chain) = local.chain() else { return };
         let mut accounts = Accounts::new(&chain.state);
+        let ground = local.rules(chain);
         let Judging { regency, observed, .. } = &mut producing.judging;
         // A block that this node has only fetched may be older than all trxs in its pool.
         if observed.proposals.contains_key(&block.header.epoch)
             && let Some((_, leader)) = *regency
         {
-            observed.omission.note_block(now, block, leader, pool, &mut accounts);
+            observed.omission.note_block(now, block, leader, pool, (&ground, &mut accounts));
         }
-        let ground = local.rules(chain);
         if let Some(mut timing) = observed.measure(now, block, pool, &ground, &mut accounts) {
             // LAG-1: the load that delays packets on this node also delays them on the leader's.
             timing.share_ms = timing.share_ms.saturating_sub(ROUNDS * producing.lag_ms());

@@ -3,16 +3,19 @@
 //! | line | rule |
 //! |---|---|
 //! | JDG-9 | A trx is *stuck* if blocks overtake it or pass it over, or if it is the oldest and no proposal comes for [`FORWARD_AFTER_MS`]. Unless it is an own one, the follower forwards it to the leader, with those behind it up to [`FORWARDED_BYTES`]. It repeats that with the pauses of an own trx. Otherwise a member could depose any leader by giving trxs only to the followers (PCM-1, PCM-5). |
-//! | JDG-10 | A follower tracks its oldest trx that is not of the leader's account. A block *passes it over* if the follower has got the block's proposal, and the block has nothing of that trx's account. After [`OVERTAKEN_BLOCKS`] such blocks in a row and [`PASSED_OVER_MS`], the follower says STOP in each epoch (DIS-1). FLW-3 applies. |
-//! | JDG-11 | A metered trx (VAL-4) that waits counts neither for PCM-5 nor for JDG-2 while its account is *excused*. The account's other trxs, such as posts and reserved ones (RSV-1), still count, also if they are behind an excused one. An excuse lasts for [`EXCUSED_BLOCKS`](crate::limits::EXCUSED_BLOCKS) blocks from one in which the account (a) was paused (RAT-2), (b) had a metered trx executed, and is heavy or had another one postponed (VAL-4), or (c) had a trx executed, and the other limits had no room for another one (ORD-3). An account whose metered trxs were all postponed is not excused, but JDG-2 forgives their wait as bad luck in the draw. If a paused account has spent more than its ration in the block, the leader has ignored RAT-2, and JDG-2 forgives only the waits of heavy accounts. |
+//! | JDG-10 | A follower tracks its oldest trx that is not of the leader's account. A block *passes it over* if the follower has got the block's proposal, and the block has nothing of that trx's account. After [`OVERTAKEN_BLOCKS`](crate::limits::OVERTAKEN_BLOCKS) such blocks in a row and [`PASSED_OVER_MS`], the follower says STOP in each epoch (DIS-1). FLW-3 applies. |
+//! | JDG-11 | A metered trx (VAL-4) that waits counts neither for PCM-5 nor for JDG-2 while its account is *excused*. The account's other trxs, such as posts and reserved ones (RSV-1), still count, also if they are behind an excused one. An excuse lasts for [`EXCUSED_BLOCKS`](crate::limits::EXCUSED_BLOCKS) blocks from one in which the account (a) was paused (RAT-2), or (b) had a metered trx executed, and is heavy, had another one postponed (VAL-4), or was crowded out (ORD-3). An account that is shut out (RAT-4) is not excused, but JDG-2 forgives its wait as bad luck in the draw. If a paused account has spent more than its ration in the block, the leader has ignored RAT-2, and JDG-2 forgives only the waits of heavy accounts. |
+//! | JDG-12 | Starving accounts get their turns one after another (RAT-4). So while accounts are crowded out, each block that serves one while a metered trx waits adds two to the number of blocks that PCM-5 and JDG-10 allow for that trx, at most [`MAX_AWAITED_TURNS`](crate::limits::MAX_AWAITED_TURNS) times. The addition ends once [`OVERTAKEN_BLOCKS`](crate::limits::OVERTAKEN_BLOCKS) blocks have overtaken any exempt trx. |
+//! | JDG-13 | Except for a reserved trx, the count of PCM-5 restarts with a block that crowds out the trx's account, and reserves [`BACKLOG_WRITES`](crate::limits::BACKLOG_WRITES) writes for the account's exempt trxs, such as votes. A block takes an account's trxs in the order of their times, which the sender chooses. The leader cannot bring this about for an account without such trxs. |
 //!
 //! JDG-10 catches a leader that fills its blocks with trxs that it does not gossip: these overtake nothing in a
 //! follower's pool (PCM-5), and JDG-2 excuses a full block. A correct leader passes under any backlog, because the
 //! accounts take turns in its proposals (SHR-1).
 //!
 //! JDG-11 does not weaken JDG-10, because a leader can choose its draw (ORD-1), put its own account first, and spend the
-//! whole rule budget. It has then proposed every trx, and the others get nothing. A correct leader passes, because a
-//! pause is short (RAT-1) and no account starves for long (RAT-4).
+//! whole rule budget or fill the room for writes. It has then proposed every trx, and the others get nothing. A correct
+//! leader passes, because a pause is short (RAT-1), no account starves for long (RAT-4), and exempt trxs do not wait
+//! behind metered ones (RAT-5).
 
 use quorate_consensus::core::Time;
 use quorate_consensus::image::Image;
@@ -23,12 +26,12 @@ use quorate_ledger::encoding::ids::TrxId;
 use quorate_ledger::mutants::{Mutant, mutated};
 
 use crate::blocks::flow::Flow;
-use crate::blocks::pool::Pool;
-use crate::executor::CheckedTrx;
+use crate::blocks::pool::{Patience, Pool};
 use crate::executor::order::Accounts;
+use crate::executor::{CheckedTrx, RuleContext};
 use crate::limits::{
-    FORWARD_AFTER_MS, FORWARDED_BYTES, MAX_BUNDLE_TRXS, MAX_PAUSE_BLOCKS, OVERTAKEN_BLOCKS,
-    PASSED_OVER_MS, RESEND_MAX_MS, RESEND_MS,
+    FORWARD_AFTER_MS, FORWARDED_BYTES, MAX_BUNDLE_TRXS, MAX_PAUSE_BLOCKS, PASSED_OVER_MS,
+    RESEND_MAX_MS, RESEND_MS,
 };
 use crate::packing::Capacity;
 
@@ -42,6 +45,7 @@ struct Tracked {
     passed_at: Time,
     /// How many of these blocks need no forwarding: one for the ways of gossip, and the pause of a heavy account.
     explained: u64,
+    patience: Patience,
 }
 
 /// JDG-9: the last stuck trx that the follower has forwarded.
@@ -84,7 +88,7 @@ impl Omission {
         block: &Block,
         leader: MemberPublicKey,
         pool: &Pool,
-        accounts: &mut Accounts<'_>,
+        (ground, accounts): (&RuleContext<'_>, &mut Accounts<'_>),
     ) {
         let leaders_account = accounts.of(&Sender::Key(leader));
         let oldest = pool
@@ -102,18 +106,23 @@ impl Omission {
                 if pool.rations().is_heavy(&account) { 1 + MAX_PAUSE_BLOCKS } else { 1 };
             match passed_over {
                 Some(it) => {
-                    Tracked { blocks: it.blocks.saturating_add(1), passed_at: now, explained, ..it }
+                    let blocks = it.blocks.saturating_add(1);
+                    let patience = pool.patience_for(ground, &id, it.patience);
+                    Tracked { blocks, passed_at: now, explained, patience, ..it }
                 }
-                None => Tracked { id, since: now, blocks: 0, passed_at: now, explained },
+                None => {
+                    let patience = Patience::default();
+                    Tracked { id, since: now, blocks: 0, passed_at: now, explained, patience }
+                }
             }
         });
     }
 
     /// JDG-10: whether the leader keeps passing a trx over.
     pub(super) fn is_lasting(&self, waiting: Waiting, pool: &Pool, flow: &Flow) -> bool {
-        self.tracked.is_some_and(|Tracked { id, since, blocks, passed_at, .. }| {
+        self.tracked.is_some_and(|Tracked { id, since, blocks, passed_at, patience, .. }| {
             let due = since.after(PASSED_OVER_MS + waiting.grace_ms).max(flow.leader_until(since));
-            blocks >= OVERTAKEN_BLOCKS && passed_at >= due && pool.get(&id).is_some()
+            blocks >= patience.blocks() && passed_at >= due && pool.get(&id).is_some()
         })
     }
 

@@ -167,7 +167,7 @@ impl<C: Core> Ordering<C> {
     }
 }
 
-/// RAT-2 to RAT-4: the trxs that stay out of this producer's proposal for an epoch.
+/// RAT-2 to RAT-5: the trxs that stay out of this producer's proposal for an epoch.
 pub(super) fn held_back(
     local: &Local,
     pool: &Pool,

@@ -1,4 +1,4 @@
-//! Which trxs of a heavy account a leader can leave out without being blamed (JDG-11).
+//! Which trxs of a heavy account a leader can leave out without being blamed (JDG-11 to JDG-13).
 
 use prost::Message as _;
 use quorate_ledger::chain::group::{Encryption, GroupDescriptor};
@@ -12,7 +12,7 @@ use crate::blocks::pool::reserve::{Claim, Purpose, Share};
 use crate::executor::order::Accounts;
 use crate::executor::spending::{Spending, Usage};
 use crate::executor::{CheckedTrx, RuleContext};
-use crate::limits::{MAX_BATCH_UNITS, OVERTAKEN_BLOCKS};
+use crate::limits::{BACKLOG_WRITES, MAX_AWAITED_TURNS, MAX_BATCH_UNITS, OVERTAKEN_BLOCKS};
 use crate::testing::{START, descriptor, env, member};
 
 /// A follower whose pool has the trxs of one sender.
@@ -74,12 +74,27 @@ impl Follower {
             let write = self.write();
             let account = Accounts::new(&self.state).of(&write.sender);
             let usage = Usage { units: MAX_BATCH_UNITS, trxs: 1, metered: 1, ..Usage::default() };
-            let keys = &self.descriptor.cipher_key;
-            let ground = RuleContext { descriptor: &self.descriptor, state: &self.state, keys };
-            self.pool.note_spending(&ground, &Spending::from([(account, usage)]));
-            self.pool.remove(&write.id);
-            self.pool.note_block(START, 0);
+            self.apply(&write, &Spending::from([(account, usage)]));
         }
+    }
+
+    /// Applies a block that takes only this trx out of the pool.
+    fn apply(&mut self, trx: &CheckedTrx, spending: &Spending) {
+        let keys = &self.descriptor.cipher_key;
+        let ground = RuleContext { descriptor: &self.descriptor, state: &self.state, keys };
+        self.pool.note_spending(&ground, spending);
+        self.pool.remove(&trx.id);
+        self.pool.note_block(START, 0);
+    }
+
+    /// After how many blocks, each with a new post and this spending, the follower blames its leader. It tries 100.
+    fn blames_after(&mut self, spending: impl Fn(u8) -> Spending) -> Option<u32> {
+        let blames = |block: &u8| {
+            let post = self.post();
+            self.apply(&post, &spending(*block));
+            self.pool.leaves_out()
+        };
+        (1..=100).find(blames).map(u32::from)
     }
 
     /// JDG-2: whether the wait of a trx counts towards the leader's share.
@@ -131,4 +146,49 @@ fn neither_rations_nor_an_excused_backlog_hide_a_vote() {
     follower.apply_heavy_blocks(OVERTAKEN_BLOCKS);
     assert!(follower.pool.leaves_out());
     assert_eq!(follower.pool.overtaken(), Some(&vote));
+}
+
+/// A block that serves one of four starving accounts.
+fn turn(block: u8) -> Spending {
+    let usage = |is_served: bool| {
+        let trxs = u32::from(is_served);
+        Usage { trxs, metered: trxs, is_crowded_out: true, ..Usage::default() }
+    };
+    (0..4).map(|it| ([it; 20], usage(block % 4 == it))).collect()
+}
+
+#[test]
+fn accomplices_that_take_turns_delay_the_blame_for_an_omitted_write_only_up_to_a_limit() {
+    let mut follower = Follower::new(false);
+    follower.write();
+    assert_eq!(follower.blames_after(turn), Some(OVERTAKEN_BLOCKS + 2 * MAX_AWAITED_TURNS));
+}
+
+#[test]
+fn turns_do_not_delay_the_blame_for_an_omitted_vote_or_post() {
+    for send in [Follower::vote, Follower::post] {
+        let mut follower = Follower::new(false);
+        send(&mut follower);
+        assert_eq!(follower.blames_after(turn), Some(OVERTAKEN_BLOCKS));
+
+        let mut follower = Follower::new(false);
+        follower.write();
+        send(&mut follower);
+        assert_eq!(follower.blames_after(turn), Some(OVERTAKEN_BLOCKS + 1), "behind a write");
+    }
+}
+
+#[test]
+fn a_backlog_of_its_accounts_exempt_trxs_explains_the_wait_of_a_post_but_not_of_a_vote() {
+    let blames_after = |send: fn(&mut Follower) -> CheckedTrx, exempt_writes, is_crowded_out| {
+        let mut follower = Follower::new(false);
+        let omitted = send(&mut follower);
+        let account = Accounts::new(&follower.state).of(&omitted.sender);
+        let usage = Usage { trxs: 1, exempt_writes, is_crowded_out, ..Usage::default() };
+        follower.blames_after(|_| Spending::from([(account, usage)]))
+    };
+    assert_eq!(blames_after(Follower::post, BACKLOG_WRITES, true), None);
+    assert_eq!(blames_after(Follower::vote, BACKLOG_WRITES, true), Some(OVERTAKEN_BLOCKS));
+    assert_eq!(blames_after(Follower::post, BACKLOG_WRITES - 1, true), Some(OVERTAKEN_BLOCKS));
+    assert_eq!(blames_after(Follower::post, BACKLOG_WRITES, false), Some(OVERTAKEN_BLOCKS));
 }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::limits::{MAX_BATCH_UNITS, MAX_TRX_UNITS, OVERTAKEN_BLOCKS};
+use crate::limits::{MAX_BATCH_UNITS, MAX_TRX_UNITS};
 
 const GREEDY: Address = [1; 20];
 const LIGHT: Address = [2; 20];
@@ -10,8 +10,21 @@ const ODD: Epoch = Epoch(11);
 const BURST: Usage = Usage { postponed: 50, ..spent(5 * MAX_TRX_UNITS) };
 const SHUT_OUT: Usage = Usage { trxs: 0, metered: 0, postponed: 1, ..spent(0) };
 
+/// The block had no room for the account's first trx.
+const CROWDED_OUT: Usage = Usage { postponed: 0, is_crowded_out: true, ..SHUT_OUT };
+/// Its first write has taken all the room.
+const FILLS_BLOCK: Usage = Usage { is_crowded_out: true, ..spent(0) };
+
 const fn spent(units: u64) -> Usage {
-    Usage { units, parsing_units: 0, trxs: 1, metered: 1, postponed: 0, is_crowded_out: false }
+    Usage {
+        units,
+        parsing_units: 0,
+        trxs: 1,
+        metered: 1,
+        exempt_writes: 0,
+        postponed: 0,
+        is_crowded_out: false,
+    }
 }
 
 fn after(blocks: &[&[(Address, Usage)]]) -> Rations {
@@ -23,11 +36,22 @@ fn after(blocks: &[&[(Address, Usage)]]) -> Rations {
 }
 
 fn write(account: Address) -> Waiting {
-    Waiting { id: TrxId::from_random([0; 16]), account, is_metered: true, is_under_way: false }
+    Waiting {
+        id: TrxId::from_random([0; 16]),
+        account,
+        is_metered: true,
+        competes_for_writes: true,
+        is_overtaken: true,
+        is_under_way: false,
+    }
+}
+
+fn vote(account: Address) -> Waiting {
+    Waiting { is_metered: false, ..write(account) }
 }
 
 fn post(account: Address) -> Waiting {
-    Waiting { is_metered: false, ..write(account) }
+    Waiting { competes_for_writes: false, ..vote(account) }
 }
 
 fn under_way(account: Address) -> Waiting {
@@ -134,11 +158,76 @@ fn a_postponed_write_is_excused_only_by_another_write_of_its_account() {
 
 #[test]
 fn a_trx_beyond_the_other_limits_of_a_block_is_excused_if_its_account_has_had_its_share() {
-    let excuses = |trxs| {
-        let usage = Usage { trxs, is_crowded_out: true, ..Usage::default() };
-        after(&[&[(GREEDY, usage)]]).excuses(&GREEDY)
-    };
-    assert!(excuses(1) && !excuses(0));
+    let excuses = |usage| after(&[&[(GREEDY, usage)]]).excuses(&GREEDY);
+    assert!(excuses(FILLS_BLOCK) && !excuses(CROWDED_OUT));
+    assert!(!excuses(Usage { trxs: 1, ..CROWDED_OUT }), "only a post has passed");
+}
+
+#[test]
+fn nothing_competes_for_room_in_the_turn_of_an_account_that_is_crowded_out() {
+    let block: &[_] = &[(GREEDY, FILLS_BLOCK), (LIGHT, CROWDED_OUT)];
+    let waiting = [write(GREEDY), vote(OTHER), post(OTHER), vote(LIGHT), write(LIGHT)];
+    assert_eq!(proposed(&after(&[block; 2]), &waiting, EVEN), [0, 1, 2, 3, 4]);
+    assert_eq!(proposed(&after(&[block; 3]), &waiting, EVEN), [2, 4]);
+}
+
+#[test]
+fn the_exempt_trxs_of_an_account_that_is_crowded_out_get_an_epoch_without_writes() {
+    let rations = after(&[&[(GREEDY, FILLS_BLOCK)]]);
+    let waiting = [write(GREEDY), write(LIGHT), vote(GREEDY), post(LIGHT)];
+    assert_eq!(proposed(&rations, &waiting, Epoch(9)), [2, 3]);
+    for epoch in 10..13 {
+        assert_eq!(proposed(&rations, &waiting, Epoch(epoch)), [0, 1, 2, 3]);
+    }
+    assert_eq!(proposed(&rations, &[write(GREEDY), post(LIGHT)], Epoch(9)), [0, 1]);
+    assert!(proposed(&rations, &[under_way(GREEDY), post(GREEDY)], Epoch(9)).is_empty());
+}
+
+#[test]
+fn a_post_holds_back_only_the_writes_of_its_account_and_only_once_it_is_overtaken() {
+    let rations = after(&[&[(GREEDY, FILLS_BLOCK)]]);
+    let proposed_with = |trx| proposed(&rations, &[write(GREEDY), write(LIGHT), trx], Epoch(9));
+    assert_eq!(proposed_with(post(GREEDY)), [1, 2]);
+    for trx in [post(GREEDY), vote(GREEDY)] {
+        assert_eq!(proposed_with(Waiting { is_overtaken: false, ..trx }), [0, 1, 2]);
+    }
+}
+
+#[test]
+fn a_turn_for_the_rule_budget_holds_back_no_vote_and_adds_no_patience() {
+    let block: &[_] = &[(GREEDY, BURST), (LIGHT, SHUT_OUT)];
+    let mut rations = after(&[block; 3]);
+    assert_eq!(proposed(&rations, &[write(OTHER), vote(OTHER), write(LIGHT)], EVEN), [1, 2]);
+    rations.note_block(&[(LIGHT, spent(100))].into());
+    assert!(!rations.has_served_starving);
+}
+
+/// Each account's write takes a whole block, and the first proposed account wins every draw.
+#[test]
+fn no_account_waits_for_longer_than_followers_allow_however_the_draws_fall() {
+    for (count, has_posts) in [(2, false), (4, true), (12, false), (30, true)] {
+        let accounts = Vec::from_iter((1..=count).map(|number| [number; 20]));
+        let mut waiting = Vec::from_iter(accounts.iter().copied().map(write));
+        waiting.extend(has_posts.then(|| post(accounts[0])));
+        let mut waits = vec![(0, Patience::default()); accounts.len()];
+        let mut rations = Rations::default();
+        for epoch in 0..300 {
+            let mut writers = proposed(&rations, &waiting, Epoch(epoch));
+            writers.retain(|position| waiting[*position].is_metered);
+            let winner = writers.first().copied();
+            let usage = |at| if winner == Some(at) { FILLS_BLOCK } else { CROWDED_OUT };
+            rations.note_block(&writers.iter().map(|at| (accounts[*at], usage(*at))).collect());
+            for (at, (blocks, patience)) in waits.iter_mut().enumerate() {
+                *blocks += 1;
+                if winner == Some(at) {
+                    (*blocks, *patience) = (0, Patience::default());
+                } else if rations.has_served_starving {
+                    patience.await_turn();
+                }
+                assert!(*blocks < patience.blocks(), "account {at} of {count}, epoch {epoch}");
+            }
+        }
+    }
 }
 
 #[test]

@@ -12,6 +12,7 @@ use quorate_replica::limits::{MAX_BATCH_UNITS, MAX_TRX_UNITS, PASSED_OVER_MS};
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 
+use super::crowding::{self, largest_write};
 use super::operators::{Goal, name};
 use super::{GROUP, OWNER, PoaWorld, at};
 use crate::traitor::ObservedCore;
@@ -20,7 +21,7 @@ use crate::world::poa::leaders::{DETOUR_MS, VERDICT_MS};
 use crate::world::{MS, SeedResult};
 
 /// The map with the rule, and its key whose writes exhaust their budgets.
-const ORDERS: &str = "orders";
+pub(super) const ORDERS: &str = "orders";
 const EXPENSIVE: &str = "expensive";
 /// The trxs that the greedy member keeps waiting: a dozen blocks' worth of single writes.
 const BACKLOG: usize = 60;
@@ -42,6 +43,8 @@ pub enum Greed {
     Applications,
     /// As single trxs with any times, so that blocks do not execute them in the order of their arrival.
     Shuffled,
+    /// As single trxs that cost the rules nothing, but reserve all the room of a block with indexes.
+    IndexRows,
 }
 
 /// What happens to a consortium whose other members each have one caller that waits for its answer.
@@ -58,14 +61,27 @@ pub enum GreedTrial {
 }
 
 /// The clients of one firm.
-struct Firm {
-    node: usize,
-    keys: Vec<MemberKey>,
+pub(super) struct Firm {
+    pub node: usize,
+    pub keys: Vec<MemberKey>,
     /// `None` if its writes are cheap.
-    greed: Option<Greed>,
-    waiting: Vec<TrxId>,
+    pub greed: Option<Greed>,
+    /// Whether they send posts instead of writes.
+    pub posts: bool,
+    pub waiting: Vec<TrxId>,
     /// How many of its trxs have been ordered.
-    ordered: u64,
+    pub ordered: u64,
+}
+
+impl Firm {
+    /// How many trxs its clients keep waiting.
+    const fn backlog(&self) -> usize {
+        match self.greed {
+            None => 1,
+            Some(Greed::IndexRows) => crowding::BACKLOG,
+            Some(_) => BACKLOG,
+        }
+    }
 }
 
 /// The rule for [`ORDERS`]. Converting the long note costs more than a trx's budget, and takes the simulator no time.
@@ -74,7 +90,7 @@ pub(super) fn costly_rule() -> Intent {
     Intent::Rule { map: ORDERS.to_owned(), prefix: String::new(), expression }
 }
 
-fn put(map: &str, key: &str, value: String) -> Vec<u8> {
+pub(super) fn put(map: &str, key: &str, value: String) -> Vec<u8> {
     let write = MapWrite {
         map: map.to_owned(),
         key: key.into(),
@@ -106,9 +122,11 @@ impl<C: ObservedCore> PoaWorld<C> {
                     self.check_greed(node, greed);
                 }
                 GreedTrial::LeadersFirm(greed) => self.check_greed(self.leading_node(), greed),
-                GreedTrial::RiggedDraws => self.check_rigged_draws(None, 2 * PASSED_OVER_MS),
+                GreedTrial::RiggedDraws => {
+                    self.check_rigged_draws(Greed::Writes, None, 2 * PASSED_OVER_MS);
+                }
                 GreedTrial::RiggedDrawsExcept(every) => {
-                    self.check_rigged_draws(Some(every), VERDICT_MS);
+                    self.check_rigged_draws(Greed::Writes, Some(every), VERDICT_MS);
                 }
             }
             self.await_ends();
@@ -117,16 +135,16 @@ impl<C: ObservedCore> PoaWorld<C> {
     }
 
     /// The node that leads, or the founder's under `poa`.
-    fn leading_node(&self) -> usize {
+    pub(super) fn leading_node(&self) -> usize {
         let led = self.status_at(OWNER).and_then(|status| status.leadership);
         let leader = led.zip(self.last_view()).and_then(|(led, view)| view.producer(led.leader));
         let is_leader = |node: &usize| leader.is_some_and(|it| it.member == self.key_of(*node));
         (0..self.plan.producers).find(is_leader).unwrap_or(OWNER)
     }
 
-    fn firm(&self, node: usize) -> Firm {
+    pub(super) fn firm(&self, node: usize) -> Firm {
         let keys = vec![self.nodes[node].member.clone()];
-        Firm { node, keys, greed: None, waiting: Vec::new(), ordered: 0 }
+        Firm { node, keys, greed: None, posts: false, waiting: Vec::new(), ordered: 0 }
     }
 
     fn firms_except(&self, node: usize) -> Vec<Firm> {
@@ -147,6 +165,21 @@ impl<C: ObservedCore> PoaWorld<C> {
         keys
     }
 
+    pub(super) fn batch_of_writes(&mut self, sender: &MemberKey, items: &[Vec<u8>]) -> Trx {
+        let time = self.now_ns();
+        let group = &self.play.groups[GROUP];
+        let draft = BatchDraft {
+            group: group.descriptor.id,
+            kind: TrxType::MapWrite,
+            tag: BatchTag::random(&mut self.clients),
+            last_day: Day::NEVER,
+            time,
+            expiry: 0,
+        };
+        let keys = group.checks.states.keys();
+        draft.seal(sender, keys, &mut self.clients, items).expect("it has the key")
+    }
+
     fn write_of(&mut self, sender: &MemberKey, greed: Option<Greed>) -> Trx {
         let kind = TrxType::MapWrite;
         let key = if greed.is_some() { EXPENSIVE } else { "cheap" };
@@ -154,19 +187,10 @@ impl<C: ObservedCore> PoaWorld<C> {
         let now_ns = self.now_ns();
         match greed {
             Some(Greed::Batches) => {
-                let group = &self.play.groups[GROUP];
-                let draft = BatchDraft {
-                    group: group.descriptor.id,
-                    kind,
-                    tag: BatchTag::random(&mut self.clients),
-                    last_day: Day::NEVER,
-                    time: now_ns,
-                    expiry: 0,
-                };
                 let items = vec![payload; (MAX_BATCH_UNITS / MAX_TRX_UNITS) as usize];
-                let keys = group.checks.states.keys();
-                draft.seal(sender, keys, &mut self.clients, &items).expect("it has the key")
+                self.batch_of_writes(sender, &items)
             }
+            Some(Greed::IndexRows) => self.single_trx_at(sender, kind, &largest_write(), now_ns),
             Some(Greed::Shuffled) => {
                 let time_ns = now_ns - self.clients.random_range(0..10_000_000_000);
                 self.single_trx_at(sender, kind, &payload, time_ns)
@@ -176,14 +200,18 @@ impl<C: ObservedCore> PoaWorld<C> {
     }
 
     /// Replaces each trx of these firms that has been ordered, and lets one step pass.
-    fn write_on(&mut self, firms: &mut [Firm]) {
+    pub(super) fn write_on(&mut self, firms: &mut [Firm]) {
         for firm in firms {
             let before = firm.waiting.len();
             firm.waiting.retain(|id| !self.play.groups[GROUP].ends.ordered.contains(id));
             firm.ordered += (before - firm.waiting.len()) as u64;
-            while firm.waiting.len() < firm.greed.map_or(1, |_| BACKLOG) {
+            while firm.waiting.len() < firm.backlog() {
                 let sender = firm.keys.choose(&mut self.clients).expect("a firm has a key");
-                let trx = self.write_of(sender, firm.greed);
+                let trx = if firm.posts {
+                    self.single_trx_at(sender, TrxType::Post, b"{}", self.now_ns())
+                } else {
+                    self.write_of(sender, firm.greed)
+                };
                 firm.waiting.extend(trx.id());
                 self.command(at(firm.node), Command::SubmitSigned(Box::new(trx)));
             }
@@ -191,7 +219,7 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.pass(STEP_MS);
     }
 
-    fn write_for(&mut self, ms: u64, firms: &mut [Firm]) {
+    pub(super) fn write_for(&mut self, ms: u64, firms: &mut [Firm]) {
         for _ in 0..ms / STEP_MS {
             self.write_on(firms);
         }
@@ -221,21 +249,32 @@ impl<C: ObservedCore> PoaWorld<C> {
         self.counts.add_many("rate_kept_percent", kept);
         self.counts.add_many("greedy_trxs_ordered", served);
 
-        let names_one =
-            |node: &usize| self.status_at(*node).is_some_and(|it| it.slow_leader.is_some());
-        let accusers: Vec<usize> = (0..self.plan.producers).filter(names_one).collect();
-        let replaced = self.regency_at(OWNER) - regency;
         if kept < 50 {
             self.fail("others_keep_their_rate", format!("a firm has kept {kept}% of its rate"));
-        } else if replaced > 0 || !accusers.is_empty() {
-            self.fail("leader_stays", format!("{replaced} replaced; {accusers:?} name a slow one"));
+        } else if let Some(complaint) = self.complaint_since(regency) {
+            self.fail("leader_stays", complaint);
         } else if served == 0 {
             self.fail("trx_ends", "no trx of the greedy member was ordered");
         }
     }
 
+    /// `None` if no leader has been replaced since this regency, and none is named as slow.
+    pub(super) fn complaint_since(&self, regency: u64) -> Option<String> {
+        let names_one =
+            |node: &usize| self.status_at(*node).is_some_and(|it| it.slow_leader.is_some());
+        let accusers: Vec<usize> = (0..self.plan.producers).filter(names_one).collect();
+        let replaced = self.regency_at(OWNER) - regency;
+        (replaced > 0 || !accusers.is_empty())
+            .then(|| format!("{replaced} replaced; {accusers:?} name a slow one"))
+    }
+
     /// The followers replace such a leader within so many milliseconds.
-    fn check_rigged_draws(&mut self, spares_every: Option<u64>, within_ms: u64) {
+    pub(super) fn check_rigged_draws(
+        &mut self,
+        greed: Greed,
+        spares_every: Option<u64>,
+        within_ms: u64,
+    ) {
         // The founder's node stays correct.
         if self.leading_node() == OWNER {
             self.resign_leaders();
@@ -256,7 +295,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             if self.now > began + within_ms * MS {
                 self.fail("cheating_leader_goes", format!("it still leads after {within_ms} ms"));
             }
-            draws::restock(|| self.write_of(&key, Some(Greed::Writes)));
+            draws::restock(|| self.write_of(&key, Some(greed)));
             self.write_on(&mut firms);
         }
         draws::forget();

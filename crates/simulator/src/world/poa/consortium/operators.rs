@@ -13,6 +13,7 @@ use quorate_ledger::encoding::proto::{
 use quorate_ledger::governance::{
     self, Act, Application, Message, Name, Proposal, Record, Role, Verdict, Vote,
 };
+use quorate_ledger::state::ordered::ORDERED_INDEXES;
 use quorate_replica::api::Ticket;
 use quorate_replica::blocks::api::Command;
 use quorate_replica::blocks::change::Wish;
@@ -21,6 +22,7 @@ use quorate_replica::executor::{parallel, sign_app_config};
 use rand::RngExt;
 use rand::seq::IndexedRandom as _;
 
+use super::crowding::indexes;
 use super::greed::costly_rule;
 use super::inviting::guest_name;
 use super::long_rules::long_rule;
@@ -80,6 +82,8 @@ pub(super) enum Goal {
     CostlyRule,
     /// The group has a rule of 300 checks, and no other.
     LongRule,
+    /// The group has an ordered index and an equality index.
+    Indexes,
     /// The group has the chain [`CHAIN`].
     Chain,
     /// The group has a list of writers that names a firm with its applications.
@@ -187,6 +191,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             Goal::CostlyRule | Goal::LongRule => {
                 state.iter(governance::maps::RULES).next().is_some()
             }
+            Goal::Indexes => state.iter(ORDERED_INDEXES).next().is_some(),
             Goal::Chain => parallel::chains(state).any(|(title, _)| title.as_str() == CHAIN),
             Goal::List => self.consortium().model.has_list(),
         }
@@ -333,6 +338,7 @@ impl<C: ObservedCore> PoaWorld<C> {
             }
             Goal::CostlyRule => costly_rule(),
             Goal::LongRule => long_rule(),
+            Goal::Indexes => indexes(),
             Goal::Chain => self.chain_founding(),
             Goal::List => self.listing(),
         };
