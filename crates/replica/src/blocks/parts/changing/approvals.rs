@@ -76,17 +76,19 @@ pub(crate) fn may_have_votes(local: &Local, trx: &CheckedTrx) -> bool {
 
 impl<C: Core> Context<'_, C> {
     /// The trxs in the pool whose votes the state would take, own ones first.
-    fn votings(&self, chain: &Chain) -> Vec<Voting<'_>> {
+    fn votings<'s>(&'s self, chain: &Chain) -> Vec<Voting<'s>> {
         let (rules, now) = (self.local.rules(chain), self.local.time());
         let owners = governance::owners_or(&chain.state, &self.local.config.descriptor.owner);
-        let voting = |trx| {
-            let admitted = executor::admit(&rules, trx, i64::MIN).ok()?;
+        let voting = |trx: &'s CheckedTrx| {
+            let admitted = trx.open(rules.descriptor, rules.keys).ok()?;
             let Payload::Govern(message) = &admitted.payload else { return None };
             let (offered, votes) = match &**message {
                 Message::Propose { proposal, votes } => (Some(&**proposal), &votes[..]),
                 Message::Vote { vote, .. } => (None, std::slice::from_ref(vote)),
                 _ => return None,
             };
+            // This reads the state, so it comes after the test above: thousands of erasure requests can wait here.
+            executor::admit(&rules, trx, i64::MIN).ok()?;
             let id = message.proposal_id()?;
             let record = Record::after(&chain.state, &owners, now, (&id, offered), votes).ok()?;
             Some((trx, id, record))
