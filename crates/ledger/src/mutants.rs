@@ -560,6 +560,8 @@ mutants! {
         ErasureReachesCopies,
         /// A node shares a value under the id of a blob that is erased.
         ErasedBlobSharedAgain,
+        /// The executor accepts a confirmation of erasures that a node has made in a dropped history.
+        ConfirmedInAnyHistory,
     }
 }
 

@@ -15,6 +15,7 @@
 //! | KEEP-8 | An erasure also destroys the blobs of its series whose blocks were dropped: once the node has caught up, no entry references the blob, and no block can still accept its reference. Until then the node does not confirm that erasure. Without an erasure, only the operator destroys such a blob. |
 //! | KEEP-9 | A node keeps and erases the blobs of all accounts that it has had. It fetches only those of its current account. |
 //! | KEEP-10 | A shared copy is a blob of the sharer's own series, which no erasure of its source reaches. A node makes no copy whose id an erased entry has, and never extends the expiry of a copy whose source is erased. It accepts a newer upload of a blob that it has only when it has seen the blocks before that upload. |
+//! | KEEP-11 | A node records each confirmation before it sends it. It treats an erasure that this record does not cover as unconfirmed, whatever the ledger says. |
 //!
 //! | module | what it does |
 //! |---|---|

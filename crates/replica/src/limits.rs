@@ -239,6 +239,13 @@ pub const MAX_HELD_PROPOSALS: usize = MAX_COMPACT_PROPOSALS;
 /// up to [`RESEND_MAX_MS`].
 pub const RESEND_MS: u64 = 2_000;
 
+/// DRP-5: how long after its sender's last block a bare confirmation is valid, in milliseconds. That is enough to replace
+/// a failed leader, and less than operators need to start a new history.
+pub const CONFIRMATION_MS: u64 = 60_000;
+
+/// DRP-5: how many block intervals add to that time, so that a confirmation can miss a block in a slow group.
+pub const CONFIRMATION_INTERVALS: u64 = 4;
+
 /// Longest pause before an own trx is sent again.
 pub const RESEND_MAX_MS: u64 = 30_000;
 

@@ -31,7 +31,7 @@ use std::time::Duration;
 
 use quorate_crypto::cipher::SymmetricKey;
 use quorate_ledger::encoding::ids::{Address, BlockId, GroupId};
-use quorate_ledger::governance::detached::{Blob, BlobId, BlobInfo};
+use quorate_ledger::governance::detached::{Blob, BlobId, BlobInfo, Confirmation};
 use quorate_ledger::state::WriteSet;
 use quorate_replica::detached::{DroppedBlob, Keeper, Ledger};
 use quorate_storage::blobs::{BlobStore, BlobStoreError, Space};
@@ -81,8 +81,8 @@ pub struct Moment {
 pub enum Output {
     /// Send a frame to the node of this account.
     Send(Address, Frame),
-    /// Confirm the erasures up to this number on the ledger.
-    Confirm(u64),
+    /// Confirm erasures on the ledger.
+    Confirm(Confirmation),
     /// Make the group order any block.
     MakeBlock,
     /// The caller of an upload gets the reference to this blob.

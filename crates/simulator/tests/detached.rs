@@ -104,7 +104,13 @@ fn histories_hold(seeds: u64, happened: &[&str]) {
 
 #[test]
 fn an_erasure_reaches_the_values_from_dropped_blocks() {
-    histories_hold(8, &["dropped_copy_erased", "dropped_value_spared", "reader_lags"]);
+    let events = [
+        "dropped_copy_erased",
+        "dropped_value_spared",
+        "reader_lags",
+        "stale_confirmation_refused",
+    ];
+    histories_hold(8, &events);
     assert_eq!(histories::run(1).digest, histories::run(1).digest);
 }
 

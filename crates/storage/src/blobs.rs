@@ -14,6 +14,7 @@
 //! | `index`, `locks` | what the memory has of each blob; one change of a blob at a time |
 //! | `recovery` | opens the store, and removes what a crash has left |
 //! | `upkeep` | counts, checks and copies all blobs |
+//! | `carried_out` | the record of the erasures that the node has carried out |
 //! | `space` | the node's account of disk space |
 //!
 //! # Damage and crashes
@@ -40,6 +41,7 @@
 //! With a wrong key every place would be unidentified. So an empty file has the key's fingerprint in its name. If that
 //! file is missing and no used slot opens, the store refuses to open.
 
+mod carried_out;
 mod error;
 mod file;
 mod index;
@@ -59,7 +61,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use quorate_crypto::cipher::SymmetricKey;
-use quorate_ledger::governance::detached::{Blob, BlobId, BlobIndex, BlobInfo, Condition, Series};
+use quorate_ledger::governance::detached::{
+    Blob, BlobId, BlobIndex, BlobInfo, CarriedOut, Condition, Series,
+};
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;
 
@@ -102,6 +106,7 @@ struct Shared {
     /// Whether the directory and that file are durable.
     is_prepared: Mutex<bool>,
     is_restored: AtomicBool,
+    carried_out: Mutex<Option<CarriedOut>>,
     damage_listener: Mutex<Option<DamageListener>>,
 }
 
@@ -165,9 +170,9 @@ impl BlobStore {
     /// Stores blobs durably, each with its idempotency number or 0. Of a large blob it stores the header, and
     /// [`Self::receive`] then takes the pieces. A blob whose `until` is 0 counts as named.
     ///
-    /// A blob that the store has already gets the later `until` unless it is named, and a new header if its header is
-    /// damaged. A later `until` with another idempotency number replaces both, even if the blob is named, so that a retry
-    /// gets the same reference. After an error the store may hold some of the blobs.
+    /// A blob that the store has already gets the later `until`, and a new header if its header is damaged. A named blob
+    /// with an idempotency number keeps its `until`, so that a retry gets the same reference, unless a new number replaces
+    /// both. After an error the store may hold some of the blobs.
     pub fn put(&self, blobs: &[(Blob, u64)]) -> Result<()> {
         let ids = Vec::from_iter(blobs.iter().map(|(blob, _)| blob.id()));
         let mut change = self.change(&ids)?;
@@ -288,7 +293,8 @@ impl BlobStore {
             return Some(Draft::new(blob.clone(), request, large));
         };
         let is_new_request = request != 0 && request != held.request;
-        let is_prolonged = held.until < blob.until && (!held.is_named || is_new_request);
+        let serves_retries = held.is_named && held.request != 0;
+        let is_prolonged = held.until < blob.until && (!serves_retries || is_new_request);
         if !is_prolonged && !held.is_header_damaged {
             return None;
         }
@@ -406,6 +412,10 @@ impl BlobIndex for BlobStore {
 
     fn next(&self, after: Option<BlobId>) -> Option<(BlobId, BlobInfo)> {
         self.0.index.lock().after(after).map(|(id, held)| (*id, held.info()))
+    }
+
+    fn carried_out(&self) -> Option<CarriedOut> {
+        *self.0.carried_out.lock()
     }
 }
 

@@ -3,7 +3,7 @@
 use quorate_ledger::chain::result::TrxResult;
 use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::proto::TrxType;
-use quorate_ledger::governance::detached::Erase;
+use quorate_ledger::governance::detached::{Confirmation, Erase};
 use quorate_ledger::governance::{Message, Verdict};
 use quorate_node::history::OtherTrx;
 use serde::Serialize;
@@ -77,7 +77,9 @@ fn words(message: &Message) -> String {
             format!("removes the application with address 0x{}", hex::encode(address))
         }
         Message::Holds(generation) => format!("holds generation {generation} of the group key"),
-        Message::Erased(number) => format!("confirms the erasures up to number {number}"),
+        Message::Erased(number) | Message::Confirm(Confirmation { number, .. }) => {
+            format!("confirms the erasures up to number {number}")
+        }
         Message::Erase(Erase { map, key, version }) => {
             let version = version.map(|version| format!("version {version} of "));
             format!("erases {}key {:?} in map {map:?}", version.unwrap_or_default(), name_of(key))

@@ -4,7 +4,7 @@ use prost::Message as _;
 use quorate_crypto::hash::Digest;
 use quorate_crypto::recipient::EncryptKey;
 use quorate_ledger::chain::trx::Sender;
-use quorate_ledger::encoding::codec::Canonical;
+use quorate_ledger::encoding::codec::{Canonical, Writer};
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::proto::{ParallelItem, TrxType};
 use quorate_ledger::governance::keys::next_key;
@@ -84,6 +84,16 @@ fn approved(bytes: &[u8]) {
         assert!(writes.len() <= Payload::Govern(Box::new(message)).writes(view.format));
         assert!(!words.iter().any(|act| act.starts_with("Nothing")), "{words:?}");
     }
+}
+
+/// The payload `09`. Only a state with an erasure could supply its row, so this edits the payload `07`.
+fn confirmation_seed() -> Vec<u8> {
+    let mut bytes = Message::Erased(1).to_bytes();
+    bytes[1] = 9;
+    let mut row = Writer::new();
+    row.bytes(&[1; 44]);
+    row.bytes(&[1; 36]);
+    [bytes, row.finish()].concat()
 }
 
 /// The act that sets a rule, or removes it.
@@ -166,6 +176,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
             .to_bytes(),
         ),
         tagged(0, Message::Unregister([1; 20]).to_bytes()),
+        tagged(0, confirmation_seed()),
         tagged(0, Message::Vote { proposal: Digest::default(), vote }.to_bytes()),
     ];
     let protecting = vec![

@@ -105,6 +105,9 @@ super::format::properties! {
 
         /// Whether rules have `matches`, and the functions of CEL's extensions for strings, math and lists.
         has_rule_library,
+
+        /// Whether a confirmation of erasures quotes an erasure, so that it counts in no other history.
+        binds_confirmations,
     }
 }
 

@@ -9,12 +9,14 @@
 //! `docs/spec/detached.md` has the bytes.
 
 mod blob;
+mod confirmation;
 mod erase;
 mod manifest;
 mod reference;
 mod rows;
 
 pub use self::blob::{Blob, BlobId, BlobIndex, BlobInfo, Condition, is_large, readers_digest};
+pub use self::confirmation::{CarriedOut, Confirmation, ErasureRow};
 pub use self::erase::Erase;
 pub use self::manifest::{Manifest, PIECE, PieceHashes, Salt};
 pub use self::reference::{ERASED, Readers, Reference};

@@ -4,13 +4,15 @@ use quorate_crypto::hash::{Digest, Hasher};
 use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
 use quorate_crypto::recipient::EncryptPublicKey;
 
-use super::detached::Erase;
+use super::detached::{Confirmation, Erase};
 use super::member::read_encrypt_key;
+use super::readers::revision;
 use super::{Name, Proposal, Record, Verdict, Vote};
 use crate::chain::trx::is_signed_by;
 use crate::encoding::codec::{Canonical, CodecError, Reader, Writer};
 use crate::encoding::ids::{Address, GroupId};
 use crate::mutants::{Mutant, mutated};
+use crate::state::Maps;
 
 /// The use of an invitation.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -156,6 +158,8 @@ pub enum Message {
     Erased(u64),
     /// `08`: the sender erases detached values.
     Erase(Erase),
+    /// `09`: as [`Self::Erased`], but valid in only one history. It replaces that payload from revision 3 on.
+    Confirm(Confirmation),
 }
 
 impl Message {
@@ -166,6 +170,16 @@ impl Message {
         Self::Propose { proposal: Box::new(proposal), votes }
     }
 
+    /// A confirmation of erasures, in the form that a group with this state accepts.
+    #[must_use]
+    pub fn confirming(state: &dyn Maps, confirmation: Confirmation) -> Self {
+        if revision(state).binds_confirmations() {
+            Self::Confirm(confirmation)
+        } else {
+            Self::Erased(confirmation.number)
+        }
+    }
+
     /// The id of the proposal that it is about.
     #[must_use]
     pub fn proposal_id(&self) -> Option<Digest> {
@@ -174,7 +188,14 @@ impl Message {
             Self::Vote { proposal, .. } => Some(*proposal),
             Self::Join(_) | Self::Register(_) | Self::Unregister(_) | Self::Holds(_) => None,
             Self::ReplaceApplication(_) | Self::Erased(_) | Self::Erase(_) => None,
+            Self::Confirm(_) => None,
         }
+    }
+
+    /// Whether a node sends it on its own, and it consists of a number that another history can reuse.
+    #[must_use]
+    pub const fn is_bare_confirmation(&self) -> bool {
+        matches!(self, Self::Holds(_) | Self::Erased(_))
     }
 
     /// Checks what needs no state: the group and all signatures. The error says what is wrong.
@@ -198,6 +219,7 @@ impl Message {
                 application.verify(group, sender)
             }
             Self::Unregister(_) | Self::Holds(_) | Self::Erased(_) | Self::Erase(_) => true,
+            Self::Confirm(_) => true,
         };
         let is_signed = is_signed || mutated(Mutant::GovernUnsigned);
         if is_signed { Ok(()) } else { Err("a signature in it does not verify") }
@@ -245,6 +267,10 @@ impl Canonical for Message {
                 writer.u8(8);
                 request.write(writer);
             }
+            Self::Confirm(confirmation) => {
+                writer.u8(9);
+                confirmation.write(writer);
+            }
         }
     }
 
@@ -262,6 +288,7 @@ impl Canonical for Message {
             6 => Self::ReplaceApplication(Box::new(Application::read(reader)?)),
             7 => Self::Erased(reader.u64()?),
             8 => Self::Erase(Erase::read(reader)?),
+            9 => Self::Confirm(Confirmation::read(reader)?),
             _ => return Err(CodecError::Invalid("kind of GOVERN payload")),
         })
     }

@@ -10,7 +10,7 @@ use quorate_client::answers::operations::DroppedBlocks;
 use quorate_consensus::core::{Durable as _, Record, Recovered, Time};
 use quorate_ledger::chain::invitation::InvitationTicket;
 use quorate_ledger::chain::seed::{Seed, SeedError};
-use quorate_ledger::encoding::ids::GroupId;
+use quorate_ledger::encoding::ids::{BlockId, GroupId};
 use quorate_replica::blocks::seen::Seen;
 use quorate_replica::blocks::{carried_over, returned};
 use quorate_replica::executor::parallel::chains;
@@ -193,7 +193,11 @@ impl Stores {
         let (mut old, recovered) = self.open_store(group, &kept)?;
         let (mut new, _) = self.open_store(group, &dir)?;
         if record.genesis.is_some() {
-            let records = carried_over(&recovered, dropped.is_key_dropped, Time(now_ms()));
+            let last_common = BlockId(record.last_common);
+            // The old journal has no keys any more if this step is being repeated.
+            let keys = evidence.group_keys(group, &self.keystore).unwrap_or_default();
+            let now = Time(now_ms());
+            let records = carried_over(&recovered, &keys, last_common, dropped.is_key_dropped, now);
             new.append(&records).map_err(at(&dir))?;
         }
         sync_parent(&dir).map_err(at(&dir))?;

@@ -189,6 +189,18 @@ impl Evidence {
         private_file::replace(&self.dir, name, bytes).map_err(at(self.dir.join(name)))
     }
 
+    /// The group keys that [`Self::keep_keys`] has stored; `None` if their file is unreadable.
+    pub fn group_keys(&self, group: GroupId, keystore: &Keystore) -> Option<KeyRing> {
+        let sealed = fs::read(self.dir.join(KEYS)).ok()?;
+        let plain = cipher::open(&keystore.storage_key(group), KEYS_LABEL, &sealed).ok()?;
+        let stored: Keys = serde_json::from_slice(&plain).ok()?;
+        let mut keys = KeyRing::default();
+        for GroupKey { generation, key, .. } in stored.generations {
+            keys.add(Generation(generation), SymmetricKey(key));
+        }
+        Some(keys)
+    }
+
     /// Stores the keys of a group's ledger, which the keystore is about to lose.
     pub fn keep_keys(&self, group: &Group, keystore: &Keystore) -> Result<(), DataDirError> {
         let ring = group.key_ring();

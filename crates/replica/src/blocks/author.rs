@@ -36,6 +36,11 @@ impl Draft {
     pub fn with_id(self, id: TrxId) -> Self {
         Self(Trx { trx_id: id.to_string(), ..self.0 })
     }
+
+    /// The same draft with another expiry, in nanoseconds since the Unix epoch.
+    pub(crate) fn with_expiry(self, expired: i64) -> Self {
+        Self(Trx { expired, ..self.0 })
+    }
 }
 
 /// Makes trxs of one member of one group.

@@ -61,6 +61,13 @@ impl Dropped {
         self.bytes += blob.id.size;
     }
 
+    /// Raises the expiry of a blob, if it is a dropped one.
+    pub fn prolong(&mut self, id: &BlobId, until: i64) {
+        if let Some(blob) = self.get(id).copied().filter(|blob| blob.until < until) {
+            self.insert(DroppedBlob { until, ..blob });
+        }
+    }
+
     pub fn remove(&mut self, id: &BlobId) {
         let Some(blob) = self.all.remove(id) else { return };
         self.expiring.remove(&(blob.until, *id));

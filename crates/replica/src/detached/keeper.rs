@@ -9,7 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_ledger::encoding::ids::Address;
-use quorate_ledger::governance::detached::{self, BlobId, BlobInfo, Condition};
+use quorate_ledger::governance::detached::{
+    self, BlobId, BlobInfo, Condition, Confirmation, ErasureRow,
+};
 use quorate_ledger::mutants::{Mutant, mutated};
 
 pub use self::admitting::{Lease, Refused};
@@ -51,6 +53,12 @@ impl Holder {
     }
 }
 
+/// KEEP-11: whether the node's own record allows that it has carried out an erasure. Without a record, only the ledger
+/// can tell.
+fn is_recorded(env: &Env<'_>, number: u64, time: i64) -> bool {
+    env.blobs.carried_out().is_none_or(|record| record.covers(number, time))
+}
+
 /// Decides what one node does with the blobs of one group.
 ///
 /// The driver lets it [follow](Self::follow) the ledger, asks it to [admit](Self::admit) each write to the store, and
@@ -72,8 +80,10 @@ pub struct Keeper {
     to_name: BTreeSet<BlobId>,
     /// The blobs that must go, until the store has destroyed them.
     to_destroy: BTreeSet<BlobId>,
-    /// The number of the last erasure in a series with an erased value of which this node's member was a reader.
-    last_erasure: u64,
+    /// The last erasure in a series with an erased value of which this node's member was a reader.
+    last_erasure: Option<ErasureRow>,
+    /// The last erasure in any series.
+    latest_erasure: Option<ErasureRow>,
     /// Whether the store has the mark of a restore.
     is_restored: bool,
     /// Whether the keeper has seen all blocks that were final when it began.
@@ -103,7 +113,8 @@ impl Keeper {
             storing: BTreeMap::new(),
             to_name: BTreeSet::new(),
             to_destroy: BTreeSet::new(),
-            last_erasure: 0,
+            last_erasure: None,
+            latest_erasure: None,
             is_restored,
             has_caught_up: false,
             store_tasks: Pacer::default(),
@@ -154,6 +165,13 @@ impl Keeper {
     #[must_use]
     pub fn has_erased(&self) -> bool {
         self.to_destroy.is_empty()
+    }
+
+    /// What the driver records and sends for [`Task::Confirm`]. `None` if the ledger has gone back since.
+    #[must_use]
+    pub fn confirmation(&self, number: u64) -> Option<Confirmation> {
+        let latest = self.latest_erasure.clone().filter(|latest| number <= latest.number())?;
+        Some(Confirmation { number, latest })
     }
 
     /// Whether the node has all bytes of a blob, and is not about to destroy them.
@@ -233,7 +251,7 @@ impl Keeper {
             agenda.tasks.push(task);
         }
         if agenda.is_due(env.now, self.group_tasks.free_at())
-            && let Some(task) = self.group_task()
+            && let Some(task) = self.group_task(env)
         {
             self.group_tasks.begin();
             if task == Task::CatchUp && self.search == Search::NeedsCatchUp {
@@ -295,20 +313,23 @@ impl Keeper {
         }
     }
 
-    /// KEEP-4, KEEP-5, KEEP-8.
-    fn group_task(&self) -> Option<Task> {
+    /// KEEP-4, KEEP-5, KEEP-8, KEEP-11.
+    fn group_task(&self, env: &Env<'_>) -> Option<Task> {
         if self.membership.is_present && !self.knows_dropped() {
             return Some(Task::CatchUp);
         }
         let confirmed = detached::confirmed(&self.ledger.state, &self.holder.key);
-        let owes = self.membership.is_present && confirmed < self.last_erasure;
+        let last = self.last_erasure.as_ref().filter(|_| self.membership.is_present);
+        let unrecorded = last.filter(|last| !is_recorded(env, last.number(), last.time()));
+        let owes = unrecorded.is_some() || last.is_some_and(|last| confirmed < last.number());
         if !self.has_caught_up {
             // A node that reads old blocks again may have confirmed their erasures in a later one.
             return (owes || self.is_restored).then_some(Task::CatchUp);
         }
         let has_erased = self.has_erased() || mutated(Mutant::ConfirmedBeforeErased);
         let number = (owes && has_erased).then(|| self.confirmable())?;
-        (confirmed < number).then_some(Task::Confirm(number))
+        let completes_record = unrecorded.is_some_and(|last| last.number() <= number);
+        (confirmed < number || completes_record).then_some(Task::Confirm(number))
     }
 
     /// Takes the result of a task.

@@ -53,7 +53,8 @@ pub enum Task {
     /// Remove the store's mark of a restore.
     EndRestore,
     /// Confirm the erasures up to this number on the ledger, and wait for the block. The driver first lets the store sweep
-    /// the slots that it could not identify. If that [finds](super::Keeper::found) a blob, the task fails.
+    /// the slots that it could not identify. If that [finds](super::Keeper::found) a blob, the task fails. It then records
+    /// the [confirmation](super::Keeper::confirmation) in the store, and sends it unless the ledger has that number already.
     Confirm(u64),
     /// Make the group order any block, so that the ledger's time passes.
     MakeBlock,

@@ -8,6 +8,7 @@
 //! | DET-4 | The writer pays for an entry. No account pays for an erasure, so no quota prevents it. |
 //! | DET-5 | A member's node confirms all erasures up to a number, which is higher than its last one. |
 //! | DET-6 | A trx makes at most [`MAX_DETACHED_WRITES`] writes for all this, and its further items are refused. A write to parallel chains can do none of it. |
+//! | DET-10 | From revision 3 on, a confirmation quotes the row of an erasure with its number or a higher one. It counts only if the state has that row, and so never in another history. |
 
 pub(super) mod erasing;
 

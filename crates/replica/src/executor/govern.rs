@@ -24,6 +24,7 @@ use quorate_ledger::chain::view::View;
 use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::format::Format;
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
+use quorate_ledger::governance::detached::Confirmation;
 use quorate_ledger::governance::maps::{self, GROUP, INVITATIONS, PROPOSALS};
 use quorate_ledger::governance::{
     self, Failure, Head, Invitation, MAX_EXPIRED_AT_ONCE, MAX_OPEN_PROPOSALS, Message, Owners,
@@ -89,7 +90,7 @@ pub(super) fn writes(message: &Message) -> usize {
         Message::Vote { .. } => MAX_PROPOSAL_WRITES,
         Message::Join(_) | Message::Register(_) | Message::Unregister(_) => MEMBER_WRITES,
         Message::ReplaceApplication(_) => MEMBER_WRITES,
-        Message::Holds(_) | Message::Erased(_) => 1,
+        Message::Holds(_) | Message::Erased(_) | Message::Confirm(_) => 1,
         Message::Erase(_) => super::detached::OF_ERASURE,
     }
 }
@@ -159,6 +160,8 @@ pub(super) fn execute(
     names::admit_message(ground.state, message)?;
     replacing::check_revision(state, message)?;
     let scene = Scene { ground, position, trx, index };
+    // DET-10. The parent decides, because nodes of the earlier revision also execute the block with the upgrade.
+    let is_bound = || governance::revision(ground.state).binds_confirmations();
     let done = match message {
         Message::Propose { proposal, votes } => {
             count(scene, state, (&proposal.digest(), Some(proposal)), votes)
@@ -168,9 +171,17 @@ pub(super) fn execute(
         Message::Register(application) => members::register(scene, state, sender, application),
         Message::Unregister(address) => members::unregister(scene, state, sender, address),
         Message::ReplaceApplication(new) => replacing::application(scene, state, sender, new),
-        Message::Erased(number) => super::detached::confirm(state, sender, *number)
-            .map_err(Denied::from)
-            .and_then(|written| Ok(written?)),
+        Message::Erased(_) if is_bound() => Err(Reason::InvalidAct.into()),
+        Message::Confirm(_) if !is_bound() => Err(Reason::OldFormat.into()),
+        Message::Confirm(confirmation) if !confirmation.fits(ground.state) => {
+            let text = "it confirms the erasures of another history";
+            Err(Denied(Reason::InvalidAct, text.to_owned()))
+        }
+        Message::Erased(number) | Message::Confirm(Confirmation { number, .. }) => {
+            super::detached::confirm(state, sender, *number)
+                .map_err(Denied::from)
+                .and_then(|written| Ok(written?))
+        }
         // The block carries the request out, because it has the rules for values and their budget.
         Message::Erase(request) => return super::detached::erasing::admit(state, sender, request),
         Message::Holds(generation) => {

@@ -2,9 +2,12 @@
 //!
 //! The nodes run the real keeper and blob store on faulty disks. The ledger is a model, because the simulated consortium
 //! has only one history. Each node follows it with its own delay, and a node that restarts may begin again at any earlier
-//! block, as after a restore. In half of the seeds, one firm is removed and admitted again.
+//! block, as after a restore. In half of the seeds, one firm is removed and admitted again. Confirmations from dropped
+//! blocks arrive again when the new history has reused their numbers (DET-10).
 
 mod chain;
+#[cfg(test)]
+mod confirmations;
 #[cfg(test)]
 mod copies;
 
@@ -13,7 +16,7 @@ use std::time::Duration;
 use quorate_crypto::hash::Hasher;
 use quorate_ledger::encoding::ids::{Address, BlockId, GroupId};
 use quorate_ledger::encoding::limits::MAX_SMALL_BLOB;
-use quorate_ledger::governance::detached::{self, Manifest, Series};
+use quorate_ledger::governance::detached::{self, Confirmation, Erasure, Manifest, Series};
 use quorate_ledger::state::WriteSet;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, RngExt as _, SeedableRng as _};
@@ -68,6 +71,14 @@ impl Host {
     }
 }
 
+/// A confirmation that a node has sent.
+struct Sent {
+    account: Address,
+    confirmation: Confirmation,
+    /// The erasures that the node had carried out.
+    erasures: Vec<Erasure>,
+}
+
 struct Trial {
     rng: ChaCha8Rng,
     now: Duration,
@@ -77,6 +88,8 @@ struct Trial {
     hosts: Vec<Host>,
     /// All references, which their callers may write again.
     references: Vec<Acknowledged>,
+    /// Any pool may still have a copy of these.
+    confirmations: Vec<Sent>,
     checker: HistoryChecker,
     counts: Counts,
 }
@@ -123,6 +136,7 @@ impl Trial {
             chain,
             hosts,
             references: Vec::new(),
+            confirmations: Vec::new(),
             checker: HistoryChecker::default(),
             counts: Counts::default(),
         }
@@ -155,8 +169,27 @@ impl Trial {
     fn work(&mut self) -> Checked {
         for _ in 0..ROUNDS {
             self.call();
+            self.replay_confirmations()?;
             self.cause_a_mishap()?;
             (0..TICKS_PER_ROUND).try_for_each(|_| self.tick())?;
+        }
+        Ok(())
+    }
+
+    /// Offers the group each earlier confirmation whose number now stands for other erasures.
+    fn replay_confirmations(&mut self) -> Checked {
+        for Sent { account, confirmation, erasures } in &self.confirmations {
+            let number = confirmation.number;
+            if !self.chain.is_unconfirmed(account, number)
+                || self.chain.erasures(number) == *erasures
+            {
+                continue;
+            }
+            if confirmation.fits(&self.chain.last().state) {
+                let text = format!("a confirmation of the dropped erasure {number} counts again");
+                return Err(Violation::new("confirmation_is_of_one_history", text));
+            }
+            self.counts.add("stale_confirmation_refused");
         }
         Ok(())
     }
@@ -346,13 +379,16 @@ impl Trial {
                     driver.receive(account, frame);
                 }
             }
-            Output::Confirm(number) => {
+            Output::Confirm(confirmation) => {
+                let number = confirmation.number;
                 let survey = self.survey(node)?;
                 let state = &self.chain.last().state;
                 let accounts = self.hosts[node].accounts();
                 self.checker.confirmed(node, &accounts, number, &survey, state)?;
                 self.counts.add("erasure_confirmed");
-                self.chain.confirm(time, &account, number);
+                self.chain.confirm(time, &account, &confirmation);
+                let erasures = self.chain.erasures(number);
+                self.confirmations.push(Sent { account, confirmation, erasures });
             }
             Output::MakeBlock => self.chain.append(time, WriteSet::new()),
             Output::Acknowledged(upload, blob) => {

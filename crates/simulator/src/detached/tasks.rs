@@ -119,13 +119,24 @@ impl Node {
     }
 
     async fn confirm(&self, number: u64) -> Outcome {
-        let found = self.blocking(BlobStore::sweep).await?;
+        let confirmation = self.keeper(|keeper, _| keeper.confirmation(number));
+        let confirmation = confirmation.ok_or(Failure::Local)?;
+        let sweep_and_record = |store: &BlobStore| {
+            let found = store.sweep()?;
+            if found.is_empty() {
+                store.set_carried_out(confirmation.carried_out())?;
+            }
+            Ok(found)
+        };
+        let found = self.blocking(sweep_and_record).await?;
         if !found.is_empty() {
             found.into_iter().for_each(|id| self.keeper(|keeper, env| keeper.found(env, id)));
             return Err(Failure::Local);
         }
-        self.emit(Output::Confirm(number));
         let account = &self.identity.account;
+        if detached::confirmed(&self.state(), account) < number {
+            self.emit(Output::Confirm(confirmation));
+        }
         self.await_ledger(|ledger| detached::confirmed(&ledger.state, account) >= number).await
     }
 }

@@ -508,7 +508,7 @@ impl ConsortiumModel {
                 self.remove(block.header.id, &address);
                 Ok(())
             }
-            Message::Erased(_) | Message::Erase(_) => Ok(()),
+            Message::Erased(_) | Message::Confirm(_) | Message::Erase(_) => Ok(()),
             Message::Holds(generation) => {
                 self.holders
                     .extend(Some(*sender).filter(|_| generation as usize == self.generations));

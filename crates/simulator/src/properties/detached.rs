@@ -54,6 +54,12 @@ pub const PROPERTIES: &[Property] = &[
         checker: "HistoryChecker::reported, HistoryChecker::surveyed",
     },
     Property {
+        name: "confirmation_is_of_one_history",
+        source: "DET-10",
+        text: "a confirmation from a dropped history counts for no other erasure with the same number",
+        checker: "Trial::replay_confirmations",
+    },
+    Property {
         name: "readers_only",
         source: "KEEP-7",
         text: "a node gives a value only to its readers, and to none of whose removal it knows",

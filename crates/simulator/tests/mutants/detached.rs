@@ -28,6 +28,11 @@ fn an_erasure_that_spares_a_value_from_a_dropped_block() {
 }
 
 #[test]
+fn a_confirmation_that_counts_in_another_history() {
+    hunt(Mutant::ConfirmedInAnyHistory, 19, &["confirmation_is_of_one_history"], histories::run);
+}
+
+#[test]
 fn a_lagging_node_that_takes_a_value_for_dropped() {
     hunt(Mutant::DroppedBeforeCatchUp, 19, &["only_dropped_values_go"], histories::run);
 }

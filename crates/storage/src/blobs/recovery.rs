@@ -18,7 +18,7 @@ use super::locks::Locks;
 use super::record::{Mark, Record};
 use super::slots::{Place, Slots};
 use super::table::Cell;
-use super::{BlobStore, RESTORED, Shared, Space};
+use super::{BlobStore, RESTORED, Shared, Space, carried_out};
 use crate::disk::SharedDisk;
 
 /// Begins the name of the file with the key's fingerprint. Release 0.5.0 keeps all files that begin with `slots-`.
@@ -183,6 +183,7 @@ impl BlobStore {
             ),
             is_prepared: Mutex::new(false),
             is_restored: AtomicBool::new(paths.iter().any(|path| path == RESTORED)),
+            carried_out: Mutex::new(carried_out::find(&paths)),
             damage_listener: Mutex::default(),
         }));
         if !paths.is_empty() {

@@ -12,7 +12,7 @@ use quorate_crypto::hash::{Digest, Hasher, sha256};
 use quorate_ledger::encoding::codec::Writer;
 use quorate_ledger::encoding::limits::MAX_SMALL_BLOB;
 use quorate_ledger::governance::detached::{
-    Blob, BlobId, BlobIndex as _, Condition, Manifest, PIECE, Series, is_large,
+    Blob, BlobId, BlobIndex as _, CarriedOut, Condition, Manifest, PIECE, Series, is_large,
 };
 
 use super::error::Result;
@@ -180,6 +180,17 @@ fn only_a_new_request_prolongs_a_named_blob_and_its_retry_finds_it() {
     assert_eq!(store.info(&sample.id).map(|it| it.until), Some(200));
     assert_eq!(store.requested(sample.id.series, 8), [sample.id]);
     assert!(sample.is_in(&store) && sample.is_named(&store));
+}
+
+#[test]
+fn the_record_of_erasures_is_durable_and_replaces_the_one_before() {
+    let disk = MemDisk::default();
+    assert_eq!(open(&disk).carried_out(), None);
+    for record in [CarriedOut { time: 9, number: 4 }, CarriedOut { time: 8, number: 2 }] {
+        open(&disk).set_carried_out(record).expect("recorded");
+        disk.crash(&mut rng(0));
+        assert_eq!(open(&disk).carried_out(), Some(record));
+    }
 }
 
 #[test]

@@ -8,11 +8,11 @@ use quorate_ledger::governance::detached::{BlobId, BlobIndex as _, BlobInfo, Con
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;
 
-use super::BlobStore;
 use super::error::Result;
 use super::file::{self, PARTIAL, PieceFile};
 use super::index::Held;
 use super::pieces::Pieces;
+use super::{BlobStore, carried_out};
 use crate::error::Corruption;
 
 /// A copy hands out slots and marks in parts of about so many bytes. A restore syncs each part.
@@ -87,6 +87,8 @@ impl BlobStore {
     ) -> io::Result<Census> {
         let mut rng = ChaCha20Rng::from_seed(seed);
         let mut census = Census::default();
+        // Read first, so that the copy has no blob that the recorded erasures have destroyed.
+        let erasures = self.carried_out();
         let mut files = BTreeMap::<&str, Vec<u8>>::new();
         for (id, _) in self.all() {
             let Ok(held) = self.look(&id, Held::clone) else { continue };
@@ -112,6 +114,7 @@ impl BlobStore {
         }
         if !files.is_empty() {
             append(&self.0.fingerprint, &[])?;
+            erasures.map_or(Ok(()), |record| append(&carried_out::file_name(record), &[]))?;
         }
         files.iter().try_for_each(|(path, bytes)| append(path, bytes))?;
         Ok(census)

@@ -305,6 +305,9 @@ fn act(message: &governance::Message) -> Payload<'_> {
         }
         governance::Message::Holds(generation) => Payload::Holds { holds_generation: *generation },
         governance::Message::Erased(number) => Payload::Erased { confirms_erasures: *number },
+        governance::Message::Confirm(confirmation) => {
+            Payload::Erased { confirms_erasures: confirmation.number }
+        }
         governance::Message::Erase(request) => Payload::Erase {
             erases_key: name_of(&request.key),
             map: &request.map,

@@ -2,7 +2,7 @@
 
 use quorate_crypto::hash::{Digest, Hasher};
 
-use super::{Entry, Manifest, Series};
+use super::{CarriedOut, Entry, Manifest, Series};
 use crate::encoding::codec::{CodecError, Reader, Writer};
 use crate::encoding::ids::Address;
 use crate::encoding::limits::MAX_SMALL_BLOB;
@@ -158,6 +158,9 @@ pub trait BlobIndex {
 
     /// The blob with the next higher id; for `None` the first blob.
     fn next(&self, after: Option<BlobId>) -> Option<(BlobId, BlobInfo)>;
+
+    /// The node's own record of the erasures that it has carried out; `None` before its first one.
+    fn carried_out(&self) -> Option<CarriedOut>;
 
     /// Whether the store has all bytes of a blob.
     fn has(&self, id: &BlobId) -> bool {

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use quorate_ledger::encoding::ids::Address;
 use quorate_ledger::governance::Message;
-use quorate_ledger::governance::detached::{self, BlobId, BlobIndex as _, is_large};
+use quorate_ledger::governance::detached::{self, BlobId, BlobIndex as _, Confirmation, is_large};
 use quorate_replica::blocks::govern;
 use quorate_replica::detached::Task;
 use quorate_replica::detached::wire::{Reply, Request, Row};
+use quorate_replica::limits::CONFIRMATION_MS;
 use quorate_storage::blobs::BlobStore;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -17,9 +18,10 @@ use super::context::Context;
 use super::peers::{self, Peer};
 use super::recording::destructions;
 use super::transfer::{Failure, put_from_peer};
+use crate::clock::now_ms;
 use crate::detached::{DetachedError, Machine, aside, blocking};
 use crate::groups::blocks::Group;
-use crate::kv::{Consistency, Local, blocks, deadline};
+use crate::kv::{Consistency, Error, Local, blocks, deadline};
 
 /// The longest time that one peer has for a task, so that a peer that trickles cannot hold blobs up for ever. The node
 /// keeps the pieces that have arrived, and the slowest link that a transfer accepts carries two in this time.
@@ -116,12 +118,41 @@ async fn confirm(group: &Group, machine: &Arc<Machine>, number: u64) -> Result<(
         machine.call(|keeper, env| found.into_iter().for_each(|id| keeper.found(env, id))).await?;
         return Err(DetachedError::NotReady);
     }
-    let sent = group.govern(govern::Request::Send(Message::Erased(number))).await;
-    let trx = sent.ok().and_then(|reply| reply.trx_id()).ok_or(DetachedError::NotReady)?;
-    drop(group.progress(trx, deadline(None)).await);
+    let confirmation = machine.ask(|keeper, _| keeper.confirmation(number)).await;
+    let confirmation = confirmation.ok_or(DetachedError::NotReady)?;
+    let record = confirmation.carried_out();
+    machine.on_disk(move |store| store.set_carried_out(record)).await?;
     let key = group.keys().member.public().address();
-    if detached::confirmed(Context::of(group)?.state(), &key) < number {
-        return Err(DetachedError::NotReady);
+    let is_confirmed = |context: &Context| detached::confirmed(context.state(), &key) >= number;
+    let context = Context::of(group)?;
+    if !is_confirmed(&context) {
+        send_confirmation(group, machine, &context, confirmation).await?;
+        if !is_confirmed(&Context::of(group)?) {
+            return Err(DetachedError::NotReady);
+        }
     }
     follow_head(group, machine).await
+}
+
+async fn send_confirmation(
+    group: &Group,
+    machine: &Machine,
+    context: &Context,
+    confirmation: Confirmation,
+) -> Result<(), DetachedError> {
+    let message = Message::confirming(context.state(), confirmation);
+    // DRP-5: after an old block it would expire at once. A block from before the node's start may be from a dropped
+    // history, whose ledger never gets the barrier. A member that may not send barriers must still confirm.
+    let fresh = machine.began.elapsed().min(Duration::from_millis(CONFIRMATION_MS / 2));
+    let age_ms = now_ms().saturating_sub(context.known.time.cast_unsigned().saturating_mul(1_000));
+    if message.is_bare_confirmation()
+        && Duration::from_millis(age_ms) > fresh
+        && matches!(blocks::barrier(group, deadline(None)).await, Err(Error::NotCurrent))
+    {
+        return Err(DetachedError::NotReady);
+    }
+    let sent = group.govern(govern::Request::Send(message)).await;
+    let trx = sent.ok().and_then(|reply| reply.trx_id()).ok_or(DetachedError::NotReady)?;
+    drop(group.progress(trx, deadline(None)).await);
+    Ok(())
 }

@@ -12,10 +12,11 @@ use quorate_ledger::chain::group::GroupDescriptor;
 use quorate_ledger::chain::keyring::KeyRing;
 use quorate_ledger::chain::trx::{self, TrxType};
 use quorate_ledger::chain::view::View;
+use quorate_ledger::encoding::codec::Canonical as _;
 use quorate_ledger::encoding::ids::{BlockId, GroupId, TrxId};
 use quorate_ledger::encoding::proto::{ChangeConsensusResultBundle, Trx};
 use quorate_ledger::encoding::revision::LaterRevision;
-use quorate_ledger::governance::{self, Owners};
+use quorate_ledger::governance::{self, Message, Owners};
 use quorate_ledger::state::State;
 use quorate_ledger::state::write_log::WriteLog;
 
@@ -28,6 +29,7 @@ use crate::blocks::pool::Pool;
 use crate::blocks::time;
 use crate::executor::{self, CheckedTrx, Payload, Planned, RuleContext};
 use crate::incident::{Question, answer};
+use crate::limits::{CONFIRMATION_INTERVALS, CONFIRMATION_MS};
 
 /// This node's member, its certified ledger and its clock. Only the replica changes them; parts borrow them.
 #[derive(Image)]
@@ -141,8 +143,24 @@ impl Local {
             }
             _ => Vec::new(),
         };
-        let draft = self.author.draft_at(&mut env.rng, || self.stamp(), kind, payload, &readers);
-        Ok(self.author.sign(draft?))
+        let mut draft =
+            self.author.draft_at(&mut env.rng, || self.stamp(), kind, payload, &readers)?;
+        if kind == TrxType::Govern
+            && Message::from_bytes(payload).is_ok_and(|message| message.is_bare_confirmation())
+        {
+            draft = draft.with_expiry(self.confirmation_expiry());
+        }
+        Ok(self.author.sign(draft))
+    }
+
+    /// DRP-5: the expiry of a bare confirmation, in nanoseconds. Like any [expiry](trx::expiry) it is whole seconds.
+    fn confirmation_expiry(&self) -> i64 {
+        const SECOND_NS: i64 = 1_000_000_000;
+        let interval_ms = self.view().map_or(0, |view| view.interval_ms);
+        let lifetime_ms =
+            interval_ms.saturating_mul(CONFIRMATION_INTERVALS).saturating_add(CONFIRMATION_MS);
+        self.ledger.block_time().saturating_add(nanoseconds(Time(lifetime_ms))) / SECOND_NS
+            * SECOND_NS
     }
 
     /// Whether this node has the key of a trx's sender.

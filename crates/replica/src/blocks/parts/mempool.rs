@@ -2,13 +2,16 @@
 //!
 //! [`Mempool`] lends its [`Pool`] for reading only, and so keeps these invariants:
 //! - An own trx is in the pool exactly as long as the journal has its note.
-//! - An own trx leaves the pool with a certified block, or with a record of why it was dropped.
+//! - An own trx leaves the pool with a certified block, or with a record of why it was dropped. Only the node's own
+//!   confirmations, for which no caller waits, are forgotten at a start.
 //! - No trx both waits as an own one and counts as dropped.
 //!
 //! [`judge`] applies the rules. [`intake`], [`dropping`] and [`outbox`] decide which trxs enter, are dropped or are
-//! sent again. [`claims`] decides which may use the governance reserve.
+//! sent again. [`claims`] decides which may use the governance reserve. [`confirmations`] ties the node's own
+//! confirmations to its history.
 
 mod claims;
+mod confirmations;
 mod dropping;
 mod intake;
 mod judge;
@@ -42,6 +45,7 @@ use crate::executor::{CheckedTrx, Refusal};
 use crate::limits::{BUSY_POOL, EARLY_BYTES, GOSSIP_PAUSE_MS, MAX_BUNDLE_TRXS, RESEND_MS};
 
 pub(crate) use claims::claims_of;
+pub(crate) use confirmations::own_message;
 pub(crate) use dropping::Scope;
 pub(crate) use intake::{is_ordered, pool_full};
 pub(crate) use judge::Judge;
@@ -78,6 +82,8 @@ pub(crate) struct Mempool {
     /// Oldest first.
     early: VecDeque<Early>,
     early_bytes: usize,
+    /// DRP-5: whether a confirmation has needed a block since the last one.
+    wants_block: bool,
     /// The own trxs that have entered or left the pool in this turn, each with what the pool had before.
     #[unsaved]
     before_turn: BTreeMap<TrxId, Option<CheckedTrx>>,
@@ -114,7 +120,7 @@ impl Mempool {
     }
 
     /// Puts the own trxs that still wait into the pool. If a crash between two records left a trx
-    /// there that is already certified, its note is removed.
+    /// there that is already certified, its note is removed. So is that of a bare confirmation (DRP-5).
     pub(crate) fn restore<J: Journal<Error: Display>>(
         &mut self,
         now: Time,
@@ -132,7 +138,7 @@ impl Mempool {
             let packaged = ledger
                 .packaged(journal, &id, head.next())
                 .map_err(|error| OpenError::Journal(error.to_string()))?;
-            if packaged {
+            if packaged || confirmations::is_bare_confirmation(local, &trx) {
                 out.record(note_trx(&id, Arc::from([])));
             } else {
                 let claims = claims_of(local, &trx);
@@ -214,6 +220,7 @@ impl Mempool {
             }
         }
         self.pool.note_block(now, block.header.timestamp);
+        self.wants_block = false;
     }
 
     /// See [`Pool::note_spending`].

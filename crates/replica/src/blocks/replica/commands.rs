@@ -394,13 +394,18 @@ impl<C: Core> Replica<C> {
     }
 
     /// Makes an idle group order a block: for the indexes that are being built (IDX-6), to end an epoch that this
-    /// producer sits out (AMN-3), or for the first anchor after a takeover (TKO-14).
+    /// producer sits out (AMN-3), for the first anchor after a takeover (TKO-14), or for a confirmation (DRP-5).
     pub(super) fn order_marker<J: Journal<Error: Display>>(
         &mut self,
         env: &mut Env,
         journal: &J,
         out: &mut Out,
     ) {
+        if self.pool.take_wish_for_block()
+            && let Err(error) = self.send_own(env, journal, TrxType::MapWrite, &marker(), out)
+        {
+            out.trace(Trace::said("DRP-5", format!("cannot order a marker: {error}")));
+        }
         let Some(chain) = self.local.chain().filter(|_| self.pool.is_empty()) else { return };
         let rule = if self.ordering.needs_marker() {
             "AMN-3"

@@ -3,6 +3,7 @@
 mod batches;
 mod clocks;
 mod committee;
+mod confirmations;
 mod dead_views;
 mod dropping;
 mod earlier_ids;

@@ -318,7 +318,7 @@ impl<C: Core> Replica<C> {
         self.succeed(env, journal, out);
         // So may this, a GOVERN trx. A key of this turn's packets or blocks counts.
         self.confirm_key(env, journal, out);
-        // This adds a trx only if the lines above have left the pool empty.
+        // Whether this adds a trx depends on what the lines above have left in the pool.
         self.order_marker(env, journal, out);
     }
 

@@ -5,7 +5,9 @@ use std::time::Duration;
 use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::encoding::ids::{Address, BlockId};
-use quorate_ledger::governance::detached::{BlobId, BlobIndex, BlobInfo, Entry, Series};
+use quorate_ledger::governance::detached::{
+    BlobId, BlobIndex, BlobInfo, CarriedOut, Entry, Series,
+};
 
 use super::Fetcher;
 use crate::detached::task::{Agenda, Env, Failure, Task};
@@ -26,6 +28,10 @@ impl BlobIndex for EmptyStore {
     }
 
     fn next(&self, _: Option<BlobId>) -> Option<(BlobId, BlobInfo)> {
+        None
+    }
+
+    fn carried_out(&self) -> Option<CarriedOut> {
         None
     }
 }

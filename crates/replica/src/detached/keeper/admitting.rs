@@ -83,8 +83,7 @@ impl Keeper {
             if self.is_restored || !self.membership.is_present || self.to_destroy.contains(id) {
                 return Err(Refused::NotNow);
             }
-            // KEEP-8: the node may destroy a dropped blob after its first expiry, so it cannot promise a later one.
-            if self.dropped.get(id).is_some_and(|dropped| dropped.until < blob.until) {
+            if self.dropped.get(id).is_some_and(|dropped| !self.can_renew(env, dropped, blob)) {
                 return Err(Refused::NotNow);
             }
             if self.may_miss_erasure(env, id, blob.after) {
@@ -105,6 +104,7 @@ impl Keeper {
         }
         for (id, blob) in ids.iter().zip(blobs) {
             self.uploads.lease(id, blob.until);
+            self.dropped.prolong(id, blob.until);
         }
         Ok(self.lease(ids, Some(origin)))
     }

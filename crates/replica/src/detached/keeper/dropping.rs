@@ -4,10 +4,10 @@
 //! compared, so this module compares times and the node's own confirmations instead.
 
 use quorate_ledger::chain::trx::MAX_CLOCK_ERROR_NS;
-use quorate_ledger::governance::detached::{self, BlobId, Erasure, Series};
+use quorate_ledger::governance::detached::{self, Blob, BlobId, Erasure, Series};
 use quorate_ledger::mutants::{Mutant, mutated};
 
-use super::Keeper;
+use super::{Keeper, is_recorded};
 use crate::detached::dropped::{DroppedBlob, DroppedTotals};
 use crate::detached::inventory::Inventory;
 use crate::detached::task::Env;
@@ -95,8 +95,7 @@ impl Keeper {
         // A fetched blob does not record its reference's expiry. Its upload was earlier than now. An erasure's time gives
         // no earlier bound, because an erasure whose confirmation was dropped can be much older than the upload.
         let latest = self.ledger.time.max(env.clock).saturating_add(self.holder.lifetime);
-        // A dishonest writer must not be able to postpone an erasure indefinitely.
-        let latest_honest = latest.saturating_add(MAX_CLOCK_ERROR_NS / 1_000_000_000);
+        let latest_honest = self.latest_honest_expiry(env);
         let erasures_when_found = detached::erasures(&state);
         let mut all_series = Vec::new();
         for id in Inventory::unlisted(&state, env.blobs) {
@@ -112,6 +111,21 @@ impl Keeper {
         for series in all_series {
             self.review_series(env, series, env.now);
         }
+    }
+
+    /// Bounds the expiry of a dropped blob, so that a dishonest writer cannot postpone an erasure indefinitely.
+    fn latest_honest_expiry(&self, env: &Env<'_>) -> i64 {
+        let now = self.ledger.time.max(env.clock);
+        now.saturating_add(self.holder.lifetime + MAX_CLOCK_ERROR_NS / 1_000_000_000)
+    }
+
+    /// Whether the node can promise an upload of a dropped blob until the upload's expiry. If it has seen the blocks
+    /// before the upload and no erasure covers the blob, any erasure that will cover it also ends the upload (DET-2).
+    pub(super) fn can_renew(&self, env: &Env<'_>, dropped: &DroppedBlob, upload: &Blob) -> bool {
+        upload.until <= dropped.until
+            || (dropped.erasure.is_none()
+                && upload.after <= self.ledger.head.0
+                && upload.until <= self.latest_honest_expiry(env))
     }
 
     /// Whether an erasure is later than an upload with this expiry. No erasure that preceded the upload passes this test,
@@ -139,7 +153,8 @@ impl Keeper {
             // erasure that it has yet to confirm, the node does not rely on the writer's clock. An erasure that it
             // need not confirm can stay open for ever, so that says nothing about its age.
             let erasure = first_erasure(&|erasure| {
-                let is_open = Some(erasure.number) > confirmed;
+                let is_open = Some(erasure.number) > confirmed
+                    || !is_recorded(env, erasure.number, erasure.time);
                 let is_later = erasure.number > blob.erasures_when_found
                     || until.is_some_and(|until| self.is_after_upload(erasure, until));
                 is_later || (is_open && must_confirm)

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_ledger::encoding::ids::Address;
 use quorate_ledger::governance;
-use quorate_ledger::governance::detached::{self, BlobId, ENTRIES, ERASURE_MAPS, Entry, Series};
+use quorate_ledger::governance::detached::{self, BlobId, ENTRIES, Entry, ErasureRow, Series};
 use quorate_ledger::mutants::{Mutant, mutated};
 use quorate_ledger::state::State;
 
@@ -54,16 +54,10 @@ impl Membership {
     }
 }
 
-/// The highest number among the erasures of a series.
-fn last_erasure(state: &State, series: Series) -> u64 {
-    let prefix = [&series.place[..], &series.writer].concat();
-    let rows = ERASURE_MAPS.iter().flat_map(|map| {
-        state.iter_from(map, &prefix).take_while(|(key, _)| key.starts_with(&prefix))
-    });
-    rows.filter_map(|(_, row)| row.first_chunk().copied())
-        .map(u64::from_be_bytes)
-        .max()
-        .unwrap_or(0)
+fn keep_later(known: &mut Option<ErasureRow>, other: &ErasureRow) {
+    if known.as_ref().is_none_or(|known| known.number() < other.number()) {
+        *known = Some(other.clone());
+    }
 }
 
 impl Keeper {
@@ -110,7 +104,8 @@ impl Keeper {
         for (id, ..) in gone {
             self.fetcher.forget(&id);
         }
-        self.last_erasure = 0;
+        self.last_erasure = None;
+        self.latest_erasure = None;
         let mut reviewed = None;
         for entry in state.iter(ENTRIES).filter_map(|(key, row)| Entry::decode(&key, &row)) {
             if reviewed == Some(entry.series) {
@@ -174,8 +169,11 @@ impl Keeper {
                 kept.push(entry);
             }
         }
-        if is_reader {
-            self.last_erasure = self.last_erasure.max(last_erasure(state, series));
+        if let Some(last) = ErasureRow::last_of(state, series) {
+            keep_later(&mut self.latest_erasure, &last);
+            if is_reader {
+                keep_later(&mut self.last_erasure, &last);
+            }
         }
         if erased_in > 0 {
             self.review_dropped(env, series, is_reader);

@@ -1,11 +1,12 @@
-//! A model of a ledger that can drop blocks. It contains only the rows that keepers read, and applies DET-1 to DET-5.
+//! A model of a ledger that can drop blocks. It contains only the rows that keepers read, and applies DET-1 to DET-5 and
+//! DET-10.
 
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::encoding::codec::Writer;
 use quorate_ledger::encoding::ids::{Address, BlockId};
 use quorate_ledger::governance::Role;
 use quorate_ledger::governance::detached::{
-    self, Blob, CONFIRMED, ENTRIES, ERASURES, Entry, Erasure, Series,
+    self, Blob, CONFIRMED, Confirmation, ENTRIES, ERASURES, Entry, Erasure, Series,
 };
 use quorate_ledger::governance::maps::MEMBERS;
 use quorate_ledger::state::{State, WriteSet};
@@ -138,11 +139,25 @@ impl Chain {
         true
     }
 
-    pub fn confirm(&mut self, time: i64, account: &Address, number: u64) {
+    /// The erasures up to a number, in the order of their rows.
+    pub fn erasures(&self, number: u64) -> Vec<Erasure> {
+        let rows = self.last().state.iter(ERASURES);
+        let all = rows.filter_map(|(key, row)| Erasure::decode(&key, &row));
+        all.filter(|erasure| erasure.number <= number).collect()
+    }
+
+    /// Whether the next block would accept a confirmation with this number under DET-5 alone.
+    pub fn is_unconfirmed(&self, account: &Address, number: u64) -> bool {
         let state = &self.last().state;
+        detached::account_of_node(state, account).is_some()
+            && number > detached::confirmed(state, account)
+            && number <= detached::erasures(state)
+    }
+
+    pub fn confirm(&mut self, time: i64, account: &Address, confirmation: &Confirmation) {
+        let number = confirmation.number;
         let mut writes = WriteSet::new();
-        let is_member = detached::account_of_node(state, account).is_some();
-        if is_member && number > detached::confirmed(state, account) {
+        if self.is_unconfirmed(account, number) && confirmation.fits(&self.last().state) {
             put(&mut writes, CONFIRMED, account, number.to_be_bytes().to_vec());
         }
         self.append(time, writes);

@@ -16,13 +16,13 @@ use super::chain::{Acknowledged, Chain, MAP};
 use crate::detached::{LIFETIME, STORAGE_KEY, Upload};
 use crate::disk::FaultyDisk;
 
-const WRITER: Address = [1; 20];
-const READER: Address = [2; 20];
+pub(super) const WRITER: Address = [1; 20];
+pub(super) const READER: Address = [2; 20];
 const THIRD: Address = [3; 20];
-const START: i64 = 1_000;
+pub(super) const START: i64 = 1_000;
 
 /// An upload for all members after block 1.
-fn value(salt: u8) -> Acknowledged {
+pub(super) fn value(salt: u8) -> Acknowledged {
     let series = Series::new(MAP, b"bill", WRITER);
     let manifest = Manifest::of([salt; 32], b"400");
     let upload = Upload {
@@ -40,14 +40,14 @@ fn value(salt: u8) -> Acknowledged {
     Acknowledged { upload, blob }
 }
 
-fn store_with(blob: &Blob) -> BlobStore {
+pub(super) fn store_with(blob: &Blob) -> BlobStore {
     let store = BlobStore::open(FaultyDisk::new(0), &STORAGE_KEY, Space::new(0), [0; 32]);
     let store = store.expect("it opens");
     store.put(&[(blob.clone(), 0)]).expect("stored");
     store
 }
 
-fn keeper(env: &Env<'_>, key: Address, chain: &Chain) -> Keeper {
+pub(super) fn keeper(env: &Env<'_>, key: Address, chain: &Chain) -> Keeper {
     let holder = Holder { key, former_keys: Vec::new(), lifetime: LIFETIME };
     Keeper::new(env, holder, chain.last().clone(), false)
 }
@@ -206,6 +206,45 @@ fn a_copy_of_a_written_blob_gets_a_reference_that_its_erasure_ends() {
     assert_eq!(plan(&chain, late, false), Ok(Validity { after: 1, until: late }));
     assert!(chain.erase(START, first.blob.series));
     assert_eq!(plan(&chain, late, false), Err(Unshareable::ErasedEntry));
+}
+
+#[test]
+fn a_reader_accepts_a_lost_share_again_unless_an_erasure_covers_its_dropped_copy() {
+    for is_erased in [false, true] {
+        let mut chain = Chain::new(&[WRITER, READER], START);
+        assert!(chain.write(START, &value(2)));
+        let copy = value(1).blob;
+        let copy = Blob { after: 9, ..copy };
+        let store = store_with(&copy);
+        store.name(&[copy.id()]).expect("named in a dropped block");
+        if is_erased {
+            assert!(chain.erase(START + 1, copy.series));
+        }
+        let env = Env { blobs: &store, now: Duration::ZERO, clock: START + 5 };
+        let caught_up = || {
+            let mut reader = keeper(&env, READER, &chain);
+            assert!(reader.poll(&env).tasks.contains(&Task::CatchUp));
+            reader.finish(&env, &Task::CatchUp, Ok(()));
+            reader
+        };
+        let mut reader = caught_up();
+        let again = Blob { after: chain.head().0, until: copy.until + 5, ..copy.clone() };
+        let mut admit =
+            |blob: &Blob| reader.admit(&env, Origin::Peer(WRITER), std::slice::from_ref(blob));
+        let ahead = Blob { after: again.after + 1, ..again.clone() };
+        let endless = Blob { until: i64::MAX, ..again.clone() };
+        assert_eq!([admit(&ahead).err(), admit(&endless).err()], [Some(Refused::NotNow); 2]);
+        let admitted = admit(&again);
+        if is_erased {
+            assert_eq!(admitted.err(), Some(Refused::NotNow));
+            continue;
+        }
+        store.put(&[(again.clone(), 0)]).expect("stored");
+        reader.release(&env, admitted.expect("no erasure covers the copy"));
+        for reader in [reader, caught_up()] {
+            assert_eq!(Vec::from_iter(reader.dropped().map(|it| it.until)), [again.until]);
+        }
+    }
 }
 
 #[test]

@@ -131,6 +131,9 @@ impl Mempool {
         let waits = |since| is_behind(since) || mutated(Mutant::SenderKeepsRefused);
         let Some(scope) = self.take_unjudged(head, waits) else { return };
         for (id, refusal) in judge.refused_trxs(self, scope, true) {
+            if let Some(trx) = self.get(&id).filter(|_| refusal == Refusal::Expired).cloned() {
+                self.note_unordered(judge.local, &trx);
+            }
             self.drop_own(judge.local.now, head, id, &refusal, out);
         }
     }

@@ -8,6 +8,7 @@ use quorate_ledger::chain::trx::{Sender, TrxType};
 use quorate_ledger::encoding::ids::TrxId;
 use quorate_ledger::encoding::proto::{ChangeConsensusReq, UpdGroupUserItem};
 
+use super::confirmations::is_bare_confirmation;
 use super::{Mempool, Scope};
 use crate::blocks::api::CommandError;
 use crate::blocks::parts::keys;
@@ -111,8 +112,9 @@ impl<'a, G: KeyGeneration> Judge<'a, G> {
         };
         let refusal = |checked: &CheckedTrx| {
             let trx = &checked.trx;
-            // This node signs expired trxs of its own member again.
-            if trx.is_expired(time) && !(own && self.local.can_sign(trx)) {
+            let is_signed_again =
+                || own && self.local.can_sign(trx) && !is_bare_confirmation(self.local, checked);
+            if trx.is_expired(time) && !is_signed_again() {
                 return Some(Refusal::Expired);
             }
             // An upgrade ends the ids of version 8. A ledger that was cut back to before it says nothing about batches.
@@ -194,7 +196,10 @@ impl<'a, G: KeyGeneration> Judge<'a, G> {
         let chain = self.local.chain().ok_or(CommandError::NotReady)?;
         let rules = self.local.rules(chain);
         keys::check_key_is_current(chain, trx, orders)?;
-        let admitted = executor::admit(&rules, trx, self.local.time())?;
+        // DRP-5: this machine's clock has no say in the expiry of a confirmation.
+        let is_confirmation = is_bare_confirmation(self.local, trx);
+        let time = if is_confirmation { chain.head.timestamp } else { self.local.time() };
+        let admitted = executor::admit(&rules, trx, time)?;
         if let executor::Payload::Consensus(_) = admitted.payload {
             let text = "CONSENSUS transactions cannot be submitted directly: only a consensus change creates them";
             return Err(CommandError::Invalid(text.to_owned()));

@@ -8,6 +8,7 @@ use quorate_ledger::encoding::ids::Day;
 use rand::RngExt as _;
 
 use super::Mempool;
+use super::confirmations::is_bare_confirmation;
 use crate::api::Address;
 use crate::blocks::flow::Flow;
 use crate::blocks::parts::local::Local;
@@ -35,6 +36,12 @@ impl Mempool {
     }
 
     fn resend_trx(&mut self, local: &Local, trx: CheckedTrx, way: SendRoute, out: &mut Out) {
+        // DRP-5: only the time of the blocks ends it, because this machine's clock may be fast.
+        if is_bare_confirmation(local, &trx) {
+            self.note_unordered(local, &trx);
+            self.resend(&trx, way);
+            return;
+        }
         let time = local.time();
         let ours = local.can_sign(&trx.trx);
         // The trx may have expired by the time of the blocks, although it has not by this machine's clock.

@@ -84,7 +84,12 @@ pub(super) fn rotate(net: &mut Net, acts: Vec<Act>) {
 
 /// A closed group on generation 1. The first `n` of its `size` members are partners and order it.
 pub(super) fn closed(protocol: Protocol, size: usize, n: usize, seed: u64) -> Net {
-    let mut net = Net::with_history(protocol, size, n, seed);
+    close(Net::with_history(protocol, size, n, seed), n)
+}
+
+/// Closes a group whose committee is its first `n` members.
+pub(super) fn close(mut net: Net, n: usize) -> Net {
+    let size = net.nodes.len();
     let role = |index| if index < n { Role::Partner } else { Role::Writer };
     let members = (0..size).map(|index| admit(index, role(index)));
     rotate(&mut net, members.chain([Act::Close]).collect());

@@ -284,7 +284,9 @@ fn a_member_that_moves_to_another_history_takes_its_waiting_trxs_along() {
         net.kill(1);
         let old = net.nodes[1].journal.recover();
         let mut journal = MemoryJournal::default();
-        journal.append(&carried_over(&old, is_key_dropped, Time(0))).expect("stored");
+        let keys = net.nodes[1].config.key_ring(&[]);
+        let records = carried_over(&old, &keys, seen.anchor.head, is_key_dropped, Time(0));
+        journal.append(&records).expect("stored");
         net.restore_from(1, journal, Some(seen));
         net.cut.clear();
         net.run_for(30_000);

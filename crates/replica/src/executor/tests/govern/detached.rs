@@ -3,7 +3,9 @@
 mod erasing;
 
 use quorate_ledger::chain::result::{Breach, BreachCause};
-use quorate_ledger::governance::detached::{self, ERASED, Readers, Reference, Series};
+use quorate_ledger::governance::detached::{
+    self, Confirmation, ERASED, ErasureRow, Readers, Reference, Series,
+};
 use quorate_ledger::state::sealed;
 
 use super::values::{rule, write};
@@ -154,11 +156,53 @@ fn a_rule_can_demand_detached_values_and_their_readers() {
 
 #[test]
 fn a_member_confirms_each_erasure_once_and_none_in_advance() {
-    let mut firms = Firms::detaching(vec![]);
-    assert_eq!(firms.attach(0, "k", &reference(0, &[0, 4], 10)), DONE);
-    assert_eq!(reason(firms.say(4, &Message::Erased(1))), Reason::InvalidAct);
-    assert_eq!(firms.store_value(0, "k", ERASED), DONE);
-    assert_eq!(firms.say(4, &Message::Erased(1)), DONE);
-    assert_eq!(reason(firms.say(4, &Message::Erased(1))), Reason::InvalidAct);
-    assert_eq!([0, 4].map(|it| detached::confirmed(firms.state(), &key(it).address())), [0, 1]);
+    for revision in [Revision::EXACT, Revision::NEWEST] {
+        let (mut firms, latest) = with_erasure(revision, "k", NOW);
+        let [first, second] = [1, 2].map(|number| {
+            Message::confirming(firms.state(), Confirmation { number, latest: latest.clone() })
+        });
+        assert_eq!(reason(firms.say(4, &second)), Reason::InvalidAct);
+        assert_eq!(firms.say(4, &first), DONE);
+        assert_eq!(reason(firms.say(4, &first)), Reason::InvalidAct);
+        assert_eq!([0, 4].map(|it| detached::confirmed(firms.state(), &key(it).address())), [0, 1]);
+    }
+}
+
+/// A group whose first erasure has this key and time, and the row of that erasure.
+fn with_erasure(revision: Revision, at: &str, time: i64) -> (Firms, ErasureRow) {
+    let mut firms = Firms::new(Encryption::Public);
+    firms.world.store(|state| state.put(maps::GROUP, maps::REVISION, [revision.0]).expect("fits"));
+    firms.now = time;
+    let latest = firms.erase_new_value(at);
+    assert_eq!((latest.number(), latest.time()), (1, time));
+    (firms, latest)
+}
+
+impl Firms {
+    fn erase_new_value(&mut self, at: &str) -> ErasureRow {
+        assert_eq!(self.attach(0, at, &reference(0, &[0, 4], 10)), DONE);
+        assert_eq!(self.store_value(0, at, ERASED), DONE);
+        let series = Series::new("files", at.as_bytes(), key(0).address());
+        ErasureRow::last_of(self.state(), series).expect("it is erased")
+    }
+}
+
+#[test]
+fn a_confirmation_counts_only_for_the_erasures_up_to_the_one_that_it_quotes() {
+    let confirm = |number, latest: &ErasureRow| {
+        Message::Confirm(Confirmation { number, latest: latest.clone() })
+    };
+    let (mut firms, first) = with_erasure(Revision::NEWEST, "k", NOW);
+    let second = firms.erase_new_value("l");
+    let (_, of_other_key) = with_erasure(Revision::NEWEST, "l", NOW);
+    let (_, of_other_time) = with_erasure(Revision::NEWEST, "k", NOW + 1);
+    let foreign = [confirm(1, &of_other_key), confirm(1, &of_other_time)];
+    for message in foreign.into_iter().chain([confirm(2, &first), Message::Erased(1)]) {
+        assert_eq!(reason(firms.say(4, &message)), Reason::InvalidAct, "{message:?}");
+    }
+    assert_eq!(firms.say(3, &confirm(1, &first)), DONE);
+    assert_eq!(firms.say(4, &confirm(1, &second)), DONE);
+
+    let (mut frozen, latest) = with_erasure(Revision::EXACT, "k", NOW);
+    assert_eq!(reason(frozen.say(4, &confirm(1, &latest))), Reason::OldFormat);
 }

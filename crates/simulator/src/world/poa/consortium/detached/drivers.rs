@@ -183,11 +183,13 @@ impl<C: ObservedCore> PoaWorld<C> {
     fn take_output(&mut self, node: usize, output: Output) {
         match output {
             Output::Send(to, frame) => self.send_frame(node, self.node_of_account(to), frame),
-            Output::Confirm(number) => {
+            Output::Confirm(confirmation) => {
+                let number = confirmation.number;
                 self.counts.add("erasure_confirmed");
                 let survey = self.survey(node);
                 self.check_blobs(|checker, state| checker.confirmed(node, number, &survey, state));
-                self.govern_at(node, Message::Erased(number));
+                let message = Message::confirming(self.last_state(), confirmation);
+                self.govern_at(node, message);
             }
             Output::MakeBlock => {
                 self.counts.add("block_for_expiry");
