@@ -19,7 +19,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::config::{NodeConfig, Secret};
 use crate::groups::blocks::{Group, intake};
-use crate::groups::{Hosted, READS};
+use crate::groups::{Hosted, READS, Wake};
 use crate::kv::detached::Destination;
 use crate::kv::{self, IdempotencyKey, Local, Op, Packing, Store, Terms};
 use crate::node::{NewGroup, Node, NodeKind};
@@ -193,6 +193,16 @@ fn a_first_attempt_reads_its_group_only_to_look_for_an_earlier_list_or_to_plan_a
             kv::send_signed(group, signed.trx.clone()).await.expect("accepted");
         };
         assert_eq!(bench.reads(send), 0);
+    }
+}
+
+#[test]
+fn a_producer_that_proposes_does_not_defer_gossiped_trxs() {
+    let bench = Bench::new();
+    let leader = bench.consortium();
+    let leaderless = bench.group(Protocol::Poa, None, Encryption::Public);
+    for group in [&leader, &leaderless].map(blocks) {
+        assert_eq!(group.port().wake_for_trxs(Wake::AfterReadyTasks), Wake::AfterReadyTasks);
     }
 }
 

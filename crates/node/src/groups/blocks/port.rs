@@ -204,11 +204,18 @@ impl Port {
     /// Queues checked trxs that had `size` bytes in the network, behind all other packets. Drops
     /// them if there is no room.
     pub(crate) fn trxs(&self, input: Input<Message>, size: usize, wake: Wake) {
-        // A follower needs them only with the proposal that contains them, which wakes its thread anyway.
-        let can_wait =
-            wake == Wake::AfterReadyTasks && self.follows_leader.load(atomic::Ordering::Relaxed);
-        let wake = if can_wait { Wake::WithNextTurn } else { wake };
-        self.host.packet_waking(Class::Trxs, input, size, wake);
+        self.host.packet_waking(Class::Trxs, input, size, self.wake_for_trxs(wake));
+    }
+
+    /// A follower needs trxs only with the proposal that contains them, which wakes its thread anyway. A producer that
+    /// proposes needs them at once.
+    pub(crate) fn wake_for_trxs(&self, requested: Wake) -> Wake {
+        let is_follower = self.follows_leader.load(atomic::Ordering::Relaxed);
+        if is_follower && requested == Wake::AfterReadyTasks {
+            Wake::WithNextTurn
+        } else {
+            requested
+        }
     }
 
     /// Tells the group that a peer has connected.
