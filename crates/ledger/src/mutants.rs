@@ -26,6 +26,11 @@ mutants! {
         /// The rows that a start has loaded from the file of one stop are missing in the file of the next.
         LoadedRowsLookStored,
     }
+    /// Bugs in a start that executes the blocks after a state's file again.
+    REPLAY {
+        /// If several blocks of one update of the tree write a key, the tree gets the oldest value.
+        DeferredWritesKeepOldest,
+    }
     /// Those of HoneyBadgerBFT, and of everything that block groups share.
     ALL {
         /// Waits for `n - f - 1` where `n - f` are needed.
@@ -131,7 +136,7 @@ mutants! {
         /// A follower takes a postponed trx for bad luck although a paused account has spent the budget.
         IgnoredPauseExcused,
     }
-    /// Those of the rules that share a block's room for writes among accounts.
+    /// Bugs in the rules that share a block's room for writes among accounts.
     ROOM {
         /// An account whose writes find no room in a block never gets a block of its own.
         CrowdedOutNeverStarves,

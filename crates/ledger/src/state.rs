@@ -59,7 +59,7 @@ pub use self::reversal::Reversal;
 pub use self::segmented::{DecoderPosition, StateDecoder};
 use self::small_map::SmallMap;
 use self::tables::{Base, Row, Tables};
-pub use self::tree::{HeadTree, StateTree, WrongState};
+pub use self::tree::{DeferredWrites, HeadTree, StateTree, WrongState};
 use self::undo::Undo;
 pub use self::workers::Workers;
 use self::write_log::{Author, WriteLog};

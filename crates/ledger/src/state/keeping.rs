@@ -84,8 +84,6 @@ pub(super) struct Keeping {
     is_stopping: bool,
     /// The memory when the last commit has begun, less what was dropped since.
     memory_then: u64,
-    /// The same without the pages of the tree.
-    rows_then: u64,
     /// Whether the memory may have rows that the file has too.
     can_evict: bool,
     /// Whether the file may have rows that the memory lacks.
@@ -97,19 +95,6 @@ impl Keeping {
     /// kill executes at most two backlogs again.
     fn is_behind(&self, allowance: u64) -> bool {
         self.running.is_some() && self.uncommitted > most_growth(allowance) * BACKLOG_PER_GROWTH
-    }
-
-    /// The growth since the last commit has begun, given the bytes of memory of the `rows` and of `all` with the tree.
-    ///
-    /// A page of the tree that a write has read from the file takes many times the memory of that write's row, but adds
-    /// nothing to what a start executes. So pages count only when the memory could run short before a commit has ended.
-    fn growth(&self, rows: u64, all: u64, allowance: u64) -> u64 {
-        let reserve = (allowance / 2).max(2 * most_growth(allowance));
-        if all + reserve <= allowance {
-            rows.saturating_sub(self.rows_then)
-        } else {
-            all.saturating_sub(self.memory_then)
-        }
     }
 
     /// Whether the file is behind two snapshots while a commit runs. A start does not use such a file, because the blocks
@@ -217,7 +202,7 @@ impl Keeper<'_> {
     /// How urgent a commit is, in bytes by which the memory has grown.
     fn uncommitted(&self) -> u64 {
         let keeping = &self.state.keeping;
-        let grown = keeping.growth(self.state.memory(), self.memory(), self.allowance);
+        let grown = self.memory().saturating_sub(keeping.memory_then);
         grown.max(keeping.uncommitted.div_ceil(BACKLOG_PER_GROWTH))
     }
 
@@ -249,7 +234,6 @@ impl Keeper<'_> {
         if before <= self.allowance || !std::mem::take(&mut self.state.keeping.can_evict) {
             return;
         }
-        let rows_before = self.state.memory();
         self.state.keeping.has_evicted = true;
         self.state.values.evict(rows, self.allowance / 8);
         self.state.entries.evict(rows, self.allowance / 8);
@@ -261,8 +245,6 @@ impl Keeper<'_> {
         }
         let freed = before.saturating_sub(self.memory());
         self.state.keeping.memory_then = self.state.keeping.memory_then.saturating_sub(freed);
-        let freed = rows_before.saturating_sub(self.state.memory());
-        self.state.keeping.rows_then = self.state.keeping.rows_then.saturating_sub(freed);
     }
 
     fn wait(&mut self) {
@@ -287,7 +269,6 @@ impl Keeper<'_> {
         let keeping = &mut self.state.keeping;
         keeping.running = Some(Arc::clone(&result));
         keeping.was_demanded = std::mem::take(&mut keeping.demands) > 0;
-        keeping.rows_then = state.memory();
         // A state that is not whole in its file still lacks a commit.
         (keeping.uncommitted, keeping.memory_then) = (note.is_none().into(), memory);
         self.files.begin(Box::new(move || {
@@ -494,17 +475,5 @@ impl State {
             self.order.write_summary(&mut writer);
         }
         put(&[Section::Summary as u8], Some(&writer.finish()));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn pages_that_writes_have_read_count_as_growth_only_when_the_memory_could_run_short() {
-        let keeping = Keeping { rows_then: 10 << 20, memory_then: 20 << 20, ..Keeping::default() };
-        let growth = |allowance: u64| keeping.growth(15 << 20, 100 << 20, allowance << 20) >> 20;
-        assert_eq!([1024, 228, 227, 100].map(growth), [5, 5, 80, 80]);
     }
 }

@@ -3,6 +3,7 @@
 //! [`StateTree::after`] makes a second tree that shares all untouched subtrees with the first, so a block can wait for
 //! its certificate beside the certified state. It hashes each changed node once, however many writes lie below it.
 
+mod deferred;
 mod head;
 mod pages;
 mod part;
@@ -16,6 +17,7 @@ use std::sync::Arc;
 use quorate_crypto::hash::{Digest, sha256};
 use smallvec::SmallVec;
 
+pub use self::deferred::DeferredWrites;
 pub use self::head::HeadTree;
 use self::pages::{Builder, PAGE_LEAVES, toward};
 use self::stages::UNHASHED;

@@ -205,6 +205,9 @@ impl Group {
             seen: seen.found(),
             key_source: Some(key_source),
         };
+        if let Some(states) = store.states() {
+            states.set_threads(opening.cores);
+        }
         let mut timer = Timer::start();
         let (mut driver, first) = GroupDriver::open(&mut timer.env, config, recovered, store)
             .map_err(|source| match source {
@@ -213,7 +216,6 @@ impl Group {
             })?;
         if let Some(states) = driver.journal().states() {
             opening.budget.reopen_on_loss(states, group);
-            states.set_threads(opening.cores);
         }
         if let Some(sink) = opening.recording {
             driver.record(sink);

@@ -5,7 +5,9 @@ use quorate_ledger::chain::block::BlockSecret;
 use quorate_ledger::encoding::ids::{BlockId, TrxId};
 use quorate_ledger::governance::billing::Recorder;
 use quorate_ledger::state::write_log::Author;
-use quorate_ledger::state::{HeadTree, ReadAhead, State, StateTree, StateView, WriteSet};
+use quorate_ledger::state::{
+    DeferredWrites, HeadTree, ReadAhead, State, StateTree, StateView, WriteSet,
+};
 
 use super::*;
 
@@ -52,6 +54,30 @@ fn a_block_has_the_same_writes_and_root_on_any_number_of_threads() {
     };
     let alone = roots(1);
     assert_eq!([roots(2), roots(4)], [alone.clone(), alone]);
+}
+
+#[test]
+fn deferred_blocks_lead_to_the_same_root_and_leave_a_copy_of_the_tree_unchanged() {
+    let mut state = State::new();
+    let mut tree = StateTree::of(&state);
+    // The blocks of each update overwrite each other's keys.
+    for blocks in [1..=3, 4..=4, 5..=8] {
+        let (copy, root) = (tree.clone(), tree.root());
+        let mut deferred = DeferredWrites::default();
+        for block in blocks {
+            let writes = execute(&state, block);
+            assert!(DeferredWrites::accepts(&writes));
+            deferred.add(&writes);
+            state.apply(&writes);
+        }
+        deferred.apply(state.workers(), &mut tree);
+        assert_eq!(tree.root(), StateTree::of(&state).root());
+        assert_eq!(copy.after(&WriteSet::new()).root(), root);
+    }
+    assert!(
+        !DeferredWrites::accepts(&WriteSet::new()),
+        "a set of an earlier format has no records"
+    );
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
+use prost::Message as _;
 use quorate_consensus::core::{Journal, Record};
 use quorate_crypto::keygen::KeyGeneration;
 use quorate_ledger::chain::block::Block;
@@ -15,15 +16,45 @@ use quorate_ledger::encoding::ids::{BlockId, Epoch};
 use quorate_ledger::state::ordered::BrokenOrder;
 use quorate_ledger::state::write_log::{BlockWrites, WriteLog};
 use quorate_ledger::state::{
-    HeadTree, KeptState, State, StateDecoder, StateTree, WriteSet, WrongState,
+    DeferredWrites, HeadTree, KeptState, State, StateDecoder, StateTree, WriteSet, WrongState,
 };
 
-use super::{Chain, Ledger};
+use super::{BLOCK_COST, Chain, Ledger};
 use crate::backlog::Backlog;
 use crate::blocks::api::GroupConfig;
 use crate::blocks::block_maker::{Head, Pending};
 use crate::blocks::parts::opening::{OpenError, damaged};
 use crate::executor;
+
+/// The most memory that blocks may use before a start applies them to the tree, and checks its cache again.
+const MOST_DEFERRED_BYTES: u64 = 32 << 20;
+/// The limit is lower for a small cache: it is the group's share of the cache, divided by this number.
+const DEFERRED_PART: u64 = 16;
+/// The lowest limit. One full block exceeds it many times.
+const LEAST_DEFERRED_BYTES: u64 = 256 << 10;
+/// The memory of a page of the tree, which one write may load from the state's file.
+const PAGE_BYTES: u64 = 4096;
+
+/// Blocks that a start has applied to the state, but not yet to its tree.
+#[derive(Default)]
+struct Deferred {
+    writes: DeferredWrites,
+    /// An estimate of the memory that they take once they are in the tree. It is 0 only if there is no block.
+    bytes: u64,
+}
+
+impl Deferred {
+    fn add(&mut self, block: &Block, writes: &WriteSet) {
+        self.writes.add(writes);
+        let trx_bytes: usize = block.trxs.iter().map(|trx| trx.encoded_len()).sum();
+        self.bytes += BLOCK_COST + trx_bytes as u64 + writes.records().len() as u64 * PAGE_BYTES;
+    }
+
+    fn is_full(&self, state: &State) -> bool {
+        let allowance = state.files().map_or(u64::MAX, |files| files.allowance());
+        self.bytes >= (allowance / DEFERRED_PART).clamp(LEAST_DEFERRED_BYTES, MOST_DEFERRED_BYTES)
+    }
+}
 
 impl Chain {
     /// The ledger that begins with these documents, after verifying them.
@@ -77,7 +108,8 @@ impl Chain {
     }
 
     /// Extends the chain by this member's blocks up to `last`. A chain without a tree builds it once, at the
-    /// end: the last root covers the whole state, and each block's write set is checked by its digest.
+    /// end, and a chain with a tree updates it once for many blocks. Both are sufficient, because a root covers the whole
+    /// state, and each block's write set is checked by its digest.
     /// Also returns the record of the last state that was due among these blocks.
     ///
     /// It ends early if this member has lost a key. The replica then goes on as if damage had cut its ledger back.
@@ -90,17 +122,31 @@ impl Chain {
         let mut due = None;
         let blocks = last.0.saturating_sub(self.head.id.0);
         tracing::info!(group = %config.descriptor.id, blocks, "executes the blocks after its state");
+        let mut deferred = Deferred::default();
         while self.head.id < last && self.keys.lacks().is_none() {
             self.make_order();
             let block = read_block(journal, self.head.id.next())?;
             let (writes, _, next_view) = self.redo::<G>(&config.descriptor, &block)?;
-            let tree = match self.tree {
-                Some(_) => self.checked_tree_after(&block.header, &writes)?,
+            let tree = match &self.tree {
+                Some(tree) if DeferredWrites::accepts(&writes) => {
+                    deferred.add(&block, &writes);
+                    Some(tree.get().clone())
+                }
+                Some(_) => {
+                    self.update_tree(&mut deferred)?;
+                    self.checked_tree_after(&block.header, &writes)?
+                }
                 None => None,
             };
             self.extend(&block.header, block.hash(), &writes, next_view, tree);
             due = self.count(config, &block).or(due);
-            self.keep_state().map_err(|error| OpenError::Journal(error.to_string()))?;
+            // A commit needs the tree of its state, and rebuilding the table of the ordered indexes can begin one.
+            let may_defer = deferred.bytes > 0 && !deferred.is_full(&self.state);
+            let is_last = self.head.id == last || self.keys.lacks().is_some();
+            if is_last || !may_defer || !self.state.has_order() {
+                self.update_tree(&mut deferred)?;
+                self.keep_state().map_err(|error| OpenError::Journal(error.to_string()))?;
+            }
         }
         if let Some(header) = &self.header {
             if self.tree.is_none() {
@@ -113,6 +159,16 @@ impl Chain {
             }
         }
         Ok((self, due))
+    }
+
+    /// Applies the deferred blocks to the tree, and compares its root with the head's header.
+    fn update_tree(&mut self, deferred: &mut Deferred) -> Result<(), WrongState> {
+        let Deferred { writes, bytes } = std::mem::take(deferred);
+        let Some(tree) = self.tree.as_mut().filter(|_| bytes > 0) else { return Ok(()) };
+        let tree = tree.get_mut();
+        writes.apply(self.state.workers(), tree);
+        let expected = self.header.as_ref().and_then(|header| header.state_root());
+        if expected == Some(tree.root()) { Ok(()) } else { Err(WrongState(self.head.id)) }
     }
 
     /// Compares a large state from a snapshot with its root, because a start trusts the file that it goes to.
