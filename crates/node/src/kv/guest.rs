@@ -373,7 +373,7 @@ fn covers(coverage: &Coverage, kind: RuleKind, ledger: &str, write: &MapWrite) -
         && write.key.starts_with(coverage.prefix.as_bytes())
 }
 
-/// The dialect in force, and those of the upgrades that are proposed or approved.
+/// The dialect in force, and the dialect of each upgrade that is proposed or approved.
 fn dialects(state: &State, proposed: &[Act]) -> Vec<Dialect> {
     let in_force = governance::revision(state);
     let approved = governance::approved_change(state).map(|change| change.request);

@@ -120,7 +120,7 @@ impl Mempool {
     }
 
     /// Puts the own trxs that still wait into the pool. If a crash between two records left a trx
-    /// there that is already certified, its note is removed. So is that of a bare confirmation (DRP-5).
+    /// there that is already certified, its note is removed. The note of a bare confirmation is removed too (DRP-5).
     pub(crate) fn restore<J: Journal<Error: Display>>(
         &mut self,
         now: Time,

@@ -113,7 +113,8 @@ impl<C: ObservedCore> PoaWorld<C> {
     /// No leader is replaced or named as slow, every caller is served, and the modest ones keep a part of their rate.
     fn check_heavy_firms(&mut self, count: usize, posts: bool) {
         self.add_detour(DETOUR_MS, |_, _| true);
-        let (leader, producers) = (self.leading_node(), self.plan.producers);
+        let leader = self.leading_node();
+        let producers = self.plan.producers;
         let mut firms: Vec<Firm> = Vec::new();
         for place in 0..producers {
             let node = (leader + 1 + place) % producers;
