@@ -318,8 +318,9 @@ impl Inner {
             None => wire::verify(bytes, &context),
         };
         match checked {
-            Ok(inbound) => {
-                if let Inbound::Head { id, .. } = &inbound {
+            Ok(mut inbound) => {
+                if let Inbound::Head { id, is_gossip, .. } = &mut inbound {
+                    *is_gossip = source.is_gossip();
                     self.network.hear_head(context.group, &source, id.0);
                 }
                 self.network.judge(source, verdict_of(&inbound));

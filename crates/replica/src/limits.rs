@@ -380,6 +380,9 @@ pub const HISTORY_PAUSE_MS: u64 = 20;
 /// Most requests for signed heads that wait on one node. It refuses further ones.
 pub const MAX_HEAD_REQUESTS: usize = 256;
 
+/// FRS-5: the most peers that a node remembers as being on another history. It covers the largest committee.
+pub const MAX_DIVERGED_PEERS: usize = quorate_consensus::limits::MAX_COMMITTEE;
+
 /// Pause before a node asks a producer for its signed head again, in milliseconds.
 pub const HEADS_AGAIN_MS: u64 = 500;
 

@@ -220,7 +220,8 @@ impl<C: Core, J: Journal<Error: Display>> Responder<'_, C, J> {
         }
     }
 
-    /// Answers a node that asks for this producer's head. The hint lets it fetch the blocks or the view that it lacks.
+    /// Answers a node that asks for this producer's head. The hint lets it fetch the blocks or the view that it lacks,
+    /// and comes first because it also tells the node whether the head belongs to its history (FRS-5).
     pub(crate) fn serve_signed_head(
         &self,
         signer: &mut HeadSigner,
@@ -229,8 +230,8 @@ impl<C: Core, J: Journal<Error: Display>> Responder<'_, C, J> {
     ) {
         if let Some(head) = signer.sign(self.local, self.ordering, self.peer, question) {
             let packet = wire::encode_signed_head(&self.local.group(), question, &head);
-            self.reply(packet, out);
             self.send_head(out);
+            self.reply(packet, out);
         } else if self.local.view().is_some_and(|view| view.number > question.view) {
             self.send_head(out);
         }

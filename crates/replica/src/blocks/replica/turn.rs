@@ -174,9 +174,12 @@ impl<C: Core> Replica<C> {
             }
 
             // Answers and hints of peers.
-            Inbound::Head { id, hash, .. } => {
+            Inbound::Head { id, hash, is_gossip, .. } => {
                 sync.claim(peer, id, local.head_id());
                 self.changing.rival.compare_head(local, journal, peer, (id, hash), out);
+                if !is_gossip {
+                    self.fetching.heads.compare_hint(local, journal, peer, (id, hash));
+                }
             }
             Inbound::Genesis(documents) => self.take_genesis(env, *documents, out),
             Inbound::Blocks(blocks) if blocks.is_empty() => self.refused(peer),
@@ -216,7 +219,7 @@ impl<C: Core> Replica<C> {
             }
             Inbound::Keys(wraps) => self.take_wraps(env, &wraps, out),
             Inbound::SignedHead(question, head) => {
-                self.fetching.heads.receive(&question, head.into_inner())
+                self.fetching.heads.receive(peer, &question, head.into_inner())
             }
         }
     }

@@ -164,6 +164,7 @@ fn check<M: Message>(
             id: BlockId::read(&mut reader)?,
             hash: Digest::read(&mut reader)?,
             epoch: Epoch::read(&mut reader)?,
+            is_gossip: false,
         },
         KIND_FETCH_BLOCKS => {
             Inbound::FetchBlocks { from: BlockId::read(&mut reader)?, max: reader.u32()?, by: None }

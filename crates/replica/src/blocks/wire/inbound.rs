@@ -179,6 +179,9 @@ pub enum Inbound<M> {
         hash: Digest,
         /// The epoch in progress, as far as the peer knows.
         epoch: Epoch,
+        /// Whether it has arrived by gossip, so that the peer may only have forwarded it. The packet does not say so, and
+        /// the caller of [`verify`](super::verify) sets it.
+        is_gossip: bool,
     },
     /// A peer asks for certified blocks.
     FetchBlocks {

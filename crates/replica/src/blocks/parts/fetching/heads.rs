@@ -6,26 +6,32 @@
 //! | FRS-2 | A producer signs the last block for which it has voted, unless it may have lost votes. It signs only so many heads in a second, and fewer for one peer. |
 //! | FRS-3 | The node answers its caller when `n - f` heights are not above its own head. So a producer that names a false height holds nothing up beyond FRS-4. |
 //! | FRS-4 | For [`HEADS_QUORUM_MS`] after it has asked all, the node begins further requests with the `n - f` producers that have answered. It asks all if such a request is still open after that long. |
+//! | FRS-5 | A producer sends the id and hash of its last certified block before each signed head. The node ignores the heads of a peer whose last such hint is not above its own head, unless it finds that block in its ledger. A height alone would also fit blocks that the producers have dropped in a restore. |
 //!
-//! [`crate::blocks::parts::serving`] implements FRS-2.
+//! [`crate::blocks::parts::serving`] implements FRS-2, and the producer's part of FRS-5.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_consensus::core::Time;
+use quorate_consensus::core::{Journal, Time};
 use quorate_consensus::footprint::Footprint;
 use quorate_consensus::image::Image;
+use quorate_crypto::hash::Digest;
 use quorate_crypto::threshold::NodeIndex;
+use quorate_ledger::chain::certificate::Certificate;
 use quorate_ledger::chain::heads::{Heads, Nonce, SignedHead};
 use quorate_ledger::chain::view::View;
-use quorate_ledger::encoding::ids::ViewNumber;
+use quorate_ledger::encoding::codec::Canonical as _;
+use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
 
-use crate::api::{Address, Ticket};
+use crate::api::{Address, PeerRef, Ticket};
 use crate::blocks::api::{CommandError, Output, Reply};
 use crate::blocks::asker::Asker;
 use crate::blocks::parts::local::Local;
 use crate::blocks::parts::{Out, earliest, send};
 use crate::blocks::wire::{self, HeadQuestion};
-use crate::limits::{HEADS_AGAIN_MS, HEADS_MS, HEADS_QUORUM_MS, MAX_HEAD_REQUESTS};
+use crate::limits::{
+    HEADS_AGAIN_MS, HEADS_MS, HEADS_QUORUM_MS, MAX_DIVERGED_PEERS, MAX_HEAD_REQUESTS,
+};
 
 /// A caller that waits for heads.
 #[derive(Clone, Image)]
@@ -37,6 +43,8 @@ struct Request {
     asker: Asker<HEADS_AGAIN_MS>,
     until: Time,
     asked: Asked,
+    /// FRS-5: whether the node has ignored an answer.
+    has_ignored: bool,
 }
 
 /// Which producers the node has asked last for a request.
@@ -79,6 +87,8 @@ impl Quorum {
 pub(crate) struct FreshHeads {
     requests: Vec<Request>,
     quorum: Option<Quorum>,
+    /// FRS-5: the peers whose heads do not count.
+    diverged: BTreeSet<PeerRef>,
 }
 
 impl FreshHeads {
@@ -88,12 +98,39 @@ impl FreshHeads {
 
     pub(crate) fn footprint(&self, into: &mut Footprint) {
         into.add("head_requests", self.requests.len(), MAX_HEAD_REQUESTS);
+        into.add("diverged_peers", self.diverged.len(), MAX_DIVERGED_PEERS);
+    }
+
+    /// FRS-5: records whether a peer's last certified block is in this node's ledger. The hint must be the peer's own, or
+    /// any member could discredit a producer by gossip that the producer forwards.
+    pub(crate) fn compare_hint<J: Journal>(
+        &mut self,
+        local: &Local,
+        journal: &J,
+        peer: &PeerRef,
+        (id, hash): (BlockId, Digest),
+    ) {
+        // A head above this node's own does not count anyway, and every history begins with block 0.
+        let is_comparable = (BlockId(1)..=local.head_id()).contains(&id);
+        if !is_comparable || own_hash(local, journal, id) == Some(hash) {
+            self.diverged.remove(peer);
+            return;
+        }
+        // A producer that is forgotten here repeats its hint before its next head.
+        if self.diverged.len() >= MAX_DIVERGED_PEERS && !self.diverged.contains(peer) {
+            self.diverged.pop_first();
+        }
+        self.diverged.insert(peer.clone());
     }
 
     /// Takes an answer whose signature was checked.
-    pub(crate) fn receive(&mut self, question: &HeadQuestion, head: SignedHead) {
+    pub(crate) fn receive(&mut self, peer: &PeerRef, question: &HeadQuestion, head: SignedHead) {
         for request in self.requests.iter_mut().filter(|request| request.question == *question) {
-            request.heads.entry(head.producer).or_insert(head);
+            if self.diverged.contains(peer) {
+                request.has_ignored = true;
+            } else {
+                request.heads.entry(head.producer).or_insert(head);
+            }
         }
     }
 
@@ -126,6 +163,7 @@ impl FreshHeads {
             asker: Asker::due_at(local.now),
             until,
             asked: Asked::NotYet,
+            has_ignored: false,
         });
         Ok(())
     }
@@ -173,6 +211,19 @@ impl FreshHeads {
     }
 }
 
+/// The hash of a certified block of this node, unless it has pruned the block or has joined after it.
+fn own_hash<J: Journal>(local: &Local, journal: &J, id: BlockId) -> Option<Digest> {
+    let chain = local.chain()?;
+    if id == chain.head.id {
+        return Some(chain.head.hash);
+    }
+    if let Some(header) = chain.header.as_ref().filter(|header| header.id == id.next()) {
+        return Some(header.previous);
+    }
+    let certificate = journal.certificate(id).ok().flatten()?;
+    Certificate::from_bytes(&certificate).ok().map(|certificate| certificate.hash)
+}
+
 /// Asks the producers that have not answered, and those with a later block, whose hint may have been too early.
 fn ask_producers(
     local: &Local,
@@ -210,6 +261,11 @@ fn shortfall(request: &Request, view: &View) -> CommandError {
     let needed = Heads::needed(view.producers.len());
     if request.heads.len() >= needed {
         let why = "producers have voted for blocks for which this node has no certificate yet";
+        return CommandError::NotFresh(why.to_owned());
+    }
+    if request.has_ignored {
+        let why = "too few producers have signed their head: one is at a block that is not in this node's ledger, so it is \
+                   either far behind or on another history; run `quorate status`";
         return CommandError::NotFresh(why.to_owned());
     }
     let producers = (0..).map(NodeIndex).zip(&view.producers);

@@ -1,7 +1,9 @@
 //! Signed heads.
 
+use quorate_crypto::hash::Digest;
 use quorate_ledger::chain::heads::{Heads, Nonce, SignedHead};
 use quorate_ledger::chain::summary::Summary;
+use quorate_ledger::encoding::ids::Epoch;
 
 use super::votes::without_vote_of;
 use super::*;
@@ -149,6 +151,55 @@ fn a_producer_that_has_lost_its_votes_signs_again_only_after_a_new_one() {
     ask(&mut net, 0).expect_err("a restart does not bring the votes back");
     net.order_posts(0, 0..1);
     ask(&mut net, 0).expect("fresh");
+}
+
+#[test]
+fn heads_of_a_restored_producer_do_not_count_for_the_blocks_that_it_has_dropped() {
+    // The dropped history is as long as the new one, longer by one block, and longer by several.
+    for dropped in [1, 2, 5] {
+        let mut net = Net::with_history(Protocol::Bft, 3, 1, 68);
+        net.order_post(0, "{}");
+        net.run_for(100);
+        let copy = net.nodes[0].journal.copy();
+        net.kill(2);
+        (0..dropped).for_each(|_| net.order_post(0, "{\"debt\":1000}"));
+        net.run_for(100);
+        ask(&mut net, 1).expect("fresh");
+
+        net.kill(1);
+        net.nodes[1].committed.clear();
+        net.restore_from(0, copy, None);
+        net.order_post(0, "{\"debt\":0}");
+        net.start(1);
+        net.run_for(100);
+        assert!(net.nodes[0].head() <= net.nodes[1].head());
+        let why = ask(&mut net, 1).expect_err("it lacks the last write").to_string();
+        assert!(why.contains("not in this node's ledger"), "{why}");
+
+        net.kill(1);
+        net.start(2);
+        ask(&mut net, 2).expect("a member without the dropped blocks follows the new history");
+    }
+}
+
+#[test]
+fn only_a_producers_own_hint_discredits_its_head() {
+    let mut net = Net::with_history(Protocol::Bft, 2, 1, 69);
+    net.run_for(60_000);
+    let (view, head) = (Arc::clone(net.nodes[0].chain().view()), net.nodes[0].head());
+    let question = HeadQuestion { view: view.number, nonce: NONCE };
+    let key = net.nodes[0].view_key(view.number);
+    let signed = SignedHead::sign(&Summary::of(&view), (NodeIndex(0), &key), &NONCE, head, 0);
+    let answer = wire::encode_signed_head(&view.group, &question, &signed);
+    for is_gossip in [true, false] {
+        let hint = Inbound::Head { id: head, hash: Digest([7; 32]), epoch: Epoch(0), is_gossip };
+        net.input(1, Input::Inbound(peer(0), hint));
+        let ticket = net.command(1, Command::FreshHeads(NONCE));
+        // As a producer of release 0.6.0 does, it answers before it sends its hint.
+        net.deliver(0, 1, answer.bytes());
+        assert_eq!(net.nodes[1].replies.contains_key(&ticket), is_gossip);
+        heads(&mut net, 1, ticket).expect("the producer's next hint replaces the false one");
+    }
 }
 
 #[test]
