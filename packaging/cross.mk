@@ -2,7 +2,8 @@
 CROSS := target/cross
 CROSS_CARGO := PATH="$(CURDIR)/target/cross-rust/bin:$(CURDIR)/$(DIST_ZIG)/bin:$$PATH" CARGO_TARGET_DIR=$(CROSS) \
     RUSTC_WRAPPER=$(CURDIR)/packaging/cross/rustc cargo
-CROSS_FLAGS := --locked --config .config/cross.toml
+# cross/rustc makes the older compiler of these checks sufficient.
+CROSS_FLAGS := --locked --ignore-rust-version --config .config/cross.toml
 ARM := $(CROSS)/aarch64-unknown-linux-gnu/debug/quorate
 # A script that runs that binary under qemu.
 EMULATED := $(CURDIR)/$(CROSS)/emulated/quorate

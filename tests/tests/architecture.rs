@@ -126,13 +126,13 @@ fn the_oldest_rust_is_what_the_locked_dependencies_need_and_the_documents_say() 
     let (ours, others): (Vec<_>, Vec<_>) =
         metadata.packages.iter().partition(|package| package.source.is_none());
     let newest = others.into_iter().max_by_key(|package| needs(package)).expect("dependencies");
-    // Clippy's `incompatible_msrv` compares our own code with the same version.
-    for package in ours {
-        assert_eq!(needs(package), needs(newest), "{} and {}", package.name, newest.name);
-    }
     // `commonware-utils` declares no version, but calls `AtomicUsize::try_update`.
     let undeclared = (1, 95);
     let (major, minor) = needs(newest).expect("a dependency names a version").max(undeclared);
+    // Clippy's `incompatible_msrv` compares our own code with the same version.
+    for package in ours {
+        assert_eq!(needs(package), Some((major, minor)), "{} and {}", package.name, newest.name);
+    }
     for name in ["README.md", "docs/start/install.md", ".ci/setup"] {
         let text = std::fs::read_to_string(root().join(name)).expect("a file of the project");
         assert!(text.contains(&format!(" {major}.{minor} or later")), "{name}");
