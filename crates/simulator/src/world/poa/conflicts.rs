@@ -11,6 +11,7 @@ use quorate_crypto::member::MemberKey;
 use quorate_ledger::chain::result::TrxResult;
 use quorate_ledger::encoding::ids::{TrxId, ViewNumber};
 use quorate_ledger::encoding::proto::{ActionType, ParallelAction, ParallelItem, TrxType};
+use quorate_replica::api::Ticket;
 use quorate_replica::blocks::api::{Command, GroupStatus};
 use quorate_replica::executor::parallel::assets;
 use rand::RngExt;
@@ -37,6 +38,8 @@ const IDLE_MS: u64 = 20_000;
 pub(super) struct RefusableTrxs {
     /// The node that has accepted each.
     pub(super) accepted: BTreeMap<TrxId, usize>,
+    /// The commands that send a bare confirmation. A start forgets such a trx (DRP-5), and the node makes a new one.
+    pub(super) forgettable: BTreeSet<Ticket>,
     /// All trxs in final blocks.
     pub(super) ordered: BTreeSet<TrxId>,
     /// The results of the conditional writes, in the order of the ledger.

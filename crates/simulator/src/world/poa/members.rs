@@ -272,7 +272,9 @@ impl<C: ObservedCore> PoaWorld<C> {
                 Output::Reply(ticket, Ok(Reply::Accepted { trx_id })) => {
                     let group = &mut self.play.groups[place.group];
                     if group.refusable.remove(&ticket) {
-                        group.ends.accepted.insert(trx_id, place.node);
+                        if !group.ends.forgettable.remove(&ticket) {
+                            group.ends.accepted.insert(trx_id, place.node);
+                        }
                         self.answers.insert(ticket.0, Ok(()));
                         continue;
                     }

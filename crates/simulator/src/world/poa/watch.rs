@@ -12,6 +12,7 @@ use quorate_ledger::encoding::ids::{BlockId, ViewNumber};
 use quorate_replica::api::{QueryError, Ticket};
 use quorate_replica::blocks::TurnOutput;
 use quorate_replica::blocks::api::{Command, Decided, GroupStatus, Notice, Output};
+use quorate_replica::blocks::govern::Request;
 use quorate_replica::blocks::query::Certified;
 use quorate_replica::blocks::query::search::SearchCriteria;
 use rand::{Rng, RngExt};
@@ -280,6 +281,11 @@ impl<C: ObservedCore> PoaWorld<C> {
             self.play.groups[place.group].refusable.insert(Ticket(ticket));
         } else if let Command::Submit { .. } | Command::SubmitChecked(..) = command {
             checks.history.submit(ticket, place.node, now);
+        }
+        if let Command::Govern(request) = command
+            && matches!(&**request, Request::Send(message) if message.is_bare_confirmation())
+        {
+            self.play.groups[place.group].ends.forgettable.insert(Ticket(ticket));
         }
     }
 
