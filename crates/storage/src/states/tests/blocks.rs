@@ -62,7 +62,8 @@ fn deferred_blocks_lead_to_the_same_root_and_leave_a_copy_of_the_tree_unchanged(
     let mut tree = StateTree::of(&state);
     // The blocks of each update overwrite each other's keys.
     for blocks in [1..=3, 4..=4, 5..=8] {
-        let (copy, root) = (tree.clone(), tree.root());
+        let copy = tree.clone();
+        let root = tree.root();
         let mut deferred = DeferredWrites::default();
         for block in blocks {
             let writes = execute(&state, block);

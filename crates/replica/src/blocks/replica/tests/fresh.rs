@@ -186,7 +186,8 @@ fn heads_of_a_restored_producer_do_not_count_for_the_blocks_that_it_has_dropped(
 fn only_a_producers_own_hint_discredits_its_head() {
     let mut net = Net::with_history(Protocol::Bft, 2, 1, 69);
     net.run_for(60_000);
-    let (view, head) = (Arc::clone(net.nodes[0].chain().view()), net.nodes[0].head());
+    let view = Arc::clone(net.nodes[0].chain().view());
+    let head = net.nodes[0].head();
     let question = HeadQuestion { view: view.number, nonce: NONCE };
     let key = net.nodes[0].view_key(view.number);
     let signed = SignedHead::sign(&Summary::of(&view), (NodeIndex(0), &key), &NONCE, head, 0);
