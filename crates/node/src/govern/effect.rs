@@ -39,7 +39,8 @@ impl Governance {
             .or_else(|| self.missing_invitation(proposal))
     }
 
-    pub(super) fn roster(&self) -> Option<Roster> {
+    /// The roster of the view in force; `None` in a `cft` group, and before the first documents.
+    pub(crate) fn roster(&self) -> Option<Roster> {
         self.trial.as_ref().map(|trial| Roster::of(&self.state, &trial.view))
     }
 

@@ -2,14 +2,13 @@
 
 use quorate_client::answers::consortium::Names;
 use quorate_client::answers::own::command_line;
+use quorate_crypto::member::MemberPublicKey;
 use quorate_ledger::governance;
-use quorate_replica::executor::committee::Roster;
 
 use super::dead_view::anchor_warning;
 use super::{Absence, Facts, Kind, Voter};
 use crate::clock::now_ns;
 use crate::govern::Governance;
-use crate::groups::Hosted;
 
 /// An elected committee that has not begun.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -42,18 +41,18 @@ pub struct Members {
 }
 
 impl Members {
-    pub(super) fn of(group: &Hosted, governance: &Governance) -> Self {
+    /// Reads only `governance`, which also yields the removed producers. A second read of the group could see the end of
+    /// the election that replaces them, and the advice would then be to remove them again.
+    pub(super) fn of(own: MemberPublicKey, governance: &Governance) -> Self {
         let (state, now) = (governance.state(), now_ns());
-        let known = group.blocks().and_then(|group| group.permissions());
-        let election = known.and_then(|known| {
-            let roster = Roster::of(known.state(), known.view());
+        let election = governance.roster().and_then(|roster| {
             let is_overdue = now > roster.elected.as_ref()?.deadline;
             Some(Election {
                 silent: roster.silent().map(|key| key.to_string()).collect(),
                 is_overdue,
             })
         });
-        let own = group.keys().member.public().to_string();
+        let own = own.to_string();
         let elected = election.iter().flat_map(|election| &election.silent);
         Self {
             is_closed: governance::is_closed(state),

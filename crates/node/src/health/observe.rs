@@ -67,7 +67,8 @@ impl Observer {
         let detached = group.blocks().map(|group| super::Shortage::of(group)).unwrap_or_default();
         let reliance = super::Reliance::of(group, &governance);
         let facts = Facts { due: self.upkeep.due(group), reliance, detached, ..facts };
-        let mut health = judge(&Facts { members: Members::of(group, &governance), ..facts });
+        let members = Members::of(group.keys().member.public(), &governance);
+        let mut health = judge(&Facts { members, ..facts });
         let of_chains = health.chains.values_mut().flat_map(|chain| &mut chain.findings);
         for finding in health.findings.iter_mut().chain(of_chains) {
             finding.message = with_names(governance.state(), &finding.message);
