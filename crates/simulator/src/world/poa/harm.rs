@@ -233,6 +233,17 @@ impl<C: ObservedCore> PoaWorld<C> {
         }
     }
 
+    /// A start writes too, so a disk that misdirects writes can lose blocks that it still had at the crash. Read errors
+    /// alone excuse no loss.
+    pub(super) fn settle_strays(&mut self, node: usize) {
+        let strays = self.nodes[node].disk.strays();
+        let known = self.nodes[node].health.strays;
+        if strays.len() > known {
+            self.tell(|| format!("n{node}: its start has misdirected {:?}", &strays[known..]));
+            self.settle_losses(node);
+        }
+    }
+
     /// Whether the operator repairs the disk before a start: always if the node has reported
     /// damage, and in half of the cases of unreported damage.
     pub(super) fn is_examined(&mut self, node: usize) -> bool {

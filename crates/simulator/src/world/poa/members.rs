@@ -142,6 +142,7 @@ impl<C: ObservedCore> PoaWorld<C> {
                 }
             }
         }
+        self.settle_strays(node);
         if repaired {
             self.is_repaired(node);
         }
