@@ -13,9 +13,9 @@ runs:
       with:
         micromamba-binary-path: /usr/local/bin/micromamba
         init-shell: none
-    # Debian 12 has Node.js 18, which is too old for the dashboard's build tools.
+    # Debian 12 has Node.js 18, which is too old for the client and the dashboard's build tools.
     - uses: actions/setup-node@v4
       with:
-        node-version: 20
+        node-version: 26
     - run: .ci/setup nextest
       shell: bash
