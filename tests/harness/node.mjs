@@ -1,7 +1,8 @@
 /**
  * The program under test: its commands, and its nodes as real processes. node.py is the same for Python.
  *
- * The types are in comments, so that Node.js 20 runs this file without a build. `npm run lint` in web/ checks them.
+ * The types are in comments, so that plain JavaScript and TypeScript tests can both import this file.
+ * `npm run lint` in web/ checks them.
  */
 import { spawn } from "node:child_process";
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";

@@ -1,6 +1,7 @@
 /** rum-sdk-browser in surroundings that offer what it takes from a browser. */
-import { webcrypto } from "node:crypto";
-import { register } from "node:module";
+import { registerHooks } from "node:module";
+
+import { load, resolve } from "./hooks.js";
 
 const items = new Map();
 globalThis.localStorage = {
@@ -8,8 +9,6 @@ globalThis.localStorage = {
   setItem: (key, value) => void items.set(key, String(value)),
   removeItem: (key) => void items.delete(key),
 };
-// Node.js has it from version 20 on.
-globalThis.crypto ??= webcrypto;
 
-register("./hooks.js", import.meta.url);
+registerHooks({ resolve, load });
 export const { cache, chain, utils } = await import("rum-sdk-browser");

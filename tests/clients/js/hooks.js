@@ -8,13 +8,13 @@ import { pathToFileURL } from "node:url";
 const require = createRequire(import.meta.url);
 const SDK = new URL("node_modules/rum-sdk-browser/dist/rum-sdk-browser.esm.js", import.meta.url).href;
 
-export async function resolve(specifier, context, next) {
+export function resolve(specifier, context, next) {
   if (specifier === "rum-sdk-browser") return { url: SDK, format: "module", shortCircuit: true };
   if (context.parentURL !== SDK) return next(specifier, context);
   const file = require.resolve(specifier, { paths: [new URL(".", SDK).pathname] });
   return next(pathToFileURL(file).href, context);
 }
 
-export async function load(url, context, next) {
+export function load(url, context, next) {
   return next(url, url === SDK ? { ...context, format: "module" } : context);
 }
