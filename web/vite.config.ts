@@ -30,12 +30,15 @@ const opensAsFile: Plugin = {
   },
 };
 
+/** The sources are modules, which assume strict mode. The libraries' licences require their notices. */
+const OUTPUT = { strict: true, comments: { legal: true, annotation: false, jsdoc: false } };
+
 export default defineConfig({
   plugins: [opensAsFile],
   resolve,
   // The page works under any path: a proxy may serve the node below one.
   base: "./",
-  esbuild: { jsx: "automatic", jsxImportSource: "preact", legalComments: "eof" },
+  oxc: { jsx: { runtime: "automatic", importSource: "preact" } },
   server: { host: "127.0.0.1", proxy, fs: { allow: [".", CLIENT] } },
   preview: { host: "127.0.0.1", proxy },
   build: {
@@ -47,20 +50,23 @@ export default defineConfig({
     cssCodeSplit: false,
     modulePreload: false,
     reportCompressedSize: false,
-    rollupOptions: {
+    rolldownOptions: {
+      // A classic script has no `import.meta`, and `new URL` throws for an invalid base of the worker's URL.
+      transform: { define: { "import.meta.url": "document.baseURI" } },
       output: {
+        ...OUTPUT,
         // The same names after each build, because `crates/server/src/page.rs` lists them.
         entryFileNames: "dashboard.js",
         assetFileNames: "dashboard[extname]",
-        inlineDynamicImports: true,
+        codeSplitting: false,
         format: "iife",
       },
     },
   },
-  worker: { format: "iife", rollupOptions: { output: { entryFileNames: "verifier.js" } } },
+  worker: { format: "iife", rolldownOptions: { output: { ...OUTPUT, entryFileNames: "verifier.js" } } },
   test: {
     projects: [project("unit"), project("browser")],
     // The networks of browser tests have several processes each, and wait more than they work.
-    poolOptions: { forks: { maxForks: 2 } },
+    maxWorkers: 2,
   },
 });

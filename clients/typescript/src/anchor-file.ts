@@ -3,12 +3,11 @@ import type * as Files from "node:fs";
 import type * as Paths from "node:path";
 
 import { looksLikeAnchor, readAnchor, type Anchor } from "#verify/anchor";
-import { toHex } from "#verify/bytes";
+import { randomBytes, toHex } from "#verify/bytes";
 
 import { builtin } from "./builtin.js";
 import { AnchorFileError, InvalidInput } from "./errors.js";
 import { textOf } from "./position.js";
-import { randomBytes } from "./random.js";
 
 /** Bytes of a file: ten times what the client writes. */
 const LARGEST = 4096;
@@ -63,9 +62,9 @@ export class AnchorFile {
   static async at(given: string): Promise<AnchorFile> {
     if (typeof given !== "string" || !given || given.includes("\0"))
       throw new InvalidInput("anchorFile is not a file path", "pass a path");
-    const [files, paths] = (await Promise.all(["node:fs", "node:path"].map(builtin)).catch(() => {
+    const [files, paths] = ["node:fs", "node:path"].map(builtin) as [typeof Files?, typeof Paths?];
+    if (!files || !paths)
       throw new InvalidInput("this platform has no file system", "store `group.seen`, and pass it as `anchor`");
-    })) as [typeof Files, typeof Paths];
     const path = await files.promises.realpath(given).catch(() => paths.resolve(given));
     return new AnchorFile(files, path, paths.dirname(path));
   }
@@ -93,7 +92,7 @@ export class AnchorFile {
    * `_anchor_file.py` in the Python client, which says why they need no lock.
    */
   async replace(old: Kept | undefined, kept: Kept): Promise<boolean> {
-    const [files, drafts, own] = [this.files.promises, `${this.path}.drafts`, `${toHex(await randomBytes(16))}.draft`];
+    const [files, drafts, own] = [this.files.promises, `${this.path}.drafts`, `${toHex(randomBytes(16))}.draft`];
     try {
       await unless("EEXIST", files.mkdir(drafts));
       await this.#sync(`${drafts}/${own}`, contentOf(kept));

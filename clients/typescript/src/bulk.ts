@@ -24,7 +24,7 @@ export interface Line {
   /** The line of the request, as JSON. */
   text: string;
   /** What the item of a signed batch seals. */
-  payload: () => Uint8Array | Promise<Uint8Array>;
+  payload: () => Uint8Array;
 }
 
 export const postLine = (json: string): Line => ({ text: json, payload: () => utf8ToBytes(json) });
@@ -91,7 +91,7 @@ export class BulkRequest {
   async send(ledger: BlockLedger, call: Call): Promise<{ outcomes: Outcome[]; finals: Finals }> {
     const { signer } = ledger.options;
     if (signer) {
-      const payloads = await Promise.all(this.lines.map(async ({ payload }) => payload()));
+      const payloads = this.lines.map(({ payload }) => payload());
       const content = { type: this.type, tag: tagOf(ledger, this.key, 0), payloads };
       // A node can keep what it says it has refused. The same items under another id would then count twice.
       this.isInDoubt = true;

@@ -71,7 +71,7 @@ async function byNode(
   { version, idempotencyKey }: EraseOptions,
 ): Promise<Receipt | undefined> {
   const call = new Call(ledger.http);
-  const chosen = await keyOf(idempotencyKey);
+  const chosen = keyOf(idempotencyKey);
   await ledger.requireKeys(call, "writes");
   const requestKey = new RequestKey(ledger, chosen, idempotencyKey);
   const identity = { trxId: ledger.idOf(requestKey.sent), idempotencyKey: requestKey.sent };

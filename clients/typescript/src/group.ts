@@ -271,7 +271,7 @@ export class Group {
       const uploads = new Uploads(ledger, detached);
       const isDetached = writes.map((one) => "detached" in one);
       // A repetition with the key of an error must get the same references.
-      const chosen = await keyOf(key);
+      const chosen = keyOf(key);
       await ledger.requireKeys(call, "writes");
       key ??= ledger.sentKey(chosen);
       await uploads.send(ledger.sentKey(key));

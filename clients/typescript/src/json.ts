@@ -85,7 +85,7 @@ export function json(found: KeyValue | Uint8Array | null): unknown {
     const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(found);
     // The pattern below is right, and takes linear time, only for valid JSON.
     JSON.parse(text);
-    // Before Node.js 21 a reviver does not get a number's digits, so each number becomes its index in this list.
+    // In older browsers a reviver does not get a number's digits, so each number becomes its index in this list.
     const numbers: unknown[] = [];
     const indexed = text.replace(STRING_OR_NUMBER, (token) =>
       token.startsWith('"') ? token : String(numbers.push(numberIn(token)) - 1),

@@ -118,7 +118,7 @@ export async function postMany(
   posts: readonly string[],
   givenKey: string | undefined,
 ): Promise<Receipt[]> {
-  const [chosen, starts] = [await keyOf(givenKey), startsOf(posts)];
+  const [chosen, starts] = [keyOf(givenKey), startsOf(posts)];
   if (posts.length === 0) return [];
   await ledger.requireKeys(call, "posts");
   const requestKey = new RequestKey(ledger, chosen, givenKey);

@@ -1,5 +1,5 @@
 /** Values and maps after an earlier block. */
-import { same } from "#verify/bytes";
+import { randomBytes, same } from "#verify/bytes";
 import type { Claim } from "#verify/claim";
 import type { Past } from "#verify/past";
 
@@ -9,7 +9,6 @@ import { BlockLedger, UPGRADE_TO_HISTORY, valueIn } from "./blocks.js";
 import { except, type Call } from "./call.js";
 import { InvalidInput, StaleAnswer } from "./errors.js";
 import type { Ledger } from "./ledger.js";
-import { randomBytes } from "./random.js";
 import { earlierThan, firstBlock, keyValueOf } from "./records.js";
 import type { PastOption, Value } from "./types.js";
 
@@ -59,7 +58,7 @@ async function proved(ledger: BlockLedger, call: Call, question: Question): Prom
   const query = { map, ...(key && { key }), at: moment.text };
   // The millisecond of `new Date()` must be over, or the node refuses it as one of the future.
   if ("nanoseconds" in moment && moment.nanoseconds / NS_IN_MS >= Date.now()) await call.pause(2);
-  for (let nonce: Uint8Array | undefined; ; nonce = await randomBytes(32)) {
+  for (let nonce: Uint8Array | undefined; ; nonce = randomBytes(32)) {
     const found = await ledger.prover.ask(call, query, nonce);
     const {
       claim,

@@ -4,9 +4,9 @@ import type * as Crypto from "node:crypto";
 import { toBase64Url } from "#verify/bytes";
 import { platform } from "#verify/frequent";
 
-import { builtinNow } from "./builtin.js";
+import { builtin } from "./builtin.js";
 
-const crypto = builtinNow("node:crypto") as typeof Crypto | undefined;
+const crypto = builtin("node:crypto") as typeof Crypto | undefined;
 
 export function usePlatform(): void {
   if (!crypto) return;

@@ -1,7 +1,7 @@
 /** Asks for proofs of block format 5, and keeps the anchor. That moves only to histories that pass through it. */
 import { KIND, namesSummary, type Anchor } from "#verify/anchor";
 import type { Header } from "#verify/block";
-import { same, toHex } from "#verify/bytes";
+import { randomBytes, same, toHex } from "#verify/bytes";
 import { certifies, withinView, type Certificate } from "#verify/certificate";
 import { frontierAfter, rootOfFrontier, ZEROS } from "#verify/hash";
 import { isSystemMap } from "#verify/part";
@@ -17,7 +17,6 @@ import { MissingHistory, NodeError, StaleAnswer, VerificationFailed } from "./er
 import type { Query } from "./http.js";
 import type { GroupKeys } from "./keys.js";
 import { positionAt, textOf, type Position } from "./position.js";
-import { randomBytes } from "./random.js";
 
 /** In a query, the name of what follows `/proof` in the path. It is not sent as a parameter. */
 export const SUBPATH = "/";
@@ -274,8 +273,7 @@ export class Prover {
     if (this.keep) floor = Math.max(floor, await this.floor(call));
     // With an age of 0 no clock has a say.
     let proved = this.maxAge === 0 ? undefined : await this.ask(call, claim);
-    if (!proved || !isRecent(proved.block.timestamp, maxAge))
-      proved = await this.ask(call, claim, await randomBytes(32));
+    if (!proved || !isRecent(proved.block.timestamp, maxAge)) proved = await this.ask(call, claim, randomBytes(32));
     return notBelow(proved, floor);
   }
 

@@ -3,12 +3,11 @@ import { chacha20poly1305 } from "@noble/ciphers/chacha.js";
 import { x25519 } from "@noble/curves/ed25519.js";
 
 import { chunkNonce, derive, FILE_KEY, headerText, INTRO, macLine, NONCE, PLAIN_CHUNK } from "#verify/age";
-import { concatBytes, utf8ToBytes } from "#verify/bytes";
+import { concatBytes, randomBytes, utf8ToBytes } from "#verify/bytes";
 
 import { ensure } from "./answer.js";
 import type { Call } from "./call.js";
 import { VerificationFailed } from "./errors.js";
-import { randomBytes } from "./random.js";
 
 const BECH32 = "qpzry9x8gf2tvdw0s3jn54khce6mua7l";
 const AGE_KEY = new RegExp(`^age1[${BECH32}]{58}$`);
@@ -28,8 +27,8 @@ export async function readersOf(call: Call, group: string): Promise<Uint8Array[]
   return keys.map(publicKey);
 }
 
-async function stanza(reader: Uint8Array, fileKey: Uint8Array): Promise<string> {
-  const own = await randomBytes(32);
+function stanza(reader: Uint8Array, fileKey: Uint8Array): string {
+  const own = randomBytes(32);
   const share = x25519.getPublicKey(own);
   try {
     const key = derive(x25519.getSharedSecret(own, reader), concatBytes(share, reader), "age-encryption.org/v1/X25519");
@@ -40,9 +39,9 @@ async function stanza(reader: Uint8Array, fileKey: Uint8Array): Promise<string> 
   }
 }
 
-export async function sealFile(readers: readonly Uint8Array[], plain: Uint8Array): Promise<Uint8Array> {
-  const [fileKey, nonce] = [await randomBytes(FILE_KEY), await randomBytes(NONCE)];
-  const stanzas = await Promise.all(readers.map((reader) => stanza(reader, fileKey)));
+export function sealFile(readers: readonly Uint8Array[], plain: Uint8Array): Uint8Array {
+  const [fileKey, nonce] = [randomBytes(FILE_KEY), randomBytes(NONCE)];
+  const stanzas = readers.map((reader) => stanza(reader, fileKey));
   const header = utf8ToBytes(`${INTRO}${stanzas.join("")}---`);
   const [key, count] = [derive(fileKey, nonce, "payload"), Math.max(1, Math.ceil(plain.length / PLAIN_CHUNK))];
   const chunks = Array.from({ length: count }, (_, at) => {

@@ -2,7 +2,7 @@
 import { gcm } from "@noble/ciphers/aes.js";
 
 import { batchDigest, batchId, itemKey } from "#verify/batch";
-import { concatBytes, fromBase64Url, toBase64 } from "#verify/bytes";
+import { concatBytes, fromBase64Url, randomBytes, toBase64 } from "#verify/bytes";
 import { string, u16, u32, u64 } from "#verify/codec";
 import { ADD, canFail, COMPARE_AND_SET, DELETE, SET_IF_VERSION } from "#verify/content";
 import { leafHash, merkleRoot, sha256 } from "#verify/hash";
@@ -15,7 +15,6 @@ import type { Call } from "./call.js";
 import { InvalidInput } from "./errors.js";
 import { KEY_CHECKS } from "./key-checks.js";
 import type { AskedWrite } from "./ledger.js";
-import { randomBytes } from "./random.js";
 import { sealFile } from "./readers.js";
 import type { Signer } from "./signer.js";
 
@@ -44,29 +43,21 @@ export const spelledOut = (writes: readonly AskedWrite[]): AskedWrite[] =>
  * The payload of a MAP_WRITE. From format 5 on nodes seal the values, and a receipt can then disclose them. `readers` are
  * those of a private group.
  */
-export async function payloadOf(
+export function payloadOf(
   writes: readonly AskedWrite[],
   { cipher, nodesSeal, readers }: { cipher: Uint8Array; nodesSeal: boolean; readers: Uint8Array[] | undefined },
-): Promise<Uint8Array> {
-  const entryOf = async ({
-    map,
-    key,
-    value,
-    expected,
-    expectedVersion,
-    amount,
-    isCheck,
-  }: AskedWrite): Promise<Entry> => {
+): Uint8Array {
+  const entryOf = ({ map, key, value, expected, expectedVersion, amount, isCheck }: AskedWrite): Entry => {
     if (amount !== undefined) return { map, key, op: ADD, value: u64(amount), expected: undefined };
-    const stored = async (bytes: Uint8Array): Promise<Uint8Array> => {
+    const stored = (bytes: Uint8Array): Uint8Array => {
       if (!isEncrypted(map)) return bytes;
-      if (readers) return concatBytes(FOR_MEMBERS, await sealFile(readers, concatBytes(placeOf(map, key), bytes)));
+      if (readers) return concatBytes(FOR_MEMBERS, sealFile(readers, concatBytes(placeOf(map, key), bytes)));
       return !nodesSeal || looksEncrypted(bytes) ? sealValue(cipher, map, key, bytes) : bytes;
     };
     const op = expected !== undefined ? COMPARE_AND_SET : value ? PUT : DELETE;
     const sent = {
-      value: value && !isCheck ? await stored(value) : EMPTY,
-      expected: expected ? await stored(expected) : undefined,
+      value: value && !isCheck ? stored(value) : EMPTY,
+      expected: expected ? stored(expected) : undefined,
     };
     if (expectedVersion === undefined) return { map, key, op, ...sent };
     const version = versionBytes(expectedVersion);
@@ -74,8 +65,8 @@ export async function payloadOf(
       throw new InvalidInput("expectedVersion is not a version of this group", "pass the `version` of a read");
     return { map, key, op: SET_IF_VERSION, value: sent.value, expected: version };
   };
-  const entries = await Promise.all(spelledOut(writes).map(entryOf));
-  const checks = await Promise.all(writes.filter(({ isCheck }) => isCheck).map(entryOf));
+  const entries = spelledOut(writes).map(entryOf);
+  const checks = writes.filter(({ isCheck }) => isCheck).map(entryOf);
   return concatBytes(encode(MAP_WRITES, { entries }), encode(KEY_CHECKS, { entries: checks }));
 }
 
@@ -102,8 +93,8 @@ export async function signedTrx(
   signer: Signer,
   { trxId, type, payload, readers }: Unsigned,
 ): Promise<object> {
-  const nonce = await randomBytes(12);
-  const data = readers ? await sealFile(readers, payload) : concatBytes(nonce, gcm(key, nonce).encrypt(payload));
+  const nonce = randomBytes(12);
+  const data = readers ? sealFile(readers, payload) : concatBytes(nonce, gcm(key, nonce).encrypt(payload));
   const [timeStamp, version] = [now(), "2.0.0"];
   const unsigned = encodeTrx({
     ...{ trxId, type, groupId: group, data, timeStamp, version, senderPubkey: signer.key },
@@ -124,7 +115,7 @@ export async function signedBatch(
   signer: Signer,
   { type, tag, payloads }: { type: number; tag: Uint8Array; payloads: readonly Uint8Array[] },
 ): Promise<object> {
-  const [batch, time] = [{ sender: fromBase64Url(signer.key, "the key"), nonce: await randomBytes(16) }, now()];
+  const [batch, time] = [{ sender: fromBase64Url(signer.key, "the key"), nonce: randomBytes(16) }, now()];
   const items = payloads.map((payload, index) => sealCommitted(itemKey(key, batch, index), payload));
   const head = concatBytes(
     ...[Uint8Array.of(type), batch.sender, u32(generation), batch.nonce, tag, NO_LAST_DAY],

@@ -1,12 +1,11 @@
 /** The key with which an application signs its own posts and writes. */
 import { secp256k1 } from "@noble/curves/secp256k1.js";
 
-import { concatBytes, fromHex, toBase64Url, toHex } from "#verify/bytes";
+import { concatBytes, fromHex, randomBytes, toBase64Url, toHex } from "#verify/bytes";
 
 import type { Call } from "./call.js";
 import { InvalidInput } from "./errors.js";
 import { ExternalKey } from "./external-key.js";
-import { randomBytes } from "./random.js";
 
 /** A secp256k1 key. Receipts, posts and changes name its `key` as sender, and no node can sign in its name. */
 export class Signer {
@@ -32,8 +31,8 @@ export class Signer {
     this.key = toBase64Url(secp256k1.getPublicKey(this.#secret, true));
   }
 
-  static async generate(): Promise<Signer> {
-    return new Signer(toHex(await randomBytes(32)));
+  static generate(): Promise<Signer> {
+    return Promise.resolve(new Signer(toHex(randomBytes(32))));
   }
 
   /**

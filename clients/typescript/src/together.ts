@@ -2,7 +2,7 @@
  * Sends concurrent posts, and concurrent writes, in one request. Only block format 5 gains by that, and in earlier formats
  * it would change the ids and signatures that applications rely on.
  */
-import { toBase64Url, utf8ToBytes } from "#verify/bytes";
+import { randomBytes, toBase64Url, utf8ToBytes } from "#verify/bytes";
 import { MAP_WRITE, POST } from "#verify/content";
 import { MAX_KEY, MAX_MAP_NAME } from "#verify/tree";
 
@@ -12,7 +12,6 @@ import { Call, mayPass } from "./call.js";
 import { Collector } from "./collector.js";
 import { copyOf } from "./copy.js";
 import { SYSTEM_MAP, type AskedWrite, type Ledger } from "./ledger.js";
-import { randomBytes } from "./random.js";
 import { doubtfulShares, isLineKey, repeated, shareOf, type Share } from "./shares.js";
 import { payloadOf } from "./signed.js";
 import type { Receipt } from "./types.js";
@@ -70,8 +69,7 @@ export class Together {
     const { ledger } = this;
     const alone = (key?: string): Promise<Receipt> => write(ledger, call, asked, key);
     if (!asked.every(isWellFormed)) return alone(givenKey);
-    const payload = (): Promise<Uint8Array> =>
-      payloadOf(asked, { cipher: ledger.cipher, nodesSeal: true, readers: undefined });
+    const payload = (): Uint8Array => payloadOf(asked, { cipher: ledger.cipher, nodesSeal: true, readers: undefined });
     const waiting = { line: { text: bodyOf(asked), payload }, call, asked };
     return this.#run(this.#writes, waiting, givenKey, async (share) => {
       if (!share) return alone(givenKey);
@@ -115,7 +113,7 @@ export class Together {
   async #send(type: number, calls: Waiting[]): Promise<(Share | undefined)[]> {
     const [{ ledger }, call] = [this, calls[0]?.call ?? new Call(this.ledger.http)];
     const lines = calls.map(({ line }) => line);
-    const request = new BulkRequest(type, lines, toBase64Url(await randomBytes(16)));
+    const request = new BulkRequest(type, lines, toBase64Url(randomBytes(16)));
     try {
       await prepare(ledger, call);
       if (!this.#collects) return [];
@@ -129,11 +127,11 @@ export class Together {
       if (request.isInDoubt) return doubtfulShares(ledger, request, error);
       if (!mayPass(error)) return [];
       // The time is over and the node has nothing, so each call can be repeated alone under any key.
-      const fresh = async (): Promise<Share> => ({
-        identity: { trxId: "", idempotencyKey: await keyOf(undefined) },
+      const fresh = (): Share => ({
+        identity: { trxId: "", idempotencyKey: keyOf(undefined) },
         error: copyOf(error),
       });
-      return Promise.all(lines.map(fresh));
+      return lines.map(fresh);
     }
   }
 }

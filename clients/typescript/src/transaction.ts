@@ -144,7 +144,7 @@ export class Transaction {
     const place = this.#place(map, key);
     const original = originalOf(source, this.#ledger.id);
     if (original) this.#attempt.shared.add(original);
-    const isReadLater = original ?? (source instanceof Blob || Symbol.asyncIterator in Object(source));
+    const isReadLater = original ?? (source instanceof Blob || Symbol.asyncIterator in (Object(source) as object));
     // The function may change bytes or an object before the commit.
     const detached = isReadLater ? source : valueOf(source as Bytes | Json);
     this.#replace({ ...place, detached, ...(readers && { readers: [...readers] }) });
@@ -316,7 +316,7 @@ export async function transact<T>(
   if (typeof work !== "function")
     throw new InvalidInput(`the work is of type ${typeof work}`, "pass a function of a Transaction");
   const isService = ledger instanceof ServiceLedger;
-  const keys = { write: isService ? await keyOf(undefined) : undefined, uploads: await keyOf(undefined) };
+  const keys = { write: isService ? keyOf(undefined) : undefined, uploads: keyOf(undefined) };
   let pinned: number | undefined;
   for (let attempts = 1; ; attempts += 1) {
     const attempt: Attempt = {

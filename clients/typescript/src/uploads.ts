@@ -1,5 +1,5 @@
 /** Uploads the detached values of a write, and checks the references that the node makes for them. */
-import { toBase64, toHex, utf8ToBytes } from "#verify/bytes";
+import { randomBytes, toBase64, toHex, utf8ToBytes } from "#verify/bytes";
 import { referenceIn, saltOf } from "#verify/detached";
 
 import { ensure, type Answer } from "./answer.js";
@@ -8,7 +8,6 @@ import type { Headers, Query } from "./http.js";
 import { bytesOf } from "./input.js";
 import type { Ledger } from "./ledger.js";
 import { originalOf, type Original } from "./original.js";
-import { randomBytes } from "./random.js";
 import { uploadCopy, uploadLarge } from "./resumable.js";
 import { Reader } from "./source.js";
 import { callFor, fromSource } from "./transfer.js";
@@ -65,7 +64,7 @@ export class Uploads {
 
   /** With a key the node stores a repeated upload only once. */
   async send(idempotencyKey?: string): Promise<void> {
-    idempotencyKey ??= toHex(await randomBytes(16));
+    idempotencyKey ??= toHex(randomBytes(16));
     if (!/^[!-~]+$/.test(idempotencyKey))
       throw new InvalidInput("the idempotency key is not valid", "use printable ASCII without spaces");
     const headers = { "Idempotency-Key": idempotencyKey };

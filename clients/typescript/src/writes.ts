@@ -1,6 +1,6 @@
 /** Sends writes and posts, each exactly once, and accepts only the receipt of the caller's own request. */
 import { describeReason } from "#verify/block";
-import { toBase64, toHex, utf8ToBytes } from "#verify/bytes";
+import { randomBytes, toBase64, toHex, utf8ToBytes } from "#verify/bytes";
 import { MAP_WRITE, POST } from "#verify/content";
 import { describeRefusal } from "#verify/rules";
 import { isEncrypted, looksEncrypted } from "#verify/sealed";
@@ -27,7 +27,6 @@ import { errorIn, wasNotSent, type Http, type Query } from "./http.js";
 import { checkIn, type Objection } from "./objection.js";
 import { UPGRADE, type AskedWrite, type Confirmed, type Ledger } from "./ledger.js";
 import { isOpen } from "./open-keys.js";
-import { randomBytes } from "./random.js";
 import { readersOf } from "./readers.js";
 import { RequestKey } from "./request-key.js";
 import { ServiceLedger } from "./service.js";
@@ -69,12 +68,12 @@ export async function naming<T>(identity: Partial<Identity>, step: () => Promise
 }
 
 /** The caller's idempotency key, or a random one. */
-export async function keyOf(given: string | undefined): Promise<string> {
+export function keyOf(given: string | undefined): string {
   if (given !== undefined) {
     if (typeof given === "string" && (/^[!-~]{1,64}$/.test(given) || isOpen(given))) return given;
     throw new InvalidInput("the idempotency key is not valid", "use 1 to 64 visible ASCII characters");
   }
-  return toHex(await randomBytes(16));
+  return toHex(randomBytes(16));
 }
 
 /** The key is not enumerable, so that all receipts of one transaction compare as equal. */
@@ -251,7 +250,7 @@ export async function write(
   share = false,
 ): Promise<Receipt> {
   const shares = ledger instanceof ServiceLedger && (share || SHARED_KEY.test(givenKey ?? ""));
-  const chosen = (shares && givenKey === undefined ? "shared:" : "") + (await keyOf(givenKey));
+  const chosen = (shares && givenKey === undefined ? "shared:" : "") + keyOf(givenKey);
   await ledger.requireKeys(call, "writes");
   const requestKey = new RequestKey(ledger, chosen, givenKey);
   const { sent: key, headers } = requestKey;
@@ -301,7 +300,7 @@ export async function write(
       // A repetition still learns its first outcome.
       if (refusal && (givenKey === undefined || !(await isFinal(ledger, call, ownId)))) throw refusal;
       const readers = closed.length > 0 ? await readersOf(call, ledger.id) : undefined;
-      const payload = await payloadOf(asked, { cipher: ledger.cipher, nodesSeal: ledger.hasHistory, readers });
+      const payload = payloadOf(asked, { cipher: ledger.cipher, nodesSeal: ledger.hasHistory, readers });
       const meanwhile = await sendSigned(ledger, call, (sealing) =>
         signedTrx(sealing, signer, { trxId: ownId, type: MAP_WRITE, payload }),
       );
@@ -414,7 +413,7 @@ export function postReceipt(ledger: BlockLedger, { receipt, item, block }: Final
 
 /** Hands a post to the node in a request of its own. */
 export async function submit(ledger: BlockLedger, call: Call, json: string, givenKey?: string): Promise<Submitted> {
-  const chosen = await keyOf(givenKey);
+  const chosen = keyOf(givenKey);
   await ledger.requireKeys(call, "posts");
   const requestKey = new RequestKey(ledger, chosen, givenKey);
   const { sent: key, headers } = requestKey;

@@ -2,22 +2,14 @@
 import { deepEqual, equal, ok } from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
-import { node } from "./servers.js";
+import webpack, { type Configuration, type Stats } from "webpack";
 
-interface Stats {
-  toJson(): { errors: unknown[]; warnings: unknown[] };
-}
-// The declarations of webpack need a later @types/node than that of the oldest supported Node.js.
-const webpack = createRequire(import.meta.url)("webpack") as (
-  options: object,
-  done: (error: Error | null, stats: Stats) => void,
-) => void;
+import { node } from "./servers.js";
 
 const PROGRAM = `
   import { Client, text } from "quorate";
@@ -28,21 +20,22 @@ const PROGRAM = `
   console.log(text(value), String(verified));
   node.close();`;
 
-for (const mode of ["development", "production"])
+for (const mode of ["development", "production"] as const)
   test(`a ${mode} bundle writes, verifies, and keeps its anchor in a file`, async () => {
     const { id } = await node.createGroup(`bundled for ${mode}`);
     const cwd = mkdtempSync(`${tmpdir()}/quorate-bundle-`);
     try {
       writeFileSync(`${cwd}/app.mjs`, PROGRAM);
-      const stats = await promisify(webpack)({
+      const stats = await promisify<Configuration, Stats | undefined>(webpack)({
         mode,
         target: "node",
         entry: `${cwd}/app.mjs`,
         output: { path: cwd, filename: "bundle.cjs" },
         resolve: { modules: ["node_modules", fileURLToPath(new URL("../node_modules", import.meta.url))] },
       });
+      ok(stats);
       const { errors, warnings } = stats.toJson();
-      deepEqual([...errors, ...warnings], []);
+      deepEqual({ errors, warnings }, { errors: [], warnings: [] });
       equal(execFileSync(process.execPath, ["bundle.cjs", id], { cwd, encoding: "utf8" }), "v true\n");
       ok(existsSync(`${cwd}/group.anchor`));
     } finally {

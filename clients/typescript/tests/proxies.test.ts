@@ -1,27 +1,13 @@
 /** A client behind a proxy that does not open the tunnel. */
 import { deepEqual, equal, match, ok, rejects } from "node:assert/strict";
 import { once } from "node:events";
-import { createServer } from "node:http";
-import { createRequire } from "node:module";
+import { createServer, setGlobalProxyFromEnv } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 
 import { Client, ProxyRefused, Unreachable, type Group } from "quorate";
 
 import { M, node } from "./servers.js";
-
-const load = createRequire(import.meta.url);
-
-/** Current versions of Node.js support a proxy themselves. Earlier ones need the package undici. */
-function useProxy(url: string): void {
-  const http = load("node:http") as { setGlobalProxyFromEnv?: (variables: object) => void };
-  if (http.setGlobalProxyFromEnv) {
-    http.setGlobalProxyFromEnv({ HTTPS_PROXY: url });
-    return;
-  }
-  const undici = load("undici") as { ProxyAgent: new (url: string) => object; setGlobalDispatcher(it: object): void };
-  undici.setGlobalDispatcher(new undici.ProxyAgent(url));
-}
 
 const { seed } = await node.createGroup("behind a proxy");
 
@@ -32,7 +18,7 @@ async function behindProxy(statuses: number[]): Promise<Group> {
   );
   await once(proxy.listen(0, "127.0.0.1"), "listening");
   const { port } = proxy.unref().address() as AddressInfo;
-  useProxy(`http://127.0.0.1:${port}`);
+  setGlobalProxyFromEnv({ HTTPS_PROXY: `http://127.0.0.1:${port}` });
   // A request that bypassed the proxy would fail in its TLS handshake.
   return new Client(`https://127.0.0.1:${port}`).group(seed);
 }

@@ -18,10 +18,6 @@ interface Case {
 
 const GATEWAY = setting("TEST_GATEWAY");
 const BROKEN = new Error("the source has failed");
-/** Node.js 18 and its declarations lack it. */
-const { openAsBlob = (path: string) => Promise.resolve(new Blob([new Uint8Array(fs.readFileSync(path))])) } = fs as {
-  openAsBlob?: (path: string) => Promise<Blob>;
-};
 
 const ask = async <T>(url: string, method = "GET"): Promise<T> => (await (await fetch(url, { method })).json()) as T;
 
@@ -33,7 +29,7 @@ async function* broken(path: string): AsyncGenerator<Uint8Array> {
 
 async function sourceOf({ source, position }: Case, path: string): Promise<Source> {
   if (source !== "file") return source === "stream" ? fs.createReadStream(path) : broken(path);
-  if (position === undefined) return openAsBlob(path);
+  if (position === undefined) return fs.openAsBlob(path);
   // A Blob has no position, so this is a stream from which the application has read.
   const stream = new Readable();
   stream.push(fs.readFileSync(path));

@@ -15,11 +15,7 @@ export const seedOf = (network: string): string => textOf(`${network}/seed.txt`)
 export const fileOf = (name: string): Json => JSON.parse(textOf(`${name}.json`)) as Json;
 
 /** Checks a file, or a changed copy of it, by the seed of its network. */
-export function check(
-  name: string,
-  file: Json = fileOf(name),
-  seed = seedOf(name.split("/")[0] ?? ""),
-): Report {
+export function check(name: string, file = fileOf(name), seed = seedOf(name.split("/")[0] ?? "")): Report {
   return checkFile(new TextEncoder().encode(JSON.stringify(file)), seed);
 }
 

@@ -3,7 +3,7 @@ import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
 
 import { refuse } from "./refused";
 
-export { concatBytes, utf8ToBytes } from "@noble/hashes/utils.js";
+export { concatBytes, randomBytes, utf8ToBytes } from "@noble/hashes/utils.js";
 export const toHex = bytesToHex;
 
 const UTF8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
