@@ -3,6 +3,8 @@
 use std::thread::{Builder, JoinHandle};
 use std::time::{Duration, Instant};
 
+use rustix::time::{ClockId, clock_gettime};
+
 use crate::disk::{Disk, DiskError};
 
 /// As `nice` counts. Beside a busy thread of the usual priority such a thread gets about a tenth of a processor.
@@ -26,6 +28,20 @@ pub fn spawn<T: Send + 'static>(
     Builder::new().name(name.to_owned()).spawn(|| {
         give_way();
         work()
+    })
+}
+
+/// As [`spawn`], but waits for the thread and passes on a panic. Returns the result and the thread's CPU time, or `None` if
+/// the thread cannot be spawned.
+pub(crate) fn run<T: Send>(name: &str, work: impl FnOnce() -> T + Send) -> Option<(T, Duration)> {
+    std::thread::scope(|scope| {
+        let thread = Builder::new().name(name.to_owned()).spawn_scoped(scope, || {
+            give_way();
+            let result = work();
+            let cpu_time = clock_gettime(ClockId::ThreadCPUTime);
+            (result, Duration::try_from(cpu_time).unwrap_or_default())
+        });
+        Some(thread.ok()?.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
     })
 }
 

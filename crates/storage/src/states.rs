@@ -441,9 +441,10 @@ impl File {
         rows: &[(Vec<u8>, Option<Vec<u8>>)],
         is_last: bool,
     ) -> Result<(), redb::Error> {
+        let pace = &self.folder.pace;
         let mut transaction = self.database.begin_write()?;
         // These are the pages of the piece before.
-        self.pages.flush()?;
+        pace.perform(self.pages.flushes())?;
         if is_last {
             // This also commits in two phases, so that a start never reads a torn page.
             transaction.set_quick_repair(true);
@@ -451,16 +452,17 @@ impl File {
             transaction.set_durability(Durability::None)?;
         }
         let mut table = transaction.open_table(TABLE)?;
-        for (key, value) in rows {
+        pace.perform(rows.iter().map(|(key, value)| {
             self.pages.pace(ROW_COST / 2 + value.as_ref().map_or(0, Vec::len));
             match value {
-                Some(value) => table.insert(&key[..], &value[..])?,
-                None => table.remove(&key[..])?,
-            };
-        }
+                Some(value) => table.insert(&key[..], &value[..]).map(drop),
+                None => table.remove(&key[..]).map(drop),
+            }
+        }))?;
         drop(table);
         if is_last {
-            // The commit empties redb's buffer, for which the gathered pages must leave room.
+            // The commit empties redb's buffer, for which the gathered pages must leave room. A read may
+            // have to write a page of that buffer, so this flush keeps the normal priority.
             self.pages.flush()?;
         }
         Ok(transaction.commit()?)

@@ -1,8 +1,10 @@
 //! Spreads a commit over time, so that it leaves the processors and the disk to its group.
 //!
 //! The commit's thread rests after each slice of bytes. Elapsed time would be a worse measure of its work, because on a busy
-//! machine it is mostly the wait for a CPU. A low priority would not do either: the group may have to wait for the commit,
-//! and a process without privileges cannot raise a priority again.
+//! machine it is mostly the wait for a CPU.
+//!
+//! Between the rests, short-lived threads of low priority do the work. The commit's own thread keeps its priority, and takes
+//! the work back when the group needs the commit, because a process without privileges cannot raise a priority again.
 
 use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant};
@@ -10,8 +12,9 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 use quorate_ledger::state::file::URGENT;
 
-/// Bytes that a commit writes between two rests. They take about a millisecond of CPU time, which is all that the group's
-/// thread may have to wait for.
+use crate::background;
+
+/// Bytes that a commit writes between two rests. They take about a millisecond of CPU time.
 const SLICE: usize = 384 << 10;
 /// The rest after a slice, for a commit without urgency. It shrinks with the square of the time that is left. Under a
 /// steady load a commit then uses more than half of the time until the next one, and its costly beginning is slowest.
@@ -24,6 +27,7 @@ const IDLE: Duration = Duration::from_secs(1);
 /// A commit that is being written.
 #[derive(Default)]
 struct Running {
+    /// The thread that works on it now.
     thread: Option<ThreadId>,
     /// Bytes that it has written since its last rest.
     written: usize,
@@ -33,10 +37,17 @@ struct Running {
     urgency: u32,
     /// Whether another thread waits for it.
     is_awaited: bool,
+    /// Its rests, and the time that its threads of low priority have spent without a CPU.
     rested: Duration,
 }
 
 impl Running {
+    /// Whether the group is busy, and does not need the commit yet.
+    fn can_yield(&self, now: Instant) -> bool {
+        let is_busy = self.last_change.is_some_and(|at| now < at + IDLE);
+        is_busy && !self.is_awaited && self.urgency < URGENT
+    }
+
     /// Counts written bytes, and returns the rest that is due.
     fn rest_after(&mut self, bytes: usize, now: impl FnOnce() -> Instant) -> Duration {
         self.written += bytes;
@@ -77,12 +88,52 @@ impl Pace {
     pub(super) fn run(&self, commit: impl FnOnce()) -> Duration {
         let _ending = Ending(self);
         let began = Instant::now();
+        self.take_over();
+        commit();
+        began.elapsed().saturating_sub(self.rested())
+    }
+
+    fn rested(&self) -> Duration {
+        self.running.lock().as_ref().map_or(Duration::ZERO, |running| running.rested)
+    }
+
+    /// Makes this thread the one that works on the commit.
+    fn take_over(&self) {
         if let Some(running) = &mut *self.running.lock() {
             running.thread = Some(thread::current().id());
         }
-        commit();
-        let rested = self.running.lock().as_ref().map(|running| running.rested);
-        began.elapsed().saturating_sub(rested.unwrap_or_default())
+    }
+
+    /// Whether this thread works on a commit that can yield to its group.
+    pub(super) fn can_yield(&self) -> bool {
+        self.running.lock().as_ref().is_some_and(|running| {
+            running.thread == Some(thread::current().id()) && running.can_yield(Instant::now())
+        })
+    }
+
+    /// Performs all `steps`, up to the first that fails. A thread of low priority performs them for as long as the commit can
+    /// yield, and this thread performs the rest. Each step must be short, because the group may have to wait for one.
+    pub(super) fn perform<E: Send>(
+        &self,
+        steps: impl Iterator<Item = Result<(), E>> + Send,
+    ) -> Result<(), E> {
+        let mut steps = steps.fuse();
+        if self.can_yield() {
+            let began = Instant::now();
+            let rested = self.rested();
+            let outcome = background::run("pages", || {
+                self.take_over();
+                std::iter::from_fn(|| self.can_yield().then(|| steps.next())?).collect()
+            });
+            self.take_over();
+            let (result, cpu_time) = outcome.unwrap_or((Ok(()), Duration::ZERO));
+            // Otherwise the commit would seem expensive, and the schedule would postpone the next one.
+            if let Some(running) = &mut *self.running.lock() {
+                running.rested = rested + began.elapsed().saturating_sub(cpu_time);
+            }
+            result?;
+        }
+        steps.collect()
     }
 
     /// Counts written bytes, and rests if a slice is full. Each thread that commits to a file calls it often, and holds no
@@ -110,6 +161,14 @@ impl Pace {
     #[cfg(test)]
     pub(super) fn is_awaited(&self) -> bool {
         self.running.lock().as_ref().is_some_and(|it| it.is_awaited)
+    }
+
+    /// Makes the group count as busy for the rest of the running commit, however slow the machine is.
+    #[cfg(test)]
+    pub(super) fn keep_busy(&self) {
+        if let Some(running) = &mut *self.running.lock() {
+            running.last_change = Some(Instant::now() + Duration::from_hours(24));
+        }
     }
 
     /// The urgency of the running commit.
@@ -176,6 +235,82 @@ mod tests {
             assert!(!pace.is_awaited());
             thread::scope(|scope| drop(scope.spawn(|| pace.step(1))));
             assert!(pace.is_awaited());
+        });
+    }
+
+    /// Runs `commit` as the commit of a busy group.
+    fn beside_busy_group(commit: impl FnOnce(&Pace)) {
+        let pace = Pace::default();
+        pace.announce();
+        pace.keep_busy();
+        pace.run(|| commit(&pace));
+    }
+
+    #[test]
+    fn the_commits_own_thread_takes_over_after_the_step_in_which_the_group_needs_it() {
+        let needs: [fn(&Pace); 2] = [Pace::hurry, |pace| pace.set_urgency(0, URGENT)];
+        for need in needs {
+            beside_busy_group(|pace| {
+                let own = thread::current().id();
+                let mut on_own_thread = Vec::new();
+                let steps = (0..4).map(|step| {
+                    on_own_thread.push(thread::current().id() == own);
+                    if step == 1 {
+                        need(pace);
+                    }
+                    Ok::<_, ()>(())
+                });
+                assert_eq!(pace.perform(steps), Ok(()));
+                assert_eq!(on_own_thread, [false, false, true, true]);
+            });
+        }
+    }
+
+    #[test]
+    fn the_thread_of_low_priority_is_no_second_writer_and_a_second_writer_gets_none() {
+        beside_busy_group(|pace| {
+            let write = || {
+                let own = thread::current().id();
+                let mut is_on_own_thread = false;
+                let steps = std::iter::once_with(|| {
+                    is_on_own_thread = thread::current().id() == own;
+                    pace.step(1);
+                    Ok::<_, ()>(())
+                });
+                assert_eq!(pace.perform(steps), Ok(()));
+                pace.step(1);
+                is_on_own_thread
+            };
+            assert!(!write());
+            assert!(!pace.is_awaited());
+            thread::scope(|scope| drop(scope.spawn(|| assert!(write()))));
+            assert!(pace.is_awaited());
+        });
+    }
+
+    #[test]
+    fn time_that_the_thread_of_low_priority_spends_without_a_cpu_counts_as_rest() {
+        beside_busy_group(|pace| {
+            let steps = std::iter::once_with(|| {
+                thread::sleep(Duration::from_millis(20));
+                Ok::<_, ()>(())
+            });
+            assert_eq!(pace.perform(steps), Ok(()));
+            assert!(!pace.rested().is_zero());
+        });
+    }
+
+    #[test]
+    fn a_failed_step_is_the_last_and_a_panic_keeps_its_message() {
+        beside_busy_group(|pace| {
+            let mut steps = [Ok(()), Err("full"), Ok(())].into_iter();
+            assert_eq!(pace.perform(&mut steps), Err("full"));
+            assert_eq!(steps.len(), 1);
+
+            let lost = || -> Result<(), ()> { std::panic::resume_unwind(Box::new("lost")) };
+            let perform = std::panic::AssertUnwindSafe(|| pace.perform(std::iter::once_with(lost)));
+            let panic = std::panic::catch_unwind(perform).expect_err("it is passed on");
+            assert_eq!(panic.downcast_ref(), Some(&"lost"));
         });
     }
 }

@@ -243,13 +243,19 @@ impl Pages {
 
     /// Writes the gathered pages. Only the thread that has redb's write transaction may call it.
     pub(super) fn flush(&self) -> io::Result<()> {
-        loop {
+        self.flushes().collect()
+    }
+
+    /// As [`Self::flush`], with one step for each run.
+    pub(super) fn flushes(&self) -> impl Iterator<Item = io::Result<()>> {
+        std::iter::from_fn(|| {
             let writing = self.writing.lock();
-            let Some(run) = self.gathered.lock().first_run() else { return Ok(()) };
-            self.flush_run(&run, &writing)?;
+            let run = self.gathered.lock().first_run()?;
+            let result = self.flush_run(&run, &writing);
             drop(writing);
             self.pace(0);
-        }
+            Some(result)
+        })
     }
 
     /// Lets a commit rest for the pages that were written, and for `more` bytes of other work. The caller must hold no

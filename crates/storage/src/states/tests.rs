@@ -68,6 +68,31 @@ fn a_kill_between_the_pieces_of_a_commit_leaves_the_commit_before() {
 }
 
 #[test]
+fn a_commit_that_yields_to_its_group_at_first_is_whole_after_a_power_loss() {
+    let disk = MemDisk::default();
+    let file = open_on(|| disk.clone());
+    let pace = &file.folder.pace;
+    pace.announce();
+    pace.keep_busy();
+    // The commit still yields, but its rests are short.
+    pace.set_urgency(0, quorate_ledger::state::file::URGENT - 1);
+    let mut hurried_midway = |put: Put<'_>| {
+        for row in 0..ROWS {
+            put(&row.to_be_bytes(), Some(&[1; 1000]));
+            if row == ROWS / 2 {
+                assert!(pace.can_yield());
+                pace.hurry();
+            }
+        }
+    };
+    pace.run(|| file.write(&mut hurried_midway).expect("written"));
+    disk.crash(&mut rand_chacha::ChaCha20Rng::seed_from_u64(1));
+    let after = disk.copy();
+    let rows = open_on(|| after.clone()).content().expect("a commit").range(&[], &[0xff]);
+    assert_eq!(rows.filter(|(_, value)| value[..] == [1; 1000]).count(), ROWS as usize);
+}
+
+#[test]
 fn a_long_commit_leaves_the_device_little_to_write_at_once() {
     let (disk, mut most) = (MemDisk::default(), 0);
     let file = open_on(|| disk.clone());
