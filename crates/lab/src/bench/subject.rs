@@ -2,6 +2,7 @@
 
 pub mod etcd;
 pub mod network;
+pub mod page_cache;
 pub mod store;
 
 use std::time::Duration;

@@ -1,7 +1,8 @@
 //! `quorate bench consortium --steady`: keyed writes of 1 KB at a fixed rate, through the commits of the state's file.
 //!
 //! The map has a rule and two indexes. Each run starts the nodes again, so the first write to a key reads the file,
-//! and stops them afterwards, so their commits cannot disturb the next system's run.
+//! and stops them afterwards, so their commits cannot disturb the next system's run. The file is in the page cache, as it
+//! is after a restart without a reboot.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -26,7 +27,7 @@ use crate::bench::process_usage::{cpu_of, memory, written_bytes};
 use crate::bench::report::{Figures, command};
 use crate::bench::subject::etcd::{self, Etcd};
 use crate::bench::subject::network::{Network, Site};
-use crate::bench::subject::rest;
+use crate::bench::subject::{page_cache, rest};
 use crate::bench::wire::{Pool, Request};
 use crate::bench::workload::Workload;
 use crate::bench::workload::maps::{Writes, key, path_in};
@@ -58,7 +59,8 @@ fn order(number: u64) -> String {
 struct Run {
     p50_ms: f64,
     p99_ms: f64,
-    /// The highest median latency of the writes that were due in one second.
+    /// For each second, the median latency of the writes that were due in it.
+    seconds_ms: Vec<f64>,
     worst_second_ms: f64,
     /// The CPU time and the disk writes of one node for one write.
     cpu_us: f64,
@@ -117,10 +119,12 @@ impl Steady {
         outcomes.iter().for_each(|outcome| latencies.push(outcome.latency()));
         let peaks = pids.iter().map(|pid| memory(*pid).map(|(_, peak)| peak));
         let peak = peaks.collect::<Result<Vec<_>>>()?.into_iter().max().unwrap_or_default();
+        let seconds_ms = seconds_ms(began, &outcomes);
         Ok(Run {
             p50_ms: latencies.ms(0.5).unwrap_or_default(),
             p99_ms: latencies.ms(0.99).unwrap_or_default(),
-            worst_second_ms: worst_second_ms(began, &outcomes),
+            worst_second_ms: seconds_ms.iter().copied().fold(0.0, f64::max),
+            seconds_ms,
             cpu_us: (cpu_of(&pids)? - cpu_before) * 1e6 / node_writes,
             disk_bytes: (written()? - written_before) as f64 / node_writes,
             memory_mb: peak as f64 / 1e6,
@@ -155,6 +159,9 @@ impl Steady {
     }
 
     async fn on_consortium(self, network: &mut Network) -> Result<Run> {
+        for node in network.cluster.nodes() {
+            page_cache::load(&network.dir(node.name()).join(quorate_storage::states::DIR))?;
+        }
         let began = Instant::now();
         network.cluster.nodes_mut().iter_mut().try_for_each(NodeProcess::start)?;
         network.cluster.ready().await?;
@@ -182,12 +189,12 @@ impl Steady {
     }
 }
 
-fn worst_second_ms(began: Instant, outcomes: &[Outcome]) -> f64 {
+fn seconds_ms(began: Instant, outcomes: &[Outcome]) -> Vec<f64> {
     let mut seconds = BTreeMap::<u64, Vec<f64>>::new();
     for outcome in outcomes {
         seconds.entry((outcome.due - began).as_secs()).or_default().push(ms(outcome.latency()));
     }
-    seconds.into_values().filter_map(median).fold(0.0, f64::max)
+    seconds.into_values().filter_map(median).collect()
 }
 
 pub async fn run(args: &ConsortiumBenchArgs, rate: u32) -> Result<Report> {
@@ -235,13 +242,14 @@ mod tests {
     }
 
     #[test]
-    fn the_worst_second_has_the_highest_median_and_not_the_slowest_write() {
+    fn a_second_has_the_median_of_its_writes_and_not_the_slowest() {
         let began = Instant::now();
         let outcome = |(due, took): (u64, u64)| {
             let due = began + Duration::from_millis(due);
             Outcome { number: 0, due, ended: due + Duration::from_millis(took), failure: None }
         };
         let writes = [(0, 5), (10, 900), (20, 5), (1000, 40), (1500, 60), (1900, 50)];
-        assert_eq!(worst_second_ms(began, &writes.map(outcome)).round(), 50.0);
+        let seconds = seconds_ms(began, &writes.map(outcome));
+        assert_eq!(Vec::from_iter(seconds.into_iter().map(f64::round)), [5.0, 50.0]);
     }
 }

@@ -1,0 +1,44 @@
+//! Loads the files of stopped nodes into the operating system's page cache.
+//!
+//! While one release runs, the system may evict the other's files. The first second of the next run would then measure
+//! the disk's random reads, to an extent that differs from run to run.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use quorate_cli::error::{CliError, Result};
+
+/// One call of `posix_fadvise` reads no more than the device's read-ahead window, which has this size by default.
+const PIECE: usize = 128 << 10;
+
+/// Loads each file in `dir`. A small state has no file, so the directory may be missing.
+pub fn load(dir: &Path) -> Result<()> {
+    let entries = match std::fs::read_dir(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        entries => entries.map_err(|e| CliError::file("read", dir, &e))?,
+    };
+    for entry in entries {
+        let path = entry.map_err(|e| CliError::file("read", dir, &e))?.path();
+        load_file(&path).map_err(|e| CliError::file("read", &path, &e))?;
+    }
+    Ok(())
+}
+
+/// Uses `posix_fadvise`, because Linux caches a sequential read in large folios, and then counts a whole folio as written
+/// when the node changes one page of it.
+fn load_file(path: &Path) -> io::Result<()> {
+    let file = File::open(path)?;
+    let length = file.metadata()?.len();
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::fs::{Advice, fadvise};
+
+        for offset in (0..length).step_by(PIECE) {
+            fadvise(&file, offset, std::num::NonZeroU64::new(PIECE as u64), Advice::WillNeed)?;
+        }
+    }
+    // That call does not wait for the device, but a read does.
+    (0..length).step_by(PIECE).try_for_each(|offset| file.read_at(&mut [0], offset).map(drop))
+}
