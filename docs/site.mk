@@ -34,7 +34,7 @@ $(PDOC)/.installed: clients/python/pyproject.toml docs/site.mk
 
 $(TYPEDOC)/.installed: docs/site.mk
 	.ci/setup node
-	npm install --prefix $(TYPEDOC) --no-audit --no-fund --ignore-scripts typedoc@0.28.20 typescript@5.9
+	npm install --prefix $(TYPEDOC) --no-audit --no-fund --ignore-scripts typedoc@0.28.20 typescript@6.0
 	touch $@
 
 routes: test-build ## Generate docs/reference/routes.md from a node's /openapi.json.

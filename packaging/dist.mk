@@ -24,8 +24,8 @@ dist: $(DIST_TOOLS)/.installed $(WEB_MODULES) wheel npm-package ## Make all file
 	$(DIST_PATH) packaging/dist "$(DIST_PROGRAM)" $(DIST) $(PACKAGES)/*.whl $(PACKAGES)/*.tgz
 
 dist-program: $(DIST_ZIG)/.installed
-	.ci/setup build conda:llvm-profdata=llvm-tools=$$(rustc -vV | sed -nE 's/^LLVM version: ([0-9]+).*/\1/p')
-	PATH="$(CURDIR)/$(DIST_ZIG)/bin:$$PATH" LLVM_PROFDATA=target/llvm-profdata/bin/llvm-profdata packaging/build
+	.ci/setup build profdata
+	PATH="$(CURDIR)/$(DIST_ZIG)/bin:$$PATH" packaging/build
 
 $(DIST_TOOLS)/.installed: packaging/requirements.txt
 $(DIST_ZIG)/.installed: packaging/requirements-build.txt
@@ -47,7 +47,7 @@ $(DIST_WHEELS)/.downloaded: clients/python/pyproject.toml examples/purchasing/re
 lint-dist: $(DIST_TOOLS)/.installed $(LINTERS)/.installed
 	.ci/setup deb:shellcheck conda:actionlint=actionlint
 	$(LINTERS)/bin/mypy --strict --python-executable $(DIST_TOOLS)/bin/python packaging/*.py tests/dist
-	shellcheck --external-sources .ci/{cache,long,run,setup} $(addprefix packaging/,archive build cross/cc-stub cross/emulate cross/rustc deb dist image install manual rustc-with-profile verifier wheel debian/p*)
+	shellcheck --external-sources .ci/{cache,long,run,setup} $(addprefix packaging/,archive build cross/cc-stub cross/emulate deb dist image install manual rustc-with-profile verifier wheel debian/p*)
 	target/actionlint/bin/actionlint .github/workflows/*.yml
 
 # Compression takes most of the time. So the programs lose their symbols, and an empty program stands in

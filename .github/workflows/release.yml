@@ -21,7 +21,7 @@ jobs:
     timeout-minutes: 180
     # The image takes its C library from this Debian. The trials make namespaces and mounts.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged
     steps:
       - uses: actions/checkout@v4

@@ -90,9 +90,9 @@ pub fn binary() -> &'static Path {
             .status()
             .expect("cargo can be started");
         assert!(built.success(), "the program under test does not build");
-        // This test stands in <target>/<profile>/deps.
+        // This test is in <target>/<profile>/build/<package>/<hash>/out.
         let here = std::env::current_exe().expect("a process knows its program");
-        let profile = here.parent().and_then(Path::parent).expect("tests stand in deps");
+        let profile = here.ancestors().nth(5).expect("tests are in a profile's directory");
         profile.with_file_name("debug").join("quorate")
     })
 }

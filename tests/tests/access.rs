@@ -26,6 +26,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::crypto::aws_lc_rs::default_provider;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, pem::PemObject as _};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
@@ -282,7 +283,11 @@ impl Proxy {
         let mut roots = RootCertStore::empty();
         let issuer = CertificateDer::from_pem_slice(issuer.pem().as_bytes()).expect("PEM");
         roots.add(issuer).expect("a certificate");
-        let tls = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+        let tls = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+            .with_safe_default_protocol_versions()
+            .expect("the provider supports TLS 1.2 and 1.3")
+            .with_root_certificates(roots)
+            .with_no_client_auth();
         let proxy =
             Self { _process: Process(process), port, tls: TlsConnector::from(Arc::new(tls)) };
         let connect = || async { look(TcpStream::connect(("127.0.0.1", port)).await.map(Some)) };

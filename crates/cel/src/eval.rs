@@ -107,7 +107,7 @@ impl<'a, 'trx> Evaluation<'a, 'trx> {
     /// The outer error is the error of an argument.
     fn library(&mut self, call: &library::Call) -> Result<Result<Value, Fault>, Error> {
         let arguments = call.arguments.iter().map(|argument| self.eval(argument));
-        let arguments: SmallVec<[Value; 4]> = arguments.collect::<Result<_, _>>()?;
+        let arguments: SmallVec<Value, 4> = arguments.collect::<Result<_, _>>()?;
         Ok(call.function.apply(&arguments, self.budget))
     }
 
@@ -123,7 +123,8 @@ impl<'a, 'trx> Evaluation<'a, 'trx> {
 
     fn map(&mut self, items: &[Value]) -> Result<Value, Fault> {
         self.budget.charge(1 + items.iter().map(Value::size).sum::<u64>())?;
-        Value::map(items.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect())
+        let (pairs, _) = items.as_chunks();
+        Value::map(pairs.iter().map(|[key, value]| (key.clone(), value.clone())).collect())
     }
 
     fn field(&mut self, map: &Value, name: &Value, operator: Operator) -> Result<Value, Fault> {

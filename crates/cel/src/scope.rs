@@ -204,7 +204,7 @@ type Known = Option<Result<Value, Fault>>;
 pub struct Scope<'a> {
     trx: Transaction<'a>,
     /// `old`, `new` and `key` of each write.
-    parts: SmallVec<[[Known; 3]; 1]>,
+    parts: SmallVec<[Known; 3], 1>,
     sender: Known,
     writes: Known,
     /// The places of the writes in the order of map and key. The first call of `after` fills it.

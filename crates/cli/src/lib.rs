@@ -36,7 +36,6 @@ use crate::output::Report;
 ///
 /// # Panics
 /// If the Tokio runtime cannot be created.
-#[must_use]
 pub fn main() -> ExitCode {
     main_with(commands::run)
 }
@@ -45,7 +44,6 @@ pub fn main() -> ExitCode {
 ///
 /// # Panics
 /// If the operating system gives no event queue.
-#[must_use]
 pub fn main_with(run: impl AsyncFnOnce(Cli) -> Result<Option<Report>>) -> ExitCode {
     let (arguments, notes) = match quorum::adapt(std::env::args_os().collect()) {
         Ok(adapted) => adapted,

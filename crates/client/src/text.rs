@@ -63,10 +63,10 @@ pub fn decode(bytes: &[u8]) -> Result<String> {
     };
     match bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes) {
         [0xff, 0xfe, rest @ ..] if rest.len().is_multiple_of(2) => {
-            utf16(rest.chunks_exact(2).map(|unit| u16::from_le_bytes([unit[0], unit[1]])).collect())
+            utf16(rest.as_chunks().0.iter().copied().map(u16::from_le_bytes).collect())
         }
         [0xfe, 0xff, rest @ ..] if rest.len().is_multiple_of(2) => {
-            utf16(rest.chunks_exact(2).map(|unit| u16::from_be_bytes([unit[0], unit[1]])).collect())
+            utf16(rest.as_chunks().0.iter().copied().map(u16::from_be_bytes).collect())
         }
         // UTF-16 without a byte-order mark reads as UTF-8 in which every other byte is zero.
         bytes if bytes.iter().take(64).any(|byte| *byte == 0) => Err(refused(

@@ -107,13 +107,12 @@ impl BlsKeys {
         order: Vec<Participant>,
         share: Option<SecretShare>,
     ) -> Option<Self> {
-        let n = u32::try_from(order.len()).ok()?;
+        let n = NonZeroU32::new(u32::try_from(order.len()).ok()?)?;
         let mut sorted = order.clone();
         sorted.sort_unstable();
         let permutes = sorted.iter().zip(0..).all(|(have, want)| have.get() == want);
-        let fits = n > 0
-            && permutes
-            && sharing.total().get() == n
+        let fits = permutes
+            && sharing.total() == n
             && sharing.required() == N3f1::quorum(n)
             // Identity encryption to the neutral element would hide nothing.
             && *sharing.public() != <MinSig as Variant>::Public::zero();
@@ -314,8 +313,10 @@ fn decode_public(bytes: &[u8]) -> Option<(Sharing<MinSig>, Vec<Participant>)> {
     }
     let (order, sharing) = rest.split_at_checked(2 * usize::from(n))?;
     let order = order
-        .chunks_exact(2)
-        .map(|of| Participant::new(u32::from(u16::from_be_bytes([of[0], of[1]]))))
+        .as_chunks::<2>()
+        .0
+        .iter()
+        .map(|of| Participant::new(u32::from(u16::from_be_bytes(*of))))
         .collect();
     let config = (NonZeroU32::new(u32::from(n))?, ModeVersion::v0());
     let sharing = Sharing::<MinSig>::decode_cfg(Copying(sharing), &config).ok()?;

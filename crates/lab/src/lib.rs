@@ -19,7 +19,6 @@ use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::Report;
 
 /// Runs the command line of this process.
-#[must_use]
 pub fn main() -> ExitCode {
     quorate_cli::main_with(run)
 }

@@ -256,7 +256,6 @@ impl Node {
     /// listens at `api_addr` can then answer health checks during [`Node::open_groups`].
     // The compiler builds an `async fn` in the crate that awaits it. With the box it builds it once, here.
     #[inline(never)]
-    #[must_use]
     pub fn prepare(
         claim: Claim,
         kind: NodeKind,
@@ -374,7 +373,6 @@ impl Node {
     /// # Panics
     /// If it is called twice.
     #[inline(never)]
-    #[must_use]
     pub fn open_groups(&self) -> LocalBoxFuture<'_, Result<(), NodeError>> {
         Box::pin(async {
             let full = self.inner.kind == NodeKind::Full;

@@ -1,5 +1,10 @@
 //! The libp2p protocols of a node.
 
+#![expect(
+    unreachable_code,
+    reason = "the derive of `NetworkBehaviour` wraps events that cannot occur"
+)]
+
 use std::time::Duration;
 
 use libp2p::connection_limits::ConnectionLimits;

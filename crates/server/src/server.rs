@@ -52,7 +52,6 @@ impl Server {
     /// and asks other callers to wait.
     // The compiler builds an `async fn` in the crate that awaits it. With the box it builds it once, here.
     #[inline(never)]
-    #[must_use]
     pub fn start(
         config: NodeConfig,
         kind: NodeKind,

@@ -192,7 +192,7 @@ fn seeds_of_bugs_hold() {
     hold_led(7, 2, 165, 1);
     // A producer that has lost its keys needs blocks besides gossip, so the bound for named posts does not apply.
     hold(4, 0, 11_299, 1);
-    // The checker must not demand blocks that a misdirected write of the start itself has damaged.
+    // The checker must not require blocks that a misdirected write of the start itself has damaged.
     hold_led(4, 1, 80_105, 1);
 }
 

@@ -133,12 +133,7 @@ impl ClosedIndex {
             last,
             count,
             filter: Filter(bytes.get(FIXED..FIXED + filter).unwrap_or_default().to_vec()),
-            fences: bytes
-                .get(FIXED + filter..head - 4)
-                .unwrap_or_default()
-                .chunks_exact(16)
-                .map(|fence| fence.try_into().expect("16 bytes"))
-                .collect(),
+            fences: bytes.get(FIXED + filter..head - 4).unwrap_or_default().as_chunks().0.to_vec(),
         };
         if index.encode_head() == bytes { Ok(index) } else { Err(bad("the index's head is bad")) }
     }
@@ -161,7 +156,7 @@ impl ClosedIndex {
         let after = self.fences.partition_point(|fence| fence <= key);
         let Some(page) = after.checked_sub(1) else { return Ok(None) };
         let bytes = self.page(disk, page)?;
-        let items: Vec<&[u8]> = bytes.chunks_exact(ITEM).collect();
+        let (items, _) = bytes.as_chunks::<ITEM>();
         let Ok(at) = items.binary_search_by(|item| item[..16].cmp(key)) else { return Ok(None) };
         let block = u64::from_le_bytes(items[at][16..24].try_into().expect("8 bytes"));
         let position = u32::from_le_bytes(items[at][24..].try_into().expect("4 bytes"));
@@ -253,7 +248,7 @@ impl TrxIndex {
     /// Loads or makes the joint filters that are lacking. Nothing depends on their files, so
     /// errors have no effect but slower look-ups.
     pub fn join_filters(&mut self, disk: &mut impl Disk) {
-        for chunks in self.closed.chunks_exact(CHUNKS).skip(self.joint.len()) {
+        for chunks in self.closed.as_chunks::<CHUNKS>().0.iter().skip(self.joint.len()) {
             self.joint.push(joint::filter(disk, chunks));
         }
     }

@@ -331,7 +331,8 @@ impl<'a, D: Disk> PostFinder<'a, D> {
             return Ok(None);
         };
         let number = |bytes: &[u8]| u32::from_le_bytes(bytes.try_into().expect("4 bytes"));
-        Ok(Some(pairs.chunks_exact(8).map(|p| (number(&p[..4]), number(&p[4..]))).collect()))
+        let (pairs, _) = pairs.as_chunks::<8>();
+        Ok(Some(pairs.iter().map(|p| (number(&p[..4]), number(&p[4..]))).collect()))
     }
 
     /// Writes an index. Searches may do so at the same time: they write the same bytes. There is no

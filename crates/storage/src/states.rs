@@ -29,7 +29,10 @@ use quorate_ledger::state::file::{
 };
 use quorate_ledger::state::{KeptState, Value};
 use rand_core::CryptoRng;
-use redb::{Database, Durability, ReadOnlyTable, ReadableDatabase as _, TableDefinition};
+use redb::{
+    CompactionMode, Database, Durability, ReadOnlyTable, ReadableDatabase as _, ReadableTable as _,
+    TableDefinition,
+};
 
 pub use self::cache::Cache;
 use self::cache::CacheShare;
@@ -403,7 +406,7 @@ impl File {
             })
             .create_with_backend(Backend(Arc::clone(&pages)))?;
         if compacts {
-            database.compact()?;
+            database.compact(CompactionMode::Balanced)?;
             let mut transaction = database.begin_write()?;
             transaction.set_quick_repair(true);
             transaction.commit()?;
@@ -549,7 +552,7 @@ impl Committed for Content {
 
     fn range(&self, from: &[u8], to: &[u8]) -> StoredRange {
         let file = Arc::clone(&self.file);
-        let rows = self.table.range::<&[u8]>(from..to).unwrap_or_else(|error| file.lose(&error));
+        let rows = self.table.range_owned(from..to).unwrap_or_else(|error| file.lose(&error));
         Box::new(rows.map(move |row| {
             let (key, value) = row.unwrap_or_else(|error| file.lose(&error));
             (key.value().into(), value.value().into())

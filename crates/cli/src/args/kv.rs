@@ -306,9 +306,7 @@ pub enum KvCommand {
         #[arg(
             long,
             default_value = "100",
-            default_value_if("anchor", ArgPredicate::IsPresent, None),
-            default_value_if("index", ArgPredicate::IsPresent, None),
-            default_value_if("prove", ArgPredicate::IsPresent, None)
+            default_value_ifs = ["anchor", "index", "prove"].map(|flag| (flag, ArgPredicate::IsPresent, None))
         )]
         #[arg(value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=1000))]
         limit: Option<usize>,

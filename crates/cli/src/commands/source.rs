@@ -168,7 +168,7 @@ impl InNode {
 
     /// Records through the node's API at `address`. No error of the source ends the node.
     pub async fn run(self, mut address: SocketAddr) -> Infallible {
-        let Some((args, token)) = self.0 else { return std::future::pending().await };
+        let Some((args, token)) = self.0 else { std::future::pending().await };
         match address.ip() {
             IpAddr::V4(Ipv4Addr::UNSPECIFIED) => address.set_ip(Ipv4Addr::LOCALHOST.into()),
             IpAddr::V6(Ipv6Addr::UNSPECIFIED) => address.set_ip(Ipv6Addr::LOCALHOST.into()),

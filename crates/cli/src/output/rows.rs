@@ -101,7 +101,7 @@ impl TextTable {
 
     fn drawn(&self, rows: &[Vec<String>]) -> Table {
         let mut table = Table::new();
-        table.load_preset(UTF8_BORDERS_ONLY).set_header(&self.headings).add_rows(rows);
+        table.load_style(UTF8_BORDERS_ONLY).set_header(&self.headings).add_rows(rows);
         table
     }
 }

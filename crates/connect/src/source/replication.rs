@@ -96,7 +96,7 @@ impl Reader {
                         found.map(|f| String::from_utf8_lossy(&f[1..]).into_owned())
                     };
                     self.refusal = field(b'C').unwrap_or_default();
-                    let message = [b'M', b'D'].into_iter().filter_map(field).collect::<Vec<_>>();
+                    let message = b"MD".iter().copied().filter_map(field).collect::<Vec<_>>();
                     return Err(sort_refusal(&self.refusal, &message.join(". "), &hint));
                 }
                 _ => return Ok(Some((tag, content))),

@@ -2,7 +2,6 @@ use std::collections::BTreeSet;
 
 use proptest::collection::{btree_set, vec};
 use proptest::prelude::*;
-use quorate_ledger::encoding::codec::Canonical as _;
 
 use super::*;
 

@@ -356,5 +356,5 @@ impl Net {
 
 /// The trxs of a batch.
 pub fn trxs(batch: &[u8]) -> impl Iterator<Item = u32> {
-    batch.chunks_exact(4).map(|trx| u32::from_be_bytes(trx.try_into().expect("four bytes")))
+    batch.as_chunks().0.iter().copied().map(u32::from_be_bytes)
 }

@@ -38,7 +38,6 @@ impl CommittedKey {
     }
 
     /// One for each of many keys.
-    #[must_use]
     pub fn each(keys: Vec<[u8; 32]>) -> impl ExactSizeIterator<Item = Self> {
         let mut messages = Messages::with_capacity(keys.len(), DOMAIN.len() + 32);
         keys.iter().for_each(|key| messages.push(&[DOMAIN, key]));

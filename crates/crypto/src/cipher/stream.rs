@@ -2,7 +2,7 @@
 //! joins the counter mode and GHASH as NIST SP 800-38D says. The result is that of [`GcmKey`](super::GcmKey).
 
 use aes::Aes256;
-use aes::cipher::{BlockEncrypt as _, KeyInit as _, KeyIvInit as _, StreamCipher as _};
+use aes::cipher::{BlockCipherEncrypt as _, KeyInit as _, KeyIvInit as _, StreamCipher as _};
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use ctr::Ctr32BE;
 use ghash::GHash;

@@ -42,7 +42,7 @@ fn splice(at: &str, offset: usize, old: &[u8], new: &[u8], edits: &mut Vec<Value
     let (offset, old, new) = (offset + front, &old[front..], &new[front..]);
     let back = old.iter().rev().zip(new.iter().rev()).take_while(|(a, b)| a == b).count();
     let (old, new) = (&old[..old.len() - back], &new[..new.len() - back]);
-    let shared = new.chunks_exact(SHARED_RUN).enumerate().find_map(|(number, run)| {
+    let shared = new.as_chunks::<SHARED_RUN>().0.iter().enumerate().find_map(|(number, run)| {
         Some((old.windows(SHARED_RUN).position(|window| window == run)?, number * SHARED_RUN))
     });
     if let Some((in_old, in_new)) = shared {

@@ -149,7 +149,7 @@ impl<'a> Head<'a> {
             return None;
         }
         let Some(rest) = self.rest.strip_prefix(&owners.to_bare_bytes()[..]) else {
-            return Some(Failure::Owners).filter(|_| !mutated(Mutant::GovernOldOwnersDecide));
+            return (!mutated(Mutant::GovernOldOwnersDecide)).then_some(Failure::Owners);
         };
         changed(&Listed::read_all(&mut Reader::new(rest)).ok()?, state)
     }

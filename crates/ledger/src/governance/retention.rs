@@ -36,7 +36,6 @@ pub fn is_indexed(state: &dyn Maps) -> bool {
 }
 
 /// The proposals whose stored status is open, by id.
-#[must_use]
 pub fn open(state: &dyn Maps) -> Rows<'_> {
     let is_open =
         |(_, value): &(Key, Value)| Head::of(value).is_some_and(|it| it.status == Status::Open);
@@ -48,7 +47,6 @@ pub fn open(state: &dyn Maps) -> Rows<'_> {
 }
 
 /// RET-1: the proposals that count towards the limits of their proposers.
-#[must_use]
 pub fn counted(state: &dyn Maps) -> Rows<'_> {
     if readers::revision(state).spares_ended_proposals() {
         open(state)

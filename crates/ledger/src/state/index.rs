@@ -91,7 +91,7 @@ impl Field {
         fields: &[&Self],
         key: &'a [u8],
         value: &'a [u8],
-    ) -> SmallVec<[Option<Cow<'a, [u8]>>; 4]> {
+    ) -> SmallVec<Option<Cow<'a, [u8]>>, 4> {
         let mut found =
             json::find(value, fields.iter().filter_map(|it| it.name()), Numbers::Whole).into_iter();
         let terms = fields.iter().map(|field| {

@@ -52,8 +52,8 @@ enum Change {
 }
 
 fn prefixed(count_key: &CountKey, key: &[u8]) -> Prefixed {
-    let mut whole = Prefixed::from_slice(&count_key[8..8 + TERM]);
-    whole.extend_from_slice(key);
+    let mut whole = Prefixed::from(&count_key[8..8 + TERM]);
+    whole.extend(key);
     whole
 }
 

@@ -17,7 +17,7 @@ const FEW: usize = 16;
 #[derive(Clone, Debug)]
 pub enum SmallMap<K, V> {
     /// At most [`FEW`], sorted.
-    Few(SmallVec<[(K, V); 1]>),
+    Few(SmallVec<(K, V), 1>),
     /// More.
     Many(BTreeMap<K, V>),
 }
@@ -39,7 +39,7 @@ impl<K: Eq, V: Eq> Eq for SmallMap<K, V> {}
 impl<K, V> SmallMap<K, V> {
     /// The empty map.
     pub const fn new() -> Self {
-        Self::Few(SmallVec::new_const())
+        Self::Few(SmallVec::new())
     }
 
     /// Number of entries.

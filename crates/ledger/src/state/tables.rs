@@ -26,7 +26,7 @@ const PRELOADED_ROWS: usize = 1024;
 pub(super) type Base<'a> = Option<&'a Arc<dyn Committed>>;
 
 /// A key behind a prefix. A search would miss the cache at each step if most of these had memory of their own.
-pub(super) type Prefixed = SmallVec<[u8; 56]>;
+pub(super) type Prefixed = SmallVec<u8, 56>;
 
 /// What a map has for a key.
 pub(super) trait Row: Clone {
@@ -108,9 +108,9 @@ pub(super) struct Tables<T: Row> {
 
 fn file_key(section: Section, map: &str, key: &[u8]) -> Prefixed {
     let length = u16::try_from(map.len()).expect("the names of maps have a limit");
-    let mut all = SmallVec::from_slice(&[section as u8]);
+    let mut all = SmallVec::from([section as u8]);
     for part in [&length.to_be_bytes(), map.as_bytes(), &[0], key] {
-        all.extend_from_slice(part);
+        all.extend(part);
     }
     all
 }
@@ -183,7 +183,7 @@ impl<T: Row> Tables<T> {
             let mut end = file_key(self.section, map, &[]);
             let prefix = end.len();
             match to {
-                Some(to) => end.extend_from_slice(to),
+                Some(to) => end.extend(to),
                 None => end[prefix - 1] = 1,
             }
             let rows = base.range(&file_key(self.section, map, from), &end);

@@ -180,7 +180,7 @@ impl StateTree {
 /// Frees several nodes at a time, so that the processor waits for their cache misses at once.
 impl Drop for StateTree {
     fn drop(&mut self) {
-        let mut open = SmallVec::<[Content; 2 * PRELOADED]>::new();
+        let mut open = SmallVec::<Content, { 2 * PRELOADED }>::new();
         open.push(std::mem::replace(&mut self.top, Subtree::ABSENT).content);
         while !open.is_empty() {
             let first = open.len().saturating_sub(PRELOADED);
@@ -192,7 +192,7 @@ impl Drop for StateTree {
                     black_box(halves.each_ref().map(|half| (half.version, half.leaves())));
                 }
             }
-            for content in SmallVec::<[Content; PRELOADED]>::from_iter(open.drain(first..)) {
+            for content in SmallVec::<Content, PRELOADED>::from_iter(open.drain(first..)) {
                 if let Content::Halves(_, halves) = content
                     && let Some([left, right]) = Arc::into_inner(halves)
                 {
@@ -408,7 +408,7 @@ fn merge(
     leaves: &[Leaf],
     changes: &[Change],
     replaced: &mut Vec<Change>,
-) -> SmallVec<[Leaf; 2 * BUCKET]> {
+) -> SmallVec<Leaf, { 2 * BUCKET }> {
     let mut merged = SmallVec::with_capacity(leaves.len() + changes.len());
     let mut leaves = leaves.iter().copied().peekable();
     for &(key, value) in changes {

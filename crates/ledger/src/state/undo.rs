@@ -10,7 +10,7 @@ pub(super) struct Undo {
     /// How many authors the log had.
     authors: usize,
     /// For each write since then, what the view's set had for its key.
-    pub(super) replaced: SmallVec<[Option<Option<Value>>; 1]>,
+    pub(super) replaced: SmallVec<Option<Option<Value>>, 1>,
 }
 
 impl StateView<'_> {

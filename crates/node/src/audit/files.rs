@@ -26,13 +26,13 @@ pub fn append(dir: &Path, log: &str, lines: &str, max_file: u64) -> io::Result<F
         fs::rename(dir.join(&current), dir.join(previous))?;
     }
     let mut file = private_file::open(dir, &current)?;
-    let mut last = [b'\n'];
+    let mut last = *b"\n";
     match file.metadata()?.len().checked_sub(1) {
         Some(offset) => file.read_exact_at(&mut last, offset)?,
         None => File::open(dir)?.sync_all()?,
     }
     // A crash or a full disk may have left half a line.
-    if last != [b'\n'] {
+    if last != *b"\n" {
         file.write_all(b"\n")?;
     }
     file.write_all(lines.as_bytes())?;

@@ -204,7 +204,7 @@ impl Governance {
                 _ => return None,
             };
             let name = governance::name_of(&self.state, address)?;
-            let naming = self.naming(address, Some(&*name).filter(|_| is_removed));
+            let naming = self.naming(address, is_removed.then_some(&*name));
             let mut listed = Vec::from_iter(naming.iter().take(NAMED_RULES).cloned());
             listed.extend((naming.len() > NAMED_RULES).then(|| format!("{} more", naming.len() - NAMED_RULES)));
             let whom = if is_removed { quoted(&name) } else { format!("the old key of {}", quoted(&name)) };

@@ -376,6 +376,7 @@ impl Node {
     ///
     /// # Errors
     /// The reason why the group cannot be opened, with its descriptor if the seed can be read.
+    #[expect(clippy::result_large_err, reason = "it runs once for each group")]
     pub(super) async fn open_record(
         &self,
         id: GroupId,

@@ -20,7 +20,7 @@ const CHECKS_PER_NOTE: u64 = 25;
 impl Node {
     /// Runs until the node stops.
     pub(super) async fn guard_memory(self) {
-        for number in 1_u64.. {
+        for number in 1..=u64::MAX {
             tokio::time::sleep(CHECK_EVERY).await;
             if let Some((share, limit)) = self.inner.memory.check() {
                 // The node must not cancel a stop half-way when it ends.

@@ -104,7 +104,7 @@ impl Author {
     pub(crate) fn stamp(&self, now_ns: i64) -> i64 {
         let next = |last: i64| now_ns.max(last.saturating_add(1));
         let update = |last| Some(next(last));
-        let last = self.last_stamp.fetch_update(Ordering::Relaxed, Ordering::Relaxed, update);
+        let last = self.last_stamp.try_update(Ordering::Relaxed, Ordering::Relaxed, update);
         next(last.unwrap_or_else(|last| last))
     }
 

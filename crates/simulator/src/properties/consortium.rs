@@ -510,8 +510,7 @@ impl ConsortiumModel {
             }
             Message::Erased(_) | Message::Confirm(_) | Message::Erase(_) => Ok(()),
             Message::Holds(generation) => {
-                self.holders
-                    .extend(Some(*sender).filter(|_| generation as usize == self.generations));
+                self.holders.extend((generation as usize == self.generations).then_some(*sender));
                 Ok(())
             }
         }

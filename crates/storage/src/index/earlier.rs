@@ -34,7 +34,7 @@ impl TrxIndex {
         };
         for index in self.closed.iter().filter(|index| index.first <= last && first <= index.last) {
             for page in 0..index.fences.len() {
-                for item in index.page(disk, page)?.chunks_exact(ITEM) {
+                for item in index.page(disk, page)?.as_chunks::<ITEM>().0 {
                     let (key, rest) =
                         item.split_first_chunk().expect("an item begins with its key");
                     add(key, u64::from_le_bytes(*rest.first_chunk().expect("its block follows")));

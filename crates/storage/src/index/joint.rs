@@ -40,7 +40,7 @@ pub(super) fn filter(disk: &mut impl Disk, chunks: &[ClosedIndex]) -> Option<Fil
 
 fn add(filter: &mut Filter, disk: &impl Disk, chunk: &ClosedIndex) -> Result<(), StoreError> {
     for page in 0..chunk.fences.len() {
-        for item in chunk.page(disk, page)?.chunks_exact(ITEM) {
+        for item in chunk.page(disk, page)?.as_chunks::<ITEM>().0 {
             filter.add(item.first_chunk().expect("an item begins with its key"));
         }
     }

@@ -15,6 +15,7 @@ use parking_lot::{Mutex, MutexGuard};
 use quorate_crypto::cipher::{GcmKey, NONCE, SymmetricKey, TAG};
 use quorate_crypto::mac::MacKey;
 use rand_core::CryptoRng;
+use redb::BackendError;
 
 use super::gathered::{Gathered, Run};
 use super::pace::Pace;
@@ -307,11 +308,11 @@ impl Pages {
 pub(super) struct Backend(pub(super) Arc<Pages>);
 
 impl redb::StorageBackend for Backend {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.0.len())
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let Pages { reader, paths: [pages, seals], is_damaged, .. } = &*self.0;
         if let Some(page) = self.0.unwritten(offset).as_ref().and_then(|it| it.get(..out.len())) {
             out.copy_from_slice(page);
@@ -324,29 +325,32 @@ impl redb::StorageBackend for Backend {
         let page = if offset == 0 { Some(page) } else { self.0.sealer.open(offset, &page, &seal) };
         let Some(page) = page.filter(|page| page.len() == out.len()) else {
             is_damaged.store(true, Relaxed);
-            return Err(io::Error::other(format!("the page at byte {offset} is damaged")));
+            return Err(io::Error::other(format!("the page at byte {offset} is damaged")).into());
         };
         out.copy_from_slice(&page);
         Ok(())
     }
 
-    fn set_len(&self, length: u64) -> io::Result<()> {
+    fn set_len(&self, length: u64) -> Result<(), BackendError> {
         let grows = length > self.len()?;
         self.0.flush()?;
         self.0.call(Call::SetLength(length))?;
         // redb syncs a new length only together with the header and the pages that need it. A power loss could keep
         // these and lose the length, and redb cannot open such a file.
-        if grows { self.0.call(Call::SyncPages) } else { Ok(()) }
+        if grows {
+            self.0.call(Call::SyncPages)?;
+        }
+        Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.0.flush()?;
-        self.0.call(Call::Sync)
+        Ok(self.0.call(Call::Sync)?)
     }
 
     /// redb calls it on the threads of readers too, and under a lock that reads need. So it never rests, does not count as
     /// a second writer, and writes no more than it must.
-    fn write(&self, offset: u64, page: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, page: &[u8]) -> Result<(), BackendError> {
         let Pages { writing, gathered, room, .. } = &*self.0;
         let writing = writing.lock();
         let in_the_way = || gathered.lock().in_the_way(offset, page.len(), *room);

@@ -14,8 +14,9 @@ const TRACE: usize = 16;
 /// Parts of all that a node has stored for its values. It is encrypted, and has their keys and salts.
 fn traces_at(firms: &Consortium, node: &str) -> Vec<Vec<u8>> {
     let files = files_in(&firms.blob_dir(node));
-    let parts = files.values().flat_map(|bytes| bytes[..bytes.len().min(8192)].chunks_exact(TRACE));
-    Vec::from_iter(parts.filter(|part| !part.contains(&0)).map(<[u8]>::to_vec))
+    let parts =
+        files.values().flat_map(|bytes| bytes[..bytes.len().min(8192)].as_chunks::<TRACE>().0);
+    Vec::from_iter(parts.filter(|part| !part.contains(&0)).map(Vec::from))
 }
 
 #[track_caller]

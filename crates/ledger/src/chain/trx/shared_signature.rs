@@ -20,13 +20,13 @@ use crate::encoding::merkle::{self, MerkleTree};
 use crate::encoding::proto::Trx;
 
 /// The inner nodes on a path, from the leaf upwards: the children of each, and its hash.
-type Nodes = SmallVec<[([Digest; 2], Digest); LONGEST_PATH]>;
+type Nodes = SmallVec<([Digest; 2], Digest), LONGEST_PATH>;
 
 const LONGEST_PATH: usize = MAX_SIGNED_BATCH.ilog2() as usize;
 
 thread_local! {
     /// The path that this thread has followed last. Trxs mostly arrive in their order, and neighbours share most nodes.
-    static LAST_PATH: RefCell<Nodes> = const { RefCell::new(SmallVec::new_const()) };
+    static LAST_PATH: RefCell<Nodes> = const { RefCell::new(SmallVec::new()) };
     /// Root, count, signature and sender of the shared signatures that this thread has found valid.
     /// The set changes no result, only the time that it takes.
     static VERIFIED: RefCell<BTreeSet<Vec<u8>>> = const { RefCell::new(BTreeSet::new()) };
@@ -78,7 +78,7 @@ pub(crate) fn verify(trx: &Trx, trx_digest: &Digest) -> bool {
         return false;
     };
     let (path, []) = path.as_chunks() else { return false };
-    let path: SmallVec<[Digest; LONGEST_PATH]> = path.iter().copied().map(Digest).collect();
+    let path: SmallVec<Digest, LONGEST_PATH> = path.iter().copied().map(Digest).collect();
     let leaf = merkle::leaf_hash(&trx_digest.0);
     let Some(root) = root_from(leaf, index, count, &path) else {
         return false;

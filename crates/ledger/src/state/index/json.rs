@@ -168,7 +168,7 @@ pub(in crate::state) fn unescaped(text: &str) -> Cow<'_, str> {
 
 /// A field that a scan looks for.
 struct Sought<'a, 'p> {
-    path: SmallVec<[&'p str; 4]>,
+    path: SmallVec<&'p str, 4>,
     /// How many of the objects around the present value are on the path.
     on_path: usize,
     found: Option<&'a str>,
@@ -197,8 +197,8 @@ pub(super) fn find<'a, 'p>(
     text: &'a [u8],
     paths: impl Iterator<Item = &'p str>,
     numbers: Numbers,
-) -> SmallVec<[Option<Cow<'a, str>>; 4]> {
-    let mut sought: SmallVec<[Sought<'a, 'p>; 4]> = paths
+) -> SmallVec<Option<Cow<'a, str>>, 4> {
+    let mut sought: SmallVec<Sought<'a, 'p>, 4> = paths
         .map(|path| Sought { path: path.split('.').collect(), on_path: 0, found: None })
         .collect();
     let is_json = !sought.is_empty() && scan(text, &mut sought, numbers).is_some();
@@ -213,7 +213,7 @@ pub(in crate::state) fn scan<'a>(
 ) -> Option<()> {
     let mut scanner = Scanner { text: str::from_utf8(text).ok()?, at: 0, numbers };
     // The bytes that close the objects and lists around the present value.
-    let mut open = SmallVec::<[u8; 16]>::new();
+    let mut open = SmallVec::<u8, 16>::new();
     loop {
         if open.last() == Some(&b'}') {
             let name = scanner.string()?;

@@ -11,13 +11,13 @@ use crate::encoding::ids::Address;
 use crate::state::{Key, State, StateView};
 
 /// The elements of one value in each index of its map; `None` where it is unplaced.
-type InEach = SmallVec<[Option<Vec<Element>>; 2]>;
+type InEach = SmallVec<Option<Vec<Element>>, 2>;
 
 fn scan(indexes: &[OrderedIndex], value: Option<&[u8]>) -> InEach {
     match value {
         Some(value) => elements_in_each(indexes, value),
         // A key without a value has no elements, and is not unplaced.
-        None => SmallVec::from_elem(Some(Vec::new()), indexes.len()),
+        None => smallvec::from_elem(Some(Vec::new()), indexes.len()),
     }
 }
 
@@ -41,7 +41,7 @@ impl Difference {
         indexes: &[OrderedIndex],
         key: &[u8],
         new: Option<&[u8]>,
-    ) -> SmallVec<[Self; 1]> {
+    ) -> SmallVec<Self, 1> {
         if !indexes.iter().any(|index| index.covers(key)) {
             return SmallVec::new();
         }
@@ -53,7 +53,7 @@ impl Difference {
         key: &[u8],
         old: InEach,
         new: Option<&[u8]>,
-    ) -> SmallVec<[Self; 1]> {
+    ) -> SmallVec<Self, 1> {
         let mut differences = SmallVec::new();
         for ((index, old), new) in indexes.iter().zip(old).zip(scan(indexes, new)) {
             if old != new && index.covers(key) {

@@ -47,7 +47,7 @@ pub fn bound_elements(indexes: &[OrderedIndex], value: &[u8]) -> usize {
 pub(super) fn elements_in_each(
     indexes: &[OrderedIndex],
     value: &[u8],
-) -> SmallVec<[Option<Vec<Element>>; 2]> {
+) -> SmallVec<Option<Vec<Element>>, 2> {
     let fields = indexes.iter().flat_map(|index| index.definition.fields());
     let selections = Selection::of_all(fields, value);
     let mut rest = selections.as_deref();
@@ -66,7 +66,7 @@ fn combine(
 ) -> Option<Vec<Element>> {
     let (sort, equal) = selections.split_last()?;
     let values = sort.sort_values(definition.kind)?;
-    let terms: SmallVec<[_; 2]> = equal.iter().map(Selection::terms).collect::<Option<_>>()?;
+    let terms: SmallVec<_, 2> = equal.iter().map(Selection::terms).collect::<Option<_>>()?;
     let count = terms.iter().fold(values.len(), |count, field| count.saturating_mul(field.len()));
     if count > MAX_ELEMENTS {
         return None;

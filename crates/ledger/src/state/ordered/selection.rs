@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use super::scanning::count_scan;
 use super::{OrderedField, SortType};
@@ -17,12 +17,12 @@ enum Step<'p> {
 
 /// What one field selects.
 pub(super) struct Selection<'a, 'p> {
-    path: SmallVec<[Step<'p>; 4]>,
+    path: SmallVec<Step<'p>, 4>,
     /// How many of the objects and lists around the present value are on the path.
     on_path: usize,
     /// One slot for each item of the field's list, or a single slot while no such list is found. A slot is empty if the
     /// path does not lead to a scalar. The items after the first [`MAX_LIST_ITEMS`] share one slot.
-    slots: SmallVec<[Option<Scalar<'a>>; 1]>,
+    slots: SmallVec<Option<Scalar<'a>>, 1>,
 }
 
 impl<'a, 'p> Selection<'a, 'p> {
@@ -30,8 +30,8 @@ impl<'a, 'p> Selection<'a, 'p> {
     pub(super) fn of_all(
         fields: impl Iterator<Item = &'p OrderedField>,
         text: &'a [u8],
-    ) -> Option<SmallVec<[Self; 3]>> {
-        let mut all: SmallVec<[Self; 3]> = fields.map(Self::new).collect();
+    ) -> Option<SmallVec<Self, 3>> {
+        let mut all: SmallVec<Self, 3> = fields.map(Self::new).collect();
         count_scan(text.len());
         json::scan(text, &mut all, Numbers::All)?;
         Some(all)
@@ -43,7 +43,7 @@ impl<'a, 'p> Selection<'a, 'p> {
             path.push(Step::Name(name));
             path.extend(is_list.then_some(Step::EachItem));
         }
-        Self { path, on_path: 0, slots: smallvec![None] }
+        Self { path, on_path: 0, slots: SmallVec::from([None]) }
     }
 
     /// How many values the field selects, repeated ones included; `None` if its list is too long.
@@ -52,7 +52,7 @@ impl<'a, 'p> Selection<'a, 'p> {
     }
 
     /// The distinct terms; `None` if a selected value is not a term.
-    pub(super) fn terms(&self) -> Option<SmallVec<[Cow<'a, str>; 1]>> {
+    pub(super) fn terms(&self) -> Option<SmallVec<Cow<'a, str>, 1>> {
         self.distinct(|scalar| {
             let has_fraction = scalar.is_number() && scalar.text.contains(['.', 'e', 'E']);
             let term = json::unescaped(scalar.text);
@@ -61,16 +61,16 @@ impl<'a, 'p> Selection<'a, 'p> {
     }
 
     /// The distinct sort values; `None` if a selected value does not have the type.
-    pub(super) fn sort_values(&self, kind: SortType) -> Option<SmallVec<[Vec<u8>; 1]>> {
+    pub(super) fn sort_values(&self, kind: SortType) -> Option<SmallVec<Vec<u8>, 1>> {
         self.distinct(|scalar| {
             let fits = scalar.is_string || (kind == SortType::Number && scalar.is_number());
             kind.encode(&json::unescaped(scalar.text)).filter(|_| fits)
         })
     }
 
-    fn distinct<T: Ord>(&self, read: impl Fn(Scalar<'a>) -> Option<T>) -> Option<SmallVec<[T; 1]>> {
+    fn distinct<T: Ord>(&self, read: impl Fn(Scalar<'a>) -> Option<T>) -> Option<SmallVec<T, 1>> {
         self.count()?;
-        let mut all: SmallVec<[T; 1]> =
+        let mut all: SmallVec<T, 1> =
             self.slots.iter().map(|slot| read((*slot)?)).collect::<Option<_>>()?;
         all.sort_unstable();
         all.dedup();
@@ -101,7 +101,7 @@ impl<'a> Visitor<'a> for Selection<'a, '_> {
         if self.path[..outer].contains(&Step::EachItem) {
             self.fill_last_slot(None);
         } else {
-            self.slots = smallvec![None];
+            self.slots = SmallVec::from([None]);
         }
     }
 

@@ -50,7 +50,8 @@ fn page_key(key: &Digest, depth: usize, leaves: u8) -> Vec<u8> {
 
 fn read_leaves(bytes: &[u8]) -> impl Iterator<Item = Leaf> {
     let (hashes, _) = bytes.as_chunks::<32>();
-    hashes.chunks_exact(2).map(|pair| Leaf { key: Digest(pair[0]), value: Digest(pair[1]) })
+    let (pairs, _) = hashes.as_chunks();
+    pairs.iter().map(|&[key, value]| Leaf { key: Digest(key), value: Digest(value) })
 }
 
 impl Subtree {

@@ -401,7 +401,7 @@ impl Judge {
         };
         self.search.take_if(|_| !self.keeps_search);
         let search = self.search.get_or_insert_with(|| Search::new(case.state));
-        let mut keys = SmallVec::<[_; 1]>::new();
+        let mut keys = SmallVec::<_, 1>::new();
         for (map, key, new) in writes.iter() {
             if Target::new("", map, key, new.is_some()).is_none() {
                 continue;
@@ -418,7 +418,7 @@ impl Judge {
         if keys.iter().all(|key| key.rules.is_empty()) {
             return Ok(());
         }
-        let mut olds = SmallVec::<[_; 1]>::with_capacity(keys.len());
+        let mut olds = SmallVec::<_, 1>::with_capacity(keys.len());
         for &Judged { map, key, .. } in &keys {
             let mut old = (!only_certain).then(|| case.state.compared(map, key)).flatten();
             if mutated(Mutant::RulesOldFromParent) {
@@ -429,7 +429,7 @@ impl Judge {
             olds.push(old);
         }
         let all = keys.iter().zip(&olds);
-        let all: SmallVec<[_; 1]> = all
+        let all: SmallVec<_, 1> = all
             .map(|(&Judged { map, key, new, .. }, old)| Write {
                 map,
                 key,

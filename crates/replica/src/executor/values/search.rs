@@ -43,7 +43,7 @@ pub(super) struct Search {
 }
 
 /// Most keys have at most two rules.
-pub(super) type Covering = SmallVec<[Stored; 2]>;
+pub(super) type Covering = SmallVec<Stored, 2>;
 
 impl Search {
     pub(super) fn new(state: &StateView<'_>) -> Self {
@@ -70,8 +70,8 @@ impl Search {
         if self.last_map.get(1..) != Some(map.as_bytes()) {
             self.last_map = rule_key(map, &[]);
         }
-        let mut whole = SmallVec::<[u8; 96]>::from_slice(&self.last_map);
-        whole.extend_from_slice(key);
+        let mut whole = SmallVec::<u8, 96>::from(&self.last_map[..]);
+        whole.extend(key);
         let name = whole.len() - key.len();
         let mut least = name;
         // A shorter prefix sorts first. So no rule has a prefix of the key between `least` and what the row shares with it.

@@ -399,8 +399,8 @@ impl ModelSetup {
 
     /// Starts a participant from its disk.
     fn restart(&self, net: &mut Net, mut node: Node, who: usize) {
-        for from in 0..SIZE {
-            net.links[from][who].clear();
+        for links in &mut net.links {
+            links[who].clear();
         }
         let mut notes = node.disk.notes();
         notes.retain(|(key, _)| self.forgets.is_none_or(|kind| key.get(9) != Some(&kind)));

@@ -141,7 +141,7 @@ impl LogState {
             return Ok(());
         }
         // Only the protocol knows whether a change of the members is settled.
-        let starts = Some(starts).filter(|_| self.kinds.is_empty());
+        let starts = self.kinds.is_empty().then_some(starts);
         self.keep_state(starts).map_err(|error| OpenError::Log(error.to_string()))
     }
 

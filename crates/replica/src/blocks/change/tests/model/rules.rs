@@ -61,6 +61,7 @@ impl Model for ModelSetup {
         if net.left.faults == 0 {
             return;
         }
+        #[expect(clippy::needless_range_loop, reason = "`who` is a column of the links, not a row")]
         for who in 0..SIZE {
             actions.push(Action::Killed(who));
             if arrived(who).next().is_some() {

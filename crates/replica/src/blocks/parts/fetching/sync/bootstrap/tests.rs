@@ -47,8 +47,8 @@ fn a_member_without_a_seat_shares_the_download_of_the_same_state() {
     let chain = net.nodes[0].driver().replica().local().chain().expect("a ledger");
     let (mut bootstrap, state) = newcomer(chain);
     let (view, group) = (chain.view(), chain.view().group);
-    for producer in 0..4 {
-        let sender = view.index_of(&net.nodes[producer].key()).expect("a producer");
+    for (producer, node) in net.nodes.iter().enumerate().take(4) {
+        let sender = view.index_of(&node.key()).expect("a producer");
         let offer = Offer { view: view.number, sender, checkpoints: vec![state.clone()] };
         bootstrap.offered(&peer(producer), offer);
     }
