@@ -253,7 +253,8 @@ impl Pages {
             let writing = self.writing.lock();
             let run = self.gathered.lock().first_run()?;
             let result = self.flush_run(&run, &writing);
-            drop(writing);
+            // A waiting read must get its turn before the next run.
+            MutexGuard::unlock_fair(writing);
             self.pace(0);
             Some(result)
         })
