@@ -90,7 +90,10 @@ mod tests {
     fn a_post_is_json_by_its_grammar_and_depth() {
         let nested = |levels| "[".repeat(levels) + &"]".repeat(levels);
         let brackets = format!(r#"["\\", "\"{}"]"#, "[".repeat(500));
-        for text in [r#"{"\ud83d": "\u0000"}"#, "1e999999", &nested(MAX_POST_DEPTH), &brackets] {
+        let private_key = r#"{"a":{"$serde_json::private::RawValue":"1"}}"#;
+        for text in
+            [r#"{"\ud83d": "\u0000"}"#, "1e999999", &nested(MAX_POST_DEPTH), &brackets, private_key]
+        {
             assert_eq!(json(text.as_bytes()).map(RawValue::get), Some(text));
         }
         for bytes in [&b""[..], b"]", b"\"\xff\"", b"\"\0\"", nested(MAX_POST_DEPTH + 1).as_bytes()]
