@@ -35,6 +35,9 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - run: make dist
       - run: make check-dist
       - uses: actions/upload-artifact@v4
