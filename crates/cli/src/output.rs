@@ -128,7 +128,7 @@ impl Report {
         Self::new(value, human)
     }
 
-    /// A report whose JSON keeps the [`RawValue`](serde_json::value::RawValue)s of `value`
+    /// A report whose JSON keeps the [`RawValue`]s of `value`
     /// verbatim. Without `human` its text is the pretty-printed JSON.
     #[must_use]
     pub fn exact(value: &impl Serialize, human: Option<String>) -> Self {
