@@ -217,6 +217,25 @@ class Files(Case):
             result = self.command(*self.run_with(self.folder / "toml"))
             self.assert_refused(result, "parallel.batch")
 
+    @tries("configuration.md", "Up to 1,000 tables")
+    def test_grants(self, limit):
+        def grants(count):
+            return "[" + ",".join(f'{{claim="roles",value="{n}",role="chain"}}' for n in range(count)) + "]"
+
+        # The issuer is the test's own node, which has no keys to offer. A node starts without them.
+        issuer = self.node.url
+        self.start(
+            "largest",
+            QUORATE_API_OIDC_ISSUER=issuer,
+            QUORATE_API_OIDC_AUDIENCE="quorate",
+            QUORATE_API_OIDC_GRANTS=grants(limit),
+        )
+        for count in (limit + 1, 10 * limit):
+            settings = f'[api.oidc]\nissuer = "{issuer}"\naudience = "quorate"\ngrants = {grants(count)}'
+            (self.folder / "toml").write_text(settings)
+            result = self.command(*self.run_with(self.folder / "toml"))
+            self.assert_refused(result, "api.oidc.grants", f"at most {limit} entries")
+
     @tries("command-line.md", "LF or CRLF | 4 MiB")
     def test_input_without_end(self, limit):
         """A command stops reading a pipe at the limit, where it cannot ask for the length."""

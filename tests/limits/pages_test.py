@@ -99,6 +99,7 @@ NOT_TRIED = [
     ("source.md", "never waits more than 200 ms", NO_INPUT),
     ("threats.md", "can gain up to 15 seconds", NO_INPUT),
     ("threats.md", "up to 10 seconds ahead", NO_INPUT),
+    ("threats.md", "valid for more than 24 hours", "web/tests/browser/sign-on-api.test.ts tests it"),
     ("threats.md", "plus 4 GiB of uploads", NO_INPUT),
 ]
 SPECIFIED = ["cft", "ledger", "older-formats", "wire", "witnesses"]
