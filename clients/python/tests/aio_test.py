@@ -29,8 +29,11 @@ SHORT = (
     "test_only_requests_for_other",
 )
 """The tests of the blocking client that CI runs a second time. The long form runs all but `BLOCKING_ONLY`."""
-BLOCKING_ONLY = ("test_forked_processes", "outbox_test.")
-"""The one forks the thread of `awaited` away, and the other starts a program with its own client."""
+BLOCKING_ONLY = (
+    "test_forked_processes",  # A forked process does not have the thread of `awaited`.
+    "outbox_test.",  # It starts a program that has its own client.
+    "test_the_blocking_client_refuses",  # The asyncio client accepts an asynchronous callback.
+)
 
 
 def load_tests(loader, tests, _):

@@ -149,4 +149,9 @@ class Forms(WithKms):
                     await put(silent, 2)
 
         asyncio.run(main())
+
+    def test_the_blocking_client_refuses_an_asynchronous_callback(self):
+        async def sign(digest):
+            return self.kms.sign_digest(digest)
+
         self.assertRaisesRegex(SignerError, "asynchronous", self.shop(sign).put, "orders", "1", "lost")

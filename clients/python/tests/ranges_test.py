@@ -11,6 +11,7 @@ from typing import Any
 from urllib.parse import quote
 
 import quorate
+from awaited import Blocking
 from harness.api import wait_for
 from quorate import Group, Value, Write
 from servers import Case, M, for_each, verify_offline
@@ -106,7 +107,9 @@ class Ranges(Case):
         for complete in (True, False):
             with self.assertWarnsRegex(UserWarning, "epcList contains a list.*not verified") as caught:
                 self.assertEqual(keys(group.entries("events", where=where, complete=complete)), "")
-            self.assertEqual(caught.filename, __file__)
+            # The asyncio client warns on its worker thread, whose stack does not contain the caller.
+            if not isinstance(group, Blocking):
+                self.assertEqual(caught.filename, __file__)
         for result in (group.page("events", where=where), group.count("events", where=where)):
             self.assertIn("epcList contains a list", result.caveats[-1])
             self.assertNotIn("contains a list", "".join(result.basis.warnings))
