@@ -248,6 +248,9 @@ pub enum Record {
         id: BlockId,
         /// The state. The journal encodes it, on another thread if that takes long.
         state: State,
+        /// Whether the journal may write it slowly while the group is busy. That requires that no caller is waiting for it,
+        /// and that the ledger must grow by half the state's size before the next snapshot is due.
+        can_wait: bool,
     },
     /// The member needs no blocks before this one any more. The journal removes them, but not what
     /// [`Journal::find_trx`] needs.

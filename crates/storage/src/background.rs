@@ -1,5 +1,6 @@
 //! Threads for long work that may wait, and how they write to a disk that others need meanwhile.
 
+use std::sync::LazyLock;
 use std::thread::{Builder, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -9,13 +10,33 @@ use crate::disk::{Disk, DiskError};
 
 /// As `nice` counts. Beside a busy thread of the usual priority such a thread gets about a tenth of a processor.
 #[cfg(target_os = "linux")]
-const NICE: i32 = 10;
+pub(crate) const NICE: i32 = 10;
 
 /// How many bytes [`write`] writes at once. Other writes to the disk wait for no more.
 pub(crate) const PIECE: usize = 256 * 1024;
 
 /// After each piece the writer rests so many times as long as the disk has taken to write it.
 const REST: u32 = 3;
+
+/// The share of the machine's CPU time that a commit or a snapshot may always use beside a busy group. It uses more only
+/// if it would otherwise fall behind the group.
+const MACHINE_SHARE: f64 = 1.0 / 64.0;
+
+/// A group is busy for this long after a change of its state. Work beside an idle group runs at full speed.
+pub(crate) const BUSY: Duration = Duration::from_secs(1);
+
+/// [`MACHINE_SHARE`], as a share of one CPU.
+pub(crate) fn cpu_share() -> f64 {
+    static CPUS: LazyLock<usize> =
+        LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
+    (*CPUS as f64 * MACHINE_SHARE).min(1.0)
+}
+
+/// The CPU time that this thread has used. The scheduler may preempt a thread that asks for it, so a thread of low priority
+/// must hold no lock.
+pub(crate) fn cpu_time() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
+}
 
 /// Runs `work` on a thread that gets less of the processors than others while these are busy.
 ///
@@ -38,8 +59,7 @@ pub(crate) fn run<T: Send>(name: &str, work: impl FnOnce() -> T + Send) -> Optio
         let thread = Builder::new().name(name.to_owned()).spawn_scoped(scope, || {
             give_way();
             let result = work();
-            let cpu_time = clock_gettime(ClockId::ThreadCPUTime);
-            (result, Duration::try_from(cpu_time).unwrap_or_default())
+            (result, cpu_time())
         });
         Some(thread.ok()?.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
     })

@@ -7,6 +7,7 @@
 //! [`KEEP`] are kept. The journal says which ones count.
 
 mod aside;
+mod pace;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,6 +19,8 @@ use quorate_ledger::state::file::StateFiles;
 use quorate_ledger::state::{State, StateDecoder};
 
 pub(crate) use self::aside::BackgroundWriter;
+#[cfg(test)]
+pub(crate) use self::pace::LEAST_PACED;
 use crate::background;
 use crate::disk::{Disk, DiskError};
 use crate::error::{Corruption, StoreError};
@@ -54,15 +57,16 @@ fn header(magic: &[u8; 8], id: u64, length: u64, crc: u32) -> Vec<u8> {
 
 /// Writes a snapshot, durably.
 pub(crate) fn write(disk: &mut impl Disk, id: u64, state: &State) -> Result<(), StoreError> {
-    write_slowly(disk, id, state, |_| true)
+    write_slowly(disk, id, state, |_, _| true)
 }
 
-/// As [`write`], with rests as [`background::write`] makes them. If `rest` returns `false`, there will be no snapshot.
+/// As [`write`], with rests as [`background::write`] makes them. `rest` also gets the bytes of the segments so far. If it
+/// returns `false`, there will be no snapshot.
 fn write_slowly(
     disk: &mut impl Disk,
     id: u64,
     state: &State,
-    mut rest: impl FnMut(Duration) -> bool,
+    mut rest: impl FnMut(Duration, u64) -> bool,
 ) -> Result<(), StoreError> {
     Ok(background::replace(disk, ("", &snapshot_name(id)), |disk, temp| {
         let (mut segments, mut crc) = (Segments::default(), crc32fast::Hasher::new());
@@ -70,7 +74,7 @@ fn write_slowly(
             let at = HEADER + segments.count() * SEGMENT;
             segments.push(segment);
             crc.update(segment);
-            match background::write(disk, temp, at, segment, &mut rest) {
+            match background::write(disk, temp, at, segment, |time| rest(time, segments.size())) {
                 Ok(true) => Ok(()),
                 ended => Err(ended),
             }
@@ -201,7 +205,7 @@ mod tests {
     fn a_snapshot_that_was_given_up_is_not_there_and_hinders_no_other() {
         let mut disk = MemDisk::default();
         let mut pieces = 0;
-        let rest = |_| {
+        let rest = |_, _| {
             pieces += 1;
             pieces < 7
         };

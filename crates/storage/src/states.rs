@@ -58,9 +58,6 @@ const SMALL_FILE: u64 = 4 << 20;
 /// Each piece of a commit also writes pages of redb itself. In a smaller one they cost more than the piece saves.
 const LEAST_PIECE: usize = 768 << 10;
 
-/// Encoding a row and inserting it take about as long as writing so many bytes of pages. The pace counts half for each.
-const ROW_COST: usize = 1024;
-
 /// The beginning of the message with which a read panics if its file is lost.
 pub const LOST: &str = "the file of the state is lost";
 
@@ -94,6 +91,8 @@ pub struct StateFolder {
     schedule: Option<Arc<Mutex<Schedule>>>,
     thread: Mutex<Option<JoinHandle<()>>>,
     pace: Arc<Pace>,
+    /// How many commits have begun on that thread.
+    commits: AtomicU64,
     on_loss: Mutex<Option<OnLoss>>,
     failure: Mutex<Option<String>>,
     threads: AtomicUsize,
@@ -126,6 +125,7 @@ impl StateFolder {
                 .then(|| Arc::new(Mutex::new(Schedule::after_commit(Instant::now())))),
             thread: Mutex::default(),
             pace: Arc::default(),
+            commits: 0.into(),
             on_loss: Mutex::default(),
             failure: Mutex::default(),
             threads: 1.into(),
@@ -222,6 +222,16 @@ impl StateFolder {
         self.failure.lock().clone()
     }
 
+    /// How many commits have begun in the background.
+    pub(crate) fn commits(&self) -> u64 {
+        self.commits.load(Relaxed)
+    }
+
+    /// The time until which a stopping node saves its states; `None` if the node is not stopping.
+    pub(crate) fn stop_deadline(&self) -> Option<Instant> {
+        self.share.deadline()
+    }
+
     fn note_failure(&self, why: &dyn Display) {
         *self.failure.lock() = Some(why.to_string());
     }
@@ -273,6 +283,7 @@ impl StateFiles for StateFolder {
         let schedule = Arc::clone(schedule);
         let pace = Arc::clone(&self.pace);
         pace.announce();
+        self.commits.fetch_add(1, Relaxed);
         let work = move || {
             let took = pace.run(work);
             schedule.lock().finish(took);
@@ -427,7 +438,7 @@ impl File {
     fn write(&self, fill: &mut dyn FnMut(Put<'_>)) -> Result<(), redb::Error> {
         let (mut rows, mut bytes) = (Vec::new(), 0);
         fill(&mut |key, value| {
-            self.pages.pace(ROW_COST / 2);
+            self.folder.pace.step();
             if bytes >= self.piece {
                 self.write_piece(&rows, false).unwrap_or_else(|error| self.lose(&error));
                 rows.clear();
@@ -456,7 +467,7 @@ impl File {
         }
         let mut table = transaction.open_table(TABLE)?;
         pace.perform(rows.iter().map(|(key, value)| {
-            self.pages.pace(ROW_COST / 2 + value.as_ref().map_or(0, Vec::len));
+            pace.step();
             match value {
                 Some(value) => table.insert(&key[..], &value[..]).map(drop),
                 None => table.remove(&key[..]).map(drop),

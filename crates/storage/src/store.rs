@@ -35,6 +35,7 @@
 mod read;
 mod recovery;
 mod retract;
+mod snapshots;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -202,6 +203,8 @@ struct AppendPlan<'a> {
     writes: Vec<(u64, &'a [u8])>,
     secrets: BTreeMap<&'a str, Option<&'a [u8]>>,
     snapshots: Vec<(u64, &'a State)>,
+    /// Whether one of them cannot wait.
+    hurries_snapshot: bool,
     /// Whether no tail may stay.
     syncs_chunks: bool,
     /// The blocks before this one are to be removed.
@@ -263,7 +266,10 @@ impl<D: Disk> GroupStore<D> {
                     vault::assert_name(name);
                     plan.secrets.insert(name, bytes.as_deref());
                 }
-                Record::Snapshot { id, state } => plan.snapshots.push((id.0, state)),
+                Record::Snapshot { id, state, can_wait } => {
+                    plan.snapshots.push((id.0, state));
+                    plan.hurries_snapshot |= !can_wait;
+                }
                 // Without its index a chunk must stay: the ids of its trxs are needed.
                 Record::Prune { before } if self.unindexed.is_empty() => {
                     plan.prune = Some(before.0);
@@ -409,10 +415,11 @@ impl<D: Disk> GroupStore<D> {
         self.surplus_snapshots |=
             (at_once && !plan.snapshots.is_empty()) || !self.written.is_empty();
         self.written.clear();
+        self.pace_snapshot(&plan.blocks);
         if let (Some(aside), Some((id, state)), false) =
             (&mut self.aside, plan.snapshots.last(), at_once)
         {
-            aside.begin(*id, State::clone(state));
+            aside.begin(*id, State::clone(state), !plan.hurries_snapshot);
         }
         for (id, trx_ids) in plan.trxs {
             self.index.insert(id, trx_ids);
@@ -575,19 +582,6 @@ impl<D: Disk> GroupStore<D> {
             self.journal.compact(&mut self.disk, salt)?;
         }
         Ok(())
-    }
-
-    /// Writes snapshots on another thread from now on, because a large one takes long. `disk` is another handle
-    /// for the group's directory.
-    pub fn write_snapshots_aside(&mut self, disk: D) {
-        self.aside = Some(snapshot::BackgroundWriter::new(disk));
-    }
-
-    /// Whether a snapshot waits for a later call of [`settle`](quorate_consensus::core::Journal::settle).
-    #[must_use]
-    pub fn is_unsettled(&self) -> bool {
-        !self.written.is_empty()
-            || self.aside.as_ref().is_some_and(snapshot::BackgroundWriter::is_busy)
     }
 
     /// A live secret by its name.

@@ -658,7 +658,11 @@ pub(crate) fn random_records(rng: &mut ChaCha20Rng, model: &Model) -> Vec<Record
             }
             _ if next > 1 && !model.snapshots.contains(&(next - 1)) => {
                 let id = next - 1;
-                records.push(Record::Snapshot { id: BlockId(id), state: Model::state(id) });
+                records.push(Record::Snapshot {
+                    id: BlockId(id),
+                    state: Model::state(id),
+                    can_wait: true,
+                });
             }
             _ => {}
         }

@@ -141,7 +141,7 @@ impl Durable for MemoryDisk {
                 Record::Secret { name, bytes: None } => {
                     self.secrets.remove(&name);
                 }
-                Record::Snapshot { id, state } => {
+                Record::Snapshot { id, state, .. } => {
                     let last = self.snapshot.replace((id, state.to_bytes().into()));
                     self.older = last;
                 }

@@ -113,7 +113,7 @@ static STORE: LazyLock<FaultyDisk> = LazyLock::new(|| {
     state.apply(&writes);
     let secret = Record::Secret { name: "view-1".to_owned(), bytes: Some(vec![1; 32]) };
     let tile = Record::Tile { id: TILE, bytes: [7; 40].into() };
-    let last = vec![secret, tile, Record::Snapshot { id: BlockId(BLOCKS), state }];
+    let last = vec![secret, tile, Record::Snapshot { id: BlockId(BLOCKS), state, can_wait: true }];
     for records in (1..=BLOCKS).map(BlockId).map(block).chain([last]) {
         store.append(&records).expect("a healthy disk");
     }

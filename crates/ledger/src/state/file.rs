@@ -25,8 +25,9 @@ pub(super) enum Section {
     Order = 8,
 }
 
-/// The [urgency](StateFiles::set_urgency) at which a commit runs at full speed.
-pub const URGENT: u32 = 100;
+/// The [urgency](StateFiles::set_urgency) at which a commit runs at full speed. The scale is fine enough for each block to
+/// raise the urgency, because a commit works in proportion to it.
+pub const URGENT: u32 = 10_000;
 
 /// Keys with their values, in the order of the keys.
 pub type StoredRange = Box<dyn DoubleEndedIterator<Item = (Key, Value)> + Send>;

@@ -398,7 +398,7 @@ impl LedgerWriter {
 
     /// Adds the state after the last block, so that the node need not execute the blocks again.
     pub(crate) fn end(mut self, state: State) -> Result<(), BackupError> {
-        self.append(&[Record::Snapshot { id: BlockId(self.next - 1), state }])
+        self.append(&[Record::Snapshot { id: BlockId(self.next - 1), state, can_wait: false }])
     }
 }
 

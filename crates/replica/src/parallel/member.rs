@@ -582,7 +582,7 @@ impl Member {
             self.backlog = Backlog::after(&state);
             // A start does not use a file that is behind all snapshots.
             chain.demand_commit();
-            step.record(Record::Snapshot { id: BlockId(self.stored), state });
+            step.record(Record::Snapshot { id: BlockId(self.stored), state, can_wait: false });
         }
     }
 

@@ -23,7 +23,11 @@ fn group() -> (MemDisk, Model) {
         records.push(note(Topic::Vote, &format!("{id}"), "voted"));
         if id == 6 {
             records.push(secret("view-1", Some("the key")));
-            records.push(Record::Snapshot { id: BlockId(6), state: Model::state(6) });
+            records.push(Record::Snapshot {
+                id: BlockId(6),
+                state: Model::state(6),
+                can_wait: true,
+            });
         }
         store.append(&records).expect("appends");
         model = model.after(&records);

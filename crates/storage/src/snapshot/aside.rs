@@ -1,18 +1,21 @@
 //! Writes snapshots on another thread, so that the group goes on meanwhile.
 
+use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use quorate_ledger::state::State;
 
+use super::pace::Pace;
 use super::write_slowly;
 use crate::background;
 use crate::disk::Disk;
 use crate::error::StoreError;
 
-/// After a snapshot the thread pauses so many times as long as the snapshot has taken. So snapshots
-/// of a large state take a tenth of one processor, and not all of it.
+/// After a snapshot the thread pauses so many times as long as the snapshot has taken without the rests of its
+/// [`Pace`]. So snapshots of a large state take a tenth of one processor, and not all of it.
 const PAUSE: u32 = 9;
 
 struct Ended<D> {
@@ -30,6 +33,12 @@ pub(crate) struct BackgroundWriter<D> {
     thread: Option<JoinHandle<Ended<D>>>,
     /// The thread gives up when this is dropped.
     wanted: Option<Sender<()>>,
+    /// The pace of the snapshot that is being written.
+    pace: Option<Arc<Mutex<Pace>>>,
+    /// Whether `next` may be paced.
+    next_can_wait: bool,
+    /// How many commits of the state have begun.
+    commits: u64,
     not_before: Instant,
     /// The latest state that has come while the thread was writing or pausing.
     next: Option<(u64, State)>,
@@ -58,16 +67,43 @@ impl<D: Disk> BackgroundWriter<D> {
             disk: Some(disk),
             thread: None,
             wanted: None,
+            pace: None,
+            next_can_wait: true,
+            commits: 0,
             not_before: Instant::now(),
             next: None,
         }
     }
 
     /// Begins to write the state after block `id`. If another snapshot is being written or the pause after it is
-    /// not over, the state waits for [`Self::resume`], unless a later one takes its place.
-    pub fn begin(&mut self, id: u64, state: State) {
+    /// not over, the state waits for [`Self::resume`], unless a later one takes its place. It is paced only if it `can_wait`.
+    pub fn begin(&mut self, id: u64, state: State, can_wait: bool) {
         self.next = Some((id, state));
+        // Snapshots that overtake each other are too frequent to be paced.
+        self.next_can_wait &= can_wait && self.thread.is_none();
+        self.hurry();
         self.resume();
+    }
+
+    /// Stops pacing the snapshot that is being written.
+    pub fn hurry(&self) {
+        if let Some(pace) = &self.pace {
+            pace.lock().hurry();
+        }
+    }
+
+    /// Whether a snapshot is being written with a pace.
+    #[cfg(test)]
+    pub fn is_paced(&self) -> bool {
+        self.pace.as_ref().is_some_and(|pace| !pace.lock().is_hurried())
+    }
+
+    /// Reports that the ledger has gained blocks of so many `bytes`, and how many `commits` of the state have begun.
+    pub fn note_blocks(&mut self, bytes: u64, commits: u64) {
+        self.commits = commits;
+        if let Some(pace) = &self.pace {
+            pace.lock().note_blocks(Instant::now(), bytes, commits);
+        }
     }
 
     /// Begins to write the state that waits, if the pause is over.
@@ -83,11 +119,25 @@ impl<D: Disk> BackgroundWriter<D> {
         let Some(((id, state), mut disk)) = self.next.take().zip(self.disk.take()) else { return };
         let (wanted, unwanted) = channel();
         self.wanted = Some(wanted);
+        let mut pace =
+            Pace::new(Instant::now(), background::cpu_share(), state.size(), self.commits);
+        if !std::mem::replace(&mut self.next_can_wait, true) {
+            pace.hurry();
+        }
+        let pace = Arc::clone(self.pace.insert(Arc::new(Mutex::new(pace))));
         let work = move || {
             let began = Instant::now();
-            let rest = |time| unwanted.recv_timeout(time) == Err(RecvTimeoutError::Timeout);
+            let mut counted = Duration::ZERO;
+            let mut rested = Duration::ZERO;
+            let rest = |for_disk: Duration, written| {
+                let cpu_time = background::cpu_time();
+                let for_group = pace.lock().rest(Instant::now(), written, cpu_time - counted);
+                counted = cpu_time;
+                rested += for_group.saturating_sub(for_disk);
+                unwanted.recv_timeout(for_disk.max(for_group)) == Err(RecvTimeoutError::Timeout)
+            };
             let result = write_slowly(&mut disk, id, &state, rest);
-            Ended { disk, id, result, took: began.elapsed() }
+            Ended { disk, id, result, took: began.elapsed().saturating_sub(rested) }
         };
         match background::spawn("snapshot", work) {
             Ok(thread) => self.thread = Some(thread),
@@ -102,6 +152,11 @@ impl<D: Disk> BackgroundWriter<D> {
         self.thread.is_some() || (self.next.is_some() && self.disk.is_some())
     }
 
+    /// Whether a snapshot is being written, or has ended without [`Self::ended`] returning it.
+    pub const fn is_writing(&self) -> bool {
+        self.thread.is_some()
+    }
+
     /// Whether a snapshot has ended that [`Self::ended`] has not returned yet.
     pub fn has_ended(&self) -> bool {
         self.thread.as_ref().is_some_and(JoinHandle::is_finished)
@@ -110,6 +165,7 @@ impl<D: Disk> BackgroundWriter<D> {
     /// The snapshot that has become durable since the last call, if any.
     pub fn ended(&mut self) -> Option<u64> {
         let ended = self.thread.take_if(|thread| thread.is_finished())?.join();
+        self.pace = None;
         let Ok(Ended { disk, id, result, took }) = ended else {
             tracing::error!("the snapshot thread has panicked: no more snapshots will be written");
             return None;

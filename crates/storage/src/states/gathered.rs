@@ -32,9 +32,14 @@ impl Gathered {
         }
     }
 
-    pub(super) fn insert(&mut self, offset: u64, page: Arc<[u8]>) {
+    /// Adds the page, unless a run is [in the way](Self::in_the_way). Returns whether it was added.
+    pub(super) fn try_insert(&mut self, offset: u64, page: &Arc<[u8]>, room: usize) -> bool {
+        if self.in_the_way(offset, page.len(), room).is_some() {
+            return false;
+        }
         self.bytes += page.len();
-        self.pages.insert(offset, page);
+        self.pages.insert(offset, Arc::clone(page));
+        true
     }
 
     /// The run with the lowest offset.

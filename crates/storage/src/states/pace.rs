@@ -1,7 +1,9 @@
 //! Spreads a commit over time, so that it leaves the processors and the disk to its group.
 //!
-//! The commit's thread rests after each slice of bytes. Elapsed time would be a worse measure of its work, because on a busy
-//! machine it is mostly the wait for a CPU.
+//! A commit earns CPU time at a small constant rate, and in proportion to the group's progress towards its next commit. It
+//! rests whenever it has used more than it has earned. Its load is therefore even from the first row to the last, although
+//! the cost of a row or a page varies tenfold with the page cache. Elapsed time would be a worse measure of its work,
+//! because on a busy machine it is mostly the wait for a CPU.
 //!
 //! Between the rests, short-lived threads of low priority do the work. The commit's own thread keeps its priority, and takes
 //! the work back when the group needs the commit, because a process without privileges cannot raise a priority again.
@@ -9,31 +11,35 @@
 use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use quorate_ledger::state::file::URGENT;
 
-use crate::background;
+use crate::background::{self, BUSY};
 
-/// Bytes that a commit writes between two rests. They take about a millisecond of CPU time.
-const SLICE: usize = 384 << 10;
-/// The rest after a slice, for a commit without urgency. It shrinks with the square of the time that is left. Under a
-/// steady load a commit then uses more than half of the time until the next one, and its costly beginning is slowest.
-const REST: Duration = Duration::from_millis(40);
-/// Bounds the rest after many bytes at once, so that the commit follows a rising urgency.
-const LONGEST_REST: Duration = Duration::from_millis(200);
-/// A commit does not rest for a group whose state has not changed for so long.
-const IDLE: Duration = Duration::from_secs(1);
+/// The CPU time that a commit of 64 MiB usually takes. A commit earns it at a steady rate while its urgency rises.
+const USUAL_COST: Duration = Duration::from_millis(1500);
+/// On a slow machine a commit earns as much as the previous one used, up to this time. Without the bound, one very large
+/// commit would leave the next one unpaced.
+const MOST_COST: Duration = Duration::from_secs(6);
+/// The length of a rest. A commit earns one or two milliseconds in it, so it works in slices of that length.
+const REST: Duration = Duration::from_millis(20);
 
 /// A commit that is being written.
-#[derive(Default)]
 struct Running {
+    began: Instant,
+    /// The CPU seconds that it earns in each second.
+    cpu_share: f64,
+    /// The CPU time that it earns by its urgency.
+    expected_cost: Duration,
+    /// The CPU time that its threads have used while it could yield.
+    used: Duration,
     /// The thread that works on it now.
     thread: Option<ThreadId>,
-    /// Bytes that it has written since its last rest.
-    written: usize,
+    /// That thread's CPU time at its last step, if the commit could yield then.
+    thread_time: Option<Duration>,
     /// Bytes that the group has changed meanwhile.
     changes: u64,
-    last_change: Option<Instant>,
+    last_change: Instant,
     urgency: u32,
     /// Whether another thread waits for it.
     is_awaited: bool,
@@ -42,22 +48,38 @@ struct Running {
 }
 
 impl Running {
-    /// Whether the group is busy, and does not need the commit yet.
-    fn can_yield(&self, now: Instant) -> bool {
-        let is_busy = self.last_change.is_some_and(|at| now < at + IDLE);
-        is_busy && !self.is_awaited && self.urgency < URGENT
+    /// The group counts as busy at first, because it reports its first change only after its next block.
+    const fn new(now: Instant, cpu_share: f64, expected_cost: Duration) -> Self {
+        Self {
+            began: now,
+            cpu_share,
+            expected_cost,
+            used: Duration::ZERO,
+            thread: None,
+            thread_time: None,
+            changes: 0,
+            last_change: now,
+            urgency: 0,
+            is_awaited: false,
+            rested: Duration::ZERO,
+        }
     }
 
-    /// Counts written bytes, and returns the rest that is due.
-    fn rest_after(&mut self, bytes: usize, now: impl FnOnce() -> Instant) -> Duration {
-        self.written += bytes;
-        let slices = u32::try_from(self.written / SLICE).unwrap_or(u32::MAX);
-        self.written %= SLICE;
-        if slices == 0 || self.is_awaited || self.last_change.is_none_or(|at| now() >= at + IDLE) {
-            return Duration::ZERO;
-        }
-        let left = URGENT.saturating_sub(self.urgency);
-        (REST * slices * left.pow(2) / URGENT.pow(2)).min(LONGEST_REST)
+    /// Whether the group is busy, and does not need the commit yet.
+    fn can_yield(&self, now: Instant) -> bool {
+        now < self.last_change + BUSY && !self.is_awaited && self.urgency < URGENT
+    }
+
+    fn must_rest(&self, now: Instant) -> bool {
+        self.can_yield(now) && self.used > self.earned(now)
+    }
+
+    /// The urgency must be below [`URGENT`].
+    fn earned(&self, now: Instant) -> Duration {
+        let urgency = f64::from(self.urgency) / f64::from(URGENT);
+        // This is almost linear up to two thirds, and has no bound, so a commit of any cost ends before it is urgent.
+        let progress = urgency / (1.0 - urgency.powi(8));
+        (now - self.began).mul_f64(self.cpu_share) + self.expected_cost.mul_f64(progress)
     }
 }
 
@@ -65,6 +87,8 @@ impl Running {
 #[derive(Default)]
 pub(super) struct Pace {
     running: Mutex<Option<Running>>,
+    /// The CPU time of the previous commit.
+    last_cost: Mutex<Duration>,
     changed: Condvar,
 }
 
@@ -73,7 +97,9 @@ struct Ending<'a>(&'a Pace);
 
 impl Drop for Ending<'_> {
     fn drop(&mut self) {
-        *self.0.running.lock() = None;
+        if let Some(ended) = self.0.running.lock().take() {
+            *self.0.last_cost.lock() = ended.used;
+        }
         self.0.changed.notify_all();
     }
 }
@@ -81,7 +107,9 @@ impl Drop for Ending<'_> {
 impl Pace {
     /// Notes that a thread is about to call [`Self::run`].
     pub(super) fn announce(&self) {
-        *self.running.lock() = Some(Running::default());
+        let expected_cost = (*self.last_cost.lock()).clamp(USUAL_COST, MOST_COST);
+        let running = Running::new(Instant::now(), background::cpu_share(), expected_cost);
+        *self.running.lock() = Some(running);
     }
 
     /// Runs the announced commit on this thread. Returns how long it has taken without its rests.
@@ -101,6 +129,7 @@ impl Pace {
     fn take_over(&self) {
         if let Some(running) = &mut *self.running.lock() {
             running.thread = Some(thread::current().id());
+            running.thread_time = None;
         }
     }
 
@@ -119,6 +148,7 @@ impl Pace {
     ) -> Result<(), E> {
         let mut steps = steps.fuse();
         if self.can_yield() {
+            self.step();
             let began = Instant::now();
             let rested = self.rested();
             let outcome = background::run("pages", || {
@@ -136,9 +166,9 @@ impl Pace {
         steps.collect()
     }
 
-    /// Counts written bytes, and rests if a slice is full. Each thread that commits to a file calls it often, and holds no
-    /// lock that a read needs.
-    pub(super) fn step(&self, bytes: usize) {
+    /// Counts this thread's CPU time, and rests until the commit has earned it. Each thread that commits to a file calls it
+    /// often, and holds no lock that a read needs.
+    pub(super) fn step(&self) {
         let mut guard = self.running.lock();
         let Some(running) = &mut *guard else { return };
         if running.thread != Some(thread::current().id()) {
@@ -146,14 +176,21 @@ impl Pace {
             drop(guard);
             return self.hurry();
         }
-        let rest = running.rest_after(bytes, Instant::now);
-        if rest.is_zero() {
+        let before = running.thread_time.take();
+        if !running.can_yield(Instant::now()) {
             return;
         }
-        let began = Instant::now();
-        self.changed.wait_for(&mut guard, rest);
+        let thread_time = MutexGuard::unlocked(&mut guard, background::cpu_time);
         if let Some(running) = &mut *guard {
-            running.rested += began.elapsed();
+            running.used += thread_time.saturating_sub(before.unwrap_or(thread_time));
+            running.thread_time = Some(thread_time);
+        }
+        while guard.as_ref().is_some_and(|running| running.must_rest(Instant::now())) {
+            let began = Instant::now();
+            self.changed.wait_for(&mut guard, REST);
+            if let Some(running) = &mut *guard {
+                running.rested += began.elapsed();
+            }
         }
     }
 
@@ -167,7 +204,7 @@ impl Pace {
     #[cfg(test)]
     pub(super) fn keep_busy(&self) {
         if let Some(running) = &mut *self.running.lock() {
-            running.last_change = Some(Instant::now() + Duration::from_hours(24));
+            running.last_change = Instant::now() + Duration::from_hours(24);
         }
     }
 
@@ -181,7 +218,7 @@ impl Pace {
         if let Some(running) = &mut *self.running.lock() {
             running.urgency = urgency;
             if std::mem::replace(&mut running.changes, changes) != changes {
-                running.last_change = Some(Instant::now());
+                running.last_change = Instant::now();
             }
         }
     }
@@ -207,23 +244,90 @@ impl Pace {
 mod tests {
     use super::*;
 
+    const COST: Duration = Duration::from_secs(2);
+
     #[test]
     fn a_commit_rests_only_for_a_busy_group_that_does_not_need_it_yet() {
         let now = Instant::now();
-        let busy = |urgency| Running { last_change: Some(now), urgency, ..Running::default() };
-        let rests = [0, URGENT / 2, URGENT].map(|urgency| busy(urgency).rest_after(SLICE, || now));
-        assert_eq!(rests, [REST, REST / 4, Duration::ZERO]);
-        assert!(busy(0).rest_after(SLICE, || now + IDLE).is_zero());
-        assert!(Running { is_awaited: true, ..busy(0) }.rest_after(SLICE, || now).is_zero());
+        let ahead = || Running { used: COST, ..Running::new(now, 0.0, COST) };
+        assert!(ahead().must_rest(now), "it rests before the group has reported a change");
+        assert!(!ahead().must_rest(now + BUSY));
+        assert!(!Running { urgency: URGENT, ..ahead() }.must_rest(now));
+        assert!(!Running { is_awaited: true, ..ahead() }.must_rest(now));
+        assert!(!Running { used: Duration::ZERO, ..ahead() }.must_rest(now));
     }
 
     #[test]
-    fn rests_depend_on_the_bytes_and_not_on_how_long_they_took() {
+    fn a_commit_earns_cpu_time_evenly_and_without_bound_just_before_it_is_urgent() {
         let now = Instant::now();
-        let mut running = Running { last_change: Some(now), ..Running::default() };
-        let rests = [SLICE / 2, SLICE / 2, 3 * SLICE, 1000 * SLICE]
-            .map(|bytes| running.rest_after(bytes, || now + IDLE / 2));
-        assert_eq!(rests, [Duration::ZERO, REST, 3 * REST, LONGEST_REST]);
+        let earned = |urgency| Running { urgency, ..Running::new(now, 0.0, COST) }.earned(now);
+        for tenth in 0..6 {
+            let gained = earned((tenth + 1) * URGENT / 10) - earned(tenth * URGENT / 10);
+            assert!((COST / 11..COST / 9).contains(&gained), "{tenth}: {gained:?}");
+        }
+        assert!(earned(URGENT - 1) > 1000 * COST);
+    }
+
+    #[test]
+    fn a_commit_ends_also_beside_a_group_that_changes_little() {
+        let now = Instant::now();
+        assert_eq!(Running::new(now, 0.25, COST).earned(now + 4 * COST), COST);
+    }
+
+    #[test]
+    fn a_commit_expects_to_cost_as_much_as_the_previous_one_within_bounds() {
+        let pace = Pace::default();
+        let commit = |cost| {
+            pace.announce();
+            let mut expected = Duration::ZERO;
+            pace.run(|| {
+                let mut guard = pace.running.lock();
+                let running = guard.as_mut().expect("it runs");
+                expected = running.expected_cost;
+                running.used = cost;
+            });
+            expected
+        };
+        let expected = [2 * USUAL_COST, 2 * MOST_COST, Duration::ZERO, Duration::ZERO].map(commit);
+        assert_eq!(expected, [USUAL_COST, 2 * USUAL_COST, MOST_COST, USUAL_COST]);
+    }
+
+    #[test]
+    fn cpu_time_counts_only_while_the_commit_can_yield() {
+        const WORK: Duration = Duration::from_millis(5);
+        beside_busy_group(|pace| {
+            let used_after_work = |urgency| {
+                pace.set_urgency(0, urgency);
+                let steps = std::iter::once_with(|| {
+                    pace.step();
+                    let began = background::cpu_time();
+                    while background::cpu_time() < began + WORK {}
+                    pace.step();
+                    Ok::<_, ()>(())
+                });
+                assert_eq!(pace.perform(steps), Ok(()));
+                pace.running.lock().as_ref().expect("it runs").used
+            };
+            assert_eq!(used_after_work(URGENT), Duration::ZERO);
+            // The commit still yields, but it never rests.
+            assert!(used_after_work(URGENT - 1) >= WORK);
+        });
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn the_steps_of_a_commit_that_can_yield_run_at_low_priority() {
+        let priority = || rustix::process::getpriority_process(None);
+        let own = priority();
+        beside_busy_group(|pace| {
+            pace.set_urgency(0, URGENT - 1);
+            let steps = std::iter::once_with(|| match priority() {
+                Ok(background::NICE) => Ok(()),
+                other => Err(other),
+            });
+            assert_eq!(pace.perform(steps), Ok(()));
+        });
+        assert_eq!(priority(), own);
     }
 
     #[test]
@@ -231,9 +335,9 @@ mod tests {
         let pace = Pace::default();
         pace.announce();
         pace.run(|| {
-            pace.step(1);
+            pace.step();
             assert!(!pace.is_awaited());
-            thread::scope(|scope| drop(scope.spawn(|| pace.step(1))));
+            thread::scope(|scope| drop(scope.spawn(|| pace.step())));
             assert!(pace.is_awaited());
         });
     }
@@ -274,11 +378,11 @@ mod tests {
                 let mut is_on_own_thread = false;
                 let steps = std::iter::once_with(|| {
                     is_on_own_thread = thread::current().id() == own;
-                    pace.step(1);
+                    pace.step();
                     Ok::<_, ()>(())
                 });
                 assert_eq!(pace.perform(steps), Ok(()));
-                pace.step(1);
+                pace.step();
                 is_on_own_thread
             };
             assert!(!write());

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::{fmt, io};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -97,10 +97,8 @@ pub(super) struct Pages {
     /// The pages, and their seals.
     paths: [String; 2],
     pace: Arc<Pace>,
-    /// Bytes of pages that were written since [`Self::pace`] was last called.
-    unpaced: AtomicUsize,
-    /// Held while a page is added to `gathered`, or a run goes from there to the disk. redb's readers also write pages,
-    /// to make room in its cache, and a flush would otherwise remove a page that another thread has just replaced.
+    /// Held while a run goes from `gathered` to the disk. redb's readers also write pages, to make room in its cache. The
+    /// run stays in `gathered` until the disk has it, so a reader that replaces one of its pages waits for this lock.
     writing: Mutex<()>,
     gathered: Mutex<Gathered>,
     /// The bytes of pages that may gather.
@@ -154,7 +152,6 @@ impl Pages {
             sealer,
             paths,
             pace,
-            unpaced: AtomicUsize::new(0),
             writing: Mutex::default(),
             gathered: Mutex::default(),
             room,
@@ -255,15 +252,9 @@ impl Pages {
             let result = self.flush_run(&run, &writing);
             // A waiting read must get its turn before the next run.
             MutexGuard::unlock_fair(writing);
-            self.pace(0);
+            self.pace.step();
             Some(result)
         })
-    }
-
-    /// Lets a commit rest for the pages that were written, and for `more` bytes of other work. The caller must hold no
-    /// lock that a read needs.
-    pub(super) fn pace(&self, more: usize) {
-        self.pace.step(self.unpaced.swap(0, Relaxed) + more);
     }
 
     fn flush_run(&self, run: &Run, _writing: &MutexGuard<'_, ()>) -> io::Result<()> {
@@ -273,7 +264,6 @@ impl Pages {
         self.call(Call::Write(run.clone()))?;
         // Reads have found them in memory until now.
         self.gathered.lock().remove(run);
-        self.unpaced.fetch_add(run.iter().map(|(_, page)| page.len()).sum(), Relaxed);
         Ok(())
     }
 
@@ -350,15 +340,18 @@ impl redb::StorageBackend for Backend {
     }
 
     /// redb calls it on the threads of readers too, and under a lock that reads need. So it never rests, does not count as
-    /// a second writer, and writes no more than it must.
+    /// a second writer, and waits for the disk only if other pages are in the way.
     fn write(&self, offset: u64, page: &[u8]) -> Result<(), BackendError> {
         let Pages { writing, gathered, room, .. } = &*self.0;
-        let writing = writing.lock();
-        let in_the_way = || gathered.lock().in_the_way(offset, page.len(), *room);
-        while let Some(run) = in_the_way() {
-            self.0.flush_run(&run, &writing)?;
+        let page = Arc::from(page);
+        while !gathered.lock().try_insert(offset, &page, *room) {
+            let writing = writing.lock();
+            // Another thread may have flushed the run while this one waited.
+            let run = gathered.lock().in_the_way(offset, page.len(), *room);
+            if let Some(run) = run {
+                self.0.flush_run(&run, &writing)?;
+            }
         }
-        gathered.lock().insert(offset, page.into());
         Ok(())
     }
 }

@@ -74,7 +74,7 @@ fn a_commit_that_yields_to_its_group_at_first_is_whole_after_a_power_loss() {
     let pace = &file.folder.pace;
     pace.announce();
     pace.keep_busy();
-    // The commit still yields, but its rests are short.
+    // The commit still yields, but it never rests.
     pace.set_urgency(0, quorate_ledger::state::file::URGENT - 1);
     let mut hurried_midway = |put: Put<'_>| {
         for row in 0..ROWS {

@@ -27,7 +27,7 @@ fn new_store() -> (MemDisk, GroupStore<MemDisk>) {
 }
 
 fn snapshot(id: u64) -> Record {
-    Record::Snapshot { id: BlockId(id), state: Model::state(id) }
+    Record::Snapshot { id: BlockId(id), state: Model::state(id), can_wait: true }
 }
 
 /// Opens after a crash, perhaps with further crashes while opening.

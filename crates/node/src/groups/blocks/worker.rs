@@ -129,6 +129,9 @@ impl Worker for BlockWorker {
         self.keeper.end(&self.driver);
         self.seen.end();
         self.driver.stop();
+        if let Err(error) = self.driver.journal_mut().finish_snapshot_at_stop() {
+            tracing::warn!(group = %self.group, %error, "the latest snapshot could not be completed; no data is lost");
+        }
         tracing::info!(group = %self.group, "group stopped");
     }
 }

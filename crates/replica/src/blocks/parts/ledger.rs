@@ -207,7 +207,7 @@ impl Chain {
         self.backlog = Backlog::after(&self.state);
         // The blocks before a snapshot may be pruned, so the state's file must not stay behind it.
         self.state.demand_commit();
-        Some(Record::Snapshot { id, state: self.state.clone() })
+        Some(Record::Snapshot { id, state: self.state.clone(), can_wait: by_bytes })
     }
 
     /// Keeps state and tree within their memory. The journal must have the head.
@@ -717,7 +717,7 @@ impl Ledger {
         out.record(Record::Skip { to: id });
         out.record(Record::Block { id, bytes: block.to_bytes().into(), trx_ids });
         out.record(Record::Certificate { id, bytes: certificate.to_bytes().into() });
-        out.record(Record::Snapshot { id, state: state.clone() });
+        out.record(Record::Snapshot { id, state: state.clone(), can_wait: false });
         self.before = LedgerPrefix { begins: id, first: id, links };
         for record in self.before.records() {
             out.record(record);

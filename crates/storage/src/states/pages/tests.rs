@@ -38,7 +38,7 @@ fn read(backend: &Backend, page: u64) -> u8 {
 /// A page that a flush discards keeps its earlier version on the disk, whose seal is valid. So nothing would notice the
 /// loss, and a stored key could read as absent.
 #[test]
-fn a_page_that_a_reader_writes_during_a_flush_waits_for_the_run_and_is_not_lost() {
+fn a_reader_waits_for_a_flush_only_to_replace_a_page_of_its_run_and_no_page_is_lost() {
     let backend = &open(&MemDisk::default());
     write(backend, 1, 1);
     backend.0.flush().expect("written");
@@ -54,10 +54,13 @@ fn a_page_that_a_reader_writes_during_a_flush_waits_for_the_run_and_is_not_lost(
             write(backend, 1, 2);
             let _ = written.send(());
             write(backend, 5, 2);
+            let _ = written.send(());
         });
+        let other_page = was_written.recv_timeout(Duration::from_secs(60));
         // A busy machine can only hide the bug.
         let has_overtaken = was_written.recv_timeout(Duration::from_millis(100)).is_ok();
         drop(slow_disk);
+        assert_eq!(other_page, Ok(()), "a page outside the run has waited for the disk");
         has_overtaken
     });
     backend.0.flush().expect("written");

@@ -28,7 +28,11 @@ impl Ledger {
             .ok_or(CommandError::NotReady)?;
         // The blocks before a snapshot may be pruned, so the state's file must not stay behind it.
         chain.state.demand_commit();
-        out.record(Record::Snapshot { id: chain.head.id, state: chain.state.clone() });
+        out.record(Record::Snapshot {
+            id: chain.head.id,
+            state: chain.state.clone(),
+            can_wait: false,
+        });
         if let Some(edge) = &chain.edge {
             out.record(edge_note(edge));
         }

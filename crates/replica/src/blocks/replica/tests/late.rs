@@ -154,7 +154,7 @@ fn one_follower_is_enough_also_beside_a_peer_that_sends_a_false_state() {
     let mut writes = WriteSet::new();
     writes.put("m", b"forged", b"1".to_vec()).expect("small");
     state.apply(&writes);
-    net.nodes[3].journal.append(&[Record::Snapshot { id, state }]).expect("stored");
+    net.nodes[3].journal.append(&[Record::Snapshot { id, state, can_wait: true }]).expect("stored");
     (0..3).for_each(|index| net.kill(index));
     let late = net.join_late();
     net.run_until("it finds the lie", |net| {

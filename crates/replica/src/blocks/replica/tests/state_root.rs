@@ -119,7 +119,10 @@ fn a_start_ignores_a_snapshot_that_its_header_refutes() {
     state.apply(&writes);
     put(&mut net, "later", "1");
     net.kill(0);
-    net.nodes[0].journal.append(&[Record::Snapshot { id, state }]).expect("the disk is good");
+    net.nodes[0]
+        .journal
+        .append(&[Record::Snapshot { id, state, can_wait: true }])
+        .expect("the disk is good");
     let recovered = net.nodes[0].journal.recover();
     net.try_start_with(0, recovered).expect("opens from its blocks");
     assert_eq!(proven(&net, 0, "k").as_deref(), Some("true"));
