@@ -18,7 +18,7 @@ pub(crate) const PIECE: usize = 256 * 1024;
 /// After each piece the writer rests so many times as long as the disk has taken to write it.
 const REST: u32 = 3;
 
-/// The share of the machine's CPU time that a commit or a snapshot may always use beside a busy group. It uses more only
+/// The share of the machine's CPU time that a commit may always use beside a busy group. It uses more only
 /// if it would otherwise fall behind the group.
 const MACHINE_SHARE: f64 = 1.0 / 64.0;
 

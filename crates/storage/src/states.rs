@@ -78,6 +78,13 @@ struct Numbers {
     whole: Option<u64>,
 }
 
+/// The commits that a folder writes in the background.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Commits {
+    pub(crate) begun: u64,
+    pub(crate) is_running: bool,
+}
+
 /// The files of one group's states.
 pub struct StateFolder {
     this: Weak<Self>,
@@ -222,9 +229,8 @@ impl StateFolder {
         self.failure.lock().clone()
     }
 
-    /// How many commits have begun in the background.
-    pub(crate) fn commits(&self) -> u64 {
-        self.commits.load(Relaxed)
+    pub(crate) fn commits(&self) -> Commits {
+        Commits { begun: self.commits.load(Relaxed), is_running: self.pace.is_running() }
     }
 
     /// The time until which a stopping node saves its states; `None` if the node is not stopping.

@@ -13,10 +13,17 @@ use super::write_slowly;
 use crate::background;
 use crate::disk::Disk;
 use crate::error::StoreError;
+use crate::states::Commits;
 
 /// After a snapshot the thread pauses so many times as long as the snapshot has taken without the rests of its
 /// [`Pace`]. So snapshots of a large state take a tenth of one processor, and not all of it.
 const PAUSE: u32 = 9;
+
+/// A snapshot may use so many times [`background::cpu_share`]. A commit earns about as much in all.
+const SHARES: f64 = 2.0;
+
+/// How often a snapshot that waits for a commit checks whether it can continue.
+const POLL: Duration = Duration::from_millis(100);
 
 struct Ended<D> {
     disk: D,
@@ -98,9 +105,9 @@ impl<D: Disk> BackgroundWriter<D> {
         self.pace.as_ref().is_some_and(|pace| !pace.lock().is_hurried())
     }
 
-    /// Reports that the ledger has gained blocks of so many `bytes`, and how many `commits` of the state have begun.
-    pub fn note_blocks(&mut self, bytes: u64, commits: u64) {
-        self.commits = commits;
+    /// Reports that the ledger has gained blocks of so many `bytes`.
+    pub fn note_blocks(&mut self, bytes: u64, commits: Commits) {
+        self.commits = commits.begun;
         if let Some(pace) = &self.pace {
             pace.lock().note_blocks(Instant::now(), bytes, commits);
         }
@@ -119,8 +126,8 @@ impl<D: Disk> BackgroundWriter<D> {
         let Some(((id, state), mut disk)) = self.next.take().zip(self.disk.take()) else { return };
         let (wanted, unwanted) = channel();
         self.wanted = Some(wanted);
-        let mut pace =
-            Pace::new(Instant::now(), background::cpu_share(), state.size(), self.commits);
+        let cpu_share = (background::cpu_share() * SHARES).min(1.0);
+        let mut pace = Pace::new(Instant::now(), cpu_share, state.size(), self.commits);
         if !std::mem::replace(&mut self.next_can_wait, true) {
             pace.hurry();
         }
@@ -129,12 +136,18 @@ impl<D: Disk> BackgroundWriter<D> {
             let began = Instant::now();
             let mut counted = Duration::ZERO;
             let mut rested = Duration::ZERO;
+            let sleep = |time| unwanted.recv_timeout(time) == Err(RecvTimeoutError::Timeout);
             let rest = |for_disk: Duration, written| {
                 let cpu_time = background::cpu_time();
                 let for_group = pace.lock().rest(Instant::now(), written, cpu_time - counted);
                 counted = cpu_time;
                 rested += for_group.saturating_sub(for_disk);
-                unwanted.recv_timeout(for_disk.max(for_group)) == Err(RecvTimeoutError::Timeout)
+                let mut is_wanted = sleep(for_disk.max(for_group));
+                while is_wanted && pace.lock().yields_to_commit(Instant::now()) {
+                    is_wanted = sleep(POLL);
+                    rested += POLL;
+                }
+                is_wanted
             };
             let result = write_slowly(&mut disk, id, &state, rest);
             Ended { disk, id, result, took: began.elapsed().saturating_sub(rested) }

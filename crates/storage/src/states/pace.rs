@@ -121,6 +121,10 @@ impl Pace {
         began.elapsed().saturating_sub(self.rested())
     }
 
+    pub(super) fn is_running(&self) -> bool {
+        self.running.lock().is_some()
+    }
+
     fn rested(&self) -> Duration {
         self.running.lock().as_ref().map_or(Duration::ZERO, |running| running.rested)
     }

@@ -31,7 +31,7 @@ impl<D: Disk> GroupStore<D> {
 
     /// Tells the snapshot that is being written how far the group has advanced.
     pub(super) fn pace_snapshot(&mut self, appended: &[(u64, &[u8])]) {
-        let commits = self.states().map_or(0, StateFolder::commits);
+        let commits = self.states().map(StateFolder::commits).unwrap_or_default();
         if let Some(aside) = self.aside.as_mut().filter(|_| !appended.is_empty()) {
             aside.note_blocks(appended.iter().map(|(_, block)| block.len() as u64).sum(), commits);
         }
