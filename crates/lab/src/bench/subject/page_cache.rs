@@ -9,6 +9,8 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use quorate_cli::error::{CliError, Result};
+use rustix::fs::{SeekFrom, seek};
+use rustix::io::Errno;
 
 /// One call of `posix_fadvise` reads no more than the device's read-ahead window, which has this size by default.
 const PIECE: usize = 128 << 10;
@@ -31,14 +33,24 @@ pub fn load(dir: &Path) -> Result<()> {
 fn load_file(path: &Path) -> io::Result<()> {
     let file = File::open(path)?;
     let length = file.metadata()?.len();
+    let offsets: Vec<u64> = (0..length).step_by(PIECE).filter(|at| !is_hole(&file, *at)).collect();
     #[cfg(target_os = "linux")]
     {
         use rustix::fs::{Advice, fadvise};
 
-        for offset in (0..length).step_by(PIECE) {
+        for &offset in &offsets {
             fadvise(&file, offset, std::num::NonZeroU64::new(PIECE as u64), Advice::WillNeed)?;
         }
     }
     // That call does not wait for the device, but a read does.
-    (0..length).step_by(PIECE).try_for_each(|offset| file.read_at(&mut [0], offset).map(drop))
+    offsets.into_iter().try_for_each(|offset| file.read_at(&mut [0], offset).map(drop))
+}
+
+/// Whether the piece at `offset` contains no data. redb doubles the length of its file, and reading the unused part would fill
+/// the cache with zeros, which the system may then have to reclaim during the run.
+fn is_hole(file: &File, offset: u64) -> bool {
+    match seek(file, SeekFrom::Data(offset)) {
+        Ok(data) => data >= offset + PIECE as u64,
+        Err(error) => error == Errno::NXIO,
+    }
 }
