@@ -401,7 +401,7 @@ bench: program wheel npm-package $(OLD) $(WITHOUT_BATCHES) $(IN_MEMORY) ## Measu
 	$(PROGRAM) bench purchasing --against $(OLD) --write target/benchmarks.md
 	$(PROGRAM) bench consortium --against $(OLD) --etcd $(ETCD) --readers 30 --write target/benchmarks.md \
 	    --client '$(PY_APP)/bin/python clients/python/tests/rate.py' --client 'node $(TS_APP)/tests/rate.js'
-	$(PROGRAM) bench consortium --steady 900 --keys 240000 --seconds 100 --rounds 3 --against $(OLD) --etcd $(ETCD) \
+	$(PROGRAM) bench consortium --steady 600 --keys 240000 --seconds 100 --rounds 3 --against $(OLD) --etcd $(ETCD) \
 	    --write target/benchmarks.md
 	$(PROGRAM) bench far --seconds 20 --against $(OLD) --etcd $(ETCD) --write target/benchmarks.md
 	$(PROGRAM) bench indexes --write target/benchmarks.md
