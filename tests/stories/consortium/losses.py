@@ -74,6 +74,8 @@ class Losses(Scene):
         dispensable = len(self.model.partners) - max(self.model.needed, 2)
         gone = lost[: self.random.choice([0, self.random.randint(0, dispensable), dispensable])]
         copies = self._copies(lost[len(gone) :], self._any_backup)
+        producers = self._producers()
+        lacks_quorum = len(producers.intersection(lost)) > (len(producers) - 1) // 3
         for firm in gone:
             self._go_away(firm)
         if all(firm.node in self.firewalls.closed for firm in self.model.voters):
@@ -81,6 +83,9 @@ class Losses(Scene):
         self._return(copies)
         self._keep_writing(lost)
         if gone:
+            # Only the removal of a producer changes the committee, so no other removal can end a dead view.
+            if lacks_quorum and producers.isdisjoint(gone):
+                self.owners.follow(["consensus", "renew", GROUP])
             names = [firm.name for firm in gone]
             self.owners.decide(self.random.choice(self.model.voters), "group", "remove", GROUP, *names)
         for firm in gone:
@@ -143,6 +148,11 @@ class Losses(Scene):
         lost = self._some(self._others(self.random.choice(self.model.partners)), at_least=2)
         self.files.erase_unless_held([firm for firm in self.model.members if firm not in lost], copies=1)
         return lost
+
+    def _producers(self) -> set[Firm]:
+        members = self.machines.look(self.model.present[0].node, "group", "members", GROUP)["members"]
+        names = {it["name"] for it in members if it["producer"]}
+        return {firm for firm in self.model.partners if firm.name in names}
 
     def _keep_writing(self, lost: list[Firm]) -> None:
         """The applications of the partner that will propose, and of one that has kept its data, fill their pools."""
