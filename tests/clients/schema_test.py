@@ -1,6 +1,7 @@
 """Schemathesis: requests made from the node's own /openapi.json, and answers compared with it."""
 
 import json
+import os
 import subprocess
 import sys
 import unittest
@@ -123,6 +124,11 @@ class Schema(unittest.TestCase):
         done = subprocess.run(
             [str(part) for part in command],
             cwd=self.network.dir,
+            env={
+                **os.environ,
+                "SCHEMATHESIS_HOOKS": "schema_hooks",
+                "PYTHONPATH": str(Path(__file__).resolve().parent),
+            },
             text=True,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
