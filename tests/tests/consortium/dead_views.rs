@@ -421,3 +421,39 @@ async fn a_removal_from_before_a_second_loss_says_that_it_must_be_repeated() {
     firms.write("1002", "open").await;
     firms.net.stop().await;
 }
+
+/// The removal of a member without a seat changes no committee, so only a renewal can end the dead view.
+#[tokio::test]
+#[ignore = "slow"]
+async fn a_removal_that_cannot_end_a_dead_view_says_so_and_does_not_block_the_renewal() {
+    let mut firms = Consortium::of_four("").await;
+    firms.net.add("p5", Role::Producer).await;
+    firms.admit("p5", "reader").await;
+    firms.save(&["p3", "p4"], "");
+    firms.net.stop_node("p5").await;
+    firms.lose(&["p3", "p4"]).await;
+    for node in FOUR {
+        firms.finds(node, "view_dead").await;
+    }
+
+    let removal = firms.at("p1", "group remove trade 'Erin AB' --timeout 2");
+    assert!(removal["warnings"].to_string().contains("cannot start a takeover"), "{removal}");
+    let removal = field(&removal, "proposal_id");
+    firms.approve_at(&["p2", "p3"]).await;
+
+    let renewal = firms.propose_as_advised().await;
+    for node in ["p2", "p3"] {
+        let other = async || {
+            let listed = firms.at(node, "proposal list trade");
+            let all = listed["proposals"].as_array().into_iter().flatten();
+            all.map(|it| field(it, "proposal_id").to_owned()).find(|id| id != removal)
+        };
+        let id = wait_for("the renewal", other, Option::is_some).await.expect("it is there");
+        firms.at(node, &format!("proposal approve trade {id} --timeout 1"));
+    }
+    end(renewal);
+    firms.write("1002", "open").await;
+    let removed = firms.at("p1", &format!("proposal show trade {removal} --wait {PATIENT}"));
+    assert_eq!(removed["status"], "done", "{removed}");
+    firms.net.stop().await;
+}

@@ -224,10 +224,18 @@ impl Governance {
                  change {} --add NAME` restores the seat", self.listed(&unseated), self.group));
         }
         let passed = self.passed_over(|key| next.contains(key));
-        if proposal.change().is_none() && passed.iter().any(|key| ousts(proposal, key)) {
+        if proposal.change().is_none() && !passed.is_empty() {
+            let remedy = if passed.iter().any(|key| ousts(proposal, key)) {
+                "propose it again: the new proposal then takes effect by a takeover".to_owned()
+            } else {
+                format!(
+                    "follow the advice of `quorate group status {}` first, because this proposal cannot start a \
+                     takeover",
+                    self.group
+                )
+            };
             outlook.warnings.push(format!(
-                "the group cannot order this while {} cannot vote. If that persists, propose it again: the new \
-                 proposal then takes effect by a takeover",
+                "the group cannot order this while {} cannot vote. If that persists, {remedy}",
                 self.listed(&passed)
             ));
         }
