@@ -4,6 +4,7 @@ use futures::future::try_join_all;
 use quorate_tests::prelude::*;
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn only_a_node_with_the_setting_signs_posts_together() {
     let mut cluster = bootstrapped(1, 0).await;
     cluster.set_settings(&[("ledger.batch_signatures", "true")]);

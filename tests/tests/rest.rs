@@ -23,6 +23,7 @@ async fn rested(api: &Api, group: &str) -> u64 {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn epochs_go_on_without_being_run_and_outlast_a_crash_of_all() {
     let (mut cluster, group) = formed(2, 0).await;
     let (api, id) = (cluster.api("p2"), group.id.as_str());

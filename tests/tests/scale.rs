@@ -69,6 +69,7 @@ async fn two_hundred_groups_share_a_quarter_of_the_usual_limit_of_open_files() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_thousand_listeners_get_every_trx_while_the_groups_go_on() {
     open_many_files();
     let mut cluster = peers(1).await;

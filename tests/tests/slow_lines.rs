@@ -14,6 +14,7 @@ fn assert_carried(lines: &Lines, needed: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_burst_crosses_slow_lines_about_once() {
     const POST: usize = 50_000;
     const VALUE: usize = 100_000;

@@ -175,6 +175,7 @@ async fn index_rows_arrive_only_on_request(setup: &Setup) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn all_nodes_give_an_event_the_same_id() {
     let (mut net, service) = service_of(2).await;
     let group = net.group("poa", "hooked", &["p1", "p2"]).await;

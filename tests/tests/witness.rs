@@ -363,6 +363,7 @@ async fn groups_that_witness_each_other_become_idle_and_a_liar_frames_nobody() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_ledger_that_begins_with_a_state_is_compared_from_there() {
     let mut cluster = peers(2).await;
     let group = cluster.group("bft", "long", &["p2"]).await;

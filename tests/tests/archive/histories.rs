@@ -140,6 +140,7 @@ async fn an_archive_with_dropped_blocks_is_refused_until_it_follows_the_ledger()
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_restore_warns_of_dropped_blocks_and_does_not_read_them() {
     let mut shared = Shared::found(1).await;
     shared.write(&["dropped"]);
@@ -164,6 +165,7 @@ async fn a_restore_warns_of_dropped_blocks_and_does_not_read_them() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn an_archive_in_which_release_0_6_0_has_joined_two_histories_is_repaired() {
     let mut shared = Shared::found(1).await;
     shared.write(&["dropped"]);

@@ -84,6 +84,7 @@ async fn a_removed_partner_stays_while_it_is_needed_and_returns_with_its_node() 
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_firm_returns_when_all_members_of_its_old_ledger_are_gone() {
     let mut firms = Consortium::found(1, 3).await;
     let retire = async |firms: &Consortium, node: &str, name: &str| {

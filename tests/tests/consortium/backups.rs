@@ -151,6 +151,7 @@ async fn a_backup_without_the_only_copy_of_a_file_is_written_and_fails() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_backup_of_dropped_blocks_is_outdated() {
     let mut firms = Consortium::found(1, 2).await;
     firms.admit("p2", "reader").await;

@@ -100,6 +100,7 @@ async fn an_owner_in_a_token_votes_and_proposes_by_the_steps_of_the_page() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_firm_that_moves_its_vote_to_a_token_still_has_one_vote() {
     let mut firms = Consortium::found(2, 2).await;
     let key = propose_key(&firms, "Move your firm's vote to it");

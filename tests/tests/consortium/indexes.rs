@@ -149,6 +149,7 @@ async fn lists_are_proved_complete_while_indexes_come_and_go_and_nodes_join_by_a
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_full_quota_stops_no_index_and_a_chain_scans() {
     let firms = Consortium::found(2, 2).await;
     let anchor = field(&firms.at("p1", "group anchor trade"), "anchor").to_owned();

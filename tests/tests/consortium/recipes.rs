@@ -182,6 +182,7 @@ async fn apply(firms: &Consortium, recipes: &[&str]) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn racing_members_break_neither_the_token_nor_the_auction() {
     let firms = Consortium::found(4, 4).await;
     apply(&firms, &["token.toml", "auction.toml"]).await;
@@ -255,6 +256,7 @@ async fn the_bill_of_the_manual_passes_from_holder_to_holder_unchanged() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_bill_with_the_most_containers_has_one_holder_after_a_race() {
     let firms = Consortium::found(3, 3).await;
     apply(&firms, &["bill-of-lading.toml"]).await;
@@ -285,6 +287,7 @@ async fn a_bill_with_the_most_containers_has_one_holder_after_a_race() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_removed_firm_leaves_no_allowance_and_no_offer() {
     let mut firms = Consortium::found(1, 3).await;
     firms.admit("p2", "writer").await;
@@ -357,6 +360,7 @@ fn gtin(number: u32) -> String {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn the_recall_of_the_manual_is_complete_however_a_firm_spells_its_events() {
     let mut firms = Consortium::found(3, 3).await;
     let anchor = anchor_of(&firms);

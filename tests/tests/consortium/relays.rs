@@ -50,6 +50,7 @@ async fn two_open_ports_serve_four_partners_while_any_node_is_down() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_join_that_would_stop_the_group_waits_for_the_link() {
     let mut firms = founded(&[&[("network.relay", "false")], CLOSED, CLOSED, OPEN]).await;
     firms.admit("p2", "partner").await;

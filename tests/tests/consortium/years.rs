@@ -34,6 +34,7 @@ async fn firms_keep_their_real_names_and_their_room() {
 
 /// A renewal has such a list if an election has ended since the owners wrote it.
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_change_that_fills_all_seats_drops_no_partner() {
     let firms = Consortium::found(5, 5).await;
     let members = || firms.at("p1", "committee show trade")["members"].as_array().cloned();

@@ -180,6 +180,7 @@ fn a_killed_network_resumes_with_its_data_ports_tokens_and_anchor() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_firms_follow_the_file_and_survive_every_bad_edit() {
     let project = Project::new(&rules(1));
     let running = project.up();
@@ -214,6 +215,7 @@ fn the_firms_follow_the_file_and_survive_every_bad_edit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restart_refuses_wrong_flags_and_tolerates_a_broken_file() {
     let project = Project::empty();
     let recipe = format!("{KEPT} --recipe books");

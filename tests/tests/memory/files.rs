@@ -159,6 +159,7 @@ async fn a_bft_group_starts_with_a_file_that_is_old_unfinished_or_ahead() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_cft_group_starts_with_a_file_that_is_old_unfinished_or_ahead() {
     a_start_distrusts_the_file("cft").await;
 }

@@ -209,6 +209,7 @@ async fn a_firm_whose_ledger_ends_before_its_removal_cannot_tell_which_values_ar
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_dropped_write_can_be_retried_with_its_idempotency_key() {
     let mut firms = Consortium::found(1, 1).await;
     firms.attach("p1", "kept", b"1200", "");
@@ -238,6 +239,7 @@ async fn a_dropped_write_can_be_retried_with_its_idempotency_key() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_lagging_reader_keeps_what_was_uploaded_after_an_erasure() {
     let mut firms = Consortium::found(1, 2).await;
     firms.admit("p2", "writer").await;

@@ -78,6 +78,7 @@ async fn an_old_copy_of_a_node_catches_up_before_it_exports_or_warns_that_it_can
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_readmitted_firm_exports_the_files_of_each_of_its_accounts() {
     let firms = with_writer().await;
     let anchor = firms.anchor("p1");

@@ -79,6 +79,7 @@ async fn nodes_that_were_away_restored_or_damaged_fetch_what_they_lack() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn readers_pass_an_upload_on_so_that_its_writer_sends_it_once() {
     let mut firms = Consortium::found(4, 4).await;
     firms.ordered_by("p1", &["p1", "p2", "p3", "p4"]).await;

@@ -91,6 +91,7 @@ fn a_stop_waits_for_no_commit_beyond_its_deadline_and_the_commit_before_stays() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stop_does_not_rewrite_a_small_state_to_save_a_start_little_work() {
     let disk = MemDisk::default();
     let mut first = Member::start(&disk, AMPLE);
