@@ -9,6 +9,7 @@ use quorate_ledger::chain::certificate::Takeover;
 use quorate_ledger::governance::{
     Act, Alone, Invitation, Names, OwnerItem, Proposal, Role, inviting, quoted, standing, threshold,
 };
+use quorate_replica::blocks::govern::Replacement;
 
 use super::Governance;
 use super::effect::ousts;
@@ -188,6 +189,19 @@ impl Governance {
         if Takeover::is_needed(size, passed.len()) { passed } else { Vec::new() }
     }
 
+    /// Whether the same proposal, if it were made now, would unseat this producer, which cannot vote.
+    fn would_unseat(&self, proposal: &Proposal, key: &MemberPublicKey) -> bool {
+        let replaces =
+            |act: &Act| matches!(act, Act::Replace { member, .. } if *member == key.address());
+        if proposal.acts.iter().any(replaces) {
+            // A replacement counts a producer as away if the group waits for it, even if its node answers.
+            let is_away = true;
+            Replacement::unseats(key, is_away, &self.owners, self.producers.len())
+        } else {
+            ousts(proposal, key)
+        }
+    }
+
     fn add_reach(
         &self,
         proposal: &Proposal,
@@ -225,7 +239,7 @@ impl Governance {
         }
         let passed = self.passed_over(|key| next.contains(key));
         if proposal.change().is_none() && !passed.is_empty() {
-            let remedy = if passed.iter().any(|key| ousts(proposal, key)) {
+            let remedy = if passed.iter().any(|key| self.would_unseat(proposal, key)) {
                 "propose it again: the new proposal then takes effect by a takeover".to_owned()
             } else {
                 format!(

@@ -22,6 +22,22 @@ pub struct Replacement {
     pub is_away: bool,
 }
 
+impl Replacement {
+    /// Whether the replacement of a producer's key may come with a change that removes the key from the committee.
+    #[must_use]
+    pub fn unseats(
+        member: &MemberPublicKey,
+        is_away: bool,
+        owners: &Owners,
+        producers: usize,
+    ) -> bool {
+        // Only a change lets two or three producers go on if the old node stops, which a thief can do at any time. But
+        // it leaves one of two producers alone, so these get it only when the old node is away already.
+        let others = owners.keys().iter().filter(|key| *key != member).count();
+        others >= owners.needed() && (is_away || producers > 2)
+    }
+}
+
 /// Refuses an approval that names a key with which the proposal would fail.
 pub(super) fn check_newcomer(
     state: &State,
@@ -49,10 +65,7 @@ impl Planner<'_> {
         if let Some(key) = &successor {
             check_newcomer(self.state, self.owners, (key, true))?;
         }
-        // Only a change lets two or three producers go on if the old node stops, which a thief can do at any time. But
-        // it leaves one of two producers alone, so these get it only when the old node is away already.
-        let others = self.owners.keys().iter().filter(|key| **key != member).count();
-        let leaves = others >= self.owners.needed() && (is_away || self.view.producers.len() > 2);
+        let leaves = Replacement::unseats(&member, is_away, self.owners, self.view.producers.len());
         let act = Act::Replace { member: member.address(), invitation };
         Ok(Plan { needs_key: true, leaving: leaves.then_some(member), ..act.into() })
     }
