@@ -23,6 +23,7 @@ const GUARDS: &[&str] = &[
     "consortium::pages::a_node_chooses_a_page_but_forges_no_row_no_order_and_no_count",
     "consortium::proofs::with_an_anchor_a_lying_node_changes_nothing_that_a_command_prints_or_writes",
     "consortium::returns::two_partners_of_an_idle_group_return_to_snapshots_one_after_the_other",
+    "consortium::rules::partners_see_what_a_file_of_rules_changes_before_they_vote",
     "consortium::two_or_three_partners_survive_the_loss_of_one",
     "database::rights::the_token_of_a_member_passes_no_rule_as_its_host",
     "items::killed::no_acknowledged_post_is_lost_when_all_producers_are_killed",
@@ -30,10 +31,12 @@ const GUARDS: &[&str] = &[
     "rules::no_member_and_no_faulty_producer_breaks_a_rule",
     "seeds::one_traitor_too_many_is_seen",
     "seeds::the_same_seed_gives_the_same_digest",
+    "strangers::owner::the_owners_old_backup_passes_no_later_anchor",
     "treasons::one_of_four_of_each_kind",
     "treasons::one_of_four_of_each_kind_where_somebody_leads",
     "unchanged::from_revision_2_on_no_write_moves_a_frozen_field_to_another_list",
     "verifying_client::cases::a_repetition_counts_once_with_and_without_the_keys_of_the_group",
+    "webhook::history::a_lost_event_is_withdrawn_even_if_the_sink_died_before_its_answer",
 ];
 
 /// The name of a function, or of a row in a macro that makes a test of each row.

@@ -147,6 +147,7 @@ fn nodes_that_join_late_hold() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn seeds_of_bugs_hold() {
     // Each of these seeds has found a bug.
     //

@@ -141,7 +141,6 @@ fn the_file_of_the_manual_is_tested_without_a_node() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
 async fn partners_see_what_a_file_of_rules_changes_before_they_vote() {
     let firms = Consortium::found(3, 3).await;
     let path = |name: &str| firms.net.dir().join(name).display().to_string();

@@ -10,7 +10,6 @@ fn verifies(file: &str, trust: &str) -> bool {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
 async fn the_owners_old_backup_passes_no_later_anchor() {
     let mut net = peers(3).await;
     let group = group_of(&net, &["p1", "p2"]).await;

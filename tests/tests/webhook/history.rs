@@ -68,7 +68,6 @@ async fn with_an_anchor_no_forged_event_reaches_the_receiver() {
 }
 
 #[tokio::test]
-#[ignore = "slow"]
 async fn a_lost_event_is_withdrawn_even_if_the_sink_died_before_its_answer() {
     let mut setup = Setup::start().await;
     let flags = format!("--anchor {} --timeout 600", setup.anchor);
