@@ -8,9 +8,15 @@ from schemathesis.core.failures import AcceptedNegativeData
 
 @schemathesis.hook
 def filter_failure(context, failure, case, response):
-    """Allows the node to accept an empty query parameter. OpenAPI cannot state that the node treats it as absent."""
-    if not isinstance(failure, AcceptedNegativeData):
-        return True
-    last_values = dict(parse_qsl(urlsplit(response.request.url).query, keep_blank_values=True))
-    has_only_empty_parameters = bool(last_values) and not any(last_values.values())
-    return not has_only_empty_parameters
+    """Keeps every failure, except that the node accepted a request whose only fault is empty query parameters."""
+    return not (isinstance(failure, AcceptedNegativeData) and has_only_empty_parameters(case, response))
+
+
+def has_only_empty_parameters(case, response):
+    """The node treats some empty parameters as absent, which OpenAPI cannot state. `minLength` forbids that."""
+    invalid_parts = [location.value for location, part in case.meta.components.items() if part.mode.is_negative]
+    if invalid_parts != ["query"]:
+        return False
+    never_empty = {it.name for it in case.operation.query if "minLength" in it.definition.get("schema", {})}
+    sent = parse_qsl(urlsplit(response.request.url).query, keep_blank_values=True)
+    return bool(sent) and all(value == "" and name not in never_empty for name, value in sent)
