@@ -18,5 +18,6 @@ def has_only_empty_parameters(case, response):
     if invalid_parts != ["query"]:
         return False
     never_empty = {it.name for it in case.operation.query if "minLength" in it.definition.get("schema", {})}
-    sent = parse_qsl(urlsplit(response.request.url).query, keep_blank_values=True)
-    return bool(sent) and all(value == "" and name not in never_empty for name, value in sent)
+    # Such a parameter may also be repeated, and then the node reads only its last value.
+    last_values = dict(parse_qsl(urlsplit(response.request.url).query, keep_blank_values=True))
+    return bool(last_values) and not any(last_values.values()) and never_empty.isdisjoint(last_values)
