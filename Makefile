@@ -36,8 +36,8 @@ SEED := 1
 PASSES := 4
 RATE := 2
 NETWORK :=
-# Release 0.6.0.
-LAST_RELEASE := e131b022
+# Release 0.7.0.
+LAST_RELEASE := 6335162a
 # Release 0.3.0, the last without batches.
 WITHOUT_BATCHES := target/release-38c8407/quorate
 # The last program that keeps all states in memory.

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2034
 # What the scripts of this folder know about "$program". They source this file.
 
-# 0.7.0+20261225.101500.1a2b3c4, and 0.7.0.
+# 0.8.0+20261225.101500.1a2b3c4, and 0.8.0.
 version=$("${program:?}" --version | cut -d ' ' -f 2)
 release=${version%%+*}
 lab=$(dirname "$program")/quorate-lab

@@ -10,7 +10,7 @@ x-container: &container
 
 x-node: &node
   <<: *container
-  image: ${QUORATE_IMAGE:-quorate:0.7.0}
+  image: ${QUORATE_IMAGE:-quorate:0.8.0}
   # Docker would look for a name without a registry on Docker Hub, where the image is not ours.
   pull_policy: never
   stop_grace_period: 60s

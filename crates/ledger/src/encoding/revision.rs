@@ -1,7 +1,8 @@
 //! The table of revisions with their properties.
 //!
 //! A [format](super::format) fixes the bytes of blocks and proofs. A *revision* fixes how nodes execute a block of format
-//! 5. It adds only what verifiers of earlier releases never parse: acts, GOVERN payloads and rows of the system's maps.
+//! 5. Revisions 1 to 3 add only what verifiers of earlier releases never parse: acts, GOVERN payloads and rows of the
+//! system's maps. From revision 4 on, an older verifier may fail, but must never report a wrong result.
 
 use std::fmt;
 
@@ -92,7 +93,7 @@ super::format::properties! {
         has_key_checks,
     }
 
-    /// Revision 3.
+    /// Revision 3: the execution of release 0.7.0.
     FAIR = 3 {
         /// Whether rules for `wait:MAP` decide which keys a write may lock while it waits for a parallel chain.
         has_wait_rules,
@@ -109,11 +110,19 @@ super::format::properties! {
         /// Whether a confirmation of erasures quotes an erasure, so that it counts in no other history.
         binds_confirmations,
     }
+
+    /// Revision 4.
+    TOTALS = 4 {
+        /// Whether the verifiers of release 0.7.0 may fail on the group's blocks and proofs.
+        needs_newer_clients,
+    }
 }
 
 impl Revision {
     /// The newest one that this release executes, and that of a new group whose founder names none.
-    pub const NEWEST: Self = Self::FAIR;
+    pub const NEWEST: Self = Self::TOTALS;
+    /// The oldest one that a new group can have: the newest that nodes of release 0.7.0 execute.
+    pub const OLDEST_OF_NEW_GROUPS: Self = Self::FAIR;
 
     /// Makes the [id of a response](Format::response_id) also say that its sender knows this revision and all before it.
     ///
@@ -143,7 +152,18 @@ impl Revision {
         match self {
             Self::FIRST | Self::LASTING => "0.4.0",
             Self::EXACT => "0.5.0",
-            _ => "0.6.0",
+            Self::FAIR => "0.6.0",
+            _ => "0.7.0",
+        }
+    }
+
+    /// What an upgrade to this revision means for applications, as a sentence of the same warning.
+    #[must_use]
+    pub fn advice_on_clients(self) -> &'static str {
+        if self.needs_newer_clients() {
+            "Update all clients and verifiers first, because older ones may reject the group's proofs"
+        } else {
+            "Clients keep working"
         }
     }
 

@@ -271,8 +271,9 @@ fn change(request: &ChangeConsensusReq, names: &Names<'_>) -> String {
     let warning = revision.map_or_else(String::new, |revision| {
         format!(
             " Nodes that do not support this revision, such as release {}, stop at the change, even if they \
-             only read. Clients keep working. The upgrade cannot be undone.",
-            revision.last_release_without()
+             only read. {}. The upgrade cannot be undone.",
+            revision.last_release_without(),
+            revision.advice_on_clients()
         )
     });
     format!(

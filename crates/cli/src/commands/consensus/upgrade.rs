@@ -125,9 +125,9 @@ async fn change(api: &Api, args: &UpgradeArgs, before: Level, wanted: Level) -> 
     let revision = wanted.revision.filter(|_| wanted.revision > before.revision);
     if let Some(revision) = revision {
         let warning = format!(
-            "nodes up to release {} stop at the first block of revision {revision}, even if they only read. \
-             Clients keep working",
-            revision.last_release_without()
+            "nodes up to release {} stop at the first block of revision {revision}, even if they only read. {}",
+            revision.last_release_without(),
+            revision.advice_on_clients()
         );
         print_note(&format!("warning: {warning}{}", unasked(api, group).await));
         // A node of release 0.4.0 leaves the revision out of a proposal's words, but shows its memo.
