@@ -17,7 +17,7 @@ fn scan(indexes: &[OrderedIndex], value: Option<&[u8]>) -> InEach {
     match value {
         Some(value) => elements_in_each(indexes, value),
         // A key without a value has no elements, and is not unplaced.
-        None => smallvec::from_elem(Some(Vec::new()), indexes.len()),
+        None => SmallVec::from_elem(Some(Vec::new()), indexes.len()),
     }
 }
 
