@@ -46,8 +46,10 @@ OLD := target/release-$(LAST_RELEASE)/quorate
 # The clients of the releases that know block format 5.
 OLD_CLIENTS := $(foreach release,118f7181 95326ed1 $(LAST_RELEASE),target/clients-$(release)/index.mjs)
 ETCD := target/etcd/usr/bin/etcd
-# The program that `install` and `deb` take. quorate-lab is beside it. They build both unless another is named.
+# The optimised programs. The targets that use them build them, unless the command line names others.
 PROGRAM := target/release/quorate
+LAB := target/release/quorate-lab
+BENCH = QUORATE_BIN=$(PROGRAM) $(LAB) bench
 
 # Tests run in their short form. `make check-long` runs the long forms.
 export QUORATE_TEST_FORM ?= short
@@ -69,7 +71,7 @@ TESTED := $(CURDIR)/target/debug/quorate
 # A link to the program of tests/tests, which so runs while another cargo command holds the build directory.
 SUITE := $(CURDIR)/target/debug/suite
 
-.PHONY: help demo demo-build example example-client test-example install deb lab wheel npm-package program test-build test test-units test-nodes test-seeds rustdoc test-rustdoc lint-programs check-long test-compat test-clients test-python test-typescript test-runtimes test-web test-network test-production test-transfers test-conformance test-services test-django test-stories test-consortia test-lost-writes stories test-torture test-limits torture soak limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
+.PHONY: help demo demo-build example example-client test-example install install-lab deb lab wheel npm-package program test-build test test-units test-nodes test-seeds rustdoc test-rustdoc lint-programs check-long test-compat test-clients test-python test-typescript test-runtimes test-web test-network test-production test-transfers test-conformance test-services test-django test-stories test-consortia test-lost-writes stories test-torture test-limits torture soak limits lint bench sim-long fuzz fuzz-build fuzz-corpus fmt
 
 help:
 	@awk -f .ci/help.awk $(MAKEFILE_LIST)
@@ -100,15 +102,26 @@ install: program ## Install the program, shell completions, man pages and the ma
 deb: program ## Make a Debian package with a systemd service, in target/.
 	packaging/deb "$(PROGRAM)" target
 
-lab: program ## Build quorate-lab, which `quorate sim`, `scenario` and `bench` start.
+install-lab: lab ## Install quorate-lab in PREFIX, beside the program.
+	install -d "$(DESTDIR)$(PREFIX)/bin"
+	install -m 755 "$(LAB)" "$(DESTDIR)$(PREFIX)/bin/quorate-lab"
 
-# `sudo make install` has no cargo: it takes what the user has built before.
-program:
-ifeq ($(origin PROGRAM),file)
-	@if command -v cargo >/dev/null || [ ! -x $(PROGRAM) ]; then \
+# Builds the file $(1) with the flags $(2). `sudo make install` has no cargo: it takes what the user has built before.
+define build_release
+	@if command -v cargo >/dev/null || [ ! -x $(1) ]; then \
 	    .ci/setup build; \
-	    cargo build --release --locked --bins; \
+	    cargo build --release --locked $(2); \
 	fi
+endef
+
+program: ## Build the optimised program, in target/release.
+ifeq ($(origin PROGRAM),file)
+	$(call build_release,$(PROGRAM),--bin quorate)
+endif
+
+lab: ## Also build quorate-lab, which has the simulator, scenarios and benchmarks.
+ifeq ($(origin LAB),file)
+	$(call build_release,$(LAB),--bins)
 endif
 
 # Both programs, all tests and the examples, with one set of features.
@@ -394,70 +407,70 @@ fmt: $(LINTERS)/.installed ## Format the code.
 	$(LINTERS)/bin/ruff format
 	cargo fmt --all
 
-bench: program wheel npm-package $(OLD) $(WITHOUT_BATCHES) $(IN_MEMORY) ## Measure the figures of docs/develop/benchmarks.md, into target/benchmarks.md.
+bench: lab program wheel npm-package $(OLD) $(WITHOUT_BATCHES) $(IN_MEMORY) ## Measure the figures of docs/develop/benchmarks.md, into target/benchmarks.md.
 	.ci/setup build etcd web postgres
 	$(PY_APP)/bin/pip install --quiet --disable-pip-version-check --force-reinstall $(PACKAGES)/*.whl
 	clients/typescript/scripts/install-tests $(CURDIR)/$(PACKAGES)/*.tgz $(TS_APP)
-	$(PROGRAM) bench purchasing --against $(OLD) --write target/benchmarks.md
-	$(PROGRAM) bench consortium --against $(OLD) --etcd $(ETCD) --readers 30 --write target/benchmarks.md \
+	$(BENCH) purchasing --against $(OLD) --write target/benchmarks.md
+	$(BENCH) consortium --against $(OLD) --etcd $(ETCD) --readers 30 --write target/benchmarks.md \
 	    --client '$(PY_APP)/bin/python clients/python/tests/rate.py' --client 'node $(TS_APP)/tests/rate.js'
-	$(PROGRAM) bench consortium --steady 600 --keys 240000 --seconds 100 --rounds 3 --against $(OLD) --etcd $(ETCD) \
+	$(BENCH) consortium --steady 600 --keys 240000 --seconds 100 --rounds 3 --against $(OLD) --etcd $(ETCD) \
 	    --write target/benchmarks.md
-	$(PROGRAM) bench far --seconds 20 --against $(OLD) --etcd $(ETCD) --write target/benchmarks.md
-	$(PROGRAM) bench indexes --write target/benchmarks.md
-	$(PROGRAM) bench indexes --ordered --seconds 2 --against $(OLD) --write target/benchmarks.md
-	$(PROGRAM) bench detached --write target/benchmarks.md
-	$(PROGRAM) bench transfers --write target/benchmarks.md
-	$(PROGRAM) bench posts many single format4 --against $(WITHOUT_BATCHES) --write target/benchmarks.md
-	$(PROGRAM) bench posts many single --protocol poa --against $(WITHOUT_BATCHES) --write target/benchmarks.md
-	$(PROGRAM) bench posts light lone --against $(WITHOUT_BATCHES) --write target/benchmarks.md
-	$(PROGRAM) bench posts maps --against $(WITHOUT_BATCHES) --write target/benchmarks.md
-	$(PROGRAM) bench posts far overload killed --write target/benchmarks.md
-	$(PROGRAM) bench posts committee far overload killed --protocol poa --write target/benchmarks.md
-	$(PROGRAM) bench posts idle --protocol poa --write target/benchmarks.md
-	$(PROGRAM) bench kv --etcd $(ETCD) --kill-leader --retire-leader --write target/benchmarks.md
-	$(PROGRAM) bench kv --etcd $(ETCD) --packed --keys 1000000 --clients 1000 --seconds 4 --write target/benchmarks.md
-	$(PROGRAM) bench kv --etcd $(ETCD) --wire http1 --clients 64,256 --write target/benchmarks.md
-	$(PROGRAM) bench rules throughput --write target/benchmarks.md
-	$(PROGRAM) bench rules block --write target/benchmarks.md
-	$(PROGRAM) bench rules history --write target/benchmarks.md
-	$(PROGRAM) bench source --write target/benchmarks.md
-	$(PROGRAM) bench memory speed --against $(IN_MEMORY) --write target/benchmarks.md
-	$(PROGRAM) bench memory speed --protocol cft --against $(IN_MEMORY) --write target/benchmarks.md
-	$(PROGRAM) bench memory large --write target/benchmarks.md
-	$(PROGRAM) bench memory large --protocol cft --write target/benchmarks.md
-	$(PROGRAM) bench state --proof target/proof.json
+	$(BENCH) far --seconds 20 --against $(OLD) --etcd $(ETCD) --write target/benchmarks.md
+	$(BENCH) indexes --write target/benchmarks.md
+	$(BENCH) indexes --ordered --seconds 2 --against $(OLD) --write target/benchmarks.md
+	$(BENCH) detached --write target/benchmarks.md
+	$(BENCH) transfers --write target/benchmarks.md
+	$(BENCH) posts many single format4 --against $(WITHOUT_BATCHES) --write target/benchmarks.md
+	$(BENCH) posts many single --protocol poa --against $(WITHOUT_BATCHES) --write target/benchmarks.md
+	$(BENCH) posts light lone --against $(WITHOUT_BATCHES) --write target/benchmarks.md
+	$(BENCH) posts maps --against $(WITHOUT_BATCHES) --write target/benchmarks.md
+	$(BENCH) posts far overload killed --write target/benchmarks.md
+	$(BENCH) posts committee far overload killed --protocol poa --write target/benchmarks.md
+	$(BENCH) posts idle --protocol poa --write target/benchmarks.md
+	$(BENCH) kv --etcd $(ETCD) --kill-leader --retire-leader --write target/benchmarks.md
+	$(BENCH) kv --etcd $(ETCD) --packed --keys 1000000 --clients 1000 --seconds 4 --write target/benchmarks.md
+	$(BENCH) kv --etcd $(ETCD) --wire http1 --clients 64,256 --write target/benchmarks.md
+	$(BENCH) rules throughput --write target/benchmarks.md
+	$(BENCH) rules block --write target/benchmarks.md
+	$(BENCH) rules history --write target/benchmarks.md
+	$(BENCH) source --write target/benchmarks.md
+	$(BENCH) memory speed --against $(IN_MEMORY) --write target/benchmarks.md
+	$(BENCH) memory speed --protocol cft --against $(IN_MEMORY) --write target/benchmarks.md
+	$(BENCH) memory large --write target/benchmarks.md
+	$(BENCH) memory large --protocol cft --write target/benchmarks.md
+	$(BENCH) state --proof target/proof.json
 	cd web && npm ci && npm run --silent bench -- ../target/proof.json >> ../target/benchmarks.md
 
-sim-long: program ## Ten thousand seeds of the simulator for each protocol, and the large models.
-	$(PROGRAM) sim --protocol poa --nodes 4 --faulty 1 --seeds 5000 --seed 10000
-	$(PROGRAM) sim --protocol poa --nodes 7 --faulty 2 --seeds 5000
-	$(PROGRAM) sim --protocol bft --nodes 4 --faulty 1 --seeds 5000 --seed 10000
-	$(PROGRAM) sim --protocol bft --nodes 7 --faulty 2 --seeds 5000
-	$(PROGRAM) sim --protocol cft --nodes 3 --seeds 5000
-	$(PROGRAM) sim --protocol cft --nodes 5 --seeds 5000
-	$(PROGRAM) sim --protocol poa --audit --faulty 0 --late --seeds 1000
-	$(PROGRAM) sim --protocol bft --audit --faulty 0 --nodes 3 --seeds 1000
-	$(PROGRAM) sim --protocol bft --audit --seeds 1000
-	$(PROGRAM) sim --protocol bft --consortium --nodes 5 --seeds 1000
-	$(PROGRAM) sim --protocol bft --consortium --faulty 0 --nodes 3 --late --seeds 1000
-	$(PROGRAM) sim --protocol bft --consortium --faulty 0 --nodes 2 --seeds 1000
-	$(PROGRAM) sim --protocol poa --consortium --seeds 1000
-	$(PROGRAM) sim --protocol bft --losses --seeds 500
-	$(PROGRAM) sim --protocol bft --losses --objections --seeds 200
-	$(PROGRAM) sim --protocol bft --losses --nodes 7 --seeds 200
-	$(PROGRAM) sim --protocol poa --losses --seeds 250
-	$(PROGRAM) sim --protocol poa --losses --nodes 7 --seeds 50
-	$(PROGRAM) sim --protocol bft --detached --seeds 1000
-	$(PROGRAM) sim --protocol bft --detached --nodes 2 --seeds 300
-	$(PROGRAM) sim --protocol poa --detached --seeds 200
-	$(PROGRAM) sim --protocol bft --rules --seeds 500
-	$(PROGRAM) sim --protocol bft --rules --consortium --faulty 0 --nodes 3 --late --seeds 300
-	$(PROGRAM) sim --protocol poa --rules --seeds 200
-	$(PROGRAM) sim --protocol cft --rules --seeds 1000
-	$(PROGRAM) sim --protocol poa --chains --seeds 1000
-	$(PROGRAM) sim --protocol bft --chains --seeds 1000
-	$(PROGRAM) sim --protocol cft --chains --seeds 1000
+sim-long: lab ## Ten thousand seeds of the simulator for each protocol, and the large models.
+	$(LAB) sim --protocol poa --nodes 4 --faulty 1 --seeds 5000 --seed 10000
+	$(LAB) sim --protocol poa --nodes 7 --faulty 2 --seeds 5000
+	$(LAB) sim --protocol bft --nodes 4 --faulty 1 --seeds 5000 --seed 10000
+	$(LAB) sim --protocol bft --nodes 7 --faulty 2 --seeds 5000
+	$(LAB) sim --protocol cft --nodes 3 --seeds 5000
+	$(LAB) sim --protocol cft --nodes 5 --seeds 5000
+	$(LAB) sim --protocol poa --audit --faulty 0 --late --seeds 1000
+	$(LAB) sim --protocol bft --audit --faulty 0 --nodes 3 --seeds 1000
+	$(LAB) sim --protocol bft --audit --seeds 1000
+	$(LAB) sim --protocol bft --consortium --nodes 5 --seeds 1000
+	$(LAB) sim --protocol bft --consortium --faulty 0 --nodes 3 --late --seeds 1000
+	$(LAB) sim --protocol bft --consortium --faulty 0 --nodes 2 --seeds 1000
+	$(LAB) sim --protocol poa --consortium --seeds 1000
+	$(LAB) sim --protocol bft --losses --seeds 500
+	$(LAB) sim --protocol bft --losses --objections --seeds 200
+	$(LAB) sim --protocol bft --losses --nodes 7 --seeds 200
+	$(LAB) sim --protocol poa --losses --seeds 250
+	$(LAB) sim --protocol poa --losses --nodes 7 --seeds 50
+	$(LAB) sim --protocol bft --detached --seeds 1000
+	$(LAB) sim --protocol bft --detached --nodes 2 --seeds 300
+	$(LAB) sim --protocol poa --detached --seeds 200
+	$(LAB) sim --protocol bft --rules --seeds 500
+	$(LAB) sim --protocol bft --rules --consortium --faulty 0 --nodes 3 --late --seeds 300
+	$(LAB) sim --protocol poa --rules --seeds 200
+	$(LAB) sim --protocol cft --rules --seeds 1000
+	$(LAB) sim --protocol poa --chains --seeds 1000
+	$(LAB) sim --protocol bft --chains --seeds 1000
+	$(LAB) sim --protocol cft --chains --seeds 1000
 	cargo test --locked --workspace --tests -- ::large_model_ --ignored --nocapture
 
 -include packaging/dist.mk packaging/cross.mk deploy/deploy.mk docs/site.mk

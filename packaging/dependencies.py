@@ -63,7 +63,9 @@ def licence_texts(folder: Path, licence: str, authors: list[str], standard: Path
 def crates(target: str, standard: Path) -> list[Dependency]:
     """The crates that are linked. `cargo metadata` alone would add those of tests, macros and build scripts."""
     tree = run("cargo", "tree", "--locked", "--edges=normal,no-proc-macro", "--prefix=none", "--color=never")
-    linked = set(re.findall(r"(?m)^(\S+) v(\S+)", tree))
+    # The build has the features of both default members, so selecting one package would omit crates.
+    (shipped,) = (part for part in tree.split("\n\n") if part.startswith("quorate-cli "))
+    linked = set(re.findall(r"(?m)^(\S+) v(\S+)", shipped))
     locked = tomllib.loads(read(ROOT / "Cargo.lock"))["package"]
     checksums = {(package["name"], package["version"]): package.get("checksum") for package in locked}
     metadata = json.loads(run("cargo", "metadata", "--locked", "--format-version=1", f"--filter-platform={target}"))

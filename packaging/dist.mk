@@ -50,12 +50,11 @@ lint-dist: $(DIST_TOOLS)/.installed $(LINTERS)/.installed
 	shellcheck --external-sources .ci/{cache,long,run,setup} $(addprefix packaging/,archive build cross/cc-stub cross/emulate deb dist image install manual rustc-with-profile verifier wheel debian/p*)
 	target/actionlint/bin/actionlint .github/workflows/*.yml
 
-# Compression takes most of the time. So the programs lose their symbols, and an empty program stands in
-# for quorate-lab, which the tests of `make install` and `make check-dist` run.
+# Compression takes most of the time, so the program loses its symbols.
 test-dist: test-build lint-dist wheel $(DIST_WHEELS)/.downloaded $(WEB_MODULES) ## Pack the tested program; the manual, its tutorials and examples, the image, the workflow. Needs root.
 	$(DIST_TEST_SETUP)
 	rm -rf $(DIST)-test && mkdir -p $(DIST)-test
-	strip -o $(DIST)-test/quorate $(TESTED) && cp /bin/true $(DIST)-test/quorate-lab
+	strip -o $(DIST)-test/quorate $(TESTED)
 	$(DIST_PATH) DPKG_DEB_COMPRESSOR_TYPE=none PIGZ=-1 packaging/dist $(DIST)-test/quorate $(DIST)-test/files \
 	    $(PACKAGES)/*.whl
 	QUORATE_DIST=$(DIST)-test/files $(DIST_TEST)

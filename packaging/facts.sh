@@ -4,7 +4,6 @@
 # 0.8.0+20261225.101500.1a2b3c4, and 0.8.0.
 version=$("${program:?}" --version | cut -d ' ' -f 2)
 release=${version%%+*}
-lab=$(dirname "$program")/quorate-lab
 machine=$(uname -m)
 summary="ledgers that several parties share"
 
@@ -15,9 +14,9 @@ fi
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(date --utc --date "${committed:-now}" +%s)}
 export SOURCE_DATE_EPOCH
 
-# Prints the oldest glibc that has all symbols of both programs.
+# Prints the oldest glibc that has all symbols of the program.
 oldest_glibc() {
-    objdump -p "$program" "$lab" | grep -oP 'GLIBC_\K[0-9]+\.[0-9]+' | sort -V | tail -n 1
+    objdump -p "$program" | grep -oP 'GLIBC_\K[0-9]+\.[0-9]+' | sort -V | tail -n 1
 }
 
 # tar, with nothing of this machine in its output. Later arguments can name another owner.

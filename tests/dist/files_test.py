@@ -71,7 +71,7 @@ class Files(Trial):
         components = json.loads(sbom)["components"]
         names = {one["name"] for one in components}
         self.assertLessEqual({"libp2p", "aws-lc-sys", "preact", "rust-std"}, names)
-        self.assertFalse({"proptest", "syn", "cc", "vite", "quorate-node"} & names)
+        self.assertFalse({"proptest", "syn", "cc", "vite", "quorate-node", "plotters"} & names)
         with zipfile.ZipFile(file("quorate_cli-*.whl")) as wheel:
             (name,) = [name for name in wheel.namelist() if name.endswith("/THIRD-PARTY.txt")]
             notices = wheel.read(name).decode()

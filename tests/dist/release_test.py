@@ -48,12 +48,12 @@ class Debian12(Release):
 
     def test_archive(self) -> None:
         self.fetch("*-linux-*.tar.gz")
-        script = block(QUICK_START, "tar -xzf") + consortium_and_proof() + "quorate sim --protocol cft --seeds 1"
+        script = block(QUICK_START, "tar -xzf") + consortium_and_proof()
         self.assertIn(PROVED, self.fresh(debian(self.suite), script))
 
     def test_wheel(self) -> None:
         self.fetch("quorate_cli-*.whl")
-        script = block(QUICK_START, "pip install") + consortium_and_proof() + "quorate-lab --version"
+        script = block(QUICK_START, "pip install") + consortium_and_proof()
         self.assertIn(PROVED, self.fresh(debian(self.suite), script))
 
     def test_package(self) -> None:

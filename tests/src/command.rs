@@ -1,5 +1,6 @@
 //! Runs the program under test and other programs, and reads what they print.
 
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output};
 
 use quorate_client::Api;
@@ -9,7 +10,11 @@ use crate::binary;
 
 /// The program under test with these arguments, and nothing of the caller's settings.
 pub fn program(arguments: &[&str]) -> Command {
-    let mut command = Command::new(binary());
+    without_settings(binary(), arguments)
+}
+
+fn without_settings(program: &Path, arguments: &[&str]) -> Command {
+    let mut command = Command::new(program);
     for (name, _) in std::env::vars_os() {
         if name.to_str().is_some_and(|n| n.starts_with("QUORATE_")) {
             command.env_remove(name);
@@ -28,6 +33,17 @@ pub fn quorate(arguments: &[&str]) -> Output {
 pub fn quorate_with(arguments: &[&str], variables: &[(&str, &str)]) -> Output {
     let output = program(arguments).envs(variables.iter().copied()).output();
     output.expect("the program under test starts")
+}
+
+/// The `quorate-lab` beside the program under test.
+pub fn lab_binary() -> PathBuf {
+    binary().with_file_name("quorate-lab")
+}
+
+/// The object of `quorate-lab bench`, which must succeed. Spaces separate the arguments in `line`.
+pub fn measured(line: &str) -> Value {
+    let mut command = without_settings(&lab_binary(), &["bench", "--output", "json"]);
+    json_of(&command.args(words(line)).output().expect("quorate-lab starts").succeeded())
 }
 
 /// The arguments of a line in which spaces separate them.

@@ -69,9 +69,7 @@ fn wrong_flags_and_files_have_exit_code_2() {
 #[test]
 #[ignore = "slow"]
 fn the_cost_of_snapshots_is_measured() {
-    let load = ["--keys", "300", "--clients", "2", "--seconds", "1", "--rounds", "1"];
-    let (code, value) = outcome(&[&["bench", "kv", "--snapshots"], &load[..]].concat());
-    assert_eq!(code, 0, "{value}");
+    let value = measured("kv --snapshots --keys 300 --clients 2 --seconds 1 --rounds 1");
     let rate = |group: &str| value["rows"][0][group]["per_second"].as_f64().unwrap_or_default();
     assert!(rate("with") > 0.0 && rate("without") > 0.0, "{value}");
 }
@@ -79,9 +77,8 @@ fn the_cost_of_snapshots_is_measured() {
 #[test]
 #[ignore = "slow"]
 fn single_and_packed_writes_are_measured() {
-    let load = words("--systems quorate --keys 300 --clients 2 --seconds 1 --rounds 1");
-    let (code, value) = outcome(&[&["bench", "kv", "--packed"], &load[..]].concat());
-    assert_eq!(code, 0, "{value}");
+    let value =
+        measured("kv --packed --systems quorate --keys 300 --clients 2 --seconds 1 --rounds 1");
     let rate =
         |row: usize| value["rows"][row]["quorate"]["per_second"].as_f64().unwrap_or_default();
     assert!(rate(0) > 0.0 && rate(1) >= 100.0, "{value}");
@@ -89,8 +86,7 @@ fn single_and_packed_writes_are_measured() {
 
 #[test]
 fn every_command_has_help_and_completions_are_written() {
-    let commands =
-        "node bootstrap group trx block consensus announce keys seed verify doctor dev sim bench";
+    let commands = "node bootstrap group trx block consensus announce keys seed verify doctor dev";
     for command in words(commands) {
         assert_eq!(code(&quorate(&[command, "--help"])), 0, "{command}");
     }

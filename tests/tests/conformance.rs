@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use quorate_cli::args::ScenarioArgs;
 use quorate_cli::output::text;
 use quorate_crypto::hash::sha256;
 use quorate_crypto::recipient::{EncryptKey, RecipientError, decrypt_with, open_with_password};
+use quorate_lab::args::ScenarioArgs;
 use serde_json::Value;
 
 /// CCF's scenario in which a leader with unsigned entries grants a pre-vote. RAFT-8 denies it.

@@ -159,7 +159,7 @@ fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
         for words in commands(&text) {
             let first = words[0].as_str();
             // A sentence may go on behind a command, so only as many words as name one.
-            let groups = "node bootstrap group trx block consensus keys seed verify bench member kv tx witness proposal";
+            let groups = "node bootstrap group trx block consensus keys seed verify member kv tx witness proposal";
             let count = if groups.split(' ').any(|group| group == first) { 2 } else { 1 };
             if words.len() < count || !checked.insert(words[..count].to_vec()) {
                 continue;

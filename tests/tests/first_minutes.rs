@@ -33,8 +33,12 @@ fn make_install_puts_program_completions_and_man_pages_in_place() {
     }
     says(Command::new(usr.join("bin/quorate")).arg("--version").current_dir("/"));
 
+    assert!(!usr.join("bin/quorate-lab").exists());
+    let lab = format!("LAB={}", lab_binary().display());
+    let install_lab = ["install-lab", "PREFIX=/usr", &destination, &lab];
+    says(Command::new("make").current_dir(root()).args(install_lab));
     let simulate = |flags: &[&str]| {
-        let mut command = Command::new(usr.join("bin/quorate"));
+        let mut command = Command::new(usr.join("bin/quorate-lab"));
         command.args(["--output", "json", "sim", "--protocol", "cft", "--seeds", "1"]).args(flags);
         let output = command.current_dir("/").output().expect("the program starts");
         (output.status.code(), json_of(&output))
@@ -45,12 +49,12 @@ fn make_install_puts_program_completions_and_man_pages_in_place() {
     assert_eq!(code, Some(2));
     assert!(text(&report["error"], "message").contains("--reduce"), "{report}");
 
-    std::fs::remove_file(usr.join("bin/quorate-lab")).expect("the second program is installed");
-    let (code, report) = simulate(&[]);
-    assert_eq!(code, Some(1));
-    assert!(text(&report["error"], "message").contains("bin/quorate-lab"), "{report}");
-    assert!(text(&report["error"], "hint").contains("make install"), "{report}");
-    says(Command::new(usr.join("bin/quorate")).args(["sim", "plan", "--help"]));
+    std::fs::remove_file(usr.join("bin/quorate")).expect("the program is installed");
+    let mut bench = Command::new(usr.join("bin/quorate-lab"));
+    bench.args(["bench", "consortium", "--output", "json"]).env_remove("QUORATE_BIN");
+    let report = json_of(&bench.output().expect("the program starts"));
+    assert!(text(&report["error"], "message").contains("bin/quorate:"), "{report}");
+    assert!(text(&report["error"], "hint").contains("QUORATE_BIN"), "{report}");
 }
 
 #[test]
@@ -62,7 +66,7 @@ fn the_debian_package_holds_a_service_and_settings_that_a_node_reads() {
     says(Command::new("dpkg-deb").arg("--extract").arg(&package).arg(&here));
     let version = says(Command::new("dpkg-deb").args(["--field", &package, "Version"]));
     assert_eq!(quorate(&["--version"]).printed().split_whitespace().nth(1), Some(&*version));
-    says(Command::new(here.join("usr/bin/quorate-lab")).arg("--version"));
+    assert!(!here.join("usr/bin/quorate-lab").exists());
     let unit = std::fs::read_to_string(here.join("usr/lib/systemd/system/quorate.service"));
     let unit = unit.expect("the package has a service");
     for line in ["User=quorate", "Restart=on-failure", "StateDirectory=quorate"] {

@@ -35,8 +35,8 @@ async fn only_a_node_with_the_setting_signs_posts_together() {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "requires Linux")]
 fn no_acknowledged_post_is_lost_when_all_producers_are_killed() {
-    let line = "bench load --protocol bft --nodes-sign --kill-all --seconds 1 --rate 40 --size 8000 --output json";
-    let figures = json_of(&quorate(&words(line)));
+    let line = "load --protocol bft --nodes-sign --kill-all --seconds 1 --rate 40 --size 8000";
+    let figures = measured(line);
     assert!(figures["all_killed"]["acknowledged"].as_u64() > Some(0), "{figures}");
     assert_eq!([&figures["missing"], &figures["all_killed"]["lost"]], [0, 0], "{figures}");
 }
@@ -44,8 +44,8 @@ fn no_acknowledged_post_is_lost_when_all_producers_are_killed() {
 #[test]
 #[ignore = "slow"]
 fn the_benchmark_finds_its_posts_in_the_verified_ledger() {
-    let line = "bench posts killed maps --nodes 1 --seconds 1 --under-way 200 --keys 10 --in-a-request 8 --output json";
-    let report = json_of(&quorate(&words(line)));
+    let line = "posts killed maps --nodes 1 --seconds 1 --under-way 200 --keys 10 --in-a-request 8";
+    let report = measured(line);
     let runs = report["runs"].as_array().expect("runs");
     assert_eq!(runs.len(), 3, "{report}");
     for figures in runs.iter().map(|run| &run["figures"]) {
@@ -57,7 +57,7 @@ fn the_benchmark_finds_its_posts_in_the_verified_ledger() {
 #[test]
 #[ignore = "slow"]
 fn detached_values_are_measured() {
-    let said = json_of(&quorate(&words("bench detached --mib 3 --seconds 1 --output json")));
+    let said = measured("detached --mib 3 --seconds 1");
     for figure in ["written_seconds", "held_seconds", "median_ms", "per_second"] {
         assert!((0..2).all(|side| said[figure][side].as_f64() > Some(0.0)), "{said}");
     }
@@ -66,7 +66,7 @@ fn detached_values_are_measured() {
 #[test]
 #[ignore = "slow"]
 fn transfers_are_measured_over_lines() {
-    let said = json_of(&quorate(&words("bench transfers --mib 2 --seconds 1 --output json")));
+    let said = measured("transfers --mib 2 --seconds 1");
     let rows = said["rows"].as_array().expect("the figures");
     assert_eq!(rows.len(), 10, "{said}");
     // On any machine, a write or a copy needs a round trip of the shortest line.
@@ -78,9 +78,9 @@ fn transfers_are_measured_over_lines() {
 #[test]
 #[ignore = "slow"]
 fn distant_partners_and_etcd_are_measured_over_lines() {
-    let line = "bench far latency lone --seconds 3 --output json";
+    let line = "far latency lone --seconds 3";
     let etcd = root().join("target/etcd/usr/bin/etcd");
-    let said = json_of(&quorate(&[&words(line)[..], &["--etcd", utf8(&etcd)]].concat()));
+    let said = measured(&format!("{line} --etcd {}", utf8(&etcd)));
     // On any machine a write needs more than one way of a line, which takes 20 ms.
     for (row, side) in [(0, "value"), (0, "against"), (1, "value")] {
         assert!(said["rows"][row][side].as_f64() > Some(30.0), "{said}");
@@ -90,11 +90,10 @@ fn distant_partners_and_etcd_are_measured_over_lines() {
 #[test]
 #[ignore = "slow"]
 fn a_consortium_is_measured_and_keeps_its_writes_when_its_partners_are_killed() {
-    let line =
-        "bench consortium --nodes 2 --keys 100 --readers 1 --rounds 1 --seconds 1 --output json";
+    let line = "consortium --nodes 2 --keys 100 --readers 1 --rounds 1 --seconds 1";
     // `.ci/setup etcd` puts it there.
     let etcd = root().join("target/etcd/usr/bin/etcd");
-    let said = json_of(&quorate(&[&words(line)[..], &["--etcd", utf8(&etcd)]].concat()));
+    let said = measured(&format!("{line} --etcd {}", utf8(&etcd)));
     assert!(said["etcd_version"].as_str().is_some_and(|it| it.starts_with("3.5.")), "{said}");
     let runs = said["runs"].as_array().expect("the loads");
     assert_eq!(runs.iter().filter(|run| run["system"] == "etcd").count(), 3);
@@ -107,8 +106,8 @@ fn a_consortium_is_measured_and_keeps_its_writes_when_its_partners_are_killed() 
 #[test]
 #[ignore = "slow"]
 fn the_steady_load_passes_the_rule_in_each_round() {
-    let line = "bench consortium --steady 20 --nodes 2 --keys 100 --seconds 1 --output json";
-    let said = json_of(&quorate(&words(line)));
+    let line = "consortium --steady 20 --nodes 2 --keys 100 --seconds 1";
+    let said = measured(line);
     let runs = said["runs"].as_array().expect("the runs");
     assert_eq!(runs.len(), 2, "{said}");
     for run in runs {
@@ -119,8 +118,7 @@ fn the_steady_load_passes_the_rule_in_each_round() {
 #[test]
 #[ignore = "slow"]
 fn the_pages_and_writes_of_an_ordered_index_are_measured() {
-    let said =
-        json_of(&quorate(&words("bench indexes --ordered --keys 200 --seconds 1 --output json")));
+    let said = measured("indexes --ordered --keys 200 --seconds 1");
     for figure in ["page_ms", "page_bytes", "cpu_us"] {
         assert!(said[figure][0].as_f64() > Some(0.0), "{said}");
     }
@@ -129,8 +127,8 @@ fn the_pages_and_writes_of_an_ordered_index_are_measured() {
 #[test]
 #[ignore = "slow"]
 fn the_purchasing_load_passes_the_rules_of_the_example_and_reaches_the_watchers() {
-    let line = "bench purchasing --stock 2000 --seconds 2 --output json";
-    let said = json_of(&quorate(&words(line)));
+    let line = "purchasing --stock 2000 --seconds 2";
+    let said = measured(line);
     assert_eq!([&said["failed"], &said["commits"]], [0, 0], "{said}");
     assert!(said["watched"].as_u64() > Some(0), "{said}");
     for kind in ["step", "read"] {

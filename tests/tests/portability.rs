@@ -17,10 +17,10 @@ fn without_proc(line: &str) -> Vec<String> {
     words.map(str::to_owned).to_vec()
 }
 
-fn run_without_proc(line: &str) -> Output {
+fn run_without_proc(program: &Path, line: &str) -> Output {
     let wrapper = without_proc(":");
     let mut command = Command::new(&wrapper[0]);
-    command.args(&wrapper[1..]).arg(binary().canonicalize().expect("it exists"));
+    command.args(&wrapper[1..]).arg(program.canonicalize().expect("it exists"));
     command.args(words(line)).output().expect("unshare starts")
 }
 
@@ -53,12 +53,12 @@ async fn without_proc_a_node_works_and_handles_only_signals_that_were_not_ignore
 #[test]
 #[ignore = "slow"]
 fn without_proc_the_demo_completes() {
-    run_without_proc("dev --consortium --exit").succeeded();
+    run_without_proc(binary(), "dev --consortium --exit").succeeded();
 }
 
 #[test]
 fn without_proc_a_benchmark_says_that_it_requires_linux() {
-    let output = run_without_proc("bench load --nodes 1 --seconds 1 --rate 1");
+    let output = run_without_proc(&lab_binary(), "bench load --nodes 1 --seconds 1 --rate 1");
     assert!(!output.status.success());
     assert!(output.errors().contains("requires Linux"), "{}", output.errors());
 }

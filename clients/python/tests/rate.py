@@ -1,4 +1,4 @@
-"""The client of `quorate bench consortium --client`: 256 callers put orders, and verify each receipt."""
+"""The client of `quorate-lab bench consortium --client`: 256 callers put orders, and verify each receipt."""
 
 import asyncio
 import random

@@ -2,10 +2,10 @@
 
 mod audit;
 mod backup;
-mod bench;
 mod cft;
 mod committee;
 mod consortium;
+mod dev;
 mod export;
 mod group;
 mod help;
@@ -21,7 +21,6 @@ mod peer;
 mod proof;
 mod quorum;
 mod rules;
-mod simulate;
 mod sink;
 mod source;
 mod stream;
@@ -37,18 +36,13 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 pub use self::audit::{AuditArgs, AuditCommand, AuditTrust, ProveRowArgs};
 pub use self::backup::{BackupArgs, BackupLedgers, RestoreArgs};
-pub use self::bench::{
-    BenchCommand, ConsortiumBenchArgs, DetachedBenchArgs, FarBenchArgs, FarFigure,
-    IndexesBenchArgs, KvArgs, KvSystem, KvWire, LedgerArgs, LoadArgs, MemoryArgs, MemoryPart,
-    PostsArgs, PostsWay, PurchasingBenchArgs, RulesArgs, RulesPart, SourceBenchArgs, StateArgs,
-    TransfersBenchArgs,
-};
 pub use self::cft::{ChangeFlags, MemberCommand, RecoverArgs};
 pub use self::committee::{AdmissionPolicy, CommitteeCommand, CommitteeSettings};
 pub use self::consortium::{
     ApplicationArgs, ApplicationCommand, CloseArgs, MembersCommand, OwnerFlags, OwnersArgs,
     OwnersCommand, ProposalCommand, Quota, SignArgs, Threshold, VoteArgs, WaitFlags,
 };
+pub use self::dev::DevArgs;
 pub use self::export::{KvExportArgs, VerifyExportArgs};
 pub use self::group::{
     AnnounceArgs, AnnounceAs, BlockCommand, ChangeArgs, ConsensusCommand, GroupCommand,
@@ -76,7 +70,6 @@ pub use self::rules::{
     APPEND_ONLY, ApplyArgs, CoveredArgs, DraftArgs, EvalArgs, RuleTestArgs, RulesCommand,
     WRITE_ONCE,
 };
-pub use self::simulate::{DevArgs, PlanArgs, ScenarioArgs, SimArgs, SimCommand};
 pub use self::sink::{NatsArgs, PostgresArgs, SinkArgs, SinkCommand, WebhookArgs};
 pub use self::source::{EraseArgs, EventsArgs, RecordArgs, SourceArgs, SourceCommand};
 pub use self::stream::{FollowFlags, HistoryArgs, Selection, StreamArgs, WatchArgs};
@@ -234,13 +227,6 @@ pub enum Command {
     Replay(ReplayArgs),
     /// Run a local network: a guided demo, or a development environment.
     Dev(DevArgs),
-    /// Run the protocol in a simulated network with faults.
-    Sim(SimArgs),
-    /// Run signed-Raft scenarios: scripts of events in a small group, with the expected results.
-    Scenario(ScenarioArgs),
-    /// Run benchmarks on this machine.
-    #[command(subcommand)]
-    Bench(BenchCommand),
     /// Import keys, groups and posts from quorum, the Go program.
     #[command(subcommand)]
     Import(ImportCommand),

@@ -8,7 +8,6 @@
 //! | [`cluster`] | nodes as child processes, groups on them, and checks that they agree |
 //! | [`dev`] | `quorate dev`: an end-to-end demonstration |
 //! | [`quorum`] | the command line of quorum |
-//! | [`programs`] | how `quorate` and `quorate-lab` find each other |
 //! | [`input`] | the readers of files, anchors, seeds and durations |
 //! | [`output`] | reports, tables, progress |
 //! | [`error`] | errors that say what to do, and exit codes |
@@ -21,7 +20,7 @@ pub mod error;
 mod hints;
 pub mod input;
 pub mod output;
-pub mod programs;
+mod programs;
 pub mod quorum;
 mod signals;
 pub mod wait;
@@ -33,18 +32,7 @@ use crate::error::Result;
 use crate::output::Report;
 
 /// Runs the command line of this process.
-///
-/// # Panics
-/// If the Tokio runtime cannot be created.
 pub fn main() -> ExitCode {
-    main_with(commands::run)
-}
-
-/// Parses the command line of this process, passes it to `run`, and prints the report or the error.
-///
-/// # Panics
-/// If the operating system gives no event queue.
-pub fn main_with(run: impl AsyncFnOnce(Cli) -> Result<Option<Report>>) -> ExitCode {
     let (arguments, notes) = match quorum::adapt(std::env::args_os().collect()) {
         Ok(adapted) => adapted,
         Err(error) => {
@@ -69,12 +57,20 @@ pub fn main_with(run: impl AsyncFnOnce(Cli) -> Result<Option<Report>>) -> ExitCo
         Command::Backup(args) if args.is_piped() => Format::Human,
         _ => cli.global.output,
     };
+    execute(commands::run(cli), format)
+}
+
+/// Runs a command to its end, prints its report or its error, and returns the exit code.
+///
+/// # Panics
+/// If the Tokio runtime cannot be created.
+pub fn execute(command: impl Future<Output = Result<Option<Report>>>, format: Format) -> ExitCode {
     output::set_format(format);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .expect("an event queue can be made");
-    let result = runtime.block_on(run(cli));
+    let result = runtime.block_on(command);
     // Threads that still read standard input or resolve names must not delay the exit.
     runtime.shutdown_background();
     let code = match result {

@@ -1,40 +1,43 @@
-//! The commands that simulate and measure. `quorate` starts the program `quorate-lab` for them, so
-//! that a node in production contains none of this code. Their flags are in [`quorate_cli::args`].
+//! The program `quorate-lab`, which simulates and measures. A node in production contains none of
+//! this code.
 //!
-//! | module | command |
+//! | module | what it is |
 //! |---|---|
-//! | `sim` | `quorate sim` |
-//! | `plan` | `quorate sim plan` |
-//! | `scenario` | `quorate scenario` |
-//! | [`mod@bench`] | `quorate bench` |
+//! | [`args`] | the command line |
+//! | `sim` | `quorate-lab sim` |
+//! | `plan` | `quorate-lab sim plan` |
+//! | [`scenario`] | `quorate-lab scenario` |
+//! | [`mod@bench`] | `quorate-lab bench` |
+//! | `product` | the `quorate` binary that runs the nodes |
+pub mod args;
 pub mod bench;
 mod plan;
+mod product;
 pub mod scenario;
 mod sim;
 
 use std::process::ExitCode;
 
-use quorate_cli::args::{Cli, Command, SimCommand};
-use quorate_cli::error::{CliError, Result};
+use clap::Parser as _;
+use quorate_cli::error::Result;
 use quorate_cli::output::Report;
+
+use crate::args::{Cli, Command, SimCommand};
 
 /// Runs the command line of this process.
 pub fn main() -> ExitCode {
-    quorate_cli::main_with(run)
+    let cli = Cli::parse();
+    quorate_cli::execute(run(cli.command), cli.output)
 }
 
-async fn run(cli: Cli) -> Result<Option<Report>> {
-    let report = match cli.command {
+async fn run(command: Command) -> Result<Option<Report>> {
+    let report = match command {
         Command::Sim(args) => match &args.command {
             Some(SimCommand::Plan(plan)) => plan::run(plan).await?,
             None => sim::run(&args)?,
         },
         Command::Scenario(args) => scenario::run(&args)?,
         Command::Bench(command) => bench::run(command).await?,
-        _ => {
-            return Err(CliError::usage("quorate-lab runs only sim, scenario and bench")
-                .hint("run this command with quorate"));
-        }
     };
     Ok(Some(report))
 }

@@ -1,9 +1,8 @@
-//! `quorate sim plan`: predicts the performance of a committee without deploying it.
+//! `quorate-lab sim plan`: predicts the performance of a committee without deploying it.
 
 mod machine;
 mod picture;
 
-use quorate_cli::args::PlanArgs;
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::{Report, print_note, progress, table};
 use quorate_ledger::chain::view::Protocol;
@@ -14,6 +13,8 @@ use quorate_simulator::whatif::costs::Costs;
 use quorate_simulator::whatif::{Demand, Prediction, Scenario, predict};
 use quorate_simulator::world::conditions::Conditions;
 use serde_json::json;
+
+use crate::args::PlanArgs;
 
 /// Makes a prediction for each combination of committee size and load.
 pub async fn run(args: &PlanArgs) -> Result<Report> {

@@ -1,12 +1,13 @@
-//! `quorate scenario`: runs scripts of events in a small `cft` group.
+//! `quorate-lab scenario`: runs scripts of events in a small `cft` group.
 
 use std::path::Path;
 
-use quorate_cli::args::ScenarioArgs;
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::Report;
 use quorate_simulator::scenario::{self, Failure, Options, ScenarioResult};
 use serde_json::{Value, json};
+
+use crate::args::ScenarioArgs;
 
 /// Runs the files, each in a fresh group, with each of the seeds.
 ///

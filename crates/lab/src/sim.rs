@@ -1,13 +1,14 @@
-//! `quorate sim`: the protocol in a simulated network with faults.
+//! `quorate-lab sim`: the protocol in a simulated network with faults.
 
 use std::time::Instant;
 
-use quorate_cli::args::SimArgs;
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::{Report, print_note, progress, table};
 use quorate_simulator::shrink::Reduction;
 use quorate_simulator::{Crypto, Options, Protocol, faults};
 use serde_json::{Value, json};
+
+use crate::args::SimArgs;
 
 /// Maximum number of runs for minimising a failing seed. It bounds the time of `--shrink`.
 const SHRINK_RUNS: usize = 300;

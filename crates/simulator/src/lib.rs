@@ -575,7 +575,7 @@ fn replay(options: &Options, seed: u64) -> String {
     let objections = if options.objections { " --objections" } else { "" };
     let detached = if options.detached { " --detached" } else { "" };
     format!(
-        "quorate sim --protocol {} --nodes {} --faulty {} --seeds 1 --seed {seed}{real}{late}{chains}{audit}{consortium}{rules}{losses}{objections}{detached} --trace",
+        "quorate-lab sim --protocol {} --nodes {} --faulty {} --seeds 1 --seed {seed}{real}{late}{chains}{audit}{consortium}{rules}{losses}{objections}{detached} --trace",
         options.protocol.name(),
         options.nodes,
         options.faulty

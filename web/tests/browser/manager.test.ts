@@ -264,9 +264,8 @@ test("a session ends when the node refuses it, and signing out says if the node 
 async function installedPage(): Promise<string> {
   const tested = new Process(["--version"]);
   await tested.ended;
-  // Stand-ins spare the copying of two large programs.
+  // A stand-in spares the copying of a large program.
   const program = file("quorate", '#!/bin/sh\nexec "$TESTED" "$@"\n', 0o755);
-  copyFileSync(program, `${program}-lab`);
   const install = fileURLToPath(new URL("../../../packaging/install", import.meta.url));
   execFileSync(install, [program, join(folder, "usr")], {
     env: { ...process.env, PAGE_DIR: resolve(PAGE), TESTED: tested.child.spawnfile },

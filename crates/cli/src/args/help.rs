@@ -14,13 +14,12 @@ const TASKS: [(&str, &[&str]); 5] = [
 ];
 
 /// The commands that few users need. Those of one topic share a line.
-const FURTHER: [(&[&str], &str); 8] = [
+const FURTHER: [(&[&str], &str); 7] = [
     (&["keys", "archive", "bootstrap"], "Manage keys or an archive; run a bootstrap node"),
     (&["incident", "replay"], "Save and replay a node's recent activity"),
     (&["announce", "seed"], "Take part in an open group"),
     (&["member", "tx", "recover"], "Run a cft group; get the status of a write"),
     (&["para"], "Use parallel chains"),
-    (&["sim", "scenario", "bench"], "Simulate and measure"),
     (&["import"], "Migrate from quorum, the Go program"),
     (&["completions"], "Write a shell completion script"),
 ];

@@ -75,7 +75,7 @@ pub use self::{bulk::rows::read as read_rows, rules::file::RulesFile};
 use crate::args::{Cli, Command, LedgerCommand, Verify};
 use crate::error::Result;
 use crate::output::Report;
-use crate::{cluster, dev, programs};
+use crate::{cluster, dev};
 
 /// Runs a command; `None` if it has already printed its output.
 ///
@@ -159,9 +159,6 @@ async fn dispatch(api: Api, cli: Cli) -> Result<Option<Report>> {
         Command::Incident(args) => incident::save(&api, &args).await?,
         Command::Replay(args) => incident::replay(&args, global.output)?,
         Command::Dev(args) => return dev::run(&args, global.output).await,
-        Command::Sim(_) | Command::Scenario(_) | Command::Bench(_) => {
-            return Err(programs::exec_lab());
-        }
         Command::Completions(args) => {
             manual::completions(args.shell);
             return Ok(None);

@@ -1,4 +1,4 @@
-//! `quorate bench`: benchmarks that run real nodes on this machine. Each is a preset of one load
+//! `quorate-lab bench`: benchmarks that run real nodes on this machine. Each is a preset of one load
 //! generator.
 //!
 //! | module | what it is |
@@ -40,11 +40,12 @@ mod wire;
 mod workload;
 
 pub(crate) use per_post::per_post;
-use quorate_cli::args::BenchCommand;
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::{Report, print_note};
-use quorate_cli::programs::product;
 use quorate_node::release::{IS_QUICK_BUILD, QUICK_BUILD};
+
+use crate::args::BenchCommand;
+use crate::product::product;
 
 /// Whether this program, which makes the load, or the program of the nodes is a quick build.
 fn is_quick_build() -> bool {

@@ -5,7 +5,6 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use quorate_cli::args::LoadArgs;
 use quorate_cli::cluster::Cluster;
 use quorate_cli::error::{CliError, Result};
 use tokio::time::sleep;
@@ -13,6 +12,7 @@ use tokio::time::sleep;
 use super::presets::load::posting::{WARM_UP, WATCH_EVERY, load, prepare};
 use super::process_usage::{named_threads_ns, threads_ns};
 use super::subject::network::{Links, Site};
+use crate::args::LoadArgs;
 
 /// Duration of the idle measurement.
 const IDLE: Duration = Duration::from_secs(3);

@@ -12,7 +12,6 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use futures::{SinkExt as _, StreamExt as _};
 use h2::client::SendRequest;
 use http::HeaderMap;
-pub use quorate_cli::args::KvWire as Transport;
 use quorate_cli::error::CliError;
 use quorate_client::answers::kv::StreamError;
 use serde::Deserialize;
@@ -23,6 +22,8 @@ use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
+
+pub use crate::args::KvWire as Transport;
 
 /// Connect timeout; short because all servers are local.
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);

@@ -63,7 +63,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(2);
 /// of three passes.
 pub async fn measure(trx_bytes: usize) -> Result<Costs> {
     let bar = spinner("measuring this machine");
-    let binary = quorate_cli::programs::product()?;
+    let binary = crate::product::product()?;
     let pass = |n: usize| {
         pass(trx_bytes, &binary, |what| {
             bar.set_message(format!("measuring {what} ({n} of {PASSES})"));

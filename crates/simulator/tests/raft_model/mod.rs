@@ -103,7 +103,7 @@ impl Model {
         Self { nodes: BTreeMap::new(), links: BTreeSet::new(), pre_vote: true }
     }
 
-    /// The same object as `quorate scenario --dump`.
+    /// The same object as `quorate-lab scenario --dump`.
     pub fn dump(&self) -> Value {
         let nodes: BTreeMap<_, _> = self.nodes.iter().map(|(id, n)| (id, n.dump())).collect();
         json!({ "nodes": nodes })

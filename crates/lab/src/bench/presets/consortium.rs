@@ -1,4 +1,4 @@
-//! `quorate bench consortium`: the keys of partners that have default settings and a rule.
+//! `quorate-lab bench consortium`: the keys of partners that have default settings and a rule.
 //!
 //! This program, an earlier one and etcd take each load by turns. At the end all partners are killed under load, and
 //! the verified ledger must have each acknowledged write.
@@ -13,7 +13,6 @@ mod subject;
 
 use std::time::Duration;
 
-use quorate_cli::args::ConsortiumBenchArgs;
 use quorate_cli::error::Result;
 use quorate_cli::output::{Report, spinner};
 use serde_json::json;
@@ -21,6 +20,7 @@ use serde_json::json;
 use self::costs::Costs;
 pub(super) use self::subject::COMMITTED;
 use self::subject::{Partners, Spent, etcd_takes, filled_etcd};
+use crate::args::ConsortiumBenchArgs;
 use crate::bench::measured::{median, turns};
 use crate::bench::report::{Figures, command, round};
 use crate::bench::subject::etcd::Etcd;

@@ -1,4 +1,4 @@
-//! `quorate bench detached`: a large value and many small ones, in consortia of four with default settings.
+//! `quorate-lab bench detached`: a large value and many small ones, in consortia of four with default settings.
 
 use std::cell::Cell;
 use std::fs::File;
@@ -7,16 +7,15 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use quorate_cli::args::DetachedBenchArgs;
 use quorate_cli::error::Result;
 use quorate_cli::output::{Report, spinner};
-use quorate_cli::programs::product;
 use quorate_client::KvApi;
 use quorate_client::calls::detached::Destination;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::consortium::COMMITTED;
+use crate::args::DetachedBenchArgs;
 use crate::bench::failed;
 use crate::bench::lines::Line;
 use crate::bench::lines::copy::{self, random_file};
@@ -26,6 +25,7 @@ use crate::bench::report::{Figures, command};
 use crate::bench::subject::network::{Links, Network, PATIENCE, POLL, Site};
 use crate::bench::subject::{poll, rest};
 use crate::bench::workload::maps::key;
+use crate::product::product;
 
 const MAP: &str = "files";
 /// So many clients write in bulk, each so many values in a request, to so many keys.

@@ -1,11 +1,10 @@
-//! `quorate bench indexes`: proved lists and writes in a consortium of four with default settings.
+//! `quorate-lab bench indexes`: proved lists and writes in a consortium of four with default settings.
 
 mod ordered;
 
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_cli::args::IndexesBenchArgs;
 use quorate_cli::cluster::Consortium;
 use quorate_cli::error::Result;
 use quorate_cli::output::{Report, spinner};
@@ -18,6 +17,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::consortium::COMMITTED;
+use crate::args::IndexesBenchArgs;
 use crate::bench::failed;
 use crate::bench::generator::Window;
 use crate::bench::measured::{Measured, median, ms, turns};

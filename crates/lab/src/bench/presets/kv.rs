@@ -1,9 +1,9 @@
-//! `quorate bench kv` compares a `cft` group with etcd. Each system runs as three local processes with
+//! `quorate-lab bench kv` compares a `cft` group with etcd. Each system runs as three local processes with
 //! real disk syncs, and the two take turns. Both get the same clients and values. All requests go to the
 //! leader, writes wait for the commit, and reads are linearizable.
 //!
 //! Each system gets its fastest transport, with many clients on a connection: gRPC for etcd,
-//! websocket streams for quorate (or HTTP, see [`quorate_cli::args::KvWire`]).
+//! websocket streams for quorate (or HTTP, see [`crate::args::KvWire`]).
 
 mod failover;
 mod report;
@@ -13,13 +13,13 @@ use std::os::unix::fs::FileExt as _;
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use quorate_cli::args::{KvArgs, KvSystem};
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::{Report, progress};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
 use self::failover::Failover;
+use crate::args::{KvArgs, KvSystem};
 use crate::bench::failed;
 use crate::bench::generator::{Load, Target, Window};
 use crate::bench::measured::{Measured, median, timed};

@@ -1,4 +1,4 @@
-//! `quorate bench ledger`: what a long ledger and a large state cost.
+//! `quorate-lab bench ledger`: what a long ledger and a large state cost.
 //!
 //! First one producer orders many posts, and a new process opens the ledger. Then four producers
 //! build a large state. The benchmark measures the longest gap between blocks while they store it,
@@ -8,7 +8,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_cli::args::LedgerArgs;
 use quorate_cli::cluster::{Poster, Role};
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::{Report, progress, spinner};
@@ -22,6 +21,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+use crate::args::LedgerArgs;
 use crate::bench::failed;
 use crate::bench::generator::{Load, Window};
 use crate::bench::measured::now_ns;

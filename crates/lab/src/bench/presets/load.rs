@@ -1,4 +1,4 @@
-//! `quorate bench load` sends posts to the HTTP APIs of local producer processes. A producer
+//! `quorate-lab bench load` sends posts to the HTTP APIs of local producer processes. A producer
 //! acknowledges a post when it is durable, and a post's latency ends when its block is certified.
 
 pub mod posting;
@@ -7,13 +7,13 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use quorate_cli::args::LoadArgs;
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::{Report, spinner};
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use self::posting::{Posted, WARM_UP, WATCH_EVERY, load, prepare, victim};
+use crate::args::LoadArgs;
 use crate::bench::audit;
 use crate::bench::measured::{longest_gap, ms};
 use crate::bench::process_usage::{cpu_seconds, memory, named_threads_ns};

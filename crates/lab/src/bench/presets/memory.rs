@@ -1,17 +1,17 @@
-//! `quorate bench memory`: a state that is larger than the memory, and what its file costs in speed.
+//! `quorate-lab bench memory`: a state that is larger than the memory, and what its file costs in speed.
 
 mod cap;
 mod node;
 
 use std::time::Duration;
 
-use quorate_cli::args::{MemoryArgs, MemoryPart};
 use quorate_cli::error::Result;
 use quorate_cli::output::{Report, print_note, spinner};
 use serde_json::json;
 
 use self::cap::Cgroup;
 use self::node::Node;
+use crate::args::{MemoryArgs, MemoryPart};
 use crate::bench::measured::{median, turns};
 use crate::bench::report::{Figures, cells, command};
 use crate::bench::subject::network::Site;

@@ -1,4 +1,4 @@
-//! `quorate bench posts`: loads on `poa` and `bft` groups, of which each way compares some in one run.
+//! `quorate-lab bench posts`: loads on `poa` and `bft` groups, of which each way compares some in one run.
 //!
 //! What the nodes have acknowledged is counted afterwards, in the verified ledger.
 
@@ -8,13 +8,13 @@ mod ways;
 
 use std::time::Duration;
 
-use quorate_cli::args::{PostsArgs, PostsWay};
 use quorate_cli::error::Result;
 use quorate_cli::output::{Report, spinner};
 use serde::Serialize;
 use serde_json::json;
 
 use self::ways::{Offer, Requests, Setup};
+use crate::args::{PostsArgs, PostsWay};
 use crate::bench::report::{Figures, command};
 use crate::bench::subject::network::Network;
 use crate::bench::workload::maps::put;

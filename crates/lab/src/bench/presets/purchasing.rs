@@ -1,4 +1,4 @@
-//! `quorate bench purchasing`: the load of the purchasing example, in an open loop.
+//! `quorate-lab bench purchasing`: the load of the purchasing example, in an open loop.
 //!
 //! This program and an earlier one take each load by turns, because the speed of a machine drifts.
 //! docs/develop/benchmarks.md describes the method.
@@ -13,7 +13,6 @@ mod watchers;
 
 use std::time::Duration;
 
-use quorate_cli::args::PurchasingBenchArgs;
 use quorate_cli::error::Result;
 use quorate_cli::output::{Report, print_note};
 use tokio::time::{Instant, timeout};
@@ -25,6 +24,7 @@ use self::orders::{TASKS_OF_AN_ORDER, Task};
 use self::search::Search;
 use self::trial::{DEADLINE, Trial, written};
 use self::watchers::Watchers;
+use crate::args::PurchasingBenchArgs;
 use crate::bench::generator::{Load, Pace, Window};
 use crate::bench::measured::turns;
 use crate::bench::report::command;

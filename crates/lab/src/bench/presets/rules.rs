@@ -1,4 +1,4 @@
-//! `quorate bench rules`: what rules cost, and what it costs to verify the history of a key.
+//! `quorate-lab bench rules`: what rules cost, and what it costs to verify the history of a key.
 //!
 //! Each part takes the two sides of its ratio in one run, by turns.
 
@@ -7,11 +7,11 @@ mod extremes;
 mod history;
 mod throughput;
 
-use quorate_cli::args::{RulesArgs, RulesPart};
 use quorate_cli::error::Result;
 use quorate_cli::output::{Report, spinner};
 use serde_json::Map;
 
+use crate::args::{RulesArgs, RulesPart};
 use crate::bench::report::command;
 
 pub async fn run(args: &RulesArgs) -> Result<Report> {

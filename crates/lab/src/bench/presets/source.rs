@@ -1,4 +1,4 @@
-//! `quorate bench source`: whether a source keeps up with `pgbench`, and how much memory it and the audit take.
+//! `quorate-lab bench source`: whether a source keeps up with `pgbench`, and how much memory it and the audit take.
 //!
 //! The database, `pgbench`, the source and one node with a `bft` group of block format 5 share this machine.
 
@@ -7,10 +7,8 @@ mod server;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use quorate_cli::args::SourceBenchArgs;
 use quorate_cli::error::Result;
 use quorate_cli::output::{Report, spinner};
-use quorate_cli::programs::product;
 use quorate_client::KvApi;
 use quorate_client::calls::kv::Consistency;
 use quorate_client::stream::data::Write;
@@ -21,11 +19,13 @@ use tokio::process::{Child, Command};
 use tokio::time::sleep;
 
 use self::server::{Server, printed};
+use crate::args::SourceBenchArgs;
 use crate::bench::failed;
 use crate::bench::measured::{median, now_ns};
 use crate::bench::process_usage::memory;
 use crate::bench::report::{Figures, command};
 use crate::bench::subject::network::{Network, Site};
+use crate::product::product;
 
 /// Polling interval.
 const POLL: Duration = Duration::from_millis(20);

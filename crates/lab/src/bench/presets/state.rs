@@ -1,4 +1,4 @@
-//! `quorate bench state`: what block format 5, the root of the state and the proofs of values cost.
+//! `quorate-lab bench state`: what block format 5, the root of the state and the proofs of values cost.
 //!
 //! Two `bft` groups on separate processes get the same keys. One has block format 4 and the other format 5. They take the
 //! same loads by turns, and at the end the first is upgraded. The benchmark also times the tree alone, with blocks as
@@ -6,7 +6,6 @@
 
 use std::time::Duration;
 
-use quorate_cli::args::StateArgs;
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::{Report, spinner};
 use quorate_client::calls::quorum::ChangeOptions;
@@ -14,6 +13,7 @@ use quorate_ledger::state::{State, StateTree, WriteSet};
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
+use crate::args::StateArgs;
 use crate::bench::audit::{self, PROOFS};
 use crate::bench::generator::Window;
 use crate::bench::measured::{Measured, median, ms, timed, turns};
@@ -136,7 +136,7 @@ pub async fn run(args: &StateArgs) -> Result<Report> {
     bar.finish_and_clear();
     let head = format!(
         "## Block format 5, the root of the state, and proofs\n\n\
-         `quorate bench state --keys {keys} --nodes {nodes} --clients {clients} --rounds {rounds} --seconds {seconds}`"
+         `quorate-lab bench state --keys {keys} --nodes {nodes} --clients {clients} --rounds {rounds} --seconds {seconds}`"
     );
     let figures =
         Figures::of(&costs).table(["figure", "format 4", "format 5", "difference"], costs.rows());

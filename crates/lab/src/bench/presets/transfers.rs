@@ -1,4 +1,4 @@
-//! `quorate bench transfers`: files and small papers between four distant partners with default settings.
+//! `quorate-lab bench transfers`: files and small papers between four distant partners with default settings.
 //!
 //! The verifying Rust client makes all writes. Each figure has its counterpart from the same consortium and lines.
 
@@ -8,11 +8,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
-use quorate_cli::args::TransfersBenchArgs;
 use quorate_cli::cluster::GroupNode;
 use quorate_cli::error::Result;
 use quorate_cli::output::{Report, spinner};
-use quorate_cli::programs::product;
 use quorate_client::calls::detached::Destination;
 use quorate_client::group::{Group, Options, Write};
 use serde::Serialize;
@@ -20,11 +18,13 @@ use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
+use crate::args::TransfersBenchArgs;
 use crate::bench::failed;
 use crate::bench::lines::{Line, copy};
 use crate::bench::measured::{Latencies, ms};
 use crate::bench::report::{Figures, command};
 use crate::bench::subject::network::{Links, Network, Site};
+use crate::product::product;
 
 /// The line of the large file: 40 to 60 ms each way.
 const UNSTEADY: Line = Line { mbit: None, trip_ms: 80, jitter_ms: 20 };

@@ -14,13 +14,13 @@ use prost::Message;
 use quorate_cli::cluster::Workdir;
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::print_note;
-use quorate_cli::programs::product;
 use quorate_cli::wait::{look, until};
 
 use crate::bench::failed;
 use crate::bench::generator::Target;
 use crate::bench::lines::Lines;
 use crate::bench::wire::{Pool, Request};
+use crate::product::product;
 
 /// Timeout for a leader election; many times the usual election timeout.
 const LIMIT: Duration = Duration::from_secs(30);

@@ -6,7 +6,6 @@ use std::time::Duration;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_cli::cluster::{CftGroup, Cluster, Consortium, Group, GroupNode, NodeProcess, Role};
 use quorate_cli::error::Result;
-use quorate_cli::programs::product;
 use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
 use tokio::time::Instant;
 
@@ -18,6 +17,7 @@ use crate::bench::measured::Measured;
 use crate::bench::process_usage::{cpu_of, memory};
 use crate::bench::workload::maps::Writes;
 use crate::bench::workload::{Reaction, Workload};
+use crate::product::product;
 
 /// The shortest epoch interval, in milliseconds.
 pub const INTERVAL_MS: u64 = 500;

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use quorate_cli::args::{KvArgs, KvSystem};
 use quorate_cli::cluster::CftGroup;
 use quorate_cli::error::Result;
 use quorate_client::answers::kv::StreamAnswer;
@@ -12,6 +11,7 @@ use quorate_client::calls::kv::escape;
 
 use super::etcd::{self, Etcd};
 use super::network::{Network, Site};
+use crate::args::{KvArgs, KvSystem};
 use crate::bench::failed;
 use crate::bench::generator::Target;
 use crate::bench::wire::{Request, Transport};

@@ -7,10 +7,10 @@ use clap::{Arg, CommandFactory as _};
 use super::{flag_of, groups_of, stored_groups_of};
 use crate::args::{Cli, OMITTED};
 
-/// Each command with its words, except those of `quorate-lab`, which make their own groups.
+/// Each command with its words.
 fn commands(command: &clap::Command, before: &str) -> Vec<(String, clap::Command)> {
     let name = format!("{before}{}", command.get_name());
-    let below = command.get_subcommands().filter(|it| !["bench", "sim"].contains(&it.get_name()));
+    let below = command.get_subcommands();
     let mut all = Vec::from_iter(below.flat_map(|below| commands(below, &format!("{name} "))));
     all.push((name, command.clone()));
     all

@@ -1,4 +1,4 @@
-//! `quorate bench far`: four partners in different cities, with default settings and a rule.
+//! `quorate-lab bench far`: four partners in different cities, with default settings and a rule.
 //!
 //! Each caller sits beside its server. etcd's three members get lines of the same kind.
 
@@ -6,7 +6,6 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_cli::args::{FarBenchArgs, FarFigure};
 use quorate_cli::error::{CliError, Result};
 use quorate_cli::output::{Report, spinner};
 use serde::Serialize;
@@ -14,6 +13,7 @@ use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep};
 
 use super::subject::{Partners, etcd_puts, filled_etcd, puts};
+use crate::args::{FarBenchArgs, FarFigure};
 use crate::bench::failed;
 use crate::bench::generator::{Load, Pace, Target, Window};
 use crate::bench::lines::{Line, Lines, copy};

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use quorate_cli::args::ConsortiumBenchArgs;
 use quorate_cli::error::Result;
 use serde_json::{Value, json};
 
 use super::LOADS;
 use super::subject::{Partners, Spent};
+use crate::args::ConsortiumBenchArgs;
 use crate::bench::measured::turns;
 use crate::bench::report::round;
 use crate::bench::subject::network::Links;

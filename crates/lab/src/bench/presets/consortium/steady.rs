@@ -1,4 +1,4 @@
-//! `quorate bench consortium --steady`: keyed writes of 1 KB at a fixed rate, through the commits of the state's file.
+//! `quorate-lab bench consortium --steady`: keyed writes of 1 KB at a fixed rate, through the commits of the state's file.
 //!
 //! The map has a rule and two indexes. Each run starts the nodes again, so the first write to a key reads the file,
 //! and stops them afterwards, so their commits cannot disturb the next system's run. The file is in the page cache, as it
@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_cli::args::ConsortiumBenchArgs;
 use quorate_cli::cluster::{Consortium, NodeProcess};
 use quorate_cli::error::Result;
 use quorate_cli::output::{Report, print_note};
@@ -20,6 +19,7 @@ use tokio::time::Instant;
 
 use super::SYSTEMS;
 use super::subject::{AT_REST, COMMITTED, MAP, RULE};
+use crate::args::ConsortiumBenchArgs;
 use crate::bench::generator::{Load, Outcome, Pace, Target, Window};
 use crate::bench::measured::{Latencies, median, ms, turns};
 use crate::bench::presets::purchasing::commits::Commits;

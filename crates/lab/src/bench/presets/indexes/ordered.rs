@@ -1,10 +1,9 @@
-//! `quorate bench indexes --ordered`: proved pages of an ordered index, and what the index adds to a write.
+//! `quorate-lab bench indexes --ordered`: proved pages of an ordered index, and what the index adds to a write.
 
 use std::cell::Cell;
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_cli::args::IndexesBenchArgs;
 use quorate_cli::cluster::Consortium;
 use quorate_cli::error::Result;
 use quorate_cli::output::{Report, print_note};
@@ -16,6 +15,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::Bench;
+use crate::args::IndexesBenchArgs;
 use crate::bench::failed;
 use crate::bench::generator::Window;
 use crate::bench::measured::{median, ms, turns};

@@ -6,12 +6,12 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use quorate_cli::args::{KvArgs, KvSystem};
 use quorate_cli::error::Result;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use super::{cycle, writes};
+use crate::args::{KvArgs, KvSystem};
 use crate::bench::failed;
 use crate::bench::generator::{Load, Pace, Target, Window};
 use crate::bench::measured::{longest_gap, ms};

@@ -1,6 +1,5 @@
 //! The figures of `bench kv`. A row has the medians of one load over all rounds.
 
-use quorate_cli::args::{KvArgs, KvSystem, KvWire};
 use quorate_cli::error::Result;
 use quorate_cli::output::Report;
 use serde::Serialize;
@@ -8,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::failover::Failover;
 use super::{Bench, PACKED_WRITES, Point};
+use crate::args::{KvArgs, KvSystem, KvWire};
 use crate::bench::measured::{Measured, median};
 use crate::bench::report::{Figures, command, command_line, round};
 

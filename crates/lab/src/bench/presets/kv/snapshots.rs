@@ -1,12 +1,12 @@
 //! Measures the throughput that snapshots cost. The load alternates between two groups with the
 //! same keys, one of which takes no snapshots.
 
-use quorate_cli::args::{KvArgs, KvSystem};
 use quorate_cli::error::Result;
 use quorate_cli::output::{Report, spinner};
 use serde_json::json;
 
 use super::{cycle, filled, steady};
+use crate::args::{KvArgs, KvSystem};
 use crate::bench::measured::Measured;
 use crate::bench::report::Figures;
 use crate::bench::subject::rest;

@@ -5,7 +5,6 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use quorate_cli::args::LoadArgs;
 use quorate_cli::cluster::{Group, GroupNode};
 use quorate_cli::error::{CliError, Result};
 use quorate_client::{Api, ApiError};
@@ -14,6 +13,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use uuid::Uuid;
 
+use crate::args::LoadArgs;
 use crate::bench::generator::{Load, Pace, Target, Window};
 use crate::bench::measured::{Latencies, Measured, now_ns};
 use crate::bench::signed::payload;

@@ -1,9 +1,9 @@
 //! What each way of `bench posts` measures, and which figure it compares.
 
-use quorate_cli::args::{PostsArgs, PostsWay};
 use quorate_crypto::cipher::COMMITTED_OVERHEAD;
 
 use super::Run;
+use crate::args::{PostsArgs, PostsWay};
 use crate::bench::lines::Line;
 use crate::bench::subject::network::{Links, Site};
 

@@ -2,11 +2,11 @@
 
 use std::time::Instant;
 
-use quorate_cli::args::RulesArgs;
 use quorate_cli::error::Result;
 use quorate_client::group::{Error, Group};
 use serde::Serialize;
 
+use crate::args::RulesArgs;
 use crate::bench::failed;
 use crate::bench::generator::Window;
 use crate::bench::measured::{median, ms, turns};

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use quorate_cli::args::RulesArgs;
 use quorate_cli::error::{CliError, Result};
 use quorate_client::calls::consortium::ProposalOptions;
 use quorate_client::calls::rules::TestedWrite;
 use serde::Serialize;
 use serde_json::json;
 
+use crate::args::RulesArgs;
 use crate::bench::generator::Window;
 use crate::bench::measured::{Measured, turns};
 use crate::bench::report::{Figures, compared};

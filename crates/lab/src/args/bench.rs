@@ -3,10 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
+use quorate_cli::input::time;
 
-use crate::input::time;
-
-/// `quorate bench`.
+/// `quorate-lab bench`.
 #[derive(Debug, Subcommand)]
 pub enum BenchCommand {
     /// Measure writes, reads and proofs of four partners with default settings and a rule, compared with an earlier
