@@ -38,10 +38,6 @@ RATE := 2
 NETWORK :=
 # Release 0.7.0.
 LAST_RELEASE := 6335162a
-# Release 0.3.0, the last without batches.
-WITHOUT_BATCHES := target/release-38c8407/quorate
-# The last program that keeps all states in memory.
-IN_MEMORY := target/release-59bc64d9/quorate
 OLD := target/release-$(LAST_RELEASE)/quorate
 # The clients of the releases that know block format 5.
 OLD_CLIENTS := $(foreach release,118f7181 95326ed1 $(LAST_RELEASE),target/clients-$(release)/index.mjs)
@@ -407,8 +403,8 @@ fmt: $(LINTERS)/.installed ## Format the code.
 	$(LINTERS)/bin/ruff format
 	cargo fmt --all
 
-bench: lab program wheel npm-package $(OLD) $(WITHOUT_BATCHES) $(IN_MEMORY) ## Measure the figures of docs/develop/benchmarks.md, into target/benchmarks.md.
-	.ci/setup build etcd web postgres
+bench: lab program wheel npm-package $(OLD) ## Measure the figures of docs/develop/benchmarks.md, into target/benchmarks.md.
+	.ci/setup build etcd node postgres
 	$(PY_APP)/bin/pip install --quiet --disable-pip-version-check --force-reinstall $(PACKAGES)/*.whl
 	clients/typescript/scripts/install-tests $(CURDIR)/$(PACKAGES)/*.tgz $(TS_APP)
 	$(BENCH) purchasing --against $(OLD) --write target/benchmarks.md
@@ -420,13 +416,10 @@ bench: lab program wheel npm-package $(OLD) $(WITHOUT_BATCHES) $(IN_MEMORY) ## M
 	$(BENCH) indexes --write target/benchmarks.md
 	$(BENCH) indexes --ordered --seconds 2 --against $(OLD) --write target/benchmarks.md
 	$(BENCH) detached --write target/benchmarks.md
-	$(BENCH) transfers --write target/benchmarks.md
-	$(BENCH) posts many single format4 --against $(WITHOUT_BATCHES) --write target/benchmarks.md
-	$(BENCH) posts many single --protocol poa --against $(WITHOUT_BATCHES) --write target/benchmarks.md
-	$(BENCH) posts light lone --against $(WITHOUT_BATCHES) --write target/benchmarks.md
-	$(BENCH) posts maps --against $(WITHOUT_BATCHES) --write target/benchmarks.md
-	$(BENCH) posts far overload killed --write target/benchmarks.md
-	$(BENCH) posts committee far overload killed --protocol poa --write target/benchmarks.md
+	$(BENCH) posts many single light lone maps --against $(OLD) --write target/benchmarks.md
+	$(BENCH) posts many single --protocol poa --against $(OLD) --write target/benchmarks.md
+	$(BENCH) posts far overload --write target/benchmarks.md
+	$(BENCH) posts committee far overload --protocol poa --write target/benchmarks.md
 	$(BENCH) posts idle --protocol poa --write target/benchmarks.md
 	$(BENCH) kv --etcd $(ETCD) --kill-leader --retire-leader --write target/benchmarks.md
 	$(BENCH) kv --etcd $(ETCD) --packed --keys 1000000 --clients 1000 --seconds 4 --write target/benchmarks.md
@@ -435,12 +428,11 @@ bench: lab program wheel npm-package $(OLD) $(WITHOUT_BATCHES) $(IN_MEMORY) ## M
 	$(BENCH) rules block --write target/benchmarks.md
 	$(BENCH) rules history --write target/benchmarks.md
 	$(BENCH) source --write target/benchmarks.md
-	$(BENCH) memory speed --against $(IN_MEMORY) --write target/benchmarks.md
-	$(BENCH) memory speed --protocol cft --against $(IN_MEMORY) --write target/benchmarks.md
+	$(BENCH) memory speed --write target/benchmarks.md
+	$(BENCH) memory speed --protocol cft --write target/benchmarks.md
 	$(BENCH) memory large --write target/benchmarks.md
 	$(BENCH) memory large --protocol cft --write target/benchmarks.md
-	$(BENCH) state --proof target/proof.json
-	cd web && npm ci && npm run --silent bench -- ../target/proof.json >> ../target/benchmarks.md
+	$(BENCH) ledger --write target/benchmarks.md
 
 sim-long: lab ## Ten thousand seeds of the simulator for each protocol, and the large models.
 	$(LAB) sim --protocol poa --nodes 4 --faulty 1 --seeds 5000 --seed 10000

@@ -35,16 +35,16 @@ async fn only_a_node_with_the_setting_signs_posts_together() {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "requires Linux")]
 fn no_acknowledged_post_is_lost_when_all_producers_are_killed() {
-    let line = "load --protocol bft --nodes-sign --kill-all --seconds 1 --rate 40 --size 8000";
-    let figures = measured(line);
-    assert!(figures["all_killed"]["acknowledged"].as_u64() > Some(0), "{figures}");
-    assert_eq!([&figures["missing"], &figures["all_killed"]["lost"]], [0, 0], "{figures}");
+    let line = "posts single --set ledger.batch_signatures=true --kill-all --seconds 4 --rate 40 --size 8000";
+    let figures = &measured(line)["runs"][0]["figures"];
+    assert!(figures["posts"].as_u64() > Some(0), "{figures}");
+    assert_eq!(figures["lost"], 0, "{figures}");
 }
 
 #[test]
 #[ignore = "slow"]
 fn the_benchmark_finds_its_posts_in_the_verified_ledger() {
-    let line = "posts killed maps --nodes 1 --seconds 1 --under-way 200 --keys 10 --in-a-request 8";
+    let line = "posts many maps --kill-all --nodes 1 --seconds 1 --under-way 200 --keys 10 --in-a-request 8";
     let report = measured(line);
     let runs = report["runs"].as_array().expect("runs");
     assert_eq!(runs.len(), 3, "{report}");
@@ -57,21 +57,26 @@ fn the_benchmark_finds_its_posts_in_the_verified_ledger() {
 #[test]
 #[ignore = "slow"]
 fn detached_values_are_measured() {
-    let said = measured("detached --mib 3 --seconds 1");
-    for figure in ["written_seconds", "held_seconds", "median_ms", "per_second"] {
-        assert!((0..2).all(|side| said[figure][side].as_f64() > Some(0.0)), "{said}");
+    let said = measured("detached --mib 2 --seconds 1");
+    let rows = said["rows"].as_array().expect("the figures");
+    assert_eq!(rows.len(), 13, "{said}");
+    for row in rows {
+        // On any machine, a write or a copy needs a round trip of the shortest line.
+        let is_local = row["line"] == "loopback" || row["figure"].to_string().contains("reading");
+        let least = if is_local { 0.0 } else { 40.0 };
+        assert!(
+            row["value"].as_f64() > Some(least) && row["against"].as_f64() > Some(least),
+            "{row}"
+        );
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn transfers_are_measured_over_lines() {
-    let said = measured("transfers --mib 2 --seconds 1");
-    let rows = said["rows"].as_array().expect("the figures");
-    assert_eq!(rows.len(), 10, "{said}");
-    // On any machine, a write or a copy needs a round trip of the shortest line.
-    for side in ["ms", "against_ms"] {
-        assert!(rows.iter().all(|row| row[side].as_f64() >= Some(40.0)), "{said}");
+fn the_start_with_a_long_ledger_is_measured() {
+    let said = measured("ledger --posts 500");
+    for figure in ["blocks", "start_ms", "memory_mb", "newest_ms"] {
+        assert!(said[figure].as_f64() > Some(0.0), "{said}");
     }
 }
 
@@ -80,9 +85,9 @@ fn transfers_are_measured_over_lines() {
 fn distant_partners_and_etcd_are_measured_over_lines() {
     let line = "far latency lone --seconds 3";
     let etcd = root().join("target/etcd/usr/bin/etcd");
-    let said = measured(&format!("{line} --etcd {}", utf8(&etcd)));
+    let said = measured(&format!("{line} --against {} --etcd {}", utf8(binary()), utf8(&etcd)));
     // On any machine a write needs more than one way of a line, which takes 20 ms.
-    for (row, side) in [(0, "value"), (0, "against"), (1, "value")] {
+    for (row, side) in [(0, "value"), (0, "against"), (1, "against"), (2, "value")] {
         assert!(said["rows"][row][side].as_f64() > Some(30.0), "{said}");
     }
 }

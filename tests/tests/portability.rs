@@ -58,7 +58,8 @@ fn without_proc_the_demo_completes() {
 
 #[test]
 fn without_proc_a_benchmark_says_that_it_requires_linux() {
-    let output = run_without_proc(&lab_binary(), "bench load --nodes 1 --seconds 1 --rate 1");
+    let output =
+        run_without_proc(&lab_binary(), "bench posts single --nodes 1 --seconds 1 --rate 1");
     assert!(!output.status.success());
     assert!(output.errors().contains("requires Linux"), "{}", output.errors());
 }

@@ -122,20 +122,6 @@ async fn new_and_upgraded_groups_prove_values_before_any_write() {
 
 #[test]
 #[ignore = "slow"]
-fn the_cost_of_the_root_is_measured() {
-    let line = "state --keys 1500 --nodes 1 --clients 2 --rounds 1 --seconds 1";
-    let said = measured(line);
-    let rates = ["posts", "single_writes", "batched_writes"].map(|load| &said[load]["per_second"]);
-    for pair in
-        rates.into_iter().chain([&said["start_ms"], &said["memory_bytes"], &said["proof_bytes"]])
-    {
-        assert!(pair[0].as_f64() > Some(0.0) && pair[1].as_f64() > Some(0.0), "{said}");
-    }
-    assert!(said["upgrade_ms"].as_f64() > Some(0.0), "{said}");
-}
-
-#[test]
-#[ignore = "slow"]
 fn the_costs_of_a_rule_and_of_a_history_are_measured() {
     let sizes = "--keys 100 --nodes 1 --clients 2 --rounds 1 --seconds 1 --versions 2";
     let said = measured(&format!("rules throughput history {sizes}"));

@@ -20,7 +20,7 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
 });
 if (positionals.length !== 1) {
-  console.error("Name one file, such as that of `quorate-lab bench state --proof FILE`.");
+  console.error("Name one proof file.");
   process.exit(2);
 }
 const file = readFileSync(positionals[0], "utf8");

@@ -1,5 +1,5 @@
-//! The command line of quorate, and the networks of real processes that `quorate dev`, the load
-//! benchmark and the cross-process tests run on.
+//! The command line of quorate, and the networks of real processes that `quorate dev`, the
+//! benchmarks and the cross-process tests run on.
 //!
 //! | module | what it does |
 //! |---|---|

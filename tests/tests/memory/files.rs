@@ -334,10 +334,8 @@ async fn a_state_in_a_file_is_upgraded_proved_verified_and_restored() {
 #[test]
 #[ignore = "slow"]
 fn the_cost_of_the_file_is_measured() {
-    let against = utf8(binary());
-    let line = format!("memory speed --cache 1 --rounds 1 --seconds 1 --against {against}");
-    let said = measured(&line);
-    let last = said["rows"][4].as_array().expect("five rows");
+    let said = measured("memory speed --cache 1 --rounds 1 --seconds 1");
+    let last = said["rows"][2].as_array().expect("three rows");
     assert!(last[2..].iter().all(|it| it.to_string().contains("of the row above")), "{said}");
 }
 

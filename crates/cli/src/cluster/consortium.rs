@@ -31,26 +31,19 @@ impl Consortium {
         Ok(Self { id: created.group_id, seed: created.seed, partners: vec![node.clone()] })
     }
 
-    /// Makes a node's member a partner. With `names_key` the approvals name its key, which release 0.4.0 cannot do.
-    pub async fn admit(&mut self, node: &Api, firm: &str, names_key: bool) -> Result<()> {
-        self.admit_as(MemberRole::Partner, node, firm, names_key).await?;
+    /// Makes a node's member a partner.
+    pub async fn admit(&mut self, node: &Api, firm: &str) -> Result<()> {
+        self.admit_as(MemberRole::Partner, node, firm).await?;
         self.partners.push(node.clone());
         Ok(())
     }
 
     /// As [`Self::admit`], in any role. The node does not vote on later proposals.
-    pub async fn admit_as(
-        &self,
-        role: MemberRole,
-        node: &Api,
-        firm: &str,
-        names_key: bool,
-    ) -> Result<()> {
+    pub async fn admit_as(&self, role: MemberRole, node: &Api, firm: &str) -> Result<()> {
         let (founder, options) = (&self.partners[0], ProposalOptions::default());
         let made = founder.invite(&self.id, firm, role, None, &options).await?.answer;
         let joined = node.join_group(&made.invitation, false).await?;
-        let key = names_key.then_some(joined.user_pubkey.as_str());
-        self.approve(&Self::id_of(made.act.proposed)?, key).await?;
+        self.approve(&Self::id_of(made.act.proposed)?, Some(&joined.user_pubkey)).await?;
         invited::wait(node, &joined, Some(4 * Self::LIMIT), |_| ()).await.map(drop)
     }
 

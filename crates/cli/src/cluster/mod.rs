@@ -1,6 +1,6 @@
 //! A network of real nodes on this machine, each a child process with its own data directory.
 //!
-//! `quorate dev`, `quorate-lab bench load` and the cross-process tests all run on this.
+//! `quorate dev`, the benchmarks and the cross-process tests all run on this.
 
 mod cft;
 mod consortium;

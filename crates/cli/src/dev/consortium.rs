@@ -58,7 +58,7 @@ async fn found(founder: &Api, name: &str) -> Result<(Consortium, String)> {
 impl Consortium {
     async fn invite(&mut self, nodes: &[Api], names: &[&str]) -> Result<((), String)> {
         for (node, name) in nodes.iter().zip(names).skip(1) {
-            self.admit(node, name, true).await?;
+            self.admit(node, name).await?;
         }
         let owners = self.partners[self.partners.len() - 1].owners(&self.id).await?;
         let (names, needed) = (names[..self.partners.len()].join(", "), owners.threshold);

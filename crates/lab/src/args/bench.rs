@@ -19,25 +19,16 @@ pub enum BenchCommand {
     Far(FarBenchArgs),
     /// Measure list proofs, the write overhead of indexes, and the blocks that build an index.
     Indexes(IndexesBenchArgs),
-    /// Measure the delivery of a large detached value to its readers, and of many small ones.
+    /// Measure detached values: files and small documents between distant partners, and many small values in bulk.
     Detached(DetachedBenchArgs),
-    /// Measure transfers of files and small documents between distant partners, including while one partner is
-    /// offline.
-    Transfers(TransfersBenchArgs),
-    /// Measure throughput and latency of signed posts, with all producers on this machine.
-    Load(LoadArgs),
-    /// Measure posts and writes: against an earlier release, in large committees, over slow links and during a crash.
-    /// Also measure idle groups.
+    /// Measure posts and writes in a poa or bft group: in large committees, over slow links and during a crash. Also
+    /// measure idle groups.
     Posts(PostsArgs),
     /// Compare writes and reads of a cft group and of etcd, with three nodes each on this
     /// machine.
     Kv(KvArgs),
-    /// Measure how long a node takes to open a long ledger, to store a large state, and to join
-    /// with that state.
+    /// Measure how long a node takes to open a long ledger, and to read its newest posts.
     Ledger(LedgerArgs),
-    /// Measure what block format 5 costs in throughput, memory and start time, and how long a
-    /// proof of a value takes.
-    State(StateArgs),
     /// Measure a node whose state does not fit in memory, and the slowdown from storing the state in a file.
     Memory(MemoryArgs),
     /// Measure what a rule costs in throughput, how long the most expensive block takes, and how long a client takes to
@@ -88,7 +79,7 @@ pub struct ConsortiumBenchArgs {
 /// Flags of `bench purchasing`.
 #[derive(Args, Clone, Debug)]
 pub struct PurchasingBenchArgs {
-    /// Binary of release 0.5.0 or later to compare with. Both consortiums run the same loads in turn.
+    /// Binary of an earlier release to compare with. Both consortiums run the same loads in turn.
     #[arg(long, value_name = "PROGRAM")]
     pub against: Option<PathBuf>,
     /// Number of 1 KB orders to write first. The default is large enough for the state to be stored in a file.
@@ -120,8 +111,6 @@ pub enum FarFigure {
     Slow,
     /// The pause when the leader stops, and when it is killed.
     Stop,
-    /// Writes per second with 256 clients, without simulated network links.
-    Loopback,
 }
 
 /// Flags of `bench far`.
@@ -133,7 +122,7 @@ pub struct FarBenchArgs {
     /// The etcd executable. Three etcd nodes run the `rate` and `latency` loads in turn with quorate.
     #[arg(long, value_name = "FILE")]
     pub etcd: Option<PathBuf>,
-    /// Binary of an earlier release to compare with in the `loopback` load.
+    /// Binary of an earlier release to compare with in the `rate` and `latency` loads.
     #[arg(long, value_name = "PROGRAM")]
     pub against: Option<PathBuf>,
     /// Duration of each write phase, in seconds.
@@ -167,29 +156,23 @@ pub struct IndexesBenchArgs {
     pub write: Option<PathBuf>,
 }
 
+/// A measurement of `bench detached`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+pub enum DetachedPart {
+    /// A large file for a distant partner, and the latency of other writes meanwhile.
+    File,
+    /// Orders with two small documents between cities, also while one partner is offline.
+    Papers,
+    /// Values of 100 bytes in bulk requests, on loopback.
+    Bulk,
+}
+
 /// Flags of `bench detached`.
 #[derive(Args, Clone, Debug)]
 pub struct DetachedBenchArgs {
-    /// Size of the large value, in MiB.
-    #[arg(long, default_value_t = 1024, value_parser = clap::value_parser!(u64).range(1..=1024))]
-    pub mib: u64,
-    /// Bandwidth of the link between two nodes, in Mbit/s.
-    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u32).range(1..=10_000))]
-    pub mbit: u32,
-    /// Round-trip time of that link, in milliseconds.
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(0..=500))]
-    pub trip_ms: u32,
-    /// Duration of each write phase, in seconds.
-    #[arg(long, default_value_t = 15, value_parser = time::seconds(1..=3600))]
-    pub seconds: u64,
-    /// Write the result into the section `detached` of this Markdown file.
-    #[arg(long, value_name = "FILE")]
-    pub write: Option<PathBuf>,
-}
-
-/// Flags of `bench transfers`.
-#[derive(Args, Clone, Debug)]
-pub struct TransfersBenchArgs {
+    /// What to measure.
+    #[arg(value_enum, default_values_t = DetachedPart::value_variants().to_vec())]
+    pub parts: Vec<DetachedPart>,
     /// Size of the file, in MiB.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=1024))]
     pub mib: u64,
@@ -199,7 +182,7 @@ pub struct TransfersBenchArgs {
     /// Duration of each write phase, in seconds.
     #[arg(long, default_value_t = 6, value_parser = time::seconds(1..=600))]
     pub seconds: u64,
-    /// Write the result into the section `transfers` of this Markdown file.
+    /// Write the result into the section `detached` of this Markdown file.
     #[arg(long, value_name = "FILE")]
     pub write: Option<PathBuf>,
 }
@@ -207,12 +190,10 @@ pub struct TransfersBenchArgs {
 /// A measurement of `bench posts`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum PostsWay {
-    /// Many posts per request, compared with the earlier release's best result.
+    /// Many posts per request.
     Many,
-    /// One post per request, with `ledger.batch_signatures`.
+    /// One post per request.
     Single,
-    /// Like `single`, in a group of block format 4.
-    Format4,
     /// Light clients sign each post.
     Light,
     /// The latency of one post at a time.
@@ -227,8 +208,6 @@ pub enum PostsWay {
     Overload,
     /// Groups without posts.
     Idle,
-    /// Kill all producers under load, and check that no acknowledged post is lost.
-    Killed,
 }
 
 impl PostsWay {
@@ -242,9 +221,9 @@ impl PostsWay {
 #[derive(Args, Clone, Debug)]
 pub struct PostsArgs {
     /// What to measure.
-    #[arg(value_enum, default_values = ["many", "single", "format4", "light", "lone"])]
+    #[arg(value_enum, default_values = ["many", "single", "light", "lone"])]
     pub ways: Vec<PostsWay>,
-    /// Binary of an earlier release to compare with. It runs in groups of block format 4.
+    /// Binary of an earlier release to compare with in `many`, `single`, `light`, `lone` and `maps`.
     #[arg(long, value_name = "PROGRAM")]
     pub against: Option<PathBuf>,
     /// The ordering protocol.
@@ -259,10 +238,19 @@ pub struct PostsArgs {
     /// Size of a post's payload in bytes.
     #[arg(long, default_value_t = 256)]
     pub size: usize,
-    /// Number of posts or writes to keep in flight (sent, but not yet in a block). Without it, `many`, `single` and
-    /// `format4` search for the best load with a p99 under 1 s.
-    #[arg(long, value_name = "POSTS", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    /// Number of posts or writes to keep in flight (sent, but not yet in a block). Without it, `many` and `single`
+    /// search for the best load with a p99 under 1 s.
+    #[arg(long, group = "offer", value_name = "POSTS", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub under_way: Option<u32>,
+    /// Offer this many posts or writes per second instead, and do not retry those that a node refuses.
+    #[arg(long, group = "offer", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    pub rate: Option<u32>,
+    /// End each load by killing all producers, and check that no acknowledged post is lost.
+    #[arg(long, requires = "offer")]
+    pub kill_all: bool,
+    /// Override a setting of the nodes (repeat for several).
+    #[arg(long = "set", value_name = "KEY=VALUE", value_parser = setting)]
+    pub settings: Vec<(String, String)>,
     /// Number of keys in `maps`. The benchmark writes each before it measures.
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
     pub keys: u64,
@@ -331,32 +319,6 @@ pub struct RulesArgs {
     pub write: Option<PathBuf>,
 }
 
-/// Flags of `bench state`.
-#[derive(Args, Clone, Debug)]
-pub struct StateArgs {
-    /// Number of keys. The benchmark writes each before it measures.
-    #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
-    pub keys: u64,
-    /// Number of producers in each of the two groups.
-    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=16))]
-    pub nodes: u16,
-    /// Number of clients, each with one request in flight.
-    #[arg(long, default_value_t = 400, value_parser = clap::value_parser!(u64).range(1..=10_000))]
-    pub clients: u64,
-    /// Number of times that each group runs each load.
-    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=100))]
-    pub rounds: u16,
-    /// Length of each load in seconds.
-    #[arg(long, default_value_t = 2, value_parser = time::seconds(1..=3600))]
-    pub seconds: u64,
-    /// Write one of the proofs of block format 4 to this file.
-    #[arg(long, value_name = "FILE")]
-    pub proof: Option<PathBuf>,
-    /// Write the result into the section `state` of this Markdown file.
-    #[arg(long, value_name = "FILE")]
-    pub write: Option<PathBuf>,
-}
-
 /// A measurement of `bench memory`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum MemoryPart {
@@ -383,9 +345,6 @@ pub struct MemoryArgs {
     /// For `speed`: the `memory.cache` setting in MB. The benchmark gives that node a state ten times this size.
     #[arg(long, default_value_t = 32, value_parser = clap::value_parser!(u64).range(1..=3000))]
     pub cache: u64,
-    /// For `speed`: the binary of an earlier release to compare with, which keeps all states in memory.
-    #[arg(long, value_name = "PROGRAM")]
-    pub against: Option<PathBuf>,
     /// For `speed`: number of times that each node runs each load.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=100))]
     pub rounds: u16,
@@ -420,12 +379,9 @@ pub struct SourceBenchArgs {
 /// Flags of `bench ledger`.
 #[derive(Args, Clone, Debug)]
 pub struct LedgerArgs {
-    /// Number of posts in the long ledger; 0 skips this measurement.
-    #[arg(long, default_value_t = 10_000_000)]
+    /// Number of posts in the ledger.
+    #[arg(long, default_value_t = 10_000_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub posts: u64,
-    /// Size of the large state in MB; 0 skips this measurement.
-    #[arg(long, default_value_t = 1000)]
-    pub state: u64,
     /// Write the result into the section `ledger` of this Markdown file.
     #[arg(long, value_name = "FILE")]
     pub write: Option<PathBuf>,
@@ -538,69 +494,4 @@ impl KvWire {
             Self::Stream => "streams",
         }
     }
-}
-
-/// Flags of `bench load`.
-#[derive(Args, Clone, Debug)]
-pub struct LoadArgs {
-    /// The ordering protocol.
-    #[arg(long, default_value = "poa", value_parser = ["poa", "bft"])]
-    pub protocol: String,
-    /// Number of producers.
-    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=16))]
-    pub nodes: u16,
-    /// Duration of the load, in seconds.
-    #[arg(long, default_value_t = 60, value_parser = time::seconds(..))]
-    pub seconds: u64,
-    /// Size of a post's payload in bytes.
-    #[arg(long, default_value_t = 256)]
-    pub size: usize,
-    /// Run an open loop with this many posts per second, each sent once. Without it, --clients run
-    /// a closed loop and retry posts that a full pool refuses.
-    #[arg(long)]
-    pub rate: Option<u64>,
-    /// Closed loop: number of posts in flight. Open loop: maximum number of unanswered requests; at
-    /// this limit the load falls below --rate.
-    #[arg(long, default_value_t = 2400)]
-    pub clients: usize,
-    /// Let the nodes sign the posts, with `ledger.batch_signatures`. Without it, light clients sign
-    /// each post before the load begins.
-    #[arg(long)]
-    pub nodes_sign: bool,
-    /// Disable recording for `quorate incident`, with `incident.max_size = 0`.
-    #[arg(long)]
-    pub no_recording: bool,
-    /// Number of groups that share the producers, the clients and the rate.
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1000))]
-    #[arg(conflicts_with_all = ["kill", "kill_all"])]
-    pub groups: u16,
-    /// Number of light clients that sign the posts.
-    #[arg(long, default_value_t = 64)]
-    pub members: usize,
-    /// Epoch interval in milliseconds.
-    #[arg(long, default_value_t = 500, value_parser = time::milliseconds(500..=60_000))]
-    pub interval: u64,
-    /// Afterwards, measure the latency at half the throughput that was reached.
-    #[arg(long)]
-    pub half_load: bool,
-    /// Afterwards, under the same load, kill the last producer (bft: the leader) and restart it
-    /// after 3 seconds. Measure the longest gap between blocks and the time to catch up.
-    #[arg(long)]
-    pub kill: bool,
-    /// Afterwards, offer twice the throughput that was reached, and measure what the group commits.
-    #[arg(long)]
-    pub overload: bool,
-    /// Afterwards, under the same load, kill all producers at once and restart them. Count the acknowledged posts that
-    /// are missing from the ledger.
-    #[arg(long)]
-    pub kill_all: bool,
-    /// Keep the nodes' data and logs in this directory.
-    #[arg(long, value_name = "DIR")]
-    pub keep: Option<PathBuf>,
-    /// Log filter of the nodes. With `debug` a restarted node logs each step of its recovery.
-    #[arg(long, default_value = "warn", value_name = "FILTER")]
-    pub log: String,
-    /// Write the result into the section `load` of this Markdown file.
-    #[arg(long, value_name = "FILE")]
-    pub write: Option<PathBuf>,
 }

@@ -88,7 +88,7 @@ pub struct PlanArgs {
     /// Regions, round-trip times and bandwidths (TOML). Default: the contents of vectors/wan.toml.
     #[arg(long, value_name = "FILE")]
     pub rtt: Option<PathBuf>,
-    /// Assume that all nodes and clients are processes on this machine, as in `bench load`. With --rtt they are
+    /// Assume that all nodes and clients are processes on this machine, as in `bench posts`. With --rtt they are
     /// connected by the links in that file, as in `bench far`.
     #[arg(long)]
     pub loopback: bool,

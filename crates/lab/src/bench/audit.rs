@@ -10,7 +10,7 @@ use quorate_cli::error::Result;
 use quorate_client::answers::kv::ProvedValue;
 use quorate_ledger::chain::anchor::Anchor;
 use quorate_ledger::proofs::anchored::{Facts, ProofFile};
-use quorate_ledger::proofs::{BlockFile, Content, ReceiptFile, Trust, ValueFile, ViewsFile};
+use quorate_ledger::proofs::{BlockFile, Content, ReceiptFile, Trust, ViewsFile};
 use serde_json::Value;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -24,7 +24,7 @@ use super::workload::{Workload, maps};
 /// One receipt is checked for so many trxs.
 const RECEIPT_EVERY: usize = 1000;
 /// Number of timed proofs; odd, so that the median is a sample.
-pub const PROOFS: u64 = 101;
+const PROOFS: u64 = 101;
 
 /// What the ledger has of the acknowledged trxs.
 pub struct Audit {
@@ -63,12 +63,8 @@ pub async fn ledger(
 }
 
 /// Asks `p1` for proofs of random ones of so many keys of a map, one at a time, and then checks each. Returns the
-/// median time of a request in milliseconds, and the proof files.
-pub async fn values(
-    network: &Network,
-    (map, keys): (&str, u64),
-    anchor: Anchor,
-) -> Result<(f64, Vec<String>)> {
+/// median time of a request in milliseconds.
+pub async fn values(network: &Network, (map, keys): (&str, u64), anchor: Anchor) -> Result<f64> {
     let answers = RefCell::new(Vec::new());
     let path = || maps::path_in(network.id(), map, rand::random_range(0..keys));
     let request = |_| Request::get(&format!("{}?prove=true&anchor={anchor}", path()));
@@ -77,21 +73,16 @@ pub async fn values(
         Ok(())
     });
     let measured = Load::closed(network.target(), 1, Window::Whole).run(&workload).await?;
-    let mut files = Vec::new();
     for answer in answers.take() {
         let file = serde_json::from_slice::<ProvedValue>(&answer).map_err(failed)?.proof;
-        files.push(file.to_string());
         if !has_value(file, &Trust::anchor(anchor))? {
             return Err(failed("a key that the benchmark has written has no value in its proof"));
         }
     }
-    Ok((measured.latencies.ms(0.5).unwrap_or_default(), files))
+    Ok(measured.latencies.ms(0.5).unwrap_or_default())
 }
 
 fn has_value(file: Value, trust: &Trust) -> Result<bool> {
-    if file["kind"] != ProofFile::KIND {
-        return Ok(verify::typed::<ValueFile>(file)?.check(trust)?.content != Content::Absent);
-    }
     let Facts::Values(keys) = verify::typed::<ProofFile>(file)?.check(trust)?.facts else {
         return Ok(false);
     };

@@ -23,7 +23,7 @@ use self::schedule::Schedule;
 pub use self::tasks::Outcome;
 use super::measured::Measured;
 use super::process_usage::cpu_of;
-use super::wire::{Pool, Request, WireError};
+use super::wire::{Pool, Request};
 use super::workload::{BACK_OFF, Reaction, Verdict, Workload};
 
 /// How long a client repeats one request before the load fails; longer than any pause of a node.
@@ -184,26 +184,15 @@ impl Run<'_> {
     }
 
     /// Sends a request, and repeats it as the workload asks. Returns the answer, unless it gives up.
-    async fn send(
-        &self,
-        request: &Request,
-        mut server: usize,
-        sent: Instant,
-    ) -> Result<Option<Bytes>> {
+    async fn send(&self, request: &Request, server: usize, sent: Instant) -> Result<Option<Bytes>> {
         loop {
             let error = match self.pools[server % self.pools.len()].call(request).await {
                 Ok(answer) => return Ok(Some(answer)),
                 Err(error) => error,
             };
-            let is_full = matches!(error, WireError::Refused { status: 429, .. });
-            self.measured.borrow_mut().pool_full += u64::from(is_full);
             let pause = match (self.workload.on_error)(&error) {
                 Reaction::GiveUp => None,
                 Reaction::Repeat(pause) if sent.elapsed() < PATIENCE => Some(pause),
-                Reaction::NextServer(pause) if sent.elapsed() < PATIENCE => {
-                    server += 1;
-                    Some(pause)
-                }
                 _ => return Err(error.into()),
             };
             if let Some(pause) = pause {
@@ -242,15 +231,14 @@ mod tests {
     #[tokio::test]
     async fn each_reaction_to_an_error_counts_as_it_should() {
         let counts = async |reaction| {
-            let addresses = vec![server(&[429, 200, 200]).await, server(&[200]).await];
+            let addresses = vec![server(&[429, 200, 200]).await];
             let load = Load::closed(Target { addresses, pids: vec![] }, 1, Window::Whole);
             let workload = Workload::new(10, |_| Request::get("/")).times(2);
             let it = load.run(&workload.on_error(move |_| reaction)).await.ok()?;
-            Some([it.sent, it.operations, it.given_up, it.pool_full])
+            Some([it.sent, it.operations, it.given_up])
         };
         assert_eq!(counts(Reaction::Fail).await, None);
-        assert_eq!(counts(Reaction::GiveUp).await, Some([2, 10, 1, 1]));
-        assert_eq!(counts(Reaction::Repeat(Duration::ZERO)).await, Some([2, 20, 0, 1]));
-        assert_eq!(counts(Reaction::NextServer(Duration::ZERO)).await, Some([2, 20, 0, 1]));
+        assert_eq!(counts(Reaction::GiveUp).await, Some([2, 10, 1]));
+        assert_eq!(counts(Reaction::Repeat(Duration::ZERO)).await, Some([2, 20, 0]));
     }
 }

@@ -22,8 +22,6 @@ pub struct Measured {
     pub acknowledged: u64,
     /// The ids of the acknowledged trxs, if the workload reads them, and when each was first sent.
     pub trxs: Vec<(Uuid, Instant)>,
-    /// The attempts that a full pool has refused.
-    pub pool_full: u64,
     /// Why a client has first given up a request.
     pub first_failure: Option<String>,
     /// The processor time of all servers together, and that of this process.
@@ -50,7 +48,6 @@ impl Measured {
         self.sent += other.sent;
         self.acknowledged += other.acknowledged;
         self.trxs.extend(other.trxs);
-        self.pool_full += other.pool_full;
         self.first_failure = self.first_failure.take().or(other.first_failure);
         self.server_cpu_seconds += other.server_cpu_seconds;
         self.client_cpu_seconds += other.client_cpu_seconds;

@@ -22,14 +22,11 @@ mod presets {
     pub mod indexes;
     pub mod kv;
     pub mod ledger;
-    pub mod load;
     pub mod memory;
     pub mod posts;
     pub mod purchasing;
     pub mod rules;
     pub mod source;
-    pub mod state;
-    pub mod transfers;
 }
 pub(crate) mod process_usage;
 mod report;
@@ -69,11 +66,8 @@ pub async fn run(command: BenchCommand) -> Result<Report> {
         BenchCommand::Far(args) => presets::consortium::far::run(&args).await,
         BenchCommand::Indexes(args) => presets::indexes::run(&args).await,
         BenchCommand::Detached(args) => presets::detached::run(&args).await,
-        BenchCommand::Transfers(args) => presets::transfers::run(&args).await,
-        BenchCommand::Load(args) => presets::load::run(&args).await,
         BenchCommand::Posts(args) => presets::posts::run(&args).await,
         BenchCommand::Kv(args) => presets::kv::run(&args).await,
-        BenchCommand::State(args) => presets::state::run(&args).await,
         BenchCommand::Memory(args) => presets::memory::run(&args).await,
         BenchCommand::Rules(args) => presets::rules::run(&args).await,
         BenchCommand::Source(args) => presets::source::run(&args).await,

@@ -1,7 +1,8 @@
 //! Measures the processor time of a post at the client and at a single producer, and their costs
 //! when idle.
 
-use std::cell::RefCell;
+mod posting;
+
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -9,19 +10,14 @@ use quorate_cli::cluster::Cluster;
 use quorate_cli::error::{CliError, Result};
 use tokio::time::sleep;
 
-use super::presets::load::posting::{WARM_UP, WATCH_EVERY, load, prepare};
+use self::posting::{LENGTH, WATCH_EVERY, load, prepare};
 use super::process_usage::{named_threads_ns, threads_ns};
-use super::subject::network::{Links, Site};
-use crate::args::LoadArgs;
+use super::subject::network::Site;
 
 /// Duration of the idle measurement.
 const IDLE: Duration = Duration::from_secs(3);
 /// Number of requests for the head over which their cost is averaged.
 const LOOKS: u32 = 300;
-/// Number of posts in flight under full load.
-const CLIENTS: usize = 1200;
-/// Duration of each load, in seconds.
-const SECONDS: u64 = 3;
 /// Posts per second of the light load; so few that threads sleep between posts.
 const PACE: u64 = 250;
 
@@ -56,28 +52,7 @@ fn is_api(name: &str) -> bool {
 
 /// Starts a node and measures the costs of posts with a payload of `trx_bytes`.
 pub async fn per_post(binary: &Path, trx_bytes: usize) -> Result<PerPost> {
-    let args = LoadArgs {
-        protocol: "poa".to_owned(),
-        half_load: false,
-        nodes: 1,
-        seconds: SECONDS,
-        size: trx_bytes,
-        rate: None,
-        clients: CLIENTS,
-        members: 64,
-        interval: 500,
-        kill: false,
-        kill_all: false,
-        overload: false,
-        nodes_sign: false,
-        no_recording: false,
-        groups: 1,
-        keep: None,
-        log: "warn".to_owned(),
-        write: None,
-    };
-    let site = Site { program: Some(binary), format: None, ..Site::new(&args.protocol, 1) };
-    let mut network = Site { links: Links::Bootstrap, ..site }.start().await?;
+    let mut network = Site { program: Some(binary), ..Site::new("poa", 1) }.start().await?;
     let start = restart(&mut network.cluster).await?;
     let (group, node) = (network.group(), network.pids()[0]);
     let used = || -> Result<[u64; 2]> { Ok([threads_ns(std::process::id())?, threads_ns(node)?]) };
@@ -105,23 +80,22 @@ pub async fn per_post(binary: &Path, trx_bytes: usize) -> Result<PerPost> {
     let (client_look, server_look) = (look(0), look(1));
 
     // Run a light load, then a full load.
-    let paced = LoadArgs { rate: Some(PACE), ..args.clone() };
     let (mut loads, mut posts) = (Vec::new(), 0);
-    for args in [&paced, &args] {
-        let (signed, posted) = (prepare(group, args)?, RefCell::default());
+    for rate in [Some(PACE), None] {
+        let signed = prepare(group, trx_bytes, rate)?;
         let (api, before, began) = (named_threads_ns(node, is_api)?, used()?, Instant::now());
-        let length = WARM_UP + Duration::from_secs(SECONDS);
         let usage = async {
-            sleep(length).await;
+            sleep(LENGTH).await;
             let (loaded, api) =
                 (since(before)?, named_threads_ns(node, is_api)?.saturating_sub(api));
             Ok((loaded, api, (loaded[0] + loaded[1]) as f64 / began.elapsed().as_nanos() as f64))
         };
-        let ((loaded, api, busy), ()) =
-            tokio::try_join!(usage, load(network.target(), group, signed, args, &posted))?;
-        let (run, looks) = (posted.take(), length.as_millis() / WATCH_EVERY.as_millis());
-        posts += run.measured.acknowledged;
-        let each = |used: u64, look: u64| used.saturating_sub(looks as u64 * look) / run.all.max(1);
+        let ((loaded, api, busy), ordered) =
+            tokio::try_join!(usage, load(&network, &signed, rate))?;
+        network.idle().await?;
+        posts += ordered;
+        let looks = (LENGTH.as_millis() / WATCH_EVERY.as_millis()) as u64;
+        let each = |used: u64, look: u64| used.saturating_sub(looks * look) / ordered.max(1);
         let client = each(loaded[0], client_look);
         loads.push((client, each(loaded[1], server_look), each(api, server_look), busy));
     }

@@ -8,13 +8,6 @@ use quorate_cli::output::{Report, table};
 use serde::Serialize;
 use serde_json::Value;
 
-/// How a table shows a number: its digits after the point, and the text after it.
-#[derive(Clone, Copy)]
-pub struct Unit(pub usize, pub &'static str);
-
-pub const COUNT: Unit = Unit(0, "");
-pub const MS: Unit = Unit(0, " ms");
-
 /// The figures of a benchmark. A row of a table is a text with ` | ` between its cells.
 #[derive(Default)]
 pub struct Figures {
@@ -34,14 +27,6 @@ impl Figures {
         let field = path.split('.').fold(&mut self.json, |object, name| &mut object[name]);
         *field = serde_json::to_value(value).expect("figures are JSON");
         field
-    }
-
-    /// Sets a field to a number or a list of numbers, and returns the row that shows it.
-    pub fn row(&mut self, path: &str, label: &str, value: impl Serialize, unit: Unit) -> String {
-        let (Unit(digits, after), value) = (unit, self.set(path, value));
-        let numbers = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-        let shown = |number: &Value| format!("{:.digits$}", number.as_f64().unwrap_or(f64::NAN));
-        format!("{label} | {}{after}", Vec::from_iter(numbers.iter().map(shown)).join(", "))
     }
 
     /// Adds a table, unless it has no rows.
@@ -90,7 +75,7 @@ pub fn cells(row: &str) -> impl Iterator<Item = &str> {
 
 /// The command that repeats this run.
 pub fn command_line() -> String {
-    std::env::args().skip(1).fold("quorate".to_owned(), |line, arg| line + " " + &arg)
+    std::env::args().skip(1).fold("quorate-lab".to_owned(), |line, arg| line + " " + &arg)
 }
 
 /// The usual head of a section: its command.

@@ -68,7 +68,7 @@ fn some(
 }
 
 /// A JSON object of exactly `size` bytes, if `size` is at least 40.
-pub(super) fn payload(n: usize, size: usize) -> Vec<u8> {
+fn payload(n: usize, size: usize) -> Vec<u8> {
     let start = format!(r#"{{"type":"Note","n":{n},"content":""#);
     let fill = size.saturating_sub(start.len() + 2);
     format!("{start}{}\"}}", "x".repeat(fill)).into_bytes()

@@ -9,14 +9,12 @@ use quorate_client::Api;
 pub struct SentBytes {
     /// Over all transports.
     all: Vec<u64>,
-    /// Only the messages on streams between members, without transport overhead.
-    streams: Vec<u64>,
 }
 
 impl SentBytes {
-    /// Reads the counters of all nodes but the bootstrap node.
+    /// Reads the counters of all nodes.
     pub async fn so_far(cluster: &Cluster) -> Result<Self> {
-        let (mut all, mut streams) = (Vec::new(), Vec::new());
+        let mut all = Vec::new();
         for api in cluster.members().map(NodeProcess::api) {
             let text = metrics(&api).await?;
             let missing =
@@ -25,9 +23,8 @@ impl SentBytes {
                 sum(&text, "quorate_transport_bytes_total", "direction=\"out\"")
                     .ok_or_else(missing)?,
             );
-            streams.push(sum(&text, "rex_out_bytes_total", "").ok_or_else(missing)?);
         }
-        Ok(Self { all, streams })
+        Ok(Self { all })
     }
 
     /// The bytes of all nodes over all transports.
@@ -38,15 +35,6 @@ impl SentBytes {
     /// The bytes of the nodes that were started first, over all transports.
     pub fn of_first(&self, nodes: usize) -> u64 {
         self.all.iter().take(nodes).sum()
-    }
-
-    /// What each sent since `before`, in Mbit/s: in all, and on streams.
-    pub fn mbit_since(&self, before: &Self, seconds: f64) -> (Vec<f64>, Vec<f64>) {
-        let rate = |now: &[u64], before: &[u64]| {
-            let sent = now.iter().zip(before).map(|(now, before)| now.saturating_sub(*before));
-            sent.map(|bytes| bytes as f64 * 8.0 / 1e6 / seconds).collect()
-        };
-        (rate(&self.all, &before.all), rate(&self.streams, &before.streams))
     }
 }
 
@@ -75,7 +63,7 @@ fn sum(text: &str, name: &str, label: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::{SentBytes, sum};
+    use super::sum;
 
     const TEXT: &str = "# TYPE sent_total counter\nsent_total{a=\"tcp\",b=\"out\"} 5\n\
                         sent_total{a=\"udp\",b=\"out\"} 2\nsent_total{a=\"tcp\",b=\"in\"} 9\n\
@@ -86,12 +74,5 @@ mod tests {
         assert_eq!(sum(TEXT, "sent_total", "b=\"out\""), Some(7));
         assert_eq!(sum(TEXT, "plain_total", ""), Some(3));
         assert_eq!(sum(TEXT, "absent_total", ""), None);
-    }
-
-    #[test]
-    fn a_rate_is_what_was_sent_meanwhile() {
-        let before = SentBytes { all: vec![1_000_000], streams: vec![0] };
-        let now = SentBytes { all: vec![2_000_000], streams: vec![250_000] };
-        assert_eq!(now.mbit_since(&before, 4.0), (vec![2.0], vec![0.5]));
     }
 }

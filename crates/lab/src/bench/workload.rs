@@ -48,8 +48,6 @@ pub enum Reaction {
     GiveUp,
     /// It sends the request again after this pause.
     Repeat(Duration),
-    /// It sends the request to the next server after this pause.
-    NextServer(Duration),
 }
 
 impl<'a> Workload<'a> {

@@ -56,20 +56,14 @@ fn receive(listener: &TcpListener, dir: &Path, pieces: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// The seconds until so many receivers have hashed and synced a file of whole pieces. Each has a line of its own.
-pub fn seconds(lines: &Lines, file: &Path, receivers: usize) -> io::Result<f64> {
+/// The seconds until a receiver behind a line has hashed and synced a file of whole pieces.
+pub fn seconds(lines: &Lines, file: &Path) -> io::Result<f64> {
     let (pieces, dir) = (file.metadata()?.len() / PIECE as u64, file.parent().unwrap_or(file));
     let began = Instant::now();
     std::thread::scope(|scope| {
-        let mut senders = Vec::new();
-        for _ in 0..receivers {
-            let (listener, port) = listen(lines)?;
-            scope.spawn(move || receive(&listener, dir, pieces));
-            senders.push(scope.spawn(move || send(file, port, pieces)));
-        }
-        senders
-            .into_iter()
-            .try_for_each(|sender| sender.join().expect("a sender does not panic"))?;
+        let (listener, port) = listen(lines)?;
+        scope.spawn(move || receive(&listener, dir, pieces));
+        send(file, port, pieces)?;
         Ok(began.elapsed().as_secs_f64())
     })
 }

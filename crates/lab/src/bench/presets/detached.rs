@@ -1,238 +1,273 @@
-//! `quorate-lab bench detached`: a large value and many small ones, in consortia of four with default settings.
+//! `quorate-lab bench detached`: files and small papers between four partners with default settings.
+//!
+//! The verifying Rust client makes the timed writes. Each figure has its counterpart from the same consortium and lines.
+
+mod bulk;
 
 use std::cell::Cell;
 use std::fs::File;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::{StreamExt as _, stream};
+use quorate_cli::cluster::GroupNode;
 use quorate_cli::error::Result;
 use quorate_cli::output::{Report, spinner};
-use quorate_client::KvApi;
 use quorate_client::calls::detached::Destination;
-use serde_json::json;
+use quorate_client::group::{Group, Options, Write};
+use serde::Serialize;
+use tokio::process::Command;
 use tokio::time::{Instant, sleep};
+use uuid::Uuid;
 
-use super::consortium::COMMITTED;
-use crate::args::DetachedBenchArgs;
+use crate::args::{DetachedBenchArgs, DetachedPart};
 use crate::bench::failed;
-use crate::bench::lines::Line;
-use crate::bench::lines::copy::{self, random_file};
-use crate::bench::measured::{Latencies, turns};
-use crate::bench::process_usage::memory;
+use crate::bench::lines::{Line, copy};
+use crate::bench::measured::{Latencies, ms};
 use crate::bench::report::{Figures, command};
-use crate::bench::subject::network::{Links, Network, PATIENCE, POLL, Site};
-use crate::bench::subject::{poll, rest};
-use crate::bench::workload::maps::key;
+use crate::bench::subject::network::{Links, Network, Site};
 use crate::product::product;
 
-const MAP: &str = "files";
-/// So many clients write in bulk, each so many values in a request, to so many keys.
-const BULK: (usize, usize, u64) = (32, 100, 100_000);
-/// The pause of the client whose latency counts.
-const PAUSE: Duration = Duration::from_millis(20);
+/// The line of the large file: 40 to 60 ms each way.
+const UNSTEADY: Line = Line { mbit: None, trip_ms: 80, jitter_ms: 20 };
+/// The pause of the client whose latency counts, in which all nodes finish its last block.
+const PAUSE: Duration = Duration::from_millis(50);
+/// The time between two orders for the firm that goes away.
+const ORDER_INTERVAL: Duration = Duration::from_millis(500);
+const ORDER: &str = r#"{"qty":1,"status":"ordered"}"#;
+const PAPER: &[u8] = &[b'x'; 100];
 
-struct Bench {
+/// A figure and its counterpart.
+#[derive(Serialize)]
+struct Row {
+    figure: String,
+    line: String,
+    value: f64,
+    against: f64,
+}
+
+impl Row {
+    fn cells(&self) -> String {
+        let Self { figure, line, value, against } = self;
+        format!("{figure} | {line} | {value:.0} | {against:.0} | {:.2}", value / against)
+    }
+
+    /// Compares the medians and the longest times. A client that waits long makes few calls, so a median can hide a stall.
+    fn of_latencies(figure: &str, line: Line, own: &Latencies, against: &Latencies) -> [Self; 2] {
+        [(format!("{figure}: median ms"), 0.5), ("the longest, ms".to_owned(), 1.0)].map(
+            |(figure, share)| Self {
+                figure,
+                line: line.to_string(),
+                value: own.ms(share).unwrap_or(f64::NAN),
+                against: against.ms(share).unwrap_or(f64::NAN),
+            },
+        )
+    }
+}
+
+/// Writes a new order. With a `reader`, the same transaction has two papers for that firm.
+async fn order(client: &mut Group, reader: Option<&GroupNode>) -> Result<()> {
+    let id = Uuid::new_v4().to_string();
+    let mut writes = vec![Write::put("orders", &id, ORDER)];
+    if let Some(reader) = reader {
+        let readers = Some(std::slice::from_ref(&reader.name));
+        let papers = ["prices", "contacts"]
+            .map(|map| (Destination { map, key: id.as_bytes(), readers }, PAPER));
+        let references = client.uploader().upload_all(&papers).await?;
+        for ((to, _), reference) in papers.iter().zip(references) {
+            writes.push(Write::put(to.map, to.key, reference.encode()));
+        }
+    }
+    client.batch(&writes, None).await.map(drop).map_err(failed)
+}
+
+/// A consortium, and the roles of three of its firms.
+struct Firms {
     network: Network,
-    http: reqwest::Client,
+    anchor: String,
+    /// A follower, which makes all writes.
+    writer: GroupNode,
+    /// The leader, so that a file shares its line with the writer's transactions.
+    reader: GroupNode,
+    /// The follower that goes away.
+    fourth: GroupNode,
 }
 
-/// What a command that writes or reads a large value has taken.
-#[derive(Default)]
-struct Cost {
-    seconds: f64,
-    /// The highest resident memory, in bytes.
-    client: u64,
-}
-
-impl Bench {
-    async fn start(links: Links) -> Result<Self> {
-        let mut network = Site { groups: 0, links, ..Site::new("bft", 4) }.start().await?;
+impl Firms {
+    async fn start(line: Line) -> Result<Self> {
+        let site = Site { groups: 0, links: Links::Lines(line), ..Site::new("bft", 4) };
+        let mut network = site.start().await?;
         network.found().await?;
-        let http = reqwest::Client::builder().no_proxy().build().map_err(failed)?;
-        Ok(Self { network, http })
+        network.idle().await?;
+        let anchor = network.group().owner().api.anchor(network.id()).await?.anchor.to_string();
+        let leader = network.leader().await?;
+        let [reader, writer, fourth] =
+            [0, 1, 2].map(|n| network.group().members[(leader + n) % 4].clone());
+        Ok(Self { network, anchor, writer, reader, fourth })
     }
 
-    fn kv(&self, node: usize) -> KvApi {
-        KvApi::new(self.network.group().members[node].api.clone(), Some(self.network.id()))
+    fn client(&self) -> Result<Group> {
+        Group::open(self.writer.api.clone(), &self.anchor, Options::default()).map_err(failed)
     }
 
-    /// Writes each value in a transaction of its own, and waits until all are final.
-    async fn write(
+    /// The latencies of one client's orders during some work. The order that is under way at the end counts, too.
+    async fn orders_during<T>(
         &self,
-        node: usize,
-        values: impl Iterator<Item = (&String, String)>,
-    ) -> Result<()> {
-        let line = |(key, value)| json!({ "ops": [{ "op": "put", "map": MAP, "key": key, "value": value }] });
-        let lines = Vec::from_iter(values.map(|pair| line(pair).to_string()));
-        let (url, id) = (self.network.group().members[node].api.url(), self.network.id());
-        let request = self.http.post(format!("{url}/api/v1/group/{id}/app/writes{COMMITTED}"));
-        let answer = request
-            .body(lines.join("\n"))
-            .send()
-            .await
-            .map_err(failed)?
-            .text()
-            .await
-            .map_err(failed)?;
-        let is_whole = answer.matches("Committed").count() == lines.len();
-        is_whole.then_some(()).ok_or_else(|| failed(format!("a write has failed: {answer:.300}")))
-    }
-
-    /// The writes a second of values of 100 bytes, which if detached have one reader beside the writer.
-    async fn bulk(&self, are_detached: bool, length: Duration) -> Result<f64> {
-        let (began, done, members) = (Instant::now(), Cell::new(0), &self.network.group().members);
-        let client = async |number: usize| {
-            let (node, readers) = (number % 4, [members[(number + 1) % 4].name.clone()]);
-            while began.elapsed() < length {
-                let keys = Vec::from_iter((0..BULK.1).map(|_| key(rand::random_range(0..BULK.2))));
-                let mut values = Vec::from_iter(
-                    keys.iter().map(|_| format!("{:0100x}", rand::random::<u128>())),
-                );
-                if are_detached {
-                    let to = keys.iter().map(|key| Destination {
-                        map: MAP,
-                        key: key.as_bytes(),
-                        readers: Some(&readers),
-                    });
-                    let all = Vec::from_iter(to.zip(values.iter().map(String::as_bytes)));
-                    let references = self.kv(node).upload_all(&all).await?;
-                    values = references
-                        .iter()
-                        .map(quorate_client::calls::detached::Reference::encode)
-                        .collect();
-                }
-                self.write(node, keys.iter().zip(values)).await?;
-                done.set(done.get() + BULK.1);
+        reader: Option<&GroupNode>,
+        work: impl Future<Output = T>,
+    ) -> Result<(Latencies, T)> {
+        let mut client = self.client()?;
+        // A client's first write also fetches the group's keys.
+        order(&mut client, None).await?;
+        let is_done = Cell::new(false);
+        let orders = async {
+            let mut latencies = Latencies::default();
+            while !is_done.get() {
+                sleep(PAUSE).await;
+                let began = Instant::now();
+                order(&mut client, reader).await?;
+                latencies.push(began.elapsed());
             }
-            Result::<()>::Ok(())
+            Result::<Latencies>::Ok(latencies)
         };
-        try_join_all((0..BULK.0).map(client)).await?;
-        let rate = done.get() as f64 / began.elapsed().as_secs_f64();
-        rest(&self.network.pids(), 0.1).await.map(|_| rate)
+        let work = async {
+            let outcome = work.await;
+            is_done.set(true);
+            outcome
+        };
+        let (latencies, outcome) = tokio::join!(orders, work);
+        Ok((latencies?, outcome))
     }
 
-    /// Runs `quorate kv` at the first node.
-    async fn command(&self, words: &[&str], input: Stdio) -> Result<Cost> {
-        let (mut command, began) = (Command::new(product()?), Instant::now());
-        command.arg("kv").args(words).args(["--group", self.network.id()]);
-        command.env("QUORATE_API", self.network.group().members[0].api.url());
-        let mut child = command.stdin(input).stdout(Stdio::null()).spawn().map_err(failed)?;
-        let mut client = 0;
-        loop {
-            client = client.max(memory(child.id()).map_or(0, |(_, highest)| highest));
-            match child.try_wait().map_err(failed)? {
-                Some(status) if status.success() => {
-                    return Ok(Cost { seconds: began.elapsed().as_secs_f64(), client });
-                }
-                Some(status) => {
-                    return Err(failed(format!("`quorate kv {}` exited with {status}", words[0])));
-                }
-                None => sleep(POLL).await,
+    async fn orders_for(&self, reader: Option<&GroupNode>, length: Duration) -> Result<Latencies> {
+        // A timer runs from its creation, and this one must not include the client's first write.
+        let wait = async { sleep(length).await };
+        Ok(self.orders_during(reader, wait).await?.0)
+    }
+
+    /// The latencies of orders for the reader, while other clients of the writer place orders for the fourth firm.
+    async fn orders_beside_others(&self, length: Duration) -> Result<Latencies> {
+        let ticks = stream::repeat(ORDER_INTERVAL).then(sleep);
+        let others = ticks.for_each_concurrent(None, |()| async move {
+            if let Ok(mut client) = self.client() {
+                // These orders wait or fail while their reader is away.
+                let _ = order(&mut client, Some(&self.fourth)).await;
             }
+        });
+        let measured = async {
+            // The other orders first fill the queues of the node.
+            sleep(length / 2).await;
+            self.orders_for(Some(&self.reader), length).await
+        };
+        tokio::select! {
+            latencies = measured => latencies,
+            () = others => unreachable!("the ticks have no end"),
         }
     }
 
-    /// Writes a file for `p2` and `p3`, and reads it back. Also returns the seconds until all three hold it.
-    async fn attach(&self, file: &Path, key: &str) -> Result<(Cost, f64)> {
-        let (began, input) = (Instant::now(), File::open(file).map_err(failed)?);
-        let put = ["put", MAP, key, "-", "--detached", "--reader", "p2", "--reader", "p3"];
-        let written = self.command(&put, input.into()).await?;
-        let is_held =
-            async || Ok((self.kv(0).copies(MAP, key.as_bytes()).await?.pending == 0).then_some(()));
-        poll(20 * POLL, 30 * PATIENCE, "a reader did not receive the detached value", is_held)
-            .await?;
-        Ok((written, began.elapsed().as_secs_f64()))
+    /// The time of `quorate kv put --detached`, which ends when the reader holds the file and the write is final.
+    /// The command is a process of its own, so its hashing does not hold up the thread of the other clients.
+    async fn send(&self, file: &Path, key: &str) -> Result<Duration> {
+        let mut put = Command::new(product()?);
+        put.args(["kv", "put", "files", key, "-", "--detached", "--reader", &self.reader.name]);
+        put.args(["--group", self.network.id()]).env("QUORATE_API", self.writer.api.url());
+        put.stdin(File::open(file).map_err(failed)?).kill_on_drop(true);
+        self.network.lines().take_carried();
+        let began = Instant::now();
+        let output = put.output().await.map_err(failed)?;
+        if !output.status.success() {
+            return Err(failed(String::from_utf8_lossy(&output.stderr)));
+        }
+        if self.network.lines().take_carried() < file.metadata().map_err(failed)?.len() {
+            return Err(failed("the write finished before the file crossed a link"));
+        }
+        Ok(began.elapsed())
     }
 
-    /// The resident memory of the largest node, in bytes.
-    fn largest(&self) -> Result<u64> {
-        self.network.pids().into_iter().try_fold(0, |most, pid| Ok(memory(pid)?.0.max(most)))
-    }
-
-    /// The latencies of a lone writer at the first node during some work, and the highest memory of a node.
-    async fn during<T>(
-        &self,
-        work: impl Future<Output = Result<T>>,
-    ) -> Result<(T, Latencies, u64)> {
-        let (key, mut latencies, mut largest) = (key(0), Latencies::default(), 0);
-        let watch = async {
-            loop {
-                let began = Instant::now();
-                self.write(0, [(&key, format!("{began:?}"))].into_iter()).await?;
-                latencies.push(began.elapsed());
-                largest = largest.max(self.largest()?);
-                sleep(PAUSE).await;
-            }
-        };
-        let done = tokio::select! { done = work => done, failure = watch => failure };
-        Ok((done?, latencies, largest))
+    /// The time of `quorate kv get` at the reader, whose node holds the file.
+    async fn read(&self, key: &str) -> Result<Duration> {
+        let mut get = Command::new(product()?);
+        get.args(["kv", "get", "files", key, "--group", self.network.id()]);
+        get.env("QUORATE_API", self.reader.api.url()).stdout(Stdio::null()).kill_on_drop(true);
+        let began = Instant::now();
+        let status = get.status().await.map_err(failed)?;
+        if !status.success() {
+            return Err(failed(format!("`quorate kv get` exited with {status}")));
+        }
+        Ok(began.elapsed())
     }
 }
 
-pub async fn run(args: &DetachedBenchArgs) -> Result<Report> {
-    let (bar, length) = (spinner("copying the file"), Duration::from_secs(args.seconds));
-    let mut bench = Bench::start(Links::Lines(Line::steady(args.mbit, args.trip_ms))).await?;
-    let [empty, file] = ["empty", "large"].map(|name| bench.network.cluster.dir().join(name));
-    random_file(&empty, 0).and_then(|()| random_file(&file, args.mib)).map_err(failed)?;
-    let lines = bench.network.lines();
-    let [once, twice] =
-        [1, 2].map(|receivers| copy::seconds(lines, &file, receivers).map_err(failed));
-    let (once, twice, (idle, _)) = (once?, twice?, bench.attach(&empty, "empty").await?);
+async fn large_file(line: Line, mib: u64, length: Duration) -> Result<Vec<Row>> {
+    let firms = Firms::start(line).await?;
+    let file = firms.network.cluster.dir().join("large");
+    copy::random_file(&file, mib).map_err(failed)?;
+    let alone = firms.orders_for(None, length).await?;
+    // Neither the copy nor the first transfer shares the processors with other writes.
+    let mut rows = vec![Row {
+        figure: format!("a file of {mib} MiB, against a plain copy: ms"),
+        line: line.to_string(),
+        against: 1e3 * copy::seconds(firms.network.lines(), &file).map_err(failed)?,
+        value: ms(firms.send(&file, "first").await?),
+    }];
+    rows.push(Row {
+        figure: "reading it at the reader, against writing it: ms".to_owned(),
+        line: line.to_string(),
+        value: ms(firms.read("first").await?),
+        against: rows[0].value,
+    });
+    let (beside, sent) = firms.orders_during(None, firms.send(&file, "second")).await?;
+    sent?;
+    firms.network.lines().check_no_bypass()?;
+    rows.extend(Row::of_latencies("a put meanwhile, against one without", line, &beside, &alone));
+    Ok(rows)
+}
 
-    bar.set_message("writing it as a detached value");
-    let quiet = async {
-        sleep(length).await;
-        Ok(())
-    };
-    let idle_node = bench.largest()?;
-    let ((), alone, _) = bench.during(quiet).await?;
-    // The copies had the processors to themselves, too.
-    let (written, held) = bench.attach(&file, "large").await?;
-    let (_, beside, writing) = bench.during(bench.attach(&file, "again")).await?;
-    let (read, _, reading) =
-        bench.during(bench.command(&["get", MAP, "large"], Stdio::null())).await?;
-    bench.network.cluster.stop().await?;
-    drop(bench);
-
-    bar.set_message("writing small values in bulk");
-    let (mut bench, mut rates) = (Bench::start(Links::Direct).await?, [0.0; 2]);
-    for place in turns(2, 2) {
-        rates[place] += bench.bulk(place == 1, length).await? / 2.0;
-    }
-    bench.network.cluster.stop().await?;
-    bar.finish_and_clear();
-
-    let [medians, tails] =
-        [0.5, 0.99].map(|share| [&alone, &beside].map(|it| it.ms(share).unwrap_or_default()));
-    let client = written.client.max(read.client).saturating_sub(idle.client);
-    let [node_mb, client_mb] =
-        [writing.max(reading).saturating_sub(idle_node), client].map(|bytes| bytes as f64 / 1e6);
-    let row = |name: &str, [other, own]: [f64; 2]| {
-        format!("{name} | {own:.1} | {other:.1} | {:.2}", own / other)
-    };
-    let rows = [
-        row(
-            "seconds until the write is final and two readers hold it, against a copy over one line",
-            [once, written.seconds],
-        ),
-        row("until a third reader holds it, against copies over two lines at once", [twice, held]),
-        row("a single write meanwhile, against one without: median, ms", medians),
-        row("99 of 100", tails),
-        row("writes a second of 100 bytes in bulk, against ordinary ones", rates),
-    ];
-    let figures = Figures::of(json!({
-        "written_seconds": [once, written.seconds], "held_seconds": [twice, held], "median_ms": medians,
-        "per_second": rates, "node_mb": node_mb, "client_mb": client_mb,
-    }));
-    let sizes = format!(
-        "The value has {} MiB, and reading it took {:.1} s. The largest node grew by {node_mb:.0} MB, and the client by {client_mb:.0} MB.",
-        args.mib, read.seconds
+async fn small_papers(line: Line, length: Duration) -> Result<Vec<Row>> {
+    let mut firms = Firms::start(line).await?;
+    let plain = firms.orders_for(None, length).await?;
+    let with_papers = firms.orders_for(Some(&firms.reader), length).await?;
+    let with_all = firms.orders_beside_others(length).await?;
+    firms.network.lines().check_no_bypass()?;
+    firms.network.cluster.node_mut(&firms.fourth.name).kill();
+    let with_three = firms.orders_beside_others(length).await?;
+    let papers =
+        Row::of_latencies("an order with two papers, against a put", line, &with_papers, &plain);
+    let away = Row::of_latencies(
+        "an order while a firm is away, against one with all",
+        line,
+        &with_three,
+        &with_all,
     );
-    figures.table(["figure", "value", "against", "ratio"], rows).paragraph(sizes).publish(
-        args.write.as_deref(),
-        "detached",
-        &command(),
-    )
+    Ok(papers.into_iter().chain(away).collect())
+}
+
+pub async fn run(args: &DetachedBenchArgs) -> Result<Report> {
+    let length = Duration::from_secs(args.seconds);
+    let bar = spinner("starting");
+    let mut rows = Vec::new();
+    for part in &args.parts {
+        match part {
+            DetachedPart::File => {
+                bar.set_message("sending a large file");
+                for mbit in [None, Some(args.mbit)] {
+                    rows.extend(large_file(Line { mbit, ..UNSTEADY }, args.mib, length).await?);
+                }
+            }
+            DetachedPart::Papers => {
+                bar.set_message("placing orders");
+                rows.extend(small_papers(Line::BETWEEN_CITIES, length).await?);
+            }
+            DetachedPart::Bulk => {
+                bar.set_message("writing small values in bulk");
+                rows.push(bulk::measure(length).await?);
+            }
+        }
+    }
+    bar.finish_and_clear();
+    let head = ["figure", "line and round trip", "value", "against", "ratio"];
+    Figures::of(serde_json::json!({ "rows": rows }))
+        .table(head, Vec::from_iter(rows.iter().map(Row::cells)))
+        .publish(args.write.as_deref(), "detached", &command())
 }

@@ -120,26 +120,19 @@ async fn speed(args: &MemoryArgs) -> Result<Vec<String>> {
     let mut runs: Vec<Run> = Vec::new();
     let bar = spinner("writing all keys");
     // A key takes about 1.5 KB of the cache, and a state gets its file at half of that.
-    for (state, keys_per_mb, caches) in [
+    for (name, keys_per_mb, caches) in [
         ("without a file", 1000, 24),
         ("in the cache and a file", 10_000, 24),
         ("ten times the cache", 10_000, 1),
     ] {
-        let (keys, fits) = (args.cache * keys_per_mb, caches > 1);
+        let keys = args.cache * keys_per_mb;
         let cache = format!("{}MB", args.cache * caches);
-        let earlier = args.against.as_deref().filter(|_| fits);
-        let base = if fits { earlier.map(|_| runs.len()) } else { Some(runs.len() - 1) };
-        let (settings, site) = (&[("memory.cache", &*cache)], Site::new(&args.protocol, 1));
-        let earlier =
-            earlier.map(|it| (Site { program: Some(it), ..site }, "earlier release", None));
-        for (site, name, base) in
-            earlier.into_iter().chain([(Site { settings, ..site }, state, base)])
-        {
-            let mut node = Node::start(site).await?;
-            node.fill(keys).await?;
-            node.rest().await?;
-            runs.push(Run { name, keys, base, node, rates: Default::default() });
-        }
+        let base = (caches == 1).then(|| runs.len() - 1);
+        let settings = &[("memory.cache", &*cache)];
+        let mut node = Node::start(Site { settings, ..Site::new(&args.protocol, 1) }).await?;
+        node.fill(keys).await?;
+        node.rest().await?;
+        runs.push(Run { name, keys, base, node, rates: Default::default() });
     }
     bar.set_message("load");
     for place in turns(args.rounds.into(), runs.len()) {

@@ -53,12 +53,12 @@ struct Run {
 }
 
 impl Run {
-    fn row(&self, way: PostsWay, name: &str, result: &str) -> String {
+    fn row(&self, way: PostsWay, name: &str, kills_all: bool, result: &str) -> String {
         let Self { per_second, p50_ms, p99_ms, cpu_us, passed, written, sent, .. } = self;
         let latencies = format!("{p50_ms:.0} | {p99_ms:.0}");
         let measured = match way {
             PostsWay::Idle => " |  |  |  | ".to_owned(),
-            PostsWay::Killed => format!("{per_second:.0} |  |  |  | "),
+            _ if kills_all => format!("{per_second:.0} |  |  |  | "),
             PostsWay::Lone => format!(" | {latencies} |  | "),
             _ => format!(
                 "{per_second:.0} | {latencies} | {cpu_us:.1} | {passed:.0}; {written:.0}; {sent:.0}"
@@ -82,7 +82,9 @@ async fn measure(network: &mut Network, setup: &Setup<'_>, length: Duration) -> 
 }
 
 pub async fn run(args: &PostsArgs) -> Result<Report> {
-    let ways = Vec::from_iter(args.ways.iter().map(|way| (*way, ways::setups(*way, args))));
+    let settings = Vec::from_iter(args.settings.iter().map(|(key, value)| (&**key, &**value)));
+    let ways =
+        Vec::from_iter(args.ways.iter().map(|way| (*way, ways::setups(*way, args, &settings))));
     let mut plan: Vec<(Setup, Vec<Run>)> = Vec::new();
     for (_, setup) in ways.iter().flat_map(|(_, setups)| setups) {
         let can_run = !setup.is_earlier || args.against.is_some();
@@ -122,7 +124,7 @@ pub async fn run(args: &PostsArgs) -> Result<Report> {
                 result += " (no load had a p99 under 1 s)";
             }
             all.push(json!({ "way": way.name(), "run": name, "figures": figures }));
-            rows.push(figures.row(*way, name, &result));
+            rows.push(figures.row(*way, name, setup.kills_all, &result));
         }
     }
     let section = format!("{}-{}", args.ways[0].name(), args.protocol);

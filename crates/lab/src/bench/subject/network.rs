@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_cli::cluster::{CftGroup, Cluster, Consortium, Group, GroupNode, NodeProcess, Role};
 use quorate_cli::error::Result;
-use quorate_client::calls::quorum::{ChangeOptions, ConsensusChange};
+use quorate_client::calls::quorum::ConsensusChange;
 use tokio::time::Instant;
 
 use super::poll;
@@ -41,8 +41,6 @@ pub enum Links {
     Direct,
     /// As [`Self::Direct`], but the last two nodes do not listen, so they reach each other only through the others.
     Relayed,
-    /// The nodes find each other through a bootstrap node.
-    Bootstrap,
     /// Each node dials the earlier ones through such a line.
     Lines(Line),
 }
@@ -55,8 +53,6 @@ pub struct Site<'a> {
     pub protocol: &'a str,
     pub nodes: usize,
     pub groups: usize,
-    /// The block format; `None` takes that of new groups.
-    pub format: Option<u8>,
     /// The epoch interval. With `None` the groups stay as `p1` has created them.
     pub interval_ms: Option<u64>,
     pub links: Links,
@@ -64,34 +60,27 @@ pub struct Site<'a> {
     pub settings: &'a [(&'a str, &'a str)],
     /// The words before the command of each node with direct links.
     pub wrapper: &'a [String],
-    /// The nodes' log filter.
-    pub log: &'a str,
-    /// The directory that keeps the nodes' data, in place of a temporary one.
-    pub keep: Option<&'a Path>,
 }
 
 impl<'a> Site<'a> {
-    /// One group of block format 5 on nodes with default settings.
+    /// One group on nodes with default settings.
     pub const fn new(protocol: &'a str, nodes: usize) -> Self {
         Self {
             program: None,
             protocol,
             nodes,
             groups: 1,
-            format: Some(5),
             interval_ms: Some(INTERVAL_MS),
             links: Links::Direct,
             settings: &[],
             wrapper: &[],
-            log: "warn",
-            keep: None,
         }
     }
 
     pub async fn start(self) -> Result<Network> {
         let program = self.program.map_or_else(product, |program| Ok(program.to_owned()))?;
-        let (mut cluster, mut lines) = (Cluster::new(&program, self.keep)?, None);
-        cluster.set_log(self.log);
+        let (mut cluster, mut lines) = (Cluster::new(&program, None)?, None);
+        cluster.set_log("warn");
         cluster.set_settings(self.settings);
         let names = Vec::from_iter((1..=self.nodes).map(|n| format!("p{n}")));
         match self.links {
@@ -104,7 +93,6 @@ impl<'a> Site<'a> {
                     cluster.ready().await?;
                 }
             }
-            Links::Bootstrap => cluster.start(self.nodes, 0).await?,
             Links::Lines(line) => {
                 lines = Some(Lines::start_peers(&mut cluster, self.nodes, line).await?);
             }
@@ -119,17 +107,13 @@ impl<'a> Site<'a> {
     }
 
     async fn form(&self, cluster: &Cluster, names: &[String]) -> Result<Group> {
-        let mut group =
-            Group::create_in(self.format, self.protocol, cluster.node("p1"), "bench").await?;
+        let mut group = Group::create_of(self.protocol, cluster.node("p1"), "bench").await?;
         let Some(epoch_tick) = self.interval_ms else { return Ok(group) };
         for name in &names[1..] {
             group.join(cluster.node(name)).await?;
         }
         group.announce(&names[1..]).await?;
-        let options = ChangeOptions { block_format: self.format, ..ChangeOptions::default() };
-        group
-            .change_on(&ConsensusChange { epoch_tick, ..group.committee(names) }, &options)
-            .await?;
+        group.change(&ConsensusChange { epoch_tick, ..group.committee(names) }).await?;
         Ok(group)
     }
 }
@@ -150,7 +134,7 @@ impl Network {
         let nodes = self.cluster.nodes();
         let mut firms = Consortium::found(&nodes[0].api(), "bench", nodes[0].name()).await?;
         for node in &nodes[1..] {
-            firms.admit(&node.api(), node.name(), false).await?;
+            firms.admit(&node.api(), node.name()).await?;
         }
         let mut members = Vec::new();
         for node in nodes {
@@ -261,11 +245,9 @@ impl Network {
     }
 }
 
-/// Kills all nodes but the bootstrap node at once, and starts them again.
+/// Kills all nodes at once, and starts them again.
 pub async fn restart_all(cluster: &mut Cluster) -> Result<()> {
-    let members = cluster.nodes_mut().iter_mut().filter(|node| node.role() != Role::Bootstrap);
-    let mut members = Vec::from_iter(members);
-    members.iter_mut().for_each(|node| node.kill());
-    members.iter_mut().try_for_each(|node| node.start())?;
+    cluster.nodes_mut().iter_mut().for_each(NodeProcess::kill);
+    cluster.nodes_mut().iter_mut().try_for_each(NodeProcess::start)?;
     cluster.ready().await
 }

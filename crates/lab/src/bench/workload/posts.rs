@@ -42,9 +42,10 @@ pub fn signed(
     let requests =
         Vec::from_iter(signed.into_iter().map(|it| Request::post(&path, it.body.to_string())));
     Ok(Workload::fallible(1, move |number| {
-        requests.get(number as usize).cloned().ok_or_else(|| {
-            failed("the benchmark ran out of pre-signed posts").hint("give `bench load` a --rate")
-        })
+        requests
+            .get(number as usize)
+            .cloned()
+            .ok_or_else(|| failed("the benchmark ran out of pre-signed posts"))
     }))
 }
 

@@ -23,7 +23,6 @@ use crate::bench::subject::etcd::Etcd;
 use crate::bench::subject::network::{Links, Network};
 use crate::bench::workload::Workload;
 
-const LINKS: Links = Links::Lines(Line::BETWEEN_CITIES);
 const KEYS: u64 = 4096;
 const CALLERS: usize = 256;
 /// The light load. Its callers keep this pace while a write takes up to five seconds.
@@ -92,8 +91,8 @@ impl System {
     }
 }
 
-async fn partners(program: Option<&Path>, links: Links) -> Result<Network> {
-    Ok(Partners::filled(program, links, 4, KEYS).await?.network)
+async fn partners(program: Option<&Path>) -> Result<Network> {
+    Ok(Partners::filled(program, Links::Lines(Line::BETWEEN_CITIES), 4, KEYS).await?.network)
 }
 
 fn median(measured: &Measured) -> f64 {
@@ -113,36 +112,42 @@ async fn by_turns(
     Ok(sums)
 }
 
-async fn beside_etcd(
-    program: Option<&Path>,
+/// Returns a row for each system that the command names beside this program, or one row without a comparison.
+async fn beside_others(
+    args: &FarBenchArgs,
     pace: Pace<'static>,
-    length: Duration,
-) -> Result<Vec<Measured>> {
-    let network = partners(None, LINKS).await?;
+    name: &str,
+    figure: fn(&Measured) -> f64,
+) -> Result<Vec<Row>> {
+    let mut networks = vec![partners(None).await?];
+    let mut others = Vec::new();
+    if let Some(program) = &args.against {
+        networks.push(partners(Some(program)).await?);
+        others.push("the earlier release");
+    }
+    let mut systems = Vec::from_iter(networks.iter().map(System::of));
     let lines = Lines::new(Line::BETWEEN_CITIES).map_err(failed)?;
-    let etcd = match program {
+    let etcd = match &args.etcd {
         Some(program) => Some(filled_etcd(program, KEYS, Some(&lines)).await?),
         None => None,
     };
-    let mut systems = vec![System::of(&network)];
-    systems
-        .extend(etcd.as_ref().map(|etcd| System { target: etcd.target(), puts: etcd_puts(KEYS) }));
-    let sums = by_turns(&systems, pace, length).await?;
-    network.lines().check_no_bypass()?;
-    lines.check_no_bypass()?;
-    Ok(sums)
-}
-
-async fn on_loopback(against: Option<&Path>, length: Duration) -> Result<Vec<Measured>> {
-    let mut networks = vec![partners(None, Links::Direct).await?];
-    if against.is_some() {
-        networks.push(partners(against, Links::Direct).await?);
+    if let Some(etcd) = &etcd {
+        systems.push(System { target: etcd.target(), puts: etcd_puts(KEYS) });
+        others.push("etcd");
     }
-    by_turns(&Vec::from_iter(networks.iter().map(System::of)), Pace::Closed, length).await
+    let sums = by_turns(&systems, pace, Duration::from_secs(args.seconds)).await?;
+    networks.iter().try_for_each(|network| network.lines().check_no_bypass())?;
+    lines.check_no_bypass()?;
+    let own = figure(&sums[0]);
+    if others.is_empty() {
+        return Ok(vec![Row::new(name, own, None)]);
+    }
+    let row = |(other, sum)| Row::new(&format!("{name}, against {other}"), own, Some(figure(sum)));
+    Ok(others.into_iter().zip(&sums[1..]).map(row).collect())
 }
 
 async fn lone_write(length: Duration) -> Result<Row> {
-    let network = partners(None, LINKS).await?;
+    let network = partners(None).await?;
     let followers = System::of(&network).without(network.leader().await?);
     let load = Load::closed(followers.target, 1, Window::Steady { warm_up: WARM_UP, length });
     let latency = median(&load.run(&followers.puts).await?);
@@ -168,7 +173,7 @@ fn slow_down_disk(pid: u32) -> Result<Child> {
 
 /// The latency at the others before the leader becomes slow or distant, and `wait` later.
 async fn hampered_leader(figure: FarFigure, wait: Duration, length: Duration) -> Result<Row> {
-    let network = partners(None, LINKS).await?;
+    let network = partners(None).await?;
     let leader = network.leader().await?;
     let others = System::of(&network).without(leader);
     let before = others.take(LIGHT, WARM_UP, length).await?;
@@ -201,7 +206,7 @@ async fn require_leader(network: &Network, leader: usize) -> Result<()> {
 
 /// The longest time without an answer at the followers when the leader's node ends, in ms. No write may fail.
 async fn pause(kills: bool, length: Duration) -> Result<f64> {
-    let mut network = partners(None, LINKS).await?;
+    let mut network = partners(None).await?;
     let leader = network.leader().await?;
     let answers = RefCell::new(Vec::new());
     let others = System::of(&network).without(leader);
@@ -234,37 +239,25 @@ async fn pause(kills: bool, length: Duration) -> Result<f64> {
 }
 
 /// Each figure gets a new consortium, so that its leader has learned nothing from an earlier load.
-async fn measure(figure: FarFigure, args: &FarBenchArgs) -> Result<Row> {
+async fn measure(figure: FarFigure, args: &FarBenchArgs) -> Result<Vec<Row>> {
     let length = Duration::from_secs(args.seconds);
-    let compared = |figure: &str, sums: &[Measured], of: fn(&Measured) -> f64| {
-        Row::new(figure, of(&sums[0]), sums.get(1).map(of))
-    };
     Ok(match figure {
         FarFigure::Rate => {
-            let sums = beside_etcd(args.etcd.as_deref(), Pace::Closed, length).await?;
-            compared("256 callers, against etcd: writes a second", &sums, Measured::per_second)
+            let name = "writes a second of 256 callers";
+            beside_others(args, Pace::Closed, name, Measured::per_second).await?
         }
         FarFigure::Latency => {
-            let sums = beside_etcd(args.etcd.as_deref(), LIGHT, length).await?;
-            compared("50 writes a second, against etcd: median ms", &sums, median)
+            beside_others(args, LIGHT, "median ms at 50 writes a second", median).await?
         }
-        FarFigure::Lone => lone_write(length).await?,
+        FarFigure::Lone => vec![lone_write(length).await?],
         FarFigure::Distant | FarFigure::Slow => {
-            hampered_leader(figure, Duration::from_secs(args.after), length).await?
+            vec![hampered_leader(figure, Duration::from_secs(args.after), length).await?]
         }
-        FarFigure::Stop => Row::new(
+        FarFigure::Stop => vec![Row::new(
             "the pause when the leader stops, against a kill: ms",
             pause(false, length).await?,
             Some(pause(true, length).await?),
-        ),
-        FarFigure::Loopback => {
-            let sums = on_loopback(args.against.as_deref(), length).await?;
-            compared(
-                "256 callers on loopback, against the earlier release: writes a second",
-                &sums,
-                Measured::per_second,
-            )
-        }
+        )],
     })
 }
 
@@ -272,9 +265,9 @@ pub async fn run(args: &FarBenchArgs) -> Result<Report> {
     let etcd_version = args.etcd.as_deref().map(Etcd::version).transpose()?;
     let bar = spinner("starting");
     let mut rows = Vec::new();
-    for &figure in &args.figures {
-        bar.set_message(format!("figure {} of {}", rows.len() + 1, args.figures.len()));
-        rows.push(measure(figure, args).await?);
+    for (done, &figure) in args.figures.iter().enumerate() {
+        bar.set_message(format!("figure {} of {}", done + 1, args.figures.len()));
+        rows.extend(measure(figure, args).await?);
     }
     bar.finish_and_clear();
     let mut figures = Figures::of(

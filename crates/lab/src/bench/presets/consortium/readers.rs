@@ -26,7 +26,7 @@ pub async fn bytes_for_a_write(partners: usize, readers: [usize; 2]) -> Result<V
             network.cluster.spawn(&name, Role::User)?;
             network.cluster.ready().await?;
             let node = network.cluster.node(&name).api();
-            firms.admit_as(MemberRole::Reader, &node, &name, false).await?;
+            firms.admit_as(MemberRole::Reader, &node, &name).await?;
             admitted.push(node);
         }
         let before = SentBytes::so_far(&network.cluster).await?;

@@ -118,7 +118,7 @@ impl Node {
     pub async fn prove(&self) -> Result<Option<f64>> {
         let Some(group) = self.network.groups.first() else { return Ok(None) };
         let anchor = group.owner().api.anchor(&group.id).await?.anchor;
-        Ok(Some(audit::values(&self.network, (MAP, self.keys), anchor).await?.0))
+        Ok(Some(audit::values(&self.network, (MAP, self.keys), anchor).await?))
     }
 
     /// Waits until a node has the last key.

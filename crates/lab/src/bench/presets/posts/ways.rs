@@ -59,31 +59,31 @@ pub struct Setup<'a> {
 }
 
 /// The measurements of a way with their names. The others are compared with the first.
-pub fn setups<'a>(way: PostsWay, args: &'a PostsArgs) -> Vec<(String, Setup<'a>)> {
-    let site = Site::new(&args.protocol, args.nodes.into());
-    let under_way =
-        |most| Some(Offer::UnderWay(args.under_way.map_or(most, |given| given as usize)));
+pub fn setups<'a>(
+    way: PostsWay,
+    args: &'a PostsArgs,
+    settings: &'a [(&'a str, &'a str)],
+) -> Vec<(String, Setup<'a>)> {
+    let site = Site { settings, ..Site::new(&args.protocol, args.nodes.into()) };
+    let rate = args.rate.map(|rate| Offer::PerSecond(rate as usize));
+    let given = args.under_way.map(|most| Offer::UnderWay(most as usize)).or(rate);
+    let under_way = |most| given.or(Some(Offer::UnderWay(most)));
     let many = Setup {
         site,
         is_earlier: false,
         keys: 0,
         size: args.size,
         requests: Some(Requests::Lines(args.in_a_request.into())),
-        offer: args.under_way.and(under_way(0)),
-        kills_all: false,
+        offer: given,
+        kills_all: args.kill_all,
     };
     // These numbers under way keep two cores busy, and stay below the pools' limits.
     let full = Setup { offer: under_way(16_384), ..many };
     // Where blocks are slow, one is being made while the posts of the next ones travel.
     let deep = Setup { offer: under_way(49_152), ..many };
-    let single = Setup {
-        site: Site { settings: &[("ledger.batch_signatures", "true")], ..site },
-        requests: Some(Requests::Single),
-        ..many
-    };
     let this = |ours: Setup<'a>| ("this".to_owned(), ours);
     let earlier = |ours: Setup<'a>| {
-        let site = Site { program: args.against.as_deref(), format: Some(4), ..ours.site };
+        let site = Site { program: args.against.as_deref(), ..ours.site };
         ("earlier".to_owned(), Setup { site, is_earlier: true, ..ours })
     };
     let both = |ours| vec![earlier(ours), this(ours)];
@@ -92,11 +92,8 @@ pub fn setups<'a>(way: PostsWay, args: &'a PostsArgs) -> Vec<(String, Setup<'a>)
         (line.to_string(), Setup { site, ..setup })
     };
     match way {
-        PostsWay::Many => vec![earlier(single), this(many)],
-        PostsWay::Single => both(single),
-        PostsWay::Format4 => {
-            both(Setup { site: Site { format: Some(4), ..single.site }, ..single })
-        }
+        PostsWay::Many => both(many),
+        PostsWay::Single => both(Setup { requests: Some(Requests::Single), ..many }),
         PostsWay::Light => {
             both(Setup { requests: Some(Requests::Signed), offer: under_way(2048), ..many })
         }
@@ -117,9 +114,11 @@ pub fn setups<'a>(way: PostsWay, args: &'a PostsArgs) -> Vec<(String, Setup<'a>)
         })),
         PostsWay::Idle => {
             let site = Site { groups: args.groups.into(), ..site };
-            vec![(format!("{} groups", args.groups), Setup { site, requests: None, ..many })]
+            vec![(
+                format!("{} groups", args.groups),
+                Setup { site, requests: None, kills_all: false, ..many },
+            )]
         }
-        PostsWay::Killed => vec![this(Setup { kills_all: true, ..full })],
     }
 }
 
@@ -141,6 +140,7 @@ pub fn result(
         first.map_or_else(String::new, |first| format!("{:.2} of {of}", figure(it) / figure(first)))
     };
     match way {
+        _ if setup.kills_all => format!("{} of {} acknowledged posts lost", it.lost, it.posts),
         PostsWay::Lone => ratio(|it| it.p50_ms, "the latency"),
         PostsWay::Committee => ratio(|it| it.cpu_us, "the CPU time"),
         PostsWay::Overload => {
@@ -150,7 +150,6 @@ pub fn result(
         PostsWay::Idle => {
             format!("{:.1} % of a core; {:.0} bytes to disk", it.core_percent, it.disk_bytes)
         }
-        PostsWay::Killed => format!("{} of {} acknowledged posts lost", it.lost, it.posts),
         _ => ratio(|it| it.per_second, "the rate"),
     }
 }

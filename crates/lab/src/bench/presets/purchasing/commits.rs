@@ -1,4 +1,4 @@
-//! Finds the commits of the states' files. A node starts a thread for each, also in release 0.5.0.
+//! Finds the commits of the states' files. A node starts a thread for each.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
