@@ -29,13 +29,13 @@ jobs:
     env:
       QUORATE_CI_CACHE: /var/cache/quorate-ci
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The compatibility tests take old clients from the history, and its length selects a part of the long tier.
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/tools
-      - uses: actions/cache@v4
+      - uses: actions/cache@v6
         with:
           path: /var/cache/quorate-ci
           key: dependencies-${{ hashFiles('Cargo.toml', 'Cargo.lock') }}
@@ -48,7 +48,7 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
@@ -70,7 +70,7 @@ jobs:
       image: rust:1.100-bookworm
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
@@ -86,7 +86,7 @@ jobs:
     container:
       image: rust:1.100-bookworm
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: cargo install --locked cargo-deny
@@ -100,7 +100,7 @@ jobs:
     container:
       image: rust:1.100-bookworm
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: cargo check --locked --workspace --all-targets

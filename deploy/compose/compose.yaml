@@ -63,7 +63,7 @@ services:
 
   prometheus:
     <<: *container
-    image: prom/prometheus:v3.5.0
+    image: prom/prometheus:v3.17.0
     command: [--config.file=/etc/prometheus/prometheus.yml, --storage.tsdb.path=/prometheus]
     volumes:
       - prometheus:/prometheus
@@ -74,7 +74,7 @@ services:
 
   grafana:
     <<: *container
-    image: grafana/grafana:12.1.0
+    image: grafana/grafana:13.2.1
     environment:
       # Everybody on this machine may look, and there is no account with a default password.
       GF_AUTH_ANONYMOUS_ENABLED: "true"

@@ -9,12 +9,12 @@ runs:
       shell: bash
     - run: rustup component add clippy rustfmt
       shell: bash
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
       with:
         micromamba-binary-path: /usr/local/bin/micromamba
         init-shell: none
     # Debian 12 has Node.js 18, which is too old for the client and the dashboard's build tools.
-    - uses: actions/setup-node@v4
+    - uses: actions/setup-node@v7
       with:
         node-version: 26
     - run: .ci/setup nextest
