@@ -127,8 +127,6 @@ def lie_in_request(lie, argument, path, body):
             path = re.sub(rf"\b{lie}=[^&]*", f"{lie}={argument}", path)
         case "group":
             path = re.sub("/group/[^/]+", f"/group/{argument}", path)
-        case "receipt":
-            path = re.sub("/receipt/.*", f"/receipt/{argument}", path)
         case "prefix":
             path = re.sub("prefix=[^&]*", "prefix=", path)
         case "pages":
@@ -189,7 +187,7 @@ class Handler(BaseHTTPRequestHandler):
         if is_about_range:
             path = range_lies.in_request(lie, argument, path)
         replays = lie == "replay" and (body or "prove=" in path or (is_proof(path) and "map=" in path))
-        question = without("anchor", without("views", self.path))
+        question = without("anchor", self.path)
         if replays and question in self.server.first_answers:
             return self.answer(*self.server.first_answers[question])
         passed = "Idempotency-Key", "x-quorate-plain-key", "Authorization"

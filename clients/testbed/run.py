@@ -4,11 +4,15 @@ TEST_NODE, TEST_OTHER_NODE   two nodes of one network
 TEST_LIAR                    liar.py before the first
 TEST_GATEWAY                 gateway.py before the first
 TEST_RECOVERED_SEED          a `cft` group of the second, which has written public:m/k and was recovered twice
+TEST_OLD_DATA                a folder with the content of old-groups.tar.xz, which old_groups.py describes
+TEST_OLD_NODE                a node on a copy of that data. No test may upgrade its groups
+TEST_OLD_LIAR                liar.py before that node
 TEST_DATABASE                PostgreSQL
 TEST_CERTIFICATES            a folder with authority.pem, and node.pem and node.key for 127.0.0.1
 TEST_REPOSITORY              the URL of this repository
 """
 
+import json
 import os
 import shutil
 import signal
@@ -26,7 +30,7 @@ TESTS = str(Path(__file__).resolve().parents[2] / "tests")
 sys.path.insert(0, TESTS)
 from harness.api import wait_for  # noqa: E402
 from harness.network import Network  # noqa: E402
-from harness.node import ROOT, TESTED  # noqa: E402
+from harness.node import ROOT, TESTED, Node, Program  # noqa: E402
 
 
 def recovered(network):
@@ -38,6 +42,14 @@ def recovered(network):
         node.program.run("recover", "--yes", "--data-dir", node.data)
         node.restart()
     return node, seed
+
+
+def old_node(folder):
+    folder.mkdir()
+    subprocess.run(["tar", "-C", folder, "-xJf", Path(__file__).with_name("old-groups.tar.xz")], check=True)
+    password = json.loads((folder / "groups.json").read_text())["password"]
+    data = shutil.copytree(folder / "data", folder / "running")
+    return Node(data, program=Program().having(QUORATE_KEYSTORE_PASSWORD=password))
 
 
 def certificates(folder):
@@ -89,7 +101,10 @@ def main():
         node = network.start("node")
         liar = Liar(node.api.port)
         gateway = Gateway(node.api.port, network.dir)
-        for proxy in (liar, gateway):
+        old_data = Path(network.dir, "old")
+        old = stack.enter_context(old_node(old_data))
+        old_liar = Liar(old.api.port)
+        for proxy in (liar, old_liar, gateway):
             threading.Thread(target=proxy.serve_forever, daemon=True).start()
         servers = {
             "PYTHONPATH": TESTS,
@@ -99,6 +114,9 @@ def main():
             "TEST_LIAR": f"http://127.0.0.1:{liar.server_port}",
             "TEST_GATEWAY": gateway.url,
             "TEST_RECOVERED_SEED": seed,
+            "TEST_OLD_DATA": str(old_data),
+            "TEST_OLD_NODE": old.url,
+            "TEST_OLD_LIAR": f"http://127.0.0.1:{old_liar.server_port}",
             "TEST_DATABASE": stack.enter_context(postgres()),
             "TEST_CERTIFICATES": certificates(network.dir),
             "TEST_REPOSITORY": ROOT.as_uri(),

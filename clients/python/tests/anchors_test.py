@@ -10,10 +10,10 @@ import httpx
 
 import quorate
 from quorate import Signer, Write
-from quorate.verify.basis import FORMER_COMMITTEE, ONE_OF_SEVERAL, OWNER
+from quorate.verify.basis import ONE_OF_SEVERAL, OWNER
 from servers import NODE, Case, M, OwnNode, api, command, for_each, without_anchor
 
-KINDS = ("bft/4", "bft", "cft")
+KINDS = ("bft", "cft")
 
 
 def values(changes):
@@ -51,7 +51,7 @@ class Anchors(Case):
 
     @for_each(*KINDS)
     def test_a_file_holds_offline_for_its_anchor_only(self, group):
-        twin = self.create(self.protocol, block_format=self.format)
+        twin = self.create(self.protocol)
         twin.put(M, "k", "v")
         group.put(M, "k", "old")
         anchor = group.seen
@@ -80,66 +80,40 @@ class Anchors(Case):
 
     def test_the_founder_with_an_old_backup_passes_no_later_anchor(self):
         founder = OwnNode(self)
-        groups = [self.client(founder.url).create_group("shared", block_format=number) for number in (4, 5)]
-        for group in groups:
-            group.put(M, "alice", "0")
+        group = self.client(founder.url).create_group("shared")
+        group.put(M, "alice", "0")
         founder.stop()
         backup = shutil.copytree(founder.data, f"{founder.folder}/backup")
         founder.start()
         partner, forger = OwnNode(self, peer=founder), OwnNode(self, copy_of=backup)
-        for group in groups:
-            true = self.client(partner.url).join_group(group.seed)
-            true.get(M, "alice")
-            command("announce", group.id, "--as", "producer", "--wait", node=partner.url)
-            group.wait(true.put(M, "alice", "50").trx_id)
-            renew_view(group, founder.url, "--producer", api(group, "", node=partner.url)["user_pubkey"])
-            receipt = true.put(M, "alice", "100")
-            later, basis = api(group, "/seed", node=partner.url)["seed"], receipt.basis
-            expected = (2, False) if group is groups[1] else (1, True)
-            self.assertEqual((len(basis.signers), ONE_OF_SEVERAL in basis.warnings, basis.producers), (*expected, 2))
+        true = self.client(partner.url).join_group(group.seed)
+        true.get(M, "alice")
+        command("announce", group.id, "--as", "producer", "--wait", node=partner.url)
+        group.wait(true.put(M, "alice", "50").trx_id)
+        renew_view(group, founder.url, "--producer", api(group, "", node=partner.url)["user_pubkey"])
+        receipt = true.put(M, "alice", "100")
+        later, basis = api(group, "/seed", node=partner.url)["seed"], receipt.basis
+        self.assertEqual((len(basis.signers), ONE_OF_SEVERAL in basis.warnings, basis.producers), (2, False, 2))
 
-            renew_view(group, forger.url)
-            node, unanchored = self.client(forger.url), without_anchor(group.seed)
-            fooled = node.group(unanchored)
-            while fooled.put(M, "alice", "1000000").block < receipt.block + 2:
-                pass
-            forged = fooled.get(M, "alice")
-            self.assertEqual((forged.value, forged.basis.level), (b"1000000", "owner"))
-            for victim in (node.group(later), node.group(unanchored, seen=true.seen)):
-                with self.refuses("another history"):
-                    victim.get(M, "alice")
+        renew_view(group, forger.url)
+        node, unanchored = self.client(forger.url), without_anchor(group.seed)
+        fooled = node.group(unanchored)
+        while fooled.put(M, "alice", "1000000").block < receipt.block + 2:
+            pass
+        forged = fooled.get(M, "alice")
+        self.assertEqual((forged.value, forged.basis.level), (b"1000000", "owner"))
+        for victim in (node.group(later), node.group(unanchored, seen=true.seen)):
             with self.refuses("another history"):
-                next(node.group(unanchored).watch(M, after=receipt.position))
-            file = fooled.export_proof(map=M, key="alice") if group is groups[1] else forged.proof
-            self.assertEqual(quorate.check_proof(file, unanchored).basis.level, "owner")
-            for trusted in (later, true.seen):
-                with self.refuses("another history"):
-                    quorate.check_proof(file, trusted)
+                victim.get(M, "alice")
+        with self.refuses("another history"):
+            next(node.group(unanchored).watch(M, after=receipt.position))
+        file = fooled.export_proof(map=M, key="alice")
+        self.assertEqual(quorate.check_proof(file, unanchored).basis.level, "owner")
+        for trusted in (later, true.seen):
+            with self.refuses("another history"):
+                quorate.check_proof(file, trusted)
 
-    @for_each("bft/4")
-    def test_a_repeated_read_does_not_fetch_the_view_chain(self, group):
-        old = group.put(M, "k", "old")
-        renew_view(group)
-        group.put(M, "k", "new")
-        answers = []
-
-        def records(request):
-            status, content = request.ask()
-            answers.append(content)
-            request.answer(status, content)
-
-        reader = self.through(records, group, seen=group.seen)
-        reader.get(M, "k")
-        answers.clear()
-        found = reader.get(M, "k")
-        self.assertEqual([b'"views"' in answer for answer in answers], [False])
-        self.assertEqual(quorate.check_proof(found.proof, group.seen).values[0].value, b"new")
-        earlier = self.client().group(group.seed, anchor=group.seen).wait(old.trx_id).basis
-        self.assertEqual((earlier.level, FORMER_COMMITTEE in earlier.warnings), ("owner", True))
-        with self.refuses("before the anchor's"):
-            quorate.check_proof(group.wait(old.trx_id).proof, group.seen)
-
-    @for_each("bft/4")
+    @for_each("bft")
     def test_wrong_options_are_refused_before_any_request(self, group):
         other, client = self.create("cft"), self.client("http://127.0.0.1:1")
         anchor = api(group, "/anchor")["anchor"]
@@ -153,16 +127,14 @@ class Anchors(Case):
             lambda: client.group(anchor, max_age=-1),
             lambda: client.group(anchor, witnesses="one key"),
             lambda: client.group(anchor, min_cosignatures=1),
-            lambda: client.group(anchor).put(M, "k", "v"),
+            lambda: client.create_group("a test", block_format=4),
             lambda: client.group(anchor).export_proof(key="k"),
             lambda: client.join_group(anchor),
-            lambda: client.create_group("a test", "cft", block_format=5),
+            lambda: client.create_group("a test", "cft", revision=3),
             lambda: Signer("0" * 64),
         ):
             self.assertRaisesRegex(quorate.InvalidInput, "hint: .", call)
         self.assertRaises(TypeError, client.group, anchor, maxage=1)
-        self.assertRaisesRegex(quorate.Unverifiable, "upgrade", self.client().group(anchor).get, M, "k")
-        self.assertRaises(quorate.Unverifiable, list, group.entries(M, complete=True))
 
 
 class Signers(Case):
@@ -173,7 +145,7 @@ class Signers(Case):
         self.assertRaises(FileExistsError, Signer.generate().save, path)
         self.assertNotIn(signer.secret, repr(signer))
 
-    @for_each("poa/4", "bft")
+    @for_each("poa", "bft")
     def test_an_application_signs_its_posts_and_writes(self, group):
         signer = Signer.generate()
         own, other = (self.client().group(group.seed, signer=key) for key in (signer, Signer.generate()))
@@ -207,7 +179,7 @@ class Signers(Case):
         self.assertRaises(quorate.ConditionFailed, own.put, "secret", "two", "3", expected=None)
         self.assertRaises(quorate.InvalidInput, own.put, "secret", "empty", "3", expected="")
 
-    @for_each("bft/4", "bft")
+    @for_each("bft")
     def test_a_node_cannot_write_in_the_name_of_an_application(self, group):
         """The node orders the same write under the same id with another key, or changes what was signed."""
         signer, stranger = Signer.generate(), Signer.generate()

@@ -18,7 +18,7 @@ from anchors_test import renew_view
 from quorate import Group, Signer
 from quorate.verify.batch import batch_and_index, item_id
 from quorate.verify.trx import MAP_WRITE, POST
-from servers import NODE, OTHER_NODE, Case, M, api, command, verify_offline
+from servers import NODE, OTHER_NODE, Case, M, api, verify_offline
 from stand_in import Request
 from together import gathered, patient, together, until
 from writes_test import busy, in_turn, lose_answer
@@ -93,21 +93,13 @@ class Many(BatchCase):
 
     def test_a_repetition_posts_nothing_twice_in_any_kind_of_group(self) -> None:
         faults = in_turn(busy, lose_answer)
-        for block_format, private, signer in [
-            (4, False, None),
-            (4, False, Signer.generate()),
-            (5, False, None),
-            (5, False, Signer.generate()),
-            (5, True, None),
-        ]:
-            with self.subTest(block_format=block_format, private=private, signer=bool(signer)):
-                direct = self.create(block_format=block_format, private=private, signer=signer)
+        for private, signer in [(False, None), (False, Signer.generate()), (True, None)]:
+            with self.subTest(private=private, signer=bool(signer)):
+                direct = self.create(private=private, signer=signer)
                 # Two requests, of two posts and of one.
                 with mock.patch("quorate._many._MAX_BYTES", 150):
                     first = self.through(faults, direct, signer=signer).post_many(numbered(3))
                     key = first[2].idempotency_key
-                    if block_format == 4:
-                        command("group", "upgrade", direct.id)
                     again = direct.post_many(numbered(3), idempotency_key=key)
                     with self.assertRaises(quorate.VerificationFailed if signer else quorate.NodeError):
                         direct.post_many(numbered(3, 1), idempotency_key=key)
@@ -117,15 +109,6 @@ class Many(BatchCase):
     def test_a_request_of_which_the_node_makes_two_batches(self) -> None:
         group, large = self.create(), [{"n": n, "text": "x" * 90_000} for n in range(4)]
         self.assertEqual([batch_and_index(one.trx_id)[1] for one in group.post_many(large)], [0, 1, 0, 1])
-
-    def test_an_older_node_gets_single_posts_and_its_successor_no_second_ones(self) -> None:
-        direct = self.create(block_format=4)
-        older = self.through(lambda request: last_part(request) == "posts" and request.answer(404, b""), direct)
-        first = older.post_many(numbered(2))
-        self.assertEqual(self.sent(), ["posts", "content", "content"])
-        again = direct.post_many(numbered(2), idempotency_key=first[0].idempotency_key)
-        self.assertEqual([one.trx_id for one in again], [one.trx_id for one in first])
-        self.assertCountEqual(posted(direct), numbered(2))
 
     def test_mistakes_are_found_before_anything_is_sent(self) -> None:
         group = self.through(honest, self.create())
@@ -300,11 +283,6 @@ class Collected(BatchCase):
         other.post({"n": 4})
         self.assertEqual(posted(other), numbered(5))
 
-    def test_older_groups_get_single_calls(self) -> None:
-        group = self.through(honest, self.create(block_format=4))
-        self.assertTrue(all(one.verified for one in posts(group, numbered(2))))
-        self.assertEqual(self.sent(), ["content"] * 2)
-
 
 class Lies(BatchCase):
     def test_a_node_that_changes_the_lines(self) -> None:
@@ -325,12 +303,11 @@ class Lies(BatchCase):
                 self.through(partial(changes, change), direct).post_many(numbered(3))
 
     def test_a_node_that_names_earlier_posts_with_the_same_content(self) -> None:
-        for block_format in (4, 5):
-            direct = self.create(block_format=block_format)
-            answer = {"trx_ids": [one.trx_id for one in direct.post_many(numbered(2))]}
-            group = self.through(lambda request: request.command == "POST" and request.answer(200, answer), direct)
-            with self.refuses("transactions that do not match"):
-                group.post_many(numbered(2))
+        direct = self.create()
+        answer = {"trx_ids": [one.trx_id for one in direct.post_many(numbered(2))]}
+        group = self.through(lambda request: request.command == "POST" and request.answer(200, answer), direct)
+        with self.refuses("transactions that do not match"):
+            group.post_many(numbered(2))
         self.assertEqual([type(one) for one in posts(group, numbered(2))], [quorate.VerificationFailed] * 2)
 
     def test_a_node_that_gives_a_write_the_result_of_its_neighbour(self) -> None:

@@ -22,12 +22,7 @@ class Erasing(Case):
         self.assertRaisesRegex(quorate.NodeError, "nothing was erased", shop.erase, "people", "7")
         self.assertRaisesRegex(quorate.VersionsRemain, BOB, alice.erase, "people", "7")
         self.assertEqual(alice.get_detached("people", "7").read(), b"corrected")
-
-        def as_an_earlier_node(request):
-            if "/erasures" in request.path:
-                request.refuse(404, "ResourceNotFound")
-
-        for group in (alice, shop, self.through(as_an_earlier_node, alice)):
+        for group in (alice, shop):
             alice.put_detached("people", "7", "again")
             self.assertRaises(quorate.VersionsRemain, group.erase, "people", "7")
             self.assertRaises(quorate.VersionsRemain, group.get_detached, "people", "7")

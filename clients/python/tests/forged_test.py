@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import reduce
 from pathlib import Path
 
-from quorate import VerificationFailed
+from quorate import VerificationFailed, check_proof
 from quorate._blocks import BlockLedger
 from quorate._ledger import Frame
 from quorate._service import ServiceLedger
@@ -58,9 +58,9 @@ class Answers:
         yield
 
 
-def blocks(vector, file, **answers):
+def blocks(vector, file):
     seed = read_seed(vector["seed"])
-    return BlockLedger(Answers(views={"encoded": file["views"]}, **answers), Trust(seed.group, seed), False, None)
+    return BlockLedger(Answers(views={"encoded": file["views"]}), Trust(seed.group, seed), False, None)
 
 
 def place(position):
@@ -86,16 +86,13 @@ def block(vector, file):
 
 
 def receipt(vector, file):
-    trx_id = vector["facts"]["trx_id"]
-    found = blocks(vector, file, **{trx_id: {"encoded": file["receipt"]}}).receipt(trx_id, once=True)
+    found = check_proof(file, vector["seed"]).receipt
     assert found.status == vector["facts"]["result"]["status"]
     return place(found.position) | {"trx_id": found.trx_id, "sender": found.sender, "time_ns": found.time_ns}
 
 
 def value(vector, file):
-    facts = vector["facts"]
-    ledger = blocks(vector, file, kv={"proof": file, "value": encoded(facts["value"])})
-    found = ledger.value(facts["map"], facts["key"].encode())
+    (found,) = check_proof(file, vector["seed"]).values
     return place(found.position) | shown(found)
 
 

@@ -18,7 +18,7 @@ class Honest(Case):
     def test_the_package_is_the_installed_one(self):
         self.assertIn("site-packages", quorate.__file__)
 
-    @for_each("poa/4", "poa", "bft", "cft")
+    @for_each("poa", "bft", "cft")
     def test_writes_are_read_listed_and_watched(self, group):
         rows = [(b"", b"empty key"), (b"..", b""), (b"a/\xff +&", b"\0\xff")]
         receipt = group.write([Write(M, key, value) for key, value in rows])
@@ -36,7 +36,7 @@ class Honest(Case):
             self.assertEqual(facts(*restarted.watch(M, after=change.position, live=False)), facts(*changes[done:]))
         self.assertEqual(facts(*group.watch(M, "a/", live=False)), facts(changes[2]))
 
-    @for_each("bft/4", "bft", "cft")
+    @for_each("bft", "cft")
     def test_conditions_and_idempotency_keys(self, group):
         first = group.put(M, "k", "1", expected=None, idempotency_key="once")
         group.put(M, "k", "2", expected="1")
@@ -46,7 +46,7 @@ class Honest(Case):
         self.assertEqual(failed.exception.verified, self.protocol == "bft")
         self.assertEqual([one.value for one in group.watch(M, live=False)], [b"1", b"2"])
 
-    @for_each("bft/4", "bft", "cft")
+    @for_each("bft", "cft")
     def test_a_live_stream_goes_on_after_lost_connections_while_threads_write(self, group):
         group.put(M, "old", "v")
         with (
@@ -56,7 +56,7 @@ class Honest(Case):
             written = [pool.submit(group.put, M, str(n), "v") for n in range(9)]
             self.assertCountEqual([next(stream).trx_id for _ in written], [one.result().trx_id for one in written])
 
-    @for_each("poa/4", "bft")
+    @for_each("poa", "bft")
     def test_a_second_node_joins_and_posts(self, group):
         other = self.client(OTHER_NODE)
         other.join_group(group.seed)
@@ -67,7 +67,7 @@ class Honest(Case):
         self.assertEqual([one.data for one in group.posts(live=False)], [post.data])
         self.assertTrue(verify_offline("receipt", receipt.proof, group.seed)["ok"])
 
-    @for_each("bft/4")
+    @for_each("bft")
     def test_encrypted_values_and_absence_have_proofs(self, group):
         empty = group.get("secret", "k")
         self.assertEqual((empty.value, empty.verified), (None, True))
@@ -77,53 +77,24 @@ class Honest(Case):
         group.put("secret", "k", "2", expected="1")
         self.assertEqual([one.value for one in group.watch("secret", live=False)], [b"1", b"2"])
         for key, value in (("k", b"2"), ("absent", None)):
-            found = group.get("secret", key)
+            found = self.client().group(group.seed).get("secret", key)
             self.assertEqual((found.value, found.verified), (value, True))
             self.assertEqual(verify_offline("value", found.proof, group.seed)["present"], value is not None)
 
-    @for_each("bft/4")
-    def test_an_older_node_proves_values_of_a_new_group_after_a_linearizable_read(self, group):
-        def as_older_node(request):
-            if "prove" in request.path and "linearizable" not in request.path:
-                request.refuse(409, "no_state_root")
-
-        found = self.through(as_older_node, group).get(M, "k")
-        self.assertFalse(verify_offline("value", found.proof, group.seed)["present"])
-
-    def test_an_old_block_format_proves_values_only_after_an_upgrade(self):
-        group = self.create_in_format(1)
-        group.put(M, "k", "1")
-        with self.assertRaisesRegex(quorate.Unverifiable, "quorate group upgrade"):
-            group.get(M, "k")
-        found = self.client().group(group.seed, allow_unverified=True).get(M, "k")
-        self.assertEqual((found.value, found.verified), (b"1", False))
-        self.assertRaisesRegex(quorate.Unverifiable, "format 1", group.put, M, "k", "refused", expected="1")
-        lenient = self.client().group(group.seed, allow_unverified=True)
-        self.assertFalse(lenient.put("public:other", "k", "v", expected=None).verified)
-        self.assertRaises(quorate.ConditionFailed, lenient.put, "public:other", "k", "w", expected=None)
-        command("group", "upgrade", group.id)
-        self.assertEqual((group.get(M, "k").value, group.get(M, "k").verified), (b"1", True))
-        group.put(M, "k", "2")
-        self.assertEqual(group.get(M, "k").value, b"2")
-        self.assertEqual([one.value for one in group.watch(M, live=False)], [b"1", b"2"])
-
-    def test_what_only_nodes_can_decrypt_is_refused_or_marked(self):
-        for strict in (self.create("cft"), self.create(private=True, block_format=4)):
-            lenient = self.client().group(strict.seed, allow_unverified=True)
-            self.assertRaises(quorate.Unverifiable, strict.put, "secret", "k", "refused")
-            self.assertFalse(lenient.put("secret", "k", "v").verified)
-            with self.assertRaises(quorate.ConditionFailed) as failed:
-                lenient.put("secret", "k", "refused", expected="other")
-            self.assertFalse(failed.exception.verified)
-            self.assertTrue(strict.put(M, "k", "w").verified)
-            self.assertRaises(quorate.Unverifiable, strict.get, "secret", "k")
-            self.assertRaises(quorate.Unverifiable, list, strict.follow(live=False))
-            self.assertRaises(quorate.Unverifiable, list, strict.watch("secret", live=False))
-            found = [lenient.get("secret", "k"), *lenient.follow(live=False), *strict.watch(M, live=False)]
-            self.assertEqual([(one.value, one.verified) for one in found], [(b"v", False)] * 2 + [(b"w", True)] * 2)
-        self.assertRaises(quorate.Unverifiable, strict.post, {"n": 0})
-        self.assertFalse(lenient.post({"n": 1}).verified)
-        self.assertEqual([(one.json(), one.verified) for one in lenient.posts(live=False)], [({"n": 1}, False)])
+    @for_each("cft")
+    def test_what_only_nodes_can_decrypt_is_refused_or_marked(self, strict):
+        lenient = self.client().group(strict.seed, allow_unverified=True)
+        self.assertRaises(quorate.Unverifiable, strict.put, "secret", "k", "refused")
+        self.assertFalse(lenient.put("secret", "k", "v").verified)
+        with self.assertRaises(quorate.ConditionFailed) as failed:
+            lenient.put("secret", "k", "refused", expected="other")
+        self.assertFalse(failed.exception.verified)
+        self.assertTrue(strict.put(M, "k", "w").verified)
+        self.assertRaises(quorate.Unverifiable, strict.get, "secret", "k")
+        self.assertRaises(quorate.Unverifiable, list, strict.follow(live=False))
+        self.assertRaises(quorate.Unverifiable, list, strict.watch("secret", live=False))
+        found = [lenient.get("secret", "k"), *lenient.follow(live=False), *strict.watch(M, live=False)]
+        self.assertEqual([(one.value, one.verified) for one in found], [(b"v", False)] * 2 + [(b"w", True)] * 2)
 
     @for_each("cft")
     def test_cft_proves_no_absence_and_has_no_posts(self, group):
@@ -170,8 +141,8 @@ class Honest(Case):
             found = self.client(OTHER_NODE).group(trusted).get(M, key)
             self.assertEqual(quorate.check_proof(found.proof, trusted).values[0].value, b"third")
 
-    @for_each("bft/4")
-    def test_a_remote_application_needs_the_token_of_a_member(self, group):
+    @for_each("bft")
+    def test_a_remote_application_needs_a_token(self, group):
         member = group.post({}).sender
 
         def remote(name, *more):
@@ -181,7 +152,6 @@ class Honest(Case):
             return self.client(f"{LIAR}/remote", token=token).group(group.seed)
 
         self.assertRaisesRegex(quorate.NodeError, "token=", self.client(f"{LIAR}/remote").group(group.seed).head)
-        self.assertRaisesRegex(quorate.NodeError, "--member", remote("plain").put, M, "k", "refused")
         application = remote("member", "--member", member)
         application.put(M, "k", "v")
         found = [application.get(M, "k"), *application.watch(M, live=False)]

@@ -9,9 +9,9 @@ from servers import Case, M, for_each
 
 
 class Lies(Case):
-    @for_each("bft/4", "cft")
+    @for_each("cft")
     def test_about_a_value(self, group):
-        twin = self.create(self.protocol, block_format=self.format)
+        twin = self.create(self.protocol)
         twin.put(M, "k", "forged")
         group.write([Write(M, "decoy", "forged"), Write("public:decoy", "k", "forged")])
         group.put(M, "k", "honest")
@@ -19,10 +19,10 @@ class Lies(Case):
         for lie, why in {
             "value": "differs from its proof",
             "absent": "differs from its proof",
-            "forge": "not in the state|for another entry",
+            "forge": "for another entry",
             "key=decoy": "for another key",
             "map=public:decoy": "for another key",
-            f"group={twin.id}": "another group|no chain of signatures",
+            f"group={twin.id}": "no chain of signatures",
             "bare": 'no valid "proof"',
             "garbage": "not JSON",
         }.items():
@@ -31,14 +31,14 @@ class Lies(Case):
         with self.refuses("out of order"):
             list(self.lying("prefix", group).entries(M, "k"))
 
-    @for_each("bft/4", "cft")
+    @for_each("cft")
     def test_that_there_is_no_proof(self, group):
-        victim = self.lying("refuse=409" if self.protocol == "bft" else "refuse=404", group, allow_unverified=True)
+        victim = self.lying("refuse=404", group, allow_unverified=True)
         victim.put(M, "k", "v")
-        with self.refuses("withholds a proof|no record of a write"):
+        with self.refuses("no record of a write"):
             victim.get(M, "k")
 
-    @for_each("bft/4", "bft", "cft")
+    @for_each("bft", "cft")
     def test_an_old_value(self, group):
         victim = self.lying("replay", group)
         group.put(M, "k", "old")
@@ -48,7 +48,7 @@ class Lies(Case):
         for seen in (victim.seen, group.put(M, "other", "v").position):
             self.assertRaises(quorate.StaleAnswer, self.lying("replay", group, seen=seen).get, M, "k")
 
-    @for_each("bft/4", "bft", "cft")
+    @for_each("bft", "cft")
     def test_about_a_write(self, group):
         with self.refuses("not match the writes"):
             self.lying("alter", group).put(M, "k", "honest")
@@ -88,21 +88,7 @@ class Lies(Case):
                 self.through(refuses, group).put(M, "passed", "v", expected=None)
             self.assertFalse(failed.exception.verified)
 
-    @for_each("bft/4")
-    def test_that_a_group_has_no_blocks(self, group):
-        group.put(M, "k", "v")
-        self.assertRaises(quorate.Unverifiable, self.lying("refuse=409", group).get, M, "k")
-        self.assertFalse(self.lying("refuse=409", group, allow_unverified=True).get(M, "k").verified)
-
-        def as_for_a_reader(request):
-            if "prove" in request.path:
-                request.refuse(*((403, "Forbidden") if "linearizable" in request.path else (409, "no_state_root")))
-
-        self.assertRaisesRegex(
-            quorate.Unverifiable, "write something", self.through(as_for_a_reader, group).get, M, "k"
-        )
-
-    @for_each("bft/4", "bft", "cft")
+    @for_each("bft", "cft")
     def test_that_it_has_the_history_of_an_earlier_run(self, group):
         first, second = group.put(M, "a", "1"), group.put(M, "b", "2")
         for value in "345":
@@ -113,7 +99,7 @@ class Lies(Case):
                 call(self.client().group(group.seed, seen=elsewhere))
         self.assertEqual(self.client().group(group.seed, seen=second.position).get(M, "c").value, b"5")
 
-    @for_each("bft/4", "cft")
+    @for_each("cft")
     def test_in_a_history(self, group):
         first, other, last = (group.put(M, key, "v").block for key in ("k", "other", "k"))
         for blocks, why in (([first, other], "has not written the key"), ([last, first], "out of order")):
@@ -122,10 +108,10 @@ class Lies(Case):
             with self.subTest(why), self.refuses(why):
                 list(victim.history(M, "k"))
         group.put(M, "k", "honest")
-        with self.refuses("do not match its header|writes do not match|for another entry"):
+        with self.refuses("for another entry"):
             list(self.lying("forge", group).history(M, "k"))
 
-    @for_each("bft/4", "bft")
+    @for_each("bft")
     def test_about_a_post(self, group):
         with self.refuses("not match the content"):
             self.lying("alter", group).post({"text": "honest"})
@@ -136,7 +122,7 @@ class Lies(Case):
         with self.refuses("for another transaction"):
             self.lying(f"receipt={second.trx_id}", group).get_post(first.trx_id)
 
-    @for_each("bft/4", "cft")
+    @for_each("cft")
     def test_in_a_stream(self, group):
         values = [b"first", b"honest", b"last"]
         position, *_ = [group.put(M, "k", value).position for value in values]
@@ -146,13 +132,11 @@ class Lies(Case):
         for lie, kind, why, delivered in [
             ("skip", failed, "belongs|does not follow", 1),
             ("repeat", failed, "belongs|does not follow", 2),
-            ("forge", failed, "do not match its header|writes do not match|for another entry", 1),
-            ("signature", failed, "signature of producer|has not signed", 1),
+            ("forge", failed, "for another entry", 1),
+            ("signature", failed, "has not signed", 1),
             ("truncate", quorate.StaleAnswer, "ends before", 1),
             ("missing", quorate.MissingHistory, "is missing", 1),
-            ("disguise", failed, "does not follow", 1)
-            if self.protocol == "cft"
-            else ("withhold", quorate.MissingHistory, "does not know", 1),
+            ("disguise", failed, "does not follow", 1),
         ]:
             got = []
             with self.subTest(lie), self.assertRaisesRegex(kind, why):

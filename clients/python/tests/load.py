@@ -42,9 +42,9 @@ async def change(group: aio.Group, streams: list[aio.Stream[object]]) -> None:
     await asyncio.gather(group.put(M, "k", "v"), *map(anext, streams))
 
 
-async def main(kind: str, count: int, block_format: int = 5) -> None:
+async def main(kind: str, count: int) -> None:
     async with aio.Client(NODE) as node:
-        group = await node.create_group("load", block_format=block_format)
+        group = await node.create_group("load")
         await measured("one put", puts(group, 1))
         if kind == "puts":
             await measured(f"{count} puts", puts(group, count))
@@ -56,4 +56,4 @@ async def main(kind: str, count: int, block_format: int = 5) -> None:
 
 
 if __name__ == "__main__":
-    asyncio.run(main(sys.argv[1], *map(int, sys.argv[2:])))
+    asyncio.run(main(sys.argv[1], int(sys.argv[2])))

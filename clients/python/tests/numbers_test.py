@@ -93,10 +93,8 @@ class Numbers(Case):
         group.put("secret", "n", "0", expected_version=group.get("secret", "n").version)
 
     def test_mistakes_send_nothing(self):
-        old, new, private = self.create(block_format=4), self.create(), self.create(private=True)
+        new, private = self.create(), self.create(private=True)
         for group, write, why in [
-            (old, Write(M, "n", add=1), "format 5"),
-            (old, Write(M, "k", "v", expected_version=None), "format 5"),
             (private, Write("secret", "n", add=1), "private group"),
             (new, Write(M, "k"), "no value"),
             (new, Write(M, "n", add=1.5), "64-bit integer"),

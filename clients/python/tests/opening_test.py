@@ -53,7 +53,7 @@ class Opening(Case):
         self.assertRaisesRegex(quorate.AnchorFileError, "another group", self.open, anchor=second.seen)
         runs = self.open(), self.open(anchor=first.seen), self.open()
         self.assertEqual([trusts_the_node(run) for run in runs], [True, False, False])
-        self.assertRaises(quorate.Unverifiable, node.open_group, self.create(block_format=4).id)
+        self.assertRaises(quorate.Unverifiable, node.open_group, self.create("cft").id)
 
     def test_a_damaged_file_is_never_a_fresh_start(self):
         anchor = self.found().seen

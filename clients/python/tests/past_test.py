@@ -13,7 +13,7 @@ from anchors_test import values
 from quorate import Write
 from quorate.verify.codec import with_length
 from quorate.verify.state import key_hash
-from servers import LIAR, Case, M, api, command, for_each, verify_offline
+from servers import LIAR, Case, M, api, for_each, verify_offline
 
 STATES = [
     {b"a": b"honest", b"b": b"1"},
@@ -74,8 +74,8 @@ class Honest(Case):
         self.assertEqual(values(proved.changes), [b"last", None, b"second", b"honest"])
         self.assertEqual((proved.history, proved.values), (quorate.ProvedHistory("secret", b"a", True, None), []))
 
-    @for_each("bft/4", "cft")
-    def test_other_groups_have_the_word_of_the_node(self, group):
+    @for_each("cft")
+    def test_a_cft_group_has_the_word_of_the_node(self, group):
         receipts = fill(group, M)
         self.assertRaises(quorate.Unverifiable, group.get, M, "a", at=1)
         self.assertRaises(quorate.Unverifiable, list, group.entries("public:empty", at=1))
@@ -86,20 +86,7 @@ class Honest(Case):
 
         old = self.through(ignores_at, group, allow_unverified=True)
         for read in (lambda: old.get(M, "a", at=1), lambda: old.get(M, "b", at=1), lambda: list(old.entries(M, at=1))):
-            self.assertRaisesRegex(quorate.NodeError, "ignores `at`", read)
-
-    def test_a_value_from_before_an_upgrade_has_no_proof_once_it_is_replaced(self):
-        group = self.create(block_format=4)
-        before = group.write([Write(M, "kept", "1"), Write(M, "replaced", "1")])
-        command("group", "upgrade", group.id)
-        after = group.put("public:other", "k", "v")
-        group.put(M, "replaced", "2")
-        self.assertEqual(group.get(M, "kept", at=after.block).value, b"1")
-        trusting = self.client().group(group.seed, allow_unverified=True)
-        for key, at in (("kept", before.block), ("replaced", after.block)):
-            self.assertRaises(quorate.Unverifiable, group.get, M, key, at=at)
-            found = trusting.get(M, key, at=at)
-            self.assertEqual((found.value, found.verified), (b"1", False))
+            self.assertRaisesRegex(quorate.VerificationFailed, "does not name the block", read)
 
     @for_each("bft")
     def test_a_history_costs_what_the_key_has_had(self, group):

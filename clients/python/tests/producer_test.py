@@ -95,7 +95,7 @@ class Producer(unittest.TestCase):
 
     def test_a_write_has_a_sender_only_if_that_has_signed_it(self):
         writes = [MapWrite("m", b"k", b"v"), MapWrite("m", b"gone", None)]
-        payload = payload_of(writes, CIPHER, None, nodes_seal=False)
+        payload = payload_of(writes, CIPHER, None)
         sent = signed_request(Signer.generate(), GROUP, CIPHER, GROUP, MAP_WRITE, payload)
         trx = Trx(field(2, MAP_WRITE) + field(4, binary(sent, "data")))
         rows = [(b"k", b"v"), (b"gone", None), (b"k", b"forged"), (b"k", None), (b"gone", b""), (b"other", b"v")]

@@ -12,7 +12,7 @@ import httpx
 import quorate
 from anchors_test import renew_view, values
 from quorate import Write
-from servers import LIAR, NODE, Case, M, api, command, for_each, verify_offline, without_anchor
+from servers import LIAR, NODE, Case, M, api, command, for_each, verify_offline
 from streams_test import in_one_block, put
 from vectors_test import ROOT
 
@@ -168,30 +168,6 @@ class Honest(Case):
             with self.refuses("not match the writes|not match the content"):
                 call(self.lying("alter", group))
 
-    def test_a_running_client_and_stored_positions_cross_an_upgrade(self):
-        for block_format in (1, 4):
-            group = self.create("poa", block_format=block_format)
-            first, _ = group.put("secret", "k", "1"), group.put("secret", "gone", "1")
-            group.delete("secret", "gone")
-            seen, waiting, idle = group.seen, self.client().group(group.seed), self.client().group(group.seed)
-            waiting.head(), idle.head()
-            with closing(waiting.watch("secret", "k")) as stream:
-                self.assertEqual(next(stream).value, b"1")
-                command("group", "upgrade", group.id)
-                self.assertEqual(group.get("secret", "k").value, b"1")
-                group.put("secret", "k", "2", expected="1")
-                self.assertEqual((next(stream).value, waiting.seen), (b"2", group.seen))
-            self.assertEqual(values(idle.entries("secret", complete=True)), [b"2"])
-            for stored in (first.position, first.position.partition("~")[0], seen):
-                restarted = self.client().group(without_anchor(group.seed), seen=stored)
-                self.assertEqual(values(restarted.watch("secret", "k", stored, live=False)), [b"2"])
-            later = self.client().group(group.seed, seen=group.seen)
-            self.assertEqual(later.wait(first.trx_id).basis.level, "fixed")
-            self.assertEqual(values(later.history("secret", "k")), [b"1", b"2"])
-            self.assertEqual(values(later.history("secret", "gone", newest_first=True)), [None, b"1"])
-            if block_format == 4:
-                self.assertEqual(self.client().group(seen).get("secret", "k").value, b"2")
-
     @for_each("bft")
     def test_cosignatures_are_demanded(self, group):
         def post(path, body):
@@ -212,8 +188,6 @@ class Honest(Case):
             self.client().group(group.seed, witnesses=[witness, stranger]).get(M, "k")
         with self.refuses("has none"):
             quorate.check_proof(group.export_proof(map=M, key="k"), group.seed, witnesses=[witness])
-        with self.refuses("only groups of block format 5"):
-            self.client().group(self.create(block_format=4).seed, witnesses=[witness]).put(M, "k", "v")
 
 
 class Lies(Case):

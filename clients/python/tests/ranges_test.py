@@ -184,24 +184,12 @@ class Ranges(Case):
         with self.refuses("something other than"):
             self.through(swap, group).indexes.add_ordered("orders", "totals", sort="n", type="number")
 
-    def test_a_node_of_an_earlier_release_gives_a_clear_error(self) -> None:
-        group = self.shop()
-
-        def refuse_index(request: Request) -> None:
-            if "index=" in request.path:
-                of_range = "this path does not obey the parameter `descending`"
-                message = "there is no parameter `index`; this path takes map" if "/page" in request.path else of_range
-                request.answer(400, {"code": "invalid_input", "message": message, "hint": "none"})
-            elif request.path.endswith("/indexes"):
-                request.answer(200, {"indexes": []})
-
-        old = self.through(refuse_index, group)
-        self.assertEqual(old.indexes.list_ordered(), [])
-        for victim in (old, self.lying(f"answer={quote('index=&where=&descending=')}", group)):
-            with self.assertRaisesRegex(quorate.Unverifiable, "release 0.7.0"):
-                victim.page("orders", **ALICE)
-            with self.assertRaisesRegex(quorate.Unverifiable, "release 0.7.0"):
-                victim.export_proof(map="orders", **ALICE)
+    def test_another_kind_of_proof_does_not_pass_for_a_range(self) -> None:
+        victim = self.lying(f"answer={quote('index=&where=&descending=')}", self.shop())
+        with self.refuses("another query"):
+            victim.page("orders", **ALICE)
+        with self.refuses("another query"):
+            victim.export_proof(map="orders", **ALICE)
 
     def test_the_node_explains_a_query_that_does_not_fit_the_index(self) -> None:
         group = self.shop()

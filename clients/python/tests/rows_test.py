@@ -12,7 +12,7 @@ DATABASE = os.environ["TEST_DATABASE"]
 
 
 class Rows(Case):
-    @for_each("bft", "poa/4")
+    @for_each("bft", "poa")
     def test_changes_come_in_the_order_of_the_database_from_every_position(self, group):
         db = self.enterContext(psycopg.connect(DATABASE, autocommit=True))
         db.execute("DROP TABLE IF EXISTS notes; CREATE TABLE notes (id int PRIMARY KEY, note text)")

@@ -42,7 +42,6 @@ class Rules(Case):
         self.assertIn("unverified, because there is no receipt", early.message)
         self.rules.remove("stock")
         self.group.put("stock", "bolts", "-5")
-        self.assertRaisesRegex(quorate.InvalidInput, "upgrade", self.create(block_format=4).rules.list)
 
     def test_a_receipt_names_the_rule_that_refuses_an_application(self):
         shop, other = quorate.Signer.generate(), quorate.Signer.generate()

@@ -87,9 +87,6 @@ class Case(unittest.TestCase):
     def consortium(self):
         return self.client().create_consortium("trade", "Alice GmbH")
 
-    def create_in_format(self, block_format, protocol="poa"):
-        return self.create(protocol, block_format=block_format)
-
     def stand_in(self, *interfere, node=NODE, **options):
         return self.enterContext(StandIn(node, *interfere, **options))
 
@@ -106,15 +103,14 @@ class Case(unittest.TestCase):
 
 
 def for_each(*protocols):
-    """Runs a test with a new group of each protocol. A block format may follow a slash."""
+    """Runs a test with a new group of each protocol."""
 
     def decorate(test):
         def run(self):
-            for kind in protocols:
-                self.protocol, _, block_format = kind.partition("/")
-                self.format = int(block_format) if block_format else None
-                with self.subTest(kind):
-                    test(self, self.create(self.protocol, block_format=self.format))
+            for protocol in protocols:
+                self.protocol = protocol
+                with self.subTest(protocol):
+                    test(self, self.create(protocol))
 
         return run
 

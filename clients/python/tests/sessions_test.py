@@ -1,24 +1,20 @@
 """Reads without a proof tell the node what the client has seen. New groups can name a revision."""
 
-import json
-
 import quorate
+from harness.node import NEWEST_REVISION
 from servers import Case, M, api, for_each
 
 UNPROVED = ("/app/maps", "/app/kv?", "/app/history", "/writers", "/rules", "/proposals", "/members", "/owners")
 
 
 class Sessions(Case):
-    @for_each("bft/4", "bft", "cft")
+    @for_each("bft", "cft")
     def test_each_list_names_the_session(self, group):
         written = group.put(M, "k", "v")
         later = self.through(lambda _: None, group, seen=group.seen)
         reads = [later.maps, lambda: later.entries(M, "none", complete=False)]
         reads += [later.writers.list] if self.protocol == "bft" else [lambda: later.governance.owners().owners]
-        if self.format == 4:
-            reads += [lambda: later.history(M, "none")]
-        else:
-            reads += [later.rules.list, later.governance.proposals]
+        reads += [later.rules.list, later.governance.proposals]
         for read in reads:
             self.server.requests.clear()
             list(read())
@@ -33,26 +29,17 @@ class Sessions(Case):
                     self.assertGreaterEqual(int(one.headers["x-quorate-session"]), written.block, one.path)
 
     def test_a_node_that_lacks_the_seen_block_gives_no_empty_list(self):
-        group = self.create(block_format=4)
+        group = self.create()
         block = group.put(M, "k", "v").block
         behind = self.client(timeout=0.5).group(group.seed, seen=f"0.{block + 1}@{'0' * 64}")
-        for items in (behind.entries(M, "new"), behind.history(M, "new"), behind.maps()):
+        for items in (behind.entries(M, "new", complete=False), behind.maps()):
             self.assertRaises((quorate.NodeError, quorate.Unreachable), list, items)
 
 
 class Revisions(Case):
     def test_a_new_group_has_the_newest_revision_unless_it_names_another(self):
-        groups = self.create(), self.create(revision=0), self.client().create_consortium("trade", "Alice", revision=0)
-        self.assertEqual([api(group, "/status")["revision"] for group in groups], [3, 0, 0])
-        self.assertRaisesRegex(quorate.NodeError, "at most 3", self.create, revision=4)
-        self.assertRaises(quorate.InvalidInput, self.create, "cft", revision=0)
-
-    def test_a_node_that_ignores_the_revision_is_noticed(self):
-        def of_an_earlier_release(request):
-            status, body = request.ask()
-            request.answer(status, {name: value for name, value in json.loads(body).items() if name != "revision"})
-
-        client = self.client(self.stand_in(of_an_earlier_release).url)
-        self.assertRaisesRegex(
-            quorate.NodeError, "does not support revisions", client.create_group, "a test", revision=1
-        )
+        groups = self.create(), self.create(revision=3), self.client().create_consortium("trade", "Alice", revision=3)
+        self.assertEqual([api(group, "/status")["revision"] for group in groups], [NEWEST_REVISION, 3, 3])
+        for revision in (2, NEWEST_REVISION + 1):
+            self.assertRaisesRegex(quorate.NodeError, "revision", self.create, revision=revision)
+        self.assertRaises(quorate.InvalidInput, self.create, "cft", revision=3)

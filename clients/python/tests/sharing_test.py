@@ -128,17 +128,8 @@ class Sharing(Case):
                 self.through(lie, self.alice).put_detached("files", "copy", source, readers=[])
             self.assertEqual([it.path for it in self.server.writes() if "/resumable" not in it.path], [])
 
-    def test_an_older_node_and_another_group_are_reported(self):
+    def test_a_value_of_another_group_is_refused(self):
         source = self.private("bill", "400 boxes")
-        for status, message in ((400, "there is no parameter `from_map`"), (404, "no such path")):
-
-            def refuse(request, status=status, message=message):
-                if is_start(request):
-                    request.answer(status, {"code": "Refused", "message": message, "hint": "none"})
-
-            with self.assertRaisesRegex(quorate.NodeError, "cannot share detached values.*update the node"):
-                self.through(refuse, self.alice).put_detached("files", "copy", source)
-            self.assertEqual(len(self.server.writes()), 1)
         with self.assertRaisesRegex(quorate.InvalidInput, "another group"):
             self.client().create_consortium("other", ALICE).put_detached("files", "copy", source)
 

@@ -12,16 +12,11 @@ from servers import NODE, Case, M, OwnNode, command, facts, for_each
 
 
 def in_one_block(group, *transactions):
-    """Sends transactions until a block has them all, and returns the position before it.
-
-    Each is a list of operations, or a write to the parallel chain `store`.
-    """
+    """Sends lists of operations until a block has them all, and returns the position before it."""
     with httpx.Client(base_url=f"{NODE}/api/v1/group/{group.id}", timeout=60) as node:
 
-        def send(one):
-            if isinstance(one, dict):
-                return node.post("parallel/store/write", json=one).json()["trx_id"]
-            return node.post("app/batch?wait=response", json={"ops": one}).json()["transaction_id"]
+        def send(ops):
+            return node.post("app/batch?wait=response", json={"ops": ops}).json()["transaction_id"]
 
         for _ in range(20):
             before = group.put(M, "start", "").position
@@ -34,9 +29,9 @@ def put(key, value, map=M):
     return {"op": "put", "map": map, "key": key, "value": value}
 
 
-def shown_by_node(group, map, after):
+def shown_by_node(group, map, after, node):
     query = {"map": map, "from": after.split("@")[0].split(".")[1], "follow": "false"}
-    lines = httpx.get(f"{NODE}/api/v1/group/{group.id}/app/watch", params=query, timeout=60).text.splitlines()
+    lines = httpx.get(f"{node}/api/v1/group/{group.id}/app/watch", params=query, timeout=60).text.splitlines()
     events = [json.loads(line[6:]) for line in lines if line.startswith("data: ")]
     return [(one["key"], one.get("value"), one["trx_id"]) for one in events if "key" in one]
 
@@ -46,64 +41,7 @@ def shown(changes):
 
 
 class Streams(Case):
-    @for_each("poa/4")
-    def test_each_write_of_a_block_is_seen_and_each_position_resumes(self, group):
-        failing = {"op": "cas", "map": M, "key": "a", "expected": "never", "value": "failed"}
-        before = in_one_block(
-            group,
-            [put("a", "0"), put("a", "1"), put("b", "1"), put("k", "1", "secret")],
-            [failing],
-            [{"op": "delete", "map": M, "key": "a"}, put("k", "2", "secret")],
-            [put("a", "3"), put("b", "3")],
-        )
-        every = list(group.watch(M, after=before, live=False, overwritten=True))
-        self.assertEqual(shown(every), shown_by_node(group, M, before))
-        self.assertCountEqual([one.value for one in every], [b"1", None, b"3", b"1", b"3"])
-        last = [every[2], every[4]]
-        self.assertEqual(list(group.watch(M, after=before, live=False)), last)
-        for done, change in enumerate(every, 1):
-            self.assertEqual(list(group.watch(M, after=change.position, live=False, overwritten=True)), every[done:])
-            rest = [one for one in last if one in every[done:]]
-            self.assertEqual(list(group.watch(M, after=change.position, live=False)), rest)
-        self.assertEqual(list(group.history(M, "a"))[-3:], every[:3])
-        self.assertEqual(list(group.history(M, "a", newest_first=True))[:3], every[2::-1])
-        followed = [one for one in group.follow(before, live=False, overwritten=True) if one.map == "secret"]
-        self.assertEqual(shown(followed), shown_by_node(group, "secret", before))
-        self.assertEqual(len(followed), 2)
-
-    @for_each("poa/4")
-    def test_the_own_part_of_a_write_to_a_chain_counts_unless_it_waits(self, group):
-        command("para", "create", group.id, "store")
-        entry = {"map": "stock", "key": "k", "value": "v"}
-        before = in_one_block(
-            group,
-            {"entries": [entry], "main": [{"map": M, "key": "k", "value": "at once"}]},
-            {"entries": [entry | {"expected": "never"}], "main": [{"map": M, "key": "k", "value": "waits"}]},
-            [put("k", "last")],
-        )
-        every = list(group.watch(M, after=before, live=False, overwritten=True))
-        self.assertEqual(shown(every), shown_by_node(group, M, before))
-        self.assertCountEqual([one.value for one in every], [b"at once", b"last"])
-
-    def test_overwritten_values_of_a_private_group_are_the_nodes_word(self):
-        group = self.create("poa", private=True, block_format=4, allow_unverified=True)
-        before = in_one_block(group, [put("k", "1", "secret")], [put("k", "2", "secret")])
-        every = list(group.watch("secret", after=before, live=False, overwritten=True))
-        self.assertEqual(shown(every), shown_by_node(group, "secret", before))
-        self.assertEqual([one.verified for one in every], [False, False])
-
-    def test_format_1_does_not_prove_an_overwritten_condition(self):
-        group = self.create_in_format(1)
-        failing = {"op": "cas", "map": M, "key": "a", "expected": "never", "value": "failed"}
-        before = in_one_block(group, [put("a", "1"), put("b", "1")], [failing], [put("a", "3"), put("b", "3")])
-        self.assertEqual(len(list(group.watch(M, "b", before, live=False, overwritten=True))), 2)
-        with self.assertRaisesRegex(quorate.Unverifiable, "format 1"):
-            list(group.watch(M, "a", before, live=False, overwritten=True))
-        lenient = self.client().group(group.seed, allow_unverified=True)
-        every = lenient.watch(M, after=before, live=False, overwritten=True)
-        self.assertEqual(shown(every), shown_by_node(group, M, before))
-
-    @for_each("bft/4", "bft", "cft")
+    @for_each("bft", "cft")
     def test_a_history_has_the_writes_of_its_key(self, group):
         self.assertEqual(list(group.history(M, "k")), [])
         for value in "123":
@@ -115,7 +53,7 @@ class Streams(Case):
             self.assertEqual(facts(*group.history(M, "k", newest_first=True)), facts(*expected[::-1]))
         self.assertEqual([one.value for one in expected], [b"1", b"2", b"3", None])
 
-    @for_each("bft/4", "cft")
+    @for_each("bft", "cft")
     def test_a_quiet_watch_moves_its_position(self, group):
         with closing(group.watch(M, after=group.put(M, "k", "1").position, progress=True)) as stream:
             other = group.put("public:other", "k", "v")
@@ -128,7 +66,7 @@ class Streams(Case):
 
     def test_what_a_node_has_pruned_is_missing_and_not_pending(self):
         node = OwnNode(self)
-        group = self.client(node.url).create_group("pruned", block_format=4)
+        group = self.client(node.url).create_group("pruned")
         post, write = group.post({}), group.put(M, "k", "old")
         with httpx.Client(base_url=f"{node.url}/api/v1/group/{group.id}", timeout=60) as api:
             for _ in range(530):
@@ -136,20 +74,15 @@ class Streams(Case):
         new = group.put(M, "k", "new")
         command("group", "prune", group.id, node=node.url)
 
-        def without_causes(request):
-            status, content = request.ask()
-            request.answer(status, content.replace(b'"cause"', b'"unknown"'))
-
-        for url in (node.url, self.stand_in(without_causes, node=node.url).url):
-            restarted = self.client(url).group(group.seed, seen=write.position)
-            for call in (
-                lambda: restarted.wait(post.trx_id),
-                lambda: restarted.get_post(post.trx_id),
-                lambda: restarted.put(M, "k", "old", idempotency_key=write.idempotency_key),
-                lambda: next(restarted.history(M, "k")),
-            ):
-                self.assertRaises(quorate.MissingHistory, call)
-            self.assertEqual(restarted.get(M, "k").value, b"new")
+        restarted = self.client(node.url).group(group.seed, seen=write.position)
+        for call in (
+            lambda: restarted.wait(post.trx_id),
+            lambda: restarted.get_post(post.trx_id),
+            lambda: restarted.put(M, "k", "old", idempotency_key=write.idempotency_key),
+            lambda: next(restarted.history(M, "k")),
+        ):
+            self.assertRaises(quorate.MissingHistory, call)
+        self.assertEqual(restarted.get(M, "k").value, b"new")
         self.assertRaises(quorate.MissingHistory, group.post, {}, idempotency_key=post.idempotency_key)
         history = group.history(M, "k", newest_first=True)
         self.assertEqual(next(history).trx_id, new.trx_id)

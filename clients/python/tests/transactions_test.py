@@ -35,13 +35,6 @@ class Transactions(Case):
         if self.protocol == "bft":
             self.checks_decide(self.client().group(group.seed, signer=quorate.Signer.generate()), "secret")
 
-    def test_no_check_goes_to_a_group_that_would_ignore_it(self):
-        old = self.create(revision=1)
-        for signer in (None, quorate.Signer.generate()):
-            with self.assertRaisesRegex(quorate.InvalidInput, "revision 2"):
-                self.through(lambda _: None, old, signer=signer).transact(count_up)
-            self.assertEqual(self.server.writes(), [])
-
     @for_each("bft", "cft")
     def test_a_dropped_check_is_noticed(self, group):
         def drop_checks(request):

@@ -86,7 +86,7 @@ class Transport(Case):
         with mock.patch("quorate._follow._SILENCE", 0.3):
             self.ends(quorate.Unreachable, calls)
 
-    @for_each("bft/4")
+    @for_each("cft")
     def test_pages_without_end_do_not_keep_a_call(self, group):
         page = {"changes": [], "next": "1:1"}
         paged = self.through(
@@ -114,16 +114,16 @@ class Transport(Case):
         threading.Event().wait(2.1)
         self.assertEqual([one.value for one in stream], [b"2"])
 
-    @for_each("bft/4")
+    @for_each("bft")
     def test_closing_ends_watches_and_calls(self, group):
         arrived = threading.Semaphore(0)
 
         def interfere(request):
-            if "/stream" in request.path or request.command == "POST" or "prove" in request.path:
+            if "/stream" in request.path or request.command == "POST" or "key_hex" in request.path:
                 arrived.release()
             if request.command == "POST":
                 request.refuse(429, "busy", {"Retry-After": "600"})
-            elif "prove" in request.path:
+            elif "key_hex" in request.path:
                 request.drip(b"", b"")
 
         client = self.client(self.stand_in(interfere).url, timeout=600)

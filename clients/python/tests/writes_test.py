@@ -1,8 +1,6 @@
-"""Writes and posts while answers get lost, the node is busy or restarts, or ignores the keys of posts."""
+"""Writes and posts while answers get lost, or the node is busy or restarts."""
 
-import json
 import pickle
-import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import quorate
@@ -36,17 +34,6 @@ def lose_answer(request):
 
 def busy(request):
     request.refuse(429, "pool_full", {"Retry-After": "0"})
-
-
-def as_older_node(then=lambda request: None):
-    def interfere(request):
-        if request.path == "/openapi.json":
-            return request.answer(200, {"paths": {"/api/v1/group/{gid}/content": {"post": {"parameters": []}}}})
-        if request.path.endswith("/content"):
-            del request.headers["Idempotency-Key"]
-        return then(request)
-
-    return interfere
 
 
 class Writes(Case):
@@ -138,36 +125,8 @@ class Writes(Case):
         self.assertEqual([one.json() for one in blocks.posts(live=False)], [{"n": 0}, {"n": 1}])
 
     @for_each("bft")
-    def test_an_older_node_takes_posts_once_and_proves_less(self, group):
-        older = self.through(as_older_node(in_turn(busy, lambda request: request.refuse(503, "stalled"))), group)
-        receipt = older.post({"n": 1})
-        self.assertEqual((receipt.verified, receipt.idempotency_key), (False, None))
-        self.assertRaises(quorate.InvalidInput, older.post, {"n": 0}, idempotency_key="given")
-        replays = as_older_node(in_turn(lambda request: request.answer(200, {"trx_id": receipt.trx_id})))
-        self.assertRaises(quorate.StaleAnswer, self.through(replays, group, seen=older.seen).post, {"n": 1})
-        with self.assertRaisesRegex(quorate.Unreachable, "look for the post") as raised:
-            self.through(as_older_node(in_turn(lose_answer)), group).post({"n": 2})
-        self.assertEqual((raised.exception.trx_id, raised.exception.idempotency_key), ("", None))
-        self.assertEqual(len(self.server.writes()), 1)
-        group.post({"n": 3})
-        self.assertCountEqual([one.json()["n"] for one in group.posts(live=False)], [1, 2, 3])
-
-    @for_each("bft")
-    def test_an_older_node_that_replaces_a_newer_one_gets_no_repetition(self, group):
-        is_replaced = threading.Event()
-
-        def interfere(request):
-            if is_replaced.is_set():
-                return as_older_node()(request)
-            if request.command == "POST" and json.loads(request.body)["data"] == {"n": 1}:
-                is_replaced.set()
-                lose_answer(request)
-
-        first = self.through(interfere, group)
-        second = self.client(self.server.url).group(group.seed)
-        self.assertTrue(second.post({"n": 0}).verified)
-        with self.assertRaises(quorate.Unreachable) as raised:
-            first.post({"n": 1})
-        group.wait(raised.exception.trx_id)
-        self.assertFalse(second.post({"n": 2}).verified)
-        self.assertEqual([one.json()["n"] for one in group.posts(live=False)], [0, 1, 2])
+    def test_a_post_does_not_need_the_description_of_the_api(self, group):
+        behind = self.through(lambda request: request.path == "/openapi.json" and request.answer(404, b""), group)
+        first, again = (behind.post({"n": 1}, idempotency_key="given") for _ in range(2))
+        self.assertEqual((first.verified, again.trx_id), (True, first.trx_id))
+        self.assertTrue(behind.post({"n": 2}).verified)

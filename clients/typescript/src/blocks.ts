@@ -1,4 +1,4 @@
-/** Verified answers of `poa` and `bft` groups. The anchor proves them in format 5, and `legacy` in formats 1 to 4. */
+/** Verified answers of `poa` and `bft` groups. `legacy` verifies the streams of block formats 1 to 4. */
 import { namesSummary, type Anchor } from "#verify/anchor";
 import type { Header } from "#verify/block";
 import { checkSenders, plaintextAt, readBlock, type Block } from "#verify/body";
@@ -46,6 +46,7 @@ import { spelledOut } from "./signed.js";
 import type { Change, GroupOptions, KeyValue, Post, Receipt, Value } from "./types.js";
 
 export const UPGRADE_TO_HISTORY = "ask the owner to run `quorate group upgrade GROUP`, which enables block format 5";
+const NO_PROOFS = "the group has a block format before 5, in which nodes prove no values or transactions";
 
 /** A final transaction. */
 export interface Final {
@@ -54,7 +55,7 @@ export interface Final {
   block: Verified;
   /** Whether its block has format 5, whose proofs disclose what the node can decrypt. */
   discloses: boolean;
-  /** The proof, if it is one of format 5. */
+  /** Absent for an item that the proof of its batch covers. */
   proved?: Proved;
 }
 
@@ -151,18 +152,14 @@ export class BlockLedger extends Ledger {
 
   /** A proof about the latest block; `undefined` if the node says that the group has no block of format 5. */
   async latest(call: Call, claim: Query): Promise<Proved | undefined> {
-    const asking = this.prover.latest(call, claim, this.newest.block);
-    // Nodes of earlier releases lack the path.
-    const proved = await asking.catch(
-      namesSummary(this.prover.anchor) ? except("old_format") : except("old_format", "no_such_path", 403),
-    );
+    const proved = await this.prover.latest(call, claim, this.newest.block).catch(except("old_format"));
     if (proved ?? this.seed) return proved;
     throw new Unverifiable("an anchor alone reads only groups that have a block of format 5", UPGRADE_TO_HISTORY);
   }
 
   /** Finds out whether the group has been upgraded to format 5. */
   async learnFormat(call: Call): Promise<void> {
-    if (!this.hasHistory) await this.prover.ask(call, {}).catch(except("old_format", "no_such_path", 403));
+    if (!this.hasHistory) await this.prover.ask(call, {}).catch(except("old_format"));
   }
 
   async anchor(call: Call): Promise<void> {
@@ -173,8 +170,14 @@ export class BlockLedger extends Ledger {
   }
 
   override async beforeWrite(call: Call): Promise<void> {
+    await this.learnFormat(call);
+    if (!this.hasHistory)
+      throw new InvalidInput(
+        "the group has a block format before 5, which accepts no posts or writes",
+        UPGRADE_TO_HISTORY,
+      );
     // The prover compares `seen` with the ledger.
-    if (this.hasHistory) this.isSeenConfirmed = true;
+    this.isSeenConfirmed = true;
     await super.beforeWrite(call);
   }
 
@@ -233,6 +236,12 @@ export class BlockLedger extends Ledger {
     );
   }
 
+  /** Returns only if the client can verify the content of posts, or the caller accepts answers without proof. */
+  async requireOpenPosts(call: Call): Promise<void> {
+    if (this.hidesContent) await this.learnFormat(call);
+    if (this.hidesContent) this.hiddenPosts();
+  }
+
   isHidden(map: string): boolean {
     return this.hidesContent && isEncrypted(map);
   }
@@ -256,18 +265,18 @@ export class BlockLedger extends Ledger {
   }
 
   async value(call: Call, map: string, key: Uint8Array): Promise<Value> {
-    const old = this.hasHistory ? undefined : await this.#legacy.value(call, map, key);
-    if (old) return old;
     const proved = await this.latest(call, { map, key });
     ensure(!proved || proved.claim.kind === "values", "the proof is for another key");
     if (proved) return valueIn(keyValueOf(factIn(proved, map, key)), proved);
-    this.noValues();
+    if (this.hasHistory) this.noValues();
+    else this.unverifiable(NO_PROOFS, UPGRADE_TO_HISTORY);
     return this.claimedValue(call, map, key);
   }
 
   /** `meanwhile` runs whenever no block has the transaction yet. */
   async final(call: Call, trxId: string, meanwhile?: Meanwhile): Promise<Final> {
-    let misses = 0;
+    await this.learnFormat(call);
+    if (!this.hasHistory) throw new Unverifiable(NO_PROOFS, UPGRADE_TO_HISTORY, false);
     const look = () => this.#receipt(call, trxId).catch(except("not_found"));
     const final = await call.poll(async () => {
       const found = await look().catch(async (error: unknown) => {
@@ -275,7 +284,6 @@ export class BlockLedger extends Ledger {
         await meanwhile(call, true);
         return look();
       });
-      if (!found && (misses += 1) === 1) await this.requireNotPruned(call, trxId);
       if (!found) await meanwhile?.(call);
       return found;
     });
@@ -284,11 +292,6 @@ export class BlockLedger extends Ledger {
   }
 
   async #receipt(call: Call, trxId: string): Promise<Final> {
-    const old = this.hasHistory ? undefined : await this.#legacy.receipt(call, trxId);
-    if (old) {
-      const { item, block, file } = old;
-      return { receipt: receiptOf(item, block, file, false), item, block, discloses: false };
-    }
     const proved = await itemOf(this.prover, call, trxId);
     const [item, discloses] = [proved.claim, proved.block.commitments !== undefined];
     return { receipt: receiptOf(item, proved, proved.file, discloses), item, block: proved, discloses, proved };
@@ -350,13 +353,10 @@ export class BlockLedger extends Ledger {
       return { ...receipt, verified: false, basis: null };
     }
     if (receipt.status || writes.every((write) => write.expected === undefined)) return receipt;
+    // The idempotency key has found a write from before the group's upgrade.
     this.noResults();
     const status = (await this.claimedStatus(call, receipt.trxId)) === "Committed" ? "done" : "condition_failed";
     return { ...receipt, status, verified: false, basis: null };
-  }
-
-  async provesConditions(call: Call): Promise<boolean> {
-    return this.hasHistory || this.#legacy.provesConditions(call);
   }
 
   /** A transaction as a post. Without the group's keys, and in a private group, only its receipt can open it. */

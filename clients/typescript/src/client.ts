@@ -1,6 +1,5 @@
 /** The connection to one node. */
 import { KIND } from "#verify/anchor";
-import { NEWEST_FORMAT } from "#verify/formats";
 import { readSeed } from "#verify/seed";
 
 import { ensure, verifying } from "./answer.js";
@@ -8,7 +7,7 @@ import { givenTrust } from "./basis.js";
 import { BlockLedger } from "./blocks.js";
 import { Call, except } from "./call.js";
 import { checkArguments, checkCalls } from "./checked.js";
-import { InvalidInput, NodeError, NotAdmitted } from "./errors.js";
+import { InvalidInput, NotAdmitted } from "./errors.js";
 import { Group } from "./group.js";
 import { Http } from "./http.js";
 import type { Ledger } from "./ledger.js";
@@ -65,13 +64,10 @@ export class Client {
     return new Group(ledger, "", shown);
   }
 
-  /** Creates a group that the node owns, by default with block format 5. Store its `seed`. */
+  /** Creates a group that the node owns. Store its `seed`. */
   async createGroup(name: string, options: CreateOptions = {}): Promise<Group> {
-    const { protocol = "bft" } = options;
-    if (protocol === "cft") requireNoSigner(options);
-    // A node of 0.4.0 would take format 4 if the request named none.
-    const format = protocol === "cft" ? options.blockFormat : (options.blockFormat ?? NEWEST_FORMAT);
-    return this.#create(name, options, { block_format: format });
+    if (options.protocol === "cft") requireNoSigner(options);
+    return this.#create(name, options, {});
   }
 
   /** Founds a closed `bft` group that a majority of its partners owns. The node's member is the first, with this name. */
@@ -96,10 +92,6 @@ export class Client {
       seed.groupName === name && seed.protocol === protocol && seed.isPrivate === isPrivate,
       "the seed is for another group",
     );
-    if (revision && !answer.has("revision")) {
-      const message = `the node's release does not support revisions, and created the group ${answer.text("group_id")} without one`;
-      throw new NodeError(message, "update the node, and run `quorate group upgrade GROUP`", 0);
-    }
     const ledger = this.#ledger(answer.text("seed"), options);
     await ledger.anchor(call);
     return new Group(ledger, answer.text("seed"));

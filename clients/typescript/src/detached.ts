@@ -113,7 +113,7 @@ export async function copiesOf(ledger: Ledger, map: string, key: Uint8Array): Pr
   return {
     versions: answer.list("versions").map(versionIn),
     ...{ kept: answer.number("kept"), erased: answer.number("erased") },
-    ...("left" in answer.json && { left: answer.number("left") }),
+    left: answer.number("left"),
     ...{ pending: answer.number("pending"), former: answer.number("former") },
   };
 }

@@ -18,7 +18,7 @@ class Download {
   readonly #rest = new Queue();
   #answer: OpenAnswer | undefined;
   #received = 0;
-  /** Bytes that the open answer will repeat. A node of release 0.5.0 always begins with the first. */
+  /** Bytes that the open answer will repeat. A proxy that ignores `Range` begins with the first. */
   #known = 0;
   /** Further bytes for which a step may wait. At first the node may have to fetch the whole value. */
   #overhead: number;

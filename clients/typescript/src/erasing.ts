@@ -12,7 +12,6 @@ import { versionBytes } from "#verify/version";
 import { ensure, equal } from "./answer.js";
 import { BlockLedger } from "./blocks.js";
 import { Call, mayPass } from "./call.js";
-import { copiesOf } from "./detached.js";
 import { InvalidInput, NodeError, RefusedByRule, VersionsRemain } from "./errors.js";
 import type { Query } from "./http.js";
 import type { Ledger } from "./ledger.js";
@@ -31,25 +30,18 @@ interface Place {
 
 export const isMark = (value: Uint8Array | null): boolean => equal(value, utf8ToBytes(ERASED));
 
-/** Whether the node lacks `/app/erasures`, as those of release 0.5.0 do. */
-const lacksPath = (error: unknown): boolean => error instanceof NodeError && error.status === 404;
-
-/** Throws the node's objection. False if the node has no such check. */
-async function check(ledger: Ledger, query: Query): Promise<boolean> {
+/** Throws the node's objection. */
+async function check(ledger: Ledger, query: Query): Promise<void> {
   try {
     await new Call(ledger.http).get(`${ledger.path}/app/erasures`, query);
-    return true;
   } catch (error) {
-    if (lacksPath(error)) return false;
     throw error instanceof NodeError && error.code === "VersionsRemain" ? new VersionsRemain(error.bare) : error;
   }
 }
 
 /** Throws `VersionsRemain` if the key has detached values from this block or before that are not erased. */
 export async function requireErased(ledger: Ledger, { map, key }: Place, block?: number): Promise<void> {
-  if (await check(ledger, { map, key, ...(block !== undefined && { until: String(block) }) })) return;
-  const { kept } = await copiesOf(ledger, map, key);
-  if (kept > 0) throw new VersionsRemain(`the key still has detached values, ${kept} in all`);
+  await check(ledger, { map, key, ...(block !== undefined && { until: String(block) }) });
 }
 
 /** For a whole key the node may write the mark in place of a request, under a condition of its own. */
@@ -64,12 +56,8 @@ function carriesOut({ trx, plaintext }: Item, { map, key }: Place, version: Uint
   return others.length === 0 && write?.map === map && equal(write.key, key) && isMark(write.value);
 }
 
-/** The receipt of the transaction that the node has chosen; undefined if this node takes only the mark. */
-async function byNode(
-  ledger: BlockLedger,
-  place: Place,
-  { version, idempotencyKey }: EraseOptions,
-): Promise<Receipt | undefined> {
+/** The receipt of the transaction that the node has chosen. */
+async function byNode(ledger: BlockLedger, place: Place, { version, idempotencyKey }: EraseOptions): Promise<Receipt> {
   const call = new Call(ledger.http);
   const chosen = keyOf(idempotencyKey);
   await ledger.requireKeys(call, "writes");
@@ -88,7 +76,6 @@ async function byNode(
       ensure(requestKey.mayHave(trxId), "the transaction has a different idempotency key");
       Object.assign(identity, { trxId, idempotencyKey: requestKey.toRepeat(trxId) });
     } catch (error) {
-      if (lacksPath(error) && version === undefined) return undefined;
       // If a block has refused the erasure, its receipt decides.
       if (error instanceof RefusedByRule && error.isOrdered) objection = error.objection;
       else if (!(error instanceof NodeError && error.status === 412)) throw error;
@@ -105,7 +92,7 @@ async function byNode(
   });
 }
 
-/** `putMark` writes the mark, which is all that a signer or an earlier node can do. */
+/** `putMark` writes the mark, which is all that a signer can do. */
 export async function erase(
   ledger: Ledger,
   place: Place,
@@ -121,7 +108,7 @@ export async function erase(
   if (signer && version !== undefined)
     throw new InvalidInput("only a member's node erases one version", "open the group without a signer");
   if (signer) await check(ledger, { ...place, signer: signer.key });
-  const receipt = (signer ? undefined : await byNode(ledger, place, options)) ?? (await putMark());
+  const receipt = await (signer ? putMark() : byNode(ledger, place, options));
   const { trxId, idempotencyKey, block } = receipt;
   if (version === undefined) await naming({ trxId, idempotencyKey }, () => requireErased(ledger, place, block));
   return receipt;

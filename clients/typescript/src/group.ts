@@ -131,7 +131,7 @@ export class Group {
       throw new InvalidInput("the posts are not a list", "pass an array of objects");
     const posts = Array.from(contents, (content, at) => jsonOf(content, `the post at index ${at}`));
     const call = new Call(this.#ledger.http);
-    return postMany(await this.#forPosts(call), call, posts, options.idempotencyKey);
+    return postMany(this.#forPosts(), call, posts, options.idempotencyKey);
   }
 
   /** Posts a JSON object without waiting for its block. */
@@ -148,7 +148,7 @@ export class Group {
   /** Reads a final post. Its position is the end of its block. Throws `NotFinal` if no block of the node has it yet. */
   async getPost(trxId: string): Promise<Post> {
     const call = waiting(this.#ledger.http, 0);
-    const ledger = await this.#forPosts(call);
+    const ledger = this.#forPosts();
     const { item, block } = await naming({ trxId: this.#givenId(trxId) }, () => ledger.final(call, trxId));
     if (item.trx.type === POST) return ledger.named(call, await this.#revealed(call, ledger.post(item, block)));
     throw new InvalidInput(`transaction ${trxId} is not a post`, "wait() returns the receipt of any transaction");
@@ -363,7 +363,7 @@ export class Group {
   posts(options: FollowOptions & ProgressOptions): AsyncGenerator<Post | Progress, void>;
   posts(options?: FollowOptions): AsyncGenerator<Post, void>;
   async *posts(options: FollowOptions = {}): AsyncGenerator<Post, void> {
-    await this.#forPosts(new Call(this.#ledger.http, { signal: options.signal }));
+    await this.#forPosts().requireOpenPosts(new Call(this.#ledger.http, { signal: options.signal }));
     yield* this.#events(options, ({ events }) => events.filter((event) => event.kind === "post"));
   }
 
@@ -413,23 +413,19 @@ export class Group {
   }
 
   async #submit(call: Call, content: object, options: WriteOptions): Promise<Submitted> {
-    return this.#sender(await this.#forPosts(call)).submit(call, jsonOf(content), options.idempotencyKey);
+    return this.#sender(this.#forPosts()).submit(call, jsonOf(content), options.idempotencyKey);
   }
 
-  async #forPosts(call: Call): Promise<BlockLedger> {
-    const ledger = this.#ledger;
-    if (!(ledger instanceof BlockLedger)) {
-      throw new InvalidInput("a cft group has no posts", "write to a map, or use a poa or bft group");
-    }
-    if (ledger.hidesContent) await ledger.learnFormat(call);
-    if (ledger.hidesContent) ledger.hiddenPosts();
-    return ledger;
+  #forPosts(): BlockLedger {
+    if (this.#ledger instanceof BlockLedger) return this.#ledger;
+    throw new InvalidInput("a cft group has no posts", "write to a map, or use a poa or bft group");
   }
 
   /** Gives a post of a private group its content: by a proof in format 5, and before as the node has decrypted it. */
   async #revealed(call: Call, post: Post): Promise<Post> {
     if (post.verified) return post;
-    const ledger = await this.#forPosts(call);
+    const ledger = this.#forPosts();
+    await ledger.requireOpenPosts(call);
     if (ledger.hasHistory) {
       const { item, block, discloses } = await ledger.final(call, post.trxId);
       ensure(block.at.block === post.block, "the node returned a different post");

@@ -35,8 +35,8 @@ export interface Request {
   /** Makes it a POST. */
   body?: string;
   /** For a request without a `body`. Default: GET. */
-  method?: "POST" | "PUT" | "PATCH" | "DELETE";
-  bytes?: Uint8Array<ArrayBuffer> | Blob | ReadableStream<Uint8Array>;
+  method?: "POST" | "PATCH" | "DELETE";
+  bytes?: Uint8Array<ArrayBuffer>;
   /** Gets the headers of the answer, also of a refusal. */
   heard?: (headers: Response["headers"]) => void;
 }
@@ -228,7 +228,7 @@ export class Http {
       cache: "no-store",
       signal,
       // With other settings `fetch` keeps a copy of the whole body in memory, for a redirection.
-      ...(bytes && { body: bytes, duplex: "half", redirect: "error", window: null }),
+      ...(bytes && { body: bytes, redirect: "error", window: null }),
     };
     const response = await call.race(() => fetch(url, init));
     heard?.(response.headers);

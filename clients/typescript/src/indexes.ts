@@ -70,8 +70,6 @@ export class Indexes {
   /** The ordered indexes by map and name, without a proof. */
   async listOrdered(): Promise<OrderedIndex[]> {
     const answer = await this.#ledger.read(new Call(this.#ledger.http), "indexes");
-    // Nodes before release 0.7.0 omit the member.
-    if (!answer.has("ordered_indexes")) return [];
     return answer.list("ordered_indexes").map((one) => ({
       map: one.text("map"),
       name: one.text("name"),

@@ -9,7 +9,6 @@ const DEPTH = 100;
 const DIGITS = 1000;
 /** No rule reads a number with a longer exponent. */
 const NUMBER = /^-?(0|[1-9]\d*)(?:\.(\d+))?(?:e([+-]?0*\d{1,9}))?$/i;
-const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.e+-]*/gi;
 const HINT = "pass plain objects, arrays, strings, booleans, null, and numbers: number, bigint or Decimal";
 
 /** A JSON number with all its digits. Pass `text` to a library for arithmetic. */
@@ -83,14 +82,9 @@ export function json(found: KeyValue | Uint8Array | null): unknown {
   }
   try {
     const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(found);
-    // The pattern below is right, and takes linear time, only for valid JSON.
-    JSON.parse(text);
-    // In older browsers a reviver does not get a number's digits, so each number becomes its index in this list.
-    const numbers: unknown[] = [];
-    const indexed = text.replace(STRING_OR_NUMBER, (token) =>
-      token.startsWith('"') ? token : String(numbers.push(numberIn(token)) - 1),
+    const value: unknown = JSON.parse(text, (_, one: unknown, context?: { source?: string }) =>
+      typeof one === "number" ? numberIn(context?.source ?? "") : one,
     );
-    const value: unknown = JSON.parse(indexed, (_, one: unknown) => (typeof one === "number" ? numbers[one] : one));
     // What an application has read, it must be able to write.
     textOf(value, "it", 0);
     return value;

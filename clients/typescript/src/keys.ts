@@ -6,7 +6,7 @@ import { KeyMissing, type Keyring } from "#verify/keyring";
 import { commitmentOf } from "#verify/sealed";
 
 import { ensure, verifying, type Answer } from "./answer.js";
-import { except, mayPass, Shared, type Call } from "./call.js";
+import { mayPass, Shared, type Call } from "./call.js";
 import { NodeError } from "./errors.js";
 import type { Signer } from "./signer.js";
 
@@ -55,10 +55,7 @@ export class GroupKeys {
       if (!this.#signed || !same(this.#signed.digest, digest))
         this.#signed = { digest, signature: await signer.signWithin(call, digest) };
       const body = { member: signer.key, signature: toHex(this.#signed.signature) };
-      // Nodes before 0.5.0 take no signed request.
-      const answer = await call.read(() => call.post(path, body)).catch(except(404, 405));
-      if (!answer) throw refusal;
-      return answer;
+      return call.read(() => call.post(path, body));
     }
   }
 

@@ -9,7 +9,7 @@ import type { Trust } from "#verify/trust";
 import { Answer, ensure } from "./answer.js";
 import { ageFromNow } from "./basis.js";
 import { except, Shared, type Call } from "./call.js";
-import { InvalidInput, MissingHistory, NodeError, StaleAnswer, Unreachable, Unverifiable } from "./errors.js";
+import { InvalidInput, MissingHistory, StaleAnswer, Unreachable, Unverifiable } from "./errors.js";
 import { MAX_ANSWER, type Headers, type Http, type Query } from "./http.js";
 import { isSameBlock, parsePosition, type Position } from "./position.js";
 import type { Change, GroupOptions, Post, Receipt, Value } from "./types.js";
@@ -87,10 +87,9 @@ export const nameOf = ({ map, key }: Pick<Row, "map" | "key">): string => `${toH
 const anotherHistory = (found: number, seen: number): string =>
   `block ${found} belongs to another history than block ${seen}, which was verified before`;
 
-/** The block that a plain answer about the past names. A node before 0.4.0 names none, and answers with the present. */
+/** The block that a plain answer about the past names. */
 export function namedBlock(said: unknown, at: string): number {
-  if (said === undefined || said === null)
-    throw new InvalidInput("this node ignores `at`, and would return the current state", "update the node");
+  ensure(said !== undefined && said !== null, "the answer does not name the block that `at` has selected");
   const block = Number(said);
   ensure(Number.isSafeInteger(block) && (at.includes("T") || block === Number(at)), "the answer is for another block");
   return block;
@@ -196,8 +195,6 @@ export abstract class Ledger {
   abstract idOf(idempotencyKey: string): string | undefined;
   /** The parameters and headers with which an honest node that is behind `seen` waits until it has caught up. */
   protected abstract session(): Session;
-  /** Whether a write whose condition fails gets a receipt that says so. */
-  abstract provesConditions(call: Call): Promise<boolean>;
   abstract value(call: Call, map: string, key: Uint8Array): Promise<Value>;
   /** Waits until a transaction is final. */
   abstract final(call: Call, trxId: string): Promise<{ receipt: Receipt }>;
@@ -273,7 +270,7 @@ export abstract class Ledger {
   }
 
   noResults(): void {
-    this.unverifiable("blocks of format 1 do not prove whether a condition has held", UPGRADE);
+    this.unverifiable("blocks of format 1 do not prove whether a condition has held");
   }
 
   /** Returns a change only if it is verified, or if the caller accepts answers without proof. */
@@ -294,19 +291,8 @@ export abstract class Ledger {
     return (await call.get(`${this.path}/status`)).number("head");
   }
 
-  protected async claimedStatus(call: Call, trxId: string): Promise<string> {
+  async claimedStatus(call: Call, trxId: string): Promise<string> {
     return (await call.get(`${this.path}/app/tx`, { transaction_id: trxId })).text("status");
-  }
-
-  /** Nodes of earlier releases say only in the status of a transaction that they have pruned its block. */
-  async requireNotPruned(call: Call, trxId: string): Promise<void> {
-    try {
-      await this.claimedStatus(call, trxId);
-    } catch (error) {
-      if (!(error instanceof NodeError)) throw error;
-      if (error.code === "ResourceNotFound")
-        throw new MissingHistory(`transaction ${trxId} is in a block that the node has removed`);
-    }
   }
 
   /** Throws NodeError if the node lacks the group. The key-value API has one code for that and for absent keys. */

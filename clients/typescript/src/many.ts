@@ -1,4 +1,4 @@
-/** Posts a list of any length in as few requests as the node and the group allow. */
+/** Posts a list of any length in as few requests as the group allows. */
 import { MAX_BATCH_ITEMS, MAX_ITEM } from "#verify/batch";
 import { toHex, utf8ToBytes } from "#verify/bytes";
 import { POST } from "#verify/content";
@@ -9,9 +9,10 @@ import { BulkRequest, finalLine, ITEM_OVERHEAD, MAX_REQUEST, postLine } from "./
 import { mayPass, type Call } from "./call.js";
 import { InvalidInput, NodeError, Unverifiable } from "./errors.js";
 import { asOpen, isOpen, NEEDS_KEYS, USED_WITH_KEYS } from "./open-keys.js";
+import { firstBlock } from "./records.js";
 import { RequestKey } from "./request-key.js";
 import type { Receipt } from "./types.js";
-import { keyed, keyOf, naming, PostKeys, postReceipt, submit, type Identity } from "./writes.js";
+import { keyed, keyOf, naming, postReceipt, submit, type Identity } from "./writes.js";
 
 /** Requests at a time, where each post needs one. */
 const CONCURRENCY = 16;
@@ -57,23 +58,20 @@ async function eachOf<T, R>(call: Call, items: readonly T[], step: (item: T, at:
   return results;
 }
 
-/** `undefined`: the node lacks the path. It answers 403 instead of 404 to some tokens. */
 async function sendInBulk(
   ledger: BlockLedger,
   call: Call,
   { posts, starts, key }: { posts: readonly string[]; starts: number[]; key: string },
-): Promise<Confirm[] | undefined> {
+): Promise<Confirm[]> {
   const confirms: Confirm[] = [];
   for (const [part, start] of starts.entries()) {
     const lines = posts.slice(start, starts[part + 1]).map(postLine);
     const request = new BulkRequest(POST, lines, keyOfPart(key, `request ${part}`));
     const sent = await request.send(ledger, call).catch((error: unknown) => {
-      if (!(error instanceof NodeError)) throw error;
-      if (part === 0 && !request.isInDoubt && (error.code === "no_such_path" || error.status === 403)) return;
-      if (part > 0) error.message = `after the node accepted the first ${start} posts: ${error.message}`;
+      if (error instanceof NodeError && part > 0)
+        error.message = `after the node accepted the first ${start} posts: ${error.message}`;
       throw error;
     });
-    if (!sent) return undefined;
     for (const [line, outcome] of sent.outcomes.entries()) {
       if ("error" in outcome) throw outcome.error;
       const [{ trxId }, json = ""] = [outcome, posts[start + line]];
@@ -89,14 +87,8 @@ async function sendInBulk(
 
 /** The node's word that it has a transaction of these idempotency keys. */
 async function isUsed(ledger: BlockLedger, call: Call, keys: object): Promise<boolean> {
-  try {
-    const answer = await call.repeat(() => call.post(`${ledger.path}/idempotency`, keys), mayPass);
-    return answer.json["used"] === true;
-  } catch (error) {
-    // Nodes before 0.6.0 lack the path, and answer 403 to some tokens.
-    if (error instanceof NodeError && [403, 404, 405].includes(error.status)) return false;
-    throw error;
-  }
+  const answer = await call.repeat(() => call.post(`${ledger.path}/idempotency`, keys), mayPass);
+  return answer.json["used"] === true;
 }
 
 /**
@@ -109,6 +101,17 @@ async function earlierForm(ledger: BlockLedger, call: Call, { sent, plain }: Req
   // A call sends no later post before the node has taken one of these.
   const singles = Array.from({ length: CONCURRENCY }, (_, at) => keyOfPart(asOpen(sent), `post ${at}`));
   return (await isUsed(ledger, call, { singles })) ? asOpen(sent) : sent;
+}
+
+/** The node's word that an earlier call has signed each post alone, as it did before the group's upgrade to format 5. */
+async function wasSignedSingly(ledger: BlockLedger, call: Call, key: string, count: number): Promise<boolean> {
+  if ((await firstBlock(ledger.prover, call)) === 1) return false;
+  // A call sends no later post before the node has taken one of these.
+  const ids = Array.from({ length: Math.min(count, CONCURRENCY) }, (_, at) =>
+    ledger.idOf(keyOfPart(key, `post ${at}`)),
+  );
+  const statuses = await Promise.all(ids.map((id) => ledger.claimedStatus(call, id)));
+  return statuses.some((status) => status !== "Unknown");
 }
 
 /** Waits until all posts are final, and returns their receipts in order. */
@@ -124,12 +127,8 @@ export async function postMany(
   const requestKey = new RequestKey(ledger, chosen, givenKey);
   let key = requestKey.sent;
   const identity: Pick<Identity, "idempotencyKey"> = { idempotencyKey: key };
-  const oneByOne = async (): Promise<Confirm[]> => {
-    const isKeyed = ledger.options.signer ?? givenKey ?? (await PostKeys.of(ledger.http).areObeyed(call));
-    if (!isKeyed) identity.idempotencyKey = undefined;
-    const keyAt = (at: number): string | undefined => (isKeyed ? keyOfPart(key, `post ${at}`) : undefined);
-    return eachOf(call, posts, async (json, at) => (await submit(ledger, call, json, keyAt(at))).confirm);
-  };
+  const oneByOne = (): Promise<Confirm[]> =>
+    eachOf(call, posts, async (json, at) => (await submit(ledger, call, json, keyOfPart(key, `post ${at}`))).confirm);
   return naming(identity, async () => {
     await ledger.beforeWrite(call);
     if (givenKey !== undefined && !ledger.options.signer) key = await earlierForm(ledger, call, requestKey);
@@ -137,11 +136,11 @@ export async function postMany(
     if (key === requestKey.plain) {
       throw new Unverifiable(`${USED_WITH_KEYS} for a list, so this call has posted nothing`, NEEDS_KEYS, false);
     }
-    const signsEach = ledger.options.signer && (!ledger.hasHistory || ledger.isPrivate);
+    const signsEach =
+      ledger.options.signer &&
+      (ledger.isPrivate || (givenKey !== undefined && (await wasSignedSingly(ledger, call, key, posts.length))));
     // The ids of a request's lines follow from the group's key, which an open key avoids.
-    const confirms =
-      (signsEach || isOpen(key) ? undefined : await sendInBulk(ledger, call, { posts, starts, key })) ??
-      (await oneByOne());
+    const confirms = await (signsEach || isOpen(key) ? oneByOne() : sendInBulk(ledger, call, { posts, starts, key }));
     const receipts = await eachOf(call, confirms, (confirm) => confirm(call));
     return receipts.map((receipt) => keyed(receipt, identity.idempotencyKey));
   });

@@ -93,9 +93,6 @@ async function byIndex(ledger: BlockLedger, call: Call, wanted: Filter): Promise
   if (!first) return undefined;
   const { claim, block } = first;
   wanted.warnOfLists(first.file["list_fields"]);
-  // A node of release 0.4.0 ignores the conditions.
-  const isWhole = claim.kind === "map" && claim.map === wanted.map;
-  if (isWhole) return claim.entries.map((fact) => valueIn(keyValueOf(fact), first));
   ensure(wanted.has(claim), "the proof is for another query");
   const found = claim.entries.map((fact) => valueIn(keyValueOf(fact), first));
   while (found.length < claim.count) {

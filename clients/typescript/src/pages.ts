@@ -8,7 +8,7 @@ import { Call } from "./call.js";
 import { InvalidInput, NodeError, Unverifiable } from "./errors.js";
 import type { Query } from "./http.js";
 import { bytesOf } from "./input.js";
-import type { Ledger } from "./ledger.js";
+import { UPGRADE, type Ledger } from "./ledger.js";
 import { Filter } from "./matching.js";
 import { Bound, givenLimit, Order } from "./order.js";
 import { SUBPATH, type Proved } from "./prover.js";
@@ -17,7 +17,7 @@ import { startsWith } from "./reads.js";
 import { keyValueOf } from "./records.js";
 import type { Count, CountOptions, Page, PageOptions } from "./types.js";
 
-const NEEDS = "pages and counts need a poa or bft group of block format 5, and a node of release 0.6.0 or later";
+const NEEDS = "pages and counts need a poa or bft group of block format 5";
 const UNSORTED =
   "no row of this page has a string, a number or a boolean in the field of the order, so the keys alone order it";
 const OTHER_KIND =
@@ -32,9 +32,9 @@ async function prove(ledger: Ledger, query: Query): Promise<Proved> {
     if (!(error instanceof NodeError)) throw error;
     if (["no_index", "index_not_ready"].includes(error.code))
       throw new Unverifiable(error.bare, "retry when the index is ready", false);
-    if (error.code !== "no_such_path") throw error;
+    throw error;
   }
-  throw new Unverifiable(NEEDS, "list the map with entries()", false);
+  throw new Unverifiable(NEEDS, ledger instanceof BlockLedger ? UPGRADE : "list the map with entries()", false);
 }
 
 export async function pageOf(ledger: Ledger, map: string, options: PageOptions): Promise<Page> {

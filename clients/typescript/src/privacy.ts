@@ -1,6 +1,6 @@
 /**
  * Keeps a signer from sending a clear value or condition for a detached map. Its node may belong to a member that must not
- * read the value, or may be of a release that puts the refused write into a block.
+ * read the value.
  */
 import { concatBytes, utf8ToBytes } from "#verify/bytes";
 import { ERASED, referenceIn } from "#verify/detached";

@@ -45,9 +45,8 @@ export function proposalIn(answer: Answer): Proposal {
     expiresAt: new Date(answer.text("expires_at")),
     votes: answer.list("votes").map((vote) => ({ ...named(vote), verdict: vote.oneOf(VERDICTS, "verdict") })),
     ...{ threshold: answer.number("threshold"), missing: answer.list("missing").map(named), verified: false },
-    // A node before release 0.6.0 tells only who has not voted.
-    awaited: answer.list(answer.has("awaited") ? "awaited" : "missing").map(named),
-    warnings: answer.has("warnings") ? sentences(answer, "warnings") : [],
+    awaited: answer.list("awaited").map(named),
+    warnings: sentences(answer, "warnings"),
   };
 }
 

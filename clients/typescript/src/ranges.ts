@@ -12,7 +12,7 @@ import { Call } from "./call.js";
 import { InvalidInput, NodeError, Unverifiable } from "./errors.js";
 import type { Query } from "./http.js";
 import { bytesOf } from "./input.js";
-import type { Ledger } from "./ledger.js";
+import { UPGRADE, type Ledger } from "./ledger.js";
 import { Filter } from "./matching.js";
 import { Bound, givenLimit, Order } from "./order.js";
 import { SUBPATH, type Proved } from "./prover.js";
@@ -21,9 +21,6 @@ import type { Page, PageOptions, Value } from "./types.js";
 
 export const INDEX_HINT = "pass the name of an ordered index as `index`; indexes.addOrdered() proposes one";
 
-/** What a node of release 0.6.0 says to the request for a page, and for a whole range. */
-const UNKNOWN_PARAMETER = /no parameter `index`|does not obey the parameter/;
-
 export function givenIndexName(name: unknown): string {
   if (isIndexName(name)) return name;
   const hint = "pass 1 to 64 letters, digits, `_` and `-`; indexes.listOrdered() shows the existing names";
@@ -31,19 +28,14 @@ export function givenIndexName(name: unknown): string {
 }
 
 const unsupported = (): Unverifiable =>
-  new Unverifiable(
-    "ordered indexes need a poa or bft group of revision 3, and a node of release 0.7.0 or later",
-    "update the node, and ask the owners to run `quorate group upgrade GROUP`",
-    false,
-  );
+  new Unverifiable("ordered indexes need a poa or bft group of revision 3 or later", UPGRADE, false);
 
 /** Turns the refusals that mean that the node cannot prove a range into `Unverifiable`. */
 export function refusedRange(error: unknown): never {
   if (!(error instanceof NodeError)) throw error;
   if (["no_index", "index_not_ready", "proof_too_large"].includes(error.code))
     throw new Unverifiable(error.bare, error.hint, false);
-  const lacksParameter = error.status === 400 && UNKNOWN_PARAMETER.test(error.bare);
-  throw error.code === "no_such_path" || lacksParameter ? unsupported() : error;
+  throw error;
 }
 
 const rowsOf = ({ entries }: Range, proved: Proved): Value[] =>
@@ -99,9 +91,7 @@ export class RangeRequest {
   }
 
   answerIn(claim: Claim): Range {
-    // A node of an earlier release ignores `index`, and proves something else.
-    if (claim.kind !== "range") throw unsupported();
-    ensure(isSameQuery(claim.query, this.query), "the proof is for another query");
+    ensure(claim.kind === "range" && isSameQuery(claim.query, this.query), "the proof is for another query");
     ensure(!this.sort || spells(this.sort, claim.sort), "the index is sorted by another field");
     return claim;
   }

@@ -4,10 +4,9 @@ import { PIECE } from "#verify/detached";
 import { sha256 } from "#verify/hash";
 
 import { Answer, ensure } from "./answer.js";
-import { Call, except } from "./call.js";
+import { Call } from "./call.js";
 import { NodeError, Unreachable } from "./errors.js";
 import type { Http, Request } from "./http.js";
-import { uploadInOneRequest } from "./legacy/uploads.js";
 import type { Reader } from "./source.js";
 import { fromSource, step } from "./transfer.js";
 
@@ -25,8 +24,6 @@ const ABANDON_MS = 1000;
 /** How often an upload begins with its first byte. Behind a proxy that alternates between nodes it would never end. */
 const MAX_STARTS = 4;
 const SAME_NODE = "configure any proxy to send all requests of an upload to the same node";
-/** How a node of release 0.6.0 refuses to share. */
-const UNKNOWN_SOURCE = /there is no parameter `from_/;
 
 /** What the client states about the bytes of an upload. It has not read those of a shared value. */
 interface Stated {
@@ -138,14 +135,12 @@ class Upload {
   }
 }
 
-/** `undefined` if the node has no resumable uploads. */
-async function create(http: Http, to: Request, size: number | undefined): Promise<Upload | undefined> {
+async function create(http: Http, to: Request, size: number | undefined): Promise<Upload> {
   const length = size === undefined ? { "Upload-Defer-Length": "1" } : { "Upload-Length": `${size}` };
   const path = `${to.path}/app/resumable`;
   const request: Request = { ...to, method: "POST", path, headers: { ...to.headers, ...TUS, ...length } };
   const call = new Call(http);
-  const body = await call.read(() => http.send(call, request)).catch(except(404, 405));
-  if (!body) return undefined;
+  const body = await call.read(() => http.send(call, request));
   const id = Answer.parse(body).text("id");
   ensure(/^[0-9a-f]{32}$/.test(id), 'the answer has no valid "id"');
   return new Upload(http, `${path}/${id}`);
@@ -158,7 +153,6 @@ const withHint = ({ bare, status, code }: NodeError, hint: string): NodeError =>
 export async function uploadLarge(http: Http, to: Request, reader: Reader): Promise<Answer> {
   for (let starts = 1; ; starts += 1) {
     const upload = await create(http, to, reader.blob?.size);
-    if (!upload) return uploadInOneRequest(http, to, reader);
     try {
       await upload.send(reader);
       const { size, pieces } = reader.hashes;
@@ -175,17 +169,10 @@ export async function uploadLarge(http: Http, to: Request, reader: Reader): Prom
   }
 }
 
-const cannotShare = (status: number, code: string): NodeError =>
-  new NodeError("this node cannot share detached values", "update the node to release 0.7.0 or later", status, code);
-
 /** As `uploadLarge`, but the node reads the bytes from the value that the query of `to` identifies. */
 export async function uploadCopy(http: Http, to: Request, size: number): Promise<Answer> {
   for (let starts = 1; ; starts += 1) {
-    const upload = await create(http, to, size).catch((error: unknown) => {
-      const isOld = error instanceof NodeError && error.status === 400 && UNKNOWN_SOURCE.test(error.bare);
-      throw isOld ? cannotShare(error.status, error.code) : error;
-    });
-    if (!upload) throw cannotShare(404, "");
+    const upload = await create(http, to, size);
     try {
       return await upload.complete({ size });
     } catch (error) {

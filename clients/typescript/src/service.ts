@@ -260,10 +260,6 @@ export class ServiceLedger extends Ledger {
     return !map.startsWith("public:");
   }
 
-  provesConditions(): Promise<boolean> {
-    return Promise.resolve(false);
-  }
-
   async value(call: Call, map: string, key: Uint8Array): Promise<Value> {
     if (this.isHidden(map)) {
       this.hiddenMap();

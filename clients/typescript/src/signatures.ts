@@ -56,7 +56,6 @@ export const CLIENT: Signatures<Client> = {
       ...founding,
       protocol: optional,
       private: optional,
-      blockFormat: optional,
     }),
   },
   createConsortium: { name: definite, memberName: definite, options: optionsOf<types.ConsortiumOptions>(founding) },

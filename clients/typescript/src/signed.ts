@@ -40,19 +40,19 @@ export const spelledOut = (writes: readonly AskedWrite[]): AskedWrite[] =>
     );
 
 /**
- * The payload of a MAP_WRITE. From format 5 on nodes seal the values, and a receipt can then disclose them. `readers` are
+ * The payload of a MAP_WRITE. Nodes seal the values, and a receipt can then disclose them. `readers` are
  * those of a private group.
  */
 export function payloadOf(
   writes: readonly AskedWrite[],
-  { cipher, nodesSeal, readers }: { cipher: Uint8Array; nodesSeal: boolean; readers: Uint8Array[] | undefined },
+  { cipher, readers }: { cipher: Uint8Array; readers: Uint8Array[] | undefined },
 ): Uint8Array {
   const entryOf = ({ map, key, value, expected, expectedVersion, amount, isCheck }: AskedWrite): Entry => {
     if (amount !== undefined) return { map, key, op: ADD, value: u64(amount), expected: undefined };
     const stored = (bytes: Uint8Array): Uint8Array => {
       if (!isEncrypted(map)) return bytes;
       if (readers) return concatBytes(FOR_MEMBERS, sealFile(readers, concatBytes(placeOf(map, key), bytes)));
-      return !nodesSeal || looksEncrypted(bytes) ? sealValue(cipher, map, key, bytes) : bytes;
+      return looksEncrypted(bytes) ? sealValue(cipher, map, key, bytes) : bytes;
     };
     const op = expected !== undefined ? COMPARE_AND_SET : value ? PUT : DELETE;
     const sent = {

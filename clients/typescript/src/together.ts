@@ -1,7 +1,4 @@
-/**
- * Sends concurrent posts, and concurrent writes, in one request. Only block format 5 gains by that, and in earlier formats
- * it would change the ids and signatures that applications rely on.
- */
+/** Sends concurrent posts, and concurrent writes, in one request. */
 import { randomBytes, toBase64Url, utf8ToBytes } from "#verify/bytes";
 import { MAP_WRITE, POST } from "#verify/content";
 import { MAX_KEY, MAX_MAP_NAME } from "#verify/tree";
@@ -69,7 +66,7 @@ export class Together {
     const { ledger } = this;
     const alone = (key?: string): Promise<Receipt> => write(ledger, call, asked, key);
     if (!asked.every(isWellFormed)) return alone(givenKey);
-    const payload = (): Uint8Array => payloadOf(asked, { cipher: ledger.cipher, nodesSeal: true, readers: undefined });
+    const payload = (): Uint8Array => payloadOf(asked, { cipher: ledger.cipher, readers: undefined });
     const waiting = { line: { text: bodyOf(asked), payload }, call, asked };
     return this.#run(this.#writes, waiting, givenKey, async (share) => {
       if (!share) return alone(givenKey);

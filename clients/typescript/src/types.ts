@@ -77,13 +77,11 @@ export interface CreateOptions extends NewGroupOptions {
   private?: boolean;
   /** A label by which applications find their groups, 4 to 20 characters. */
   appKey?: string;
-  /** Of a `poa` or `bft` group. Default: 5. Format 4 is for nodes and clients of 0.3.0. */
-  blockFormat?: number;
-  /** Of block format 5. Default: the newest that the node knows. Nodes of 0.4.0 can join only a group of revision 0. */
+  /** Of a `poa` or `bft` group, at least 3. Default: the newest that the node knows. */
   revision?: number;
 }
 
-export type ConsortiumOptions = Omit<CreateOptions, "protocol" | "private" | "blockFormat">;
+export type ConsortiumOptions = Omit<CreateOptions, "protocol" | "private">;
 
 export interface PastOption {
   /** A block, or a time: the last block up to that millisecond. The result's `block` names it. */
@@ -760,8 +758,8 @@ export interface Copies {
   /** The last 100, the latest first. */
   versions: VersionCopies[];
   kept: number;
-  /** How many of the kept values an erasure of the whole key has left. Nodes of release 0.5.0 do not tell. */
-  left?: number;
+  /** How many of the kept values an erasure of the whole key has left. */
+  left: number;
   erased: number;
   /** How many copies of present members are neither held nor confirmed as erased. */
   pending: number;

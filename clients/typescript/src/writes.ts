@@ -6,8 +6,8 @@ import { describeRefusal } from "#verify/rules";
 import { isEncrypted, looksEncrypted } from "#verify/sealed";
 
 import { Answer, ensure, equal } from "./answer.js";
-import { BlockLedger, UPGRADE_TO_HISTORY, type Final, type Meanwhile } from "./blocks.js";
-import { Call, mayPass, Shared } from "./call.js";
+import { BlockLedger, type Final, type Meanwhile } from "./blocks.js";
+import { Call, mayPass } from "./call.js";
 import {
   ConditionFailed,
   InvalidInput,
@@ -18,12 +18,10 @@ import {
   QuotaExceeded,
   RefusedByRule,
   Rejected,
-  StaleAnswer,
   Unreachable,
   Unverifiable,
-  VerificationFailed,
 } from "./errors.js";
-import { errorIn, wasNotSent, type Http, type Query } from "./http.js";
+import { errorIn, wasNotSent, type Query } from "./http.js";
 import { checkIn, type Objection } from "./objection.js";
 import { UPGRADE, type AskedWrite, type Confirmed, type Ledger } from "./ledger.js";
 import { isOpen } from "./open-keys.js";
@@ -36,15 +34,10 @@ import type { Receipt } from "./types.js";
 
 /** The longest time for which a request lets the node wait for the block, in milliseconds. Proxies allow that. */
 const NODE_WAIT_MS = 10_000;
-/** Milliseconds for which the client believes that a node ignores keys of posts. An upgrade may end that. */
-const OLD_NODE_MS = 60_000;
 /** Milliseconds between two questions whether the group's key has changed under a signed transaction that waits. */
 const KEY_CHECK_MS = 1000;
 /** The codes of 503 after which a node has accepted nothing. */
 const NOT_ACCEPTED = ["stalled", "not_ready", "not_open", "wrong_clock"];
-
-/** The messages of the cause `trx_id_taken`. Nodes before 0.4.0 name no cause. */
-const KNOWN_ID = /^(trx is on the ledger already|another trx has this id)/;
 
 /** The client's own key for a write that may share its entry. A repetition must take the same path of the node. */
 const SHARED_KEY = /^shared:[0-9a-f]{32}$/;
@@ -98,7 +91,6 @@ function operation({ map, key, value, expected, expectedVersion: version, amount
   const [name, sent] = [{ map, key: toBase64(key) }, value && toBase64(value)];
   if (isCheck) return { op: "check", ...name, version, expected: expected && toBase64(expected) };
   if (amount !== undefined) return { op: "add", ...name, amount: String(amount) };
-  // Nodes of earlier releases ignore an unknown field, but refuse an unknown operation.
   if (version !== undefined) return { op: "set_if_version", ...name, version, value: sent };
   if (expected !== undefined) return { op: "cas", ...name, value: sent, expected: expected && toBase64(expected) };
   return sent === null ? { op: "delete", ...name } : { op: "put", ...name, value: sent };
@@ -138,7 +130,7 @@ export async function sendSigned(
     } catch (error) {
       if (!(error instanceof NodeError)) throw error;
       // The receipt shows whose transaction has the id.
-      if (error.cause === "trx_id_taken" || KNOWN_ID.test(error.message)) return;
+      if (error.cause === "trx_id_taken") return;
       if (error.cause === "old_key_generation") await keys.refresh(call);
       if (keys.generation === generation) throw error;
       await send(call);
@@ -146,12 +138,12 @@ export async function sendSigned(
       sentAt = performance.now();
     }
   };
-  if (ledger.hasHistory) await keys.refresh(call, 0);
+  await keys.refresh(call, 0);
   await send(call);
   return async (call, isDropped) => {
     // A producer drops it with the block that changes the key.
     const age = isDropped ? 0 : KEY_CHECK_MS;
-    if (!ledger.hasHistory || performance.now() - sentAt < age) return;
+    if (performance.now() - sentAt < age) return;
     await keys.refresh(call, performance.now() - age);
     if (keys.generation > Math.max(acceptedUnder, 0)) await send(call);
   };
@@ -192,13 +184,6 @@ export function requireEffect(receipt: Receipt, said?: Objection): void {
   if (reason === "not_a_number") throw new NotANumber(message, true);
   if (reason === "quota") throw new QuotaExceeded(message, true);
   throw new Rejected(message, "the group's rules do not allow this: ask the group's owners", true);
-}
-
-/** No block of an earlier format takes an add or a version, so a signed transaction with one would only wait. */
-async function requireVersions(ledger: BlockLedger, call: Call, asked: readonly AskedWrite[]): Promise<void> {
-  if (asked.every(({ amount, expectedVersion }) => amount === undefined && expectedVersion === undefined)) return;
-  await ledger.learnFormat(call);
-  if (!ledger.hasHistory) throw new InvalidInput("add and expectedVersion require block format 5", UPGRADE_TO_HISTORY);
 }
 
 /** Refuses checks for a group that would ignore them. */
@@ -277,15 +262,14 @@ export async function write(
         "a value that begins like an encrypted one needs the group's keys",
         "use a member's token",
       );
-    for (const { map } of asked) await ledger.requireOpenMap(call, map);
-    const hides = asked.some(({ map }) => ledger.isHidden(map));
+    const hides = ledger instanceof ServiceLedger && asked.some(({ map }) => ledger.isHidden(map));
+    if (hides) ledger.hiddenMap();
     if (comparesClosed) {
       ledger.unverifiable("no proof shows which value a node has compared in an encrypted map of a private group");
     }
     await ledger.beforeWrite(call);
-    if (ledger instanceof BlockLedger) await requireVersions(ledger, call, asked);
     const hasConditions = asked.some(({ expected }) => expected !== undefined);
-    const byReceipt = !hides && closed.length === 0 && hasConditions && (await ledger.provesConditions(call));
+    const byReceipt = ledger instanceof BlockLedger && closed.length === 0 && hasConditions;
     // What the node has said of a rule, and its results.
     let [said, results]: [Objection?, Answer[]?] = [];
     const outcome = async ({ receipt, left }: Confirmed): Promise<Receipt> => {
@@ -296,11 +280,11 @@ export async function write(
       return outcomeOf({ receipt: shown, left }, asked, requestKey.toRepeat(receipt.trxId), results);
     };
     if (signer && ownId && ledger instanceof BlockLedger) {
-      const refusal = ledger.hasHistory && !isPrivate && (await ledger.detachedMaps.refusal(call, asked));
+      const refusal = !isPrivate && (await ledger.detachedMaps.refusal(call, asked));
       // A repetition still learns its first outcome.
       if (refusal && (givenKey === undefined || !(await isFinal(ledger, call, ownId)))) throw refusal;
       const readers = closed.length > 0 ? await readersOf(call, ledger.id) : undefined;
-      const payload = payloadOf(asked, { cipher: ledger.cipher, nodesSeal: ledger.hasHistory, readers });
+      const payload = payloadOf(asked, { cipher: ledger.cipher, readers });
       const meanwhile = await sendSigned(ledger, call, (sealing) =>
         signedTrx(sealing, signer, { trxId: ownId, type: MAP_WRITE, payload }),
       );
@@ -325,7 +309,6 @@ export async function write(
         if (ownId) return;
         throw new NotANumber(error.bare, false);
       }
-      if (ownId && error.status === 409) await ledger.requireNotPruned(call, ownId);
       if (error.status !== 412) throw error;
     };
     const attempt = async (): Promise<Confirmed> => {
@@ -349,46 +332,6 @@ export async function write(
     const confirmed = await sending.repeat(attempt, (error) => mayPass(error) || (!ownId && isUndone(error)));
     return outcome(confirmed);
   });
-}
-
-/** Whether a node obeys the idempotency keys of posts. Earlier releases ignore them, and would post a repetition twice. */
-export class PostKeys {
-  static readonly #ofNodes = new WeakMap<Http, PostKeys>();
-  readonly #shared = new Shared();
-  #obeys = false;
-  #askedAt = -Infinity;
-
-  static of(http: Http): PostKeys {
-    const known = PostKeys.#ofNodes.get(http) ?? new PostKeys();
-    PostKeys.#ofNodes.set(http, known);
-    return known;
-  }
-
-  /** With `anew` the answer is of the program that runs now, which a restart may have replaced. */
-  async areObeyed(call: Call, anew = false): Promise<boolean> {
-    const oldest = anew ? performance.now() : this.#obeys ? -Infinity : performance.now() - OLD_NODE_MS;
-    await this.#shared.fetch(
-      call,
-      () => this.#askedAt < oldest,
-      async () => {
-        const askedAt = performance.now();
-        this.#obeys = await PostKeys.#read(call);
-        this.#askedAt = askedAt;
-      },
-    );
-    return this.#obeys;
-  }
-
-  static async #read(call: Call): Promise<boolean> {
-    try {
-      const paths = (await call.get("/openapi.json")).object("paths");
-      const parameters = paths.object("/api/v1/group/{gid}/content").object("post").list("parameters");
-      return parameters.some(({ json }) => json["name"] === "Idempotency-Key");
-    } catch (error) {
-      if (error instanceof VerificationFailed || (error instanceof NodeError && !mayPass(error))) return false;
-      throw error;
-    }
-  }
 }
 
 export const isNotAccepted = (error: unknown): boolean =>
@@ -417,9 +360,9 @@ export async function submit(ledger: BlockLedger, call: Call, json: string, give
   await ledger.requireKeys(call, "posts");
   const requestKey = new RequestKey(ledger, chosen, givenKey);
   const { sent: key, headers } = requestKey;
-  const [ownId, keys] = [ledger.idOf(key), PostKeys.of(ledger.http)];
+  const ownId = ledger.idOf(key);
   const identity: Identity = { trxId: ownId, idempotencyKey: key };
-  const [floor, { signer }] = [ledger.newest.block, ledger.options];
+  const { signer } = ledger.options;
   const meanwhile = await naming(identity, async (): Promise<Meanwhile | undefined> => {
     await ledger.beforeWrite(call);
     if (signer) {
@@ -427,39 +370,17 @@ export async function submit(ledger: BlockLedger, call: Call, json: string, give
       const content = { trxId: ownId, type: POST, payload: utf8ToBytes(json), readers };
       return sendSigned(ledger, call, (sealing) => signedTrx(sealing, signer, content));
     }
-    let isInDoubt = false;
-    const attempt = async (): Promise<void> => {
-      const obeys = await keys.areObeyed(call, isInDoubt);
-      if (!obeys && isInDoubt) return;
-      Object.assign(identity, obeys ? { trxId: ownId, idempotencyKey: key } : { trxId: "", idempotencyKey: undefined });
-      if (!obeys && givenKey !== undefined) {
-        throw new InvalidInput("this node ignores the idempotency keys of posts", "update the node, or pass no key");
-      }
-      const answer = await call
-        .post(`${ledger.path}/content`, `{"data":${json}}`, {}, headers)
-        .catch((error: unknown) => {
-          isInDoubt ||= !isNotAccepted(error);
-          throw error;
-        });
-      const trxId = answeredId(ledger, answer, "trx_id");
-      const isOwn = requestKey.mayHave(trxId);
-      const isOld = !isOwn && givenKey === undefined && !(obeys && (await keys.areObeyed(call, true)));
-      ensure(isOwn || isOld, "the transaction has a different idempotency key");
-      Object.assign(identity, { trxId, idempotencyKey: isOwn ? requestKey.toRepeat(trxId) : undefined });
-    };
-    await call.repeat(attempt, (error) => mayPass(error) && (!isInDoubt || identity.idempotencyKey !== undefined));
+    const send = (): Promise<Answer> => call.post(`${ledger.path}/content`, `{"data":${json}}`, {}, headers);
+    const trxId = answeredId(ledger, await call.repeat(send, mayPass), "trx_id");
+    ensure(requestKey.mayHave(trxId), "the transaction has a different idempotency key");
+    Object.assign(identity, { trxId, idempotencyKey: requestKey.toRepeat(trxId) });
     return undefined;
   });
   const confirm = (call: Call): Promise<Receipt> =>
     naming(identity, async () => {
       const final = await accepted(identity.trxId, ledger.final(call, identity.trxId, meanwhile));
       const receipt = postReceipt(ledger, final, json);
-      // Under an id that the node has chosen, the receipt could be that of an equal post of another caller.
-      const isOwn = requestKey.mayHave(identity.trxId);
-      if (!isOwn && receipt.block <= floor) {
-        throw new StaleAnswer(`the receipt is of block ${receipt.block}, which was final before the request`);
-      }
-      if (isOwn && !requestKey.isOnlyClaimed(identity.trxId)) return keyed(receipt, key);
+      if (!requestKey.isOnlyClaimed(identity.trxId)) return keyed(receipt, key);
       return keyed({ ...receipt, verified: false, basis: null }, identity.idempotencyKey);
     });
   return { ...identity, confirm };

@@ -7,7 +7,7 @@ import { BinaryWriter } from "@bufbuild/protobuf/wire";
 import { secp256k1 } from "@noble/curves/secp256k1.js";
 import { checkProof, Client, InvalidInput, Signer, StaleAnswer, text, Unverifiable, type Group } from "quorate";
 
-import { all, anchorOf, ask, command, forEach, FORMAT_4, lying, M, node, ONCE, setting, values } from "./servers.js";
+import { all, anchorOf, ask, command, forEach, lying, M, node, ONCE, setting, values } from "./servers.js";
 import { counting, proxy } from "./stand-ins.js";
 
 const EVERY = { live: false, overwritten: true };
@@ -110,43 +110,23 @@ test("poa: calls that overlap keep one anchor, and a history has the positions o
   deepEqual(await all(node.group(group.seed).follow({ ...ONCE, after: group.seen })), []);
 });
 
-test("a client crosses an upgrade and further views in steps, with the `seen` and positions from before", async () => {
-  const group = await node.createGroup("a test", FORMAT_4);
+test("a client crosses several views in steps", async () => {
+  const group = await node.createGroup("a test");
   const old = await group.put("secret", "k", "old");
-  const [before, stored] = [group.seen, old.position.replace(/~.*/, "")];
-  await rejects(node.group(before).get("secret", "k"), /Unverifiable.*format 5/);
-  await rejects(all(group.entries("secret", "", { complete: true })), Unverifiable);
-  const { url, asked } = await counting();
-  const reader = new Client(url).group(group.seed);
-  await reader.get("secret", "k");
-  const again = await reader.get("secret", "k");
-  deepEqual(
-    [
-      asked.filter((path) => path.endsWith("/views")).length <= 1,
-      values(checkProof(again.proof ?? {}, group.seed).values),
-    ],
-    [true, ["old"]],
-  );
-  command("group", "upgrade", group.id);
+  const before = group.seen;
+  rotate(group);
+  rotate(group);
   await group.put("secret", "k", "new");
-  rotate(group);
-  rotate(group);
   const bare = group.seed.replace(/&anchor=.*/, "");
   for (const [client, level] of [
-    [reader, "extends"],
     [lying("links=1", group, { seen: before }), "extends"],
     [node.group(before), "extends"],
-    [node.group(bare, { seen: stored }), "owner"],
+    [node.group(bare, { seen: old.position.replace(/~.*/, "") }), "owner"],
   ] as const) {
     const found = await client.get("secret", "k");
     deepEqual([text(found.value), found.basis?.level, client.seen], ["new", level, await anchorOf(group)]);
   }
   equal((await node.group(await anchorOf(group)).wait(old.trxId)).basis?.level, "fixed");
-  deepEqual(values(await all(reader.history("secret", "k"))), ["old", "new"]);
-  await rejects(all(node.group(before).history("secret", "k")), { name: "MissingHistory" });
-  for (const client of [reader, node.group(bare)])
-    deepEqual(values(await all(client.watch("secret", ONCE))), ["old", "new"]);
-  deepEqual(values(await all(node.group(bare).watch("secret", { ...ONCE, after: stored }))), ["new"]);
 });
 
 test("the proofs of a private group disclose posts and values", async () => {
@@ -188,53 +168,47 @@ test("an idle group gives a fresh answer, and a recorded one does not pass", asy
   await rejects(lying("oldnonce", group, { maxAge: 0 }).get(M, "k"), /VerificationFailed.*not for this nonce/);
 });
 
-forEach(
-  ["bft/4", "cft"],
-  "without format 5 an old answer is stale, and an anchor fixes the signers",
-  async (group, protocol) => {
-    const { basis, position } = await group.put(M, "k", "v");
-    await rejects(node.group(group.seed, { maxAge: 0 }).get(M, "k"), StaleAnswer);
-    const bare = node.group(group.seed.replace(/&anchor=.*/, ""));
-    deepEqual(
-      [basis?.level, (await bare.get(M, "k")).basis?.level, position.split("~")[1]],
-      ["signed", "owner", group.seen],
-    );
-    await group.put(M, "k", "w");
-    const after = position.split("~")[1];
-    deepEqual(values(await all(bare.watch(M, { ...ONCE, after }))), ["w"]);
-    const { proof = {} } = await group.get(M, "k");
-    const proved = checkProof(proof, await anchorOf(group));
-    deepEqual(values([...proved.values, ...proved.changes]), ["w"]);
-    if (protocol === "cft") equal(text((await node.group(await anchorOf(group)).get(M, "k")).value), "w");
-  },
-);
+forEach(["cft"], "an old answer is stale, and an anchor fixes the signers", async (group) => {
+  const { basis, position } = await group.put(M, "k", "v");
+  await rejects(node.group(group.seed, { maxAge: 0 }).get(M, "k"), StaleAnswer);
+  const bare = node.group(group.seed.replace(/&anchor=.*/, ""));
+  deepEqual(
+    [basis?.level, (await bare.get(M, "k")).basis?.level, position.split("~")[1]],
+    ["signed", "owner", group.seen],
+  );
+  await group.put(M, "k", "w");
+  const after = position.split("~")[1];
+  deepEqual(values(await all(bare.watch(M, { ...ONCE, after }))), ["w"]);
+  const { proof = {} } = await group.get(M, "k");
+  const proved = checkProof(proof, await anchorOf(group));
+  deepEqual(values([...proved.values, ...proved.changes]), ["w"]);
+  equal(text((await node.group(await anchorOf(group)).get(M, "k")).value), "w");
+});
 
-for (const blockFormat of [4, 5]) {
-  test(`format ${blockFormat}: an application signs, and a node cannot write in its name`, async () => {
-    const { seed } = await node.createGroup("a test", { blockFormat });
-    const signer = new Signer((await Signer.generate()).secret);
-    const group = node.group(seed, { signer });
-    const put = () => group.put("secret", "k", "1", { expected: null, idempotencyKey: "once" });
-    const receipts = [await group.post({ n: 1 }), await put(), await group.delete("secret", "k", { expected: "1" })];
-    equal((await put()).trxId, receipts[1]?.trxId);
-    await rejects(group.put("secret", "k", "2", { expected: "1" }), { name: "ConditionFailed", verified: true });
-    const named = [...receipts, ...(await all(group.follow(ONCE))), ...(await all(group.history("secret", "k")))];
-    deepEqual(
-      named.map(({ sender }) => sender),
-      Array<string>(8).fill(signer.key),
-    );
-    notEqual((await node.group(seed).post({})).sender, signer.key);
+test("an application signs, and a node cannot write in its name", async () => {
+  const { seed } = await node.createGroup("a test");
+  const signer = new Signer((await Signer.generate()).secret);
+  const group = node.group(seed, { signer });
+  const put = () => group.put("secret", "k", "1", { expected: null, idempotencyKey: "once" });
+  const receipts = [await group.post({ n: 1 }), await put(), await group.delete("secret", "k", { expected: "1" })];
+  equal((await put()).trxId, receipts[1]?.trxId);
+  await rejects(group.put("secret", "k", "2", { expected: "1" }), { name: "ConditionFailed", verified: true });
+  const named = [...receipts, ...(await all(group.follow(ONCE))), ...(await all(group.history("secret", "k")))];
+  deepEqual(
+    named.map(({ sender }) => sender),
+    Array<string>(8).fill(signer.key),
+  );
+  notEqual((await node.group(seed).post({})).sender, signer.key);
 
-    // A member can send the same content under the same id, but only with another key.
-    const usurper = await proxy(({ path, body }, pass) =>
-      path.endsWith("/trx") ? pass({ body: resigned(body, group.id) }) : pass(),
-    );
-    await rejects(
-      new Client(usurper).group(seed, { signer }).post({ n: 2 }),
-      /VerificationFailed.*sender is not the application/,
-    );
-  });
-}
+  // A member can send the same content under the same id, but only with another key.
+  const usurper = await proxy(({ path, body }, pass) =>
+    path.endsWith("/trx") ? pass({ body: resigned(body, group.id) }) : pass(),
+  );
+  await rejects(
+    new Client(usurper).group(seed, { signer }).post({ n: 2 }),
+    /VerificationFailed.*sender is not the application/,
+  );
+});
 
 test("a client demands the cosignatures of witnesses", async () => {
   const group = await node.createGroup("a test");

@@ -4,7 +4,7 @@ import { test } from "node:test";
 
 import { checkProof, Client, Signer, text, type Group, type GroupOptions, type QuorateError } from "quorate";
 
-import { all, ask, FORMAT_4, M, node, ONCE, otherNode, setting } from "./servers.js";
+import { all, ask, M, node, ONCE, otherNode, setting } from "./servers.js";
 import { json, proxy, refusal, type Request } from "./stand-ins.js";
 
 type Handler = Parameters<typeof proxy>[0];
@@ -170,20 +170,17 @@ test("a post that the node refuses fails alone", async () => {
   deepEqual([await group.postMany([]), (await posted(group)).sort()], [[], texts(numbered(2))]);
 });
 
-test("postMany splits a long list, and serves every kind of group and node", async () => {
+test("postMany splits a long list, and serves every kind of group", async () => {
   const long = numbered(5).map(({ n }) => ({ n, filler: "x".repeat(100_000) }));
   const signer = await Signer.generate();
-  for (const [creation, options, isOld, posts, paths] of [
-    [{}, {}, false, long, ["idempotency", "posts", "posts", "posts"]],
-    [{}, { signer }, false, long, ["trx", "trx", "trx"]],
-    [{ private: true }, {}, false, numbered(2), ["idempotency", "posts"]],
-    [FORMAT_4, {}, false, numbered(2), ["idempotency", "posts"]],
-    [FORMAT_4, { signer }, false, numbered(2), ["trx", "trx"]],
-    [FORMAT_4, {}, true, numbered(2), ["idempotency", "posts", "content", "content"]],
+  for (const [creation, options, posts, paths] of [
+    [{}, {}, long, ["idempotency", "posts", "posts", "posts"]],
+    [{}, { signer }, long, ["trx", "trx", "trx"]],
+    [{ private: true }, {}, numbered(2), ["idempotency", "posts"]],
+    [{ private: true }, { signer }, numbered(2), ["trx", "trx"]],
   ] as const) {
     const group = await node.createGroup("a test", creation);
-    const handler: Handler = (request, pass) => (isOld && isBulk(request) ? refusal(404, "no_such_path") : pass());
-    const { victim, sent } = await through(group, handler, options);
+    const { victim, sent } = await through(group, (_, pass) => pass(), options);
     const receipts = await victim.postMany(posts, { idempotencyKey: "list" });
     deepEqual(sent(), paths);
     const again = await victim.postMany(posts, { idempotencyKey: "list" });
@@ -197,13 +194,9 @@ test("postMany splits a long list, and serves every kind of group and node", asy
   }
 });
 
-test("calls go alone in earlier formats, with a key, and if the application asks", async () => {
-  for (const [creation, options, key] of [
-    [FORMAT_4, {}],
-    [{}, { collect: false }],
-    [{}, {}, "key"],
-  ] as const) {
-    const { victim, sent } = await through(await node.createGroup("a test", creation), (_, pass) => pass(), options);
+test("calls go alone with a key, and if the application asks", async () => {
+  for (const [options, key] of [[{ collect: false }], [{}, "key"]] as const) {
+    const { victim, sent } = await through(await create(), (_, pass) => pass(), options);
     await Promise.all(numbered(2).map(({ n }) => victim.post({ n }, { idempotencyKey: key && `${key}${n}` })));
     deepEqual(sent(), ["content", "content"]);
   }

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { Client, Erased, InvalidInput, Signer, VersionsRemain, type Group } from "quorate";
 
 import { node, otherNode } from "./servers.js";
-import { json, proxy, refusal } from "./stand-ins.js";
+import { json, proxy } from "./stand-ins.js";
 
 const textOf = async (group: Group): Promise<string> =>
   Buffer.from(await (await group.getDetached("files", "1")).read()).toString();
@@ -24,10 +24,7 @@ test("no call says erased while the version of another member remains", async ()
   await rejects(alice.erase("files", "1"), { name: "VersionsRemain", message: /Bob Ltd/ });
   equal(await textOf(alice), "corrected");
 
-  const earlierNode = await proxy(({ path }, pass) =>
-    path.includes("/erasures") ? refusal(404, "ResourceNotFound") : pass(),
-  );
-  for (const group of [alice, shop, new Client(earlierNode).group(alice.seed)]) {
+  for (const group of [alice, shop]) {
     await attach(alice, "again");
     await rejects(group.erase("files", "1"), VersionsRemain);
     await rejects(group.getDetached("files", "1"), VersionsRemain);

@@ -1,9 +1,9 @@
-/** The installed package against a server that answers with the forged files of vectors/forged. */
+/** The installed package against the forged files of vectors/forged, offline and as the answers of a server. */
 import { deepEqual, ok, rejects } from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 
-import { Client, VerificationFailed, type Group, type Value } from "quorate";
+import { checkProof, Client, VerificationFailed, type Group, type Value } from "quorate";
 
 import { all } from "./servers.js";
 import { serve } from "./stand-ins.js";
@@ -17,16 +17,14 @@ type Ask = (group: Group, facts: Vector["facts"]) => Promise<unknown>;
 
 const withoutProof = <T extends Pick<Value, "proof">>(result: T): T => ({ ...result, proof: undefined });
 const get: Ask = (group, { map, key }) => group.get(String(map), String(key)).then(withoutProof);
-const wait: Ask = (group, facts) => group.wait(String(facts["trx_id"]), 0).then(withoutProof);
-const CALLS: Record<string, Ask> = {
-  ...{ value: get, absence: get, "cft-value": get, block: (group) => group.head() },
-  ...{ receipt: wait, "receipt-batch": wait, "receipt-failed": wait },
-};
+const CALLS: Record<string, Ask> = { "cft-value": get, block: (group) => group.head() };
+/** Proofs of formats 1 to 4, which the client checks only as files. */
+const FILES = ["value", "absence", "receipt", "receipt-batch", "receipt-failed"];
 
 function answer(path: string, file: Vector["file"], { value, block_id: head }: Vector["facts"]): unknown {
   if (path.includes("prove=")) return { proof: file, value: typeof value === "string" ? btoa(value) : null };
   if (path.endsWith("/status")) return { head };
-  return path.includes("/certified/") ? file : { encoded: file[path.endsWith("/views") ? "views" : "receipt"] };
+  return path.includes("/certified/") ? file : { encoded: file["views"] };
 }
 
 const vectors = readVectors(FOLDER);
@@ -50,6 +48,28 @@ for (const [name, ask] of Object.entries(CALLS)) {
         (result) => deepEqual([mayPass, result], [true, genuine], forgery.name),
         (error: unknown) => ok(error instanceof VerificationFailed, `${forgery.name}: ${String(error)}`),
       );
+    }
+  });
+}
+
+for (const name of FILES) {
+  test(`no forgery of the file ${name} changes a result`, () => {
+    const vector = vectors.find((vector) => vector.name === name);
+    ok(vector?.seed);
+    const check = (file: object): unknown => {
+      const { values, receipt, ...rest } = checkProof(file, vector.seed ?? "");
+      return { ...rest, values: values.map(withoutProof), receipt: receipt && withoutProof(receipt) };
+    };
+    const genuine = check(vector.file);
+    for (const forgery of vector.forgeries) {
+      let result: unknown;
+      try {
+        result = check(forged(vector.file, forgery));
+      } catch (error) {
+        ok(error instanceof VerificationFailed, `${forgery.name}: ${String(error)}`);
+        continue;
+      }
+      deepEqual([forgery.expect, result], ["unreported", genuine], forgery.name);
     }
   });
 }

@@ -9,21 +9,7 @@ import { test } from "node:test";
 
 import { Client, InvalidInput, text, Unverifiable } from "quorate";
 
-import {
-  all,
-  command,
-  facts,
-  forEach,
-  FORMAT_4,
-  LENIENT,
-  lying,
-  M,
-  node,
-  ONCE,
-  otherNode,
-  setting,
-  values,
-} from "./servers.js";
+import { all, command, facts, forEach, LENIENT, lying, M, node, ONCE, otherNode, setting, values } from "./servers.js";
 
 function verifyOffline(kind: string, proof: unknown, seed: string): Record<string, unknown> {
   const folder = mkdtempSync(`${tmpdir()}/quorate-proof-`);
@@ -35,7 +21,7 @@ function verifyOffline(kind: string, proof: unknown, seed: string): Record<strin
   }
 }
 
-forEach(["poa/4", "poa", "bft", "cft"], "writes are read, listed and watched", async (group) => {
+forEach(["poa", "bft", "cft"], "writes are read, listed and watched", async (group) => {
   const binary = Uint8Array.of(0x61, 0xff, 0x20, 0x2b, 0x26);
   const receipt = await group.write([
     { map: M, key: "", value: "empty key" },
@@ -61,7 +47,7 @@ forEach(["poa/4", "poa", "bft", "cft"], "writes are read, listed and watched", a
   deepEqual(facts(...(await all(group.watch(M, { prefix: "a", live: false })))), facts(changes[2]));
 });
 
-forEach(["bft/4", "bft", "cft"], "conditions and idempotency keys", async (group, protocol) => {
+forEach(["bft", "cft"], "conditions and idempotency keys", async (group, protocol) => {
   const create = () => group.put(M, "k", "1", { expected: null, idempotencyKey: "once" });
   const first = await create();
   await group.put(M, "k", "2", { expected: "1" });
@@ -82,7 +68,7 @@ forEach(["bft", "cft"], "a live stream goes on after lost connections, until it 
   await rejects(stream.next(), { name: "AbortError" });
 });
 
-forEach(["poa/4", "bft"], "a second node joins and posts", async (group) => {
+forEach(["poa", "bft"], "a second node joins and posts", async (group) => {
   await otherNode.joinGroup(group.seed);
   const content = { text: 'grüße "\u2028\n' };
   const receipt = await (await otherNode.joinGroup(group.seed)).post(content);
@@ -95,12 +81,12 @@ forEach(["poa/4", "bft"], "a second node joins and posts", async (group) => {
   equal(verifyOffline("receipt", receipt.proof, group.seed)["ok"], true);
 });
 
-forEach(["bft/4"], "encrypted values and absence have proofs", async (group) => {
+forEach(["bft"], "encrypted values and absence have proofs", async (group) => {
   equal(verifyOffline("value", (await group.get("secret", "k")).proof, group.seed)["present"], false);
   await group.put("secret", "k", "1");
   await group.put("secret", "k", "2", { expected: "1" });
   deepEqual(values(await all(group.watch("secret", ONCE))), ["1", "2"]);
-  const found = [await group.get("secret", "k"), await group.get("secret", "absent")];
+  const found = await Promise.all(["k", "absent"].map((key) => node.group(group.seed).get("secret", key)));
   deepEqual(values(found), ["2", null]);
   deepEqual(
     found.map(({ proof }) => verifyOffline("value", proof, group.seed)["present"]),
@@ -108,41 +94,17 @@ forEach(["bft/4"], "encrypted values and absence have proofs", async (group) => 
   );
 });
 
-test("an old block format proves values only after an upgrade", async () => {
-  const seed = String(command("group", "create", "--name", "old", "--block-format", "1")["seed"]);
-  const [group, lenient] = [node.group(seed), node.group(seed, LENIENT)];
-  await group.put(M, "k", "1");
-  await rejects(group.get(M, "k"), /Unverifiable.*quorate group upgrade/);
-  await rejects(group.put(M, "k", "refused", { expected: "1" }), /Unverifiable.*format 1/);
-  const { value, verified } = await lenient.get(M, "k");
-  deepEqual([text(value), verified], ["1", false]);
-  equal((await lenient.put("public:other", "k", "v", { expected: null })).verified, false);
-  command("group", "upgrade", group.id);
-  await group.put(M, "k", "2");
-  deepEqual(values([await group.get(M, "k"), ...(await all(group.watch(M, ONCE)))]), ["2", "1", "2"]);
-});
-
-test("what only nodes can decrypt is refused or marked", async () => {
-  const hidden = await node.createGroup("a test", { private: true, ...FORMAT_4 });
-  for (const strict of [hidden, await node.createGroup("a test", { protocol: "cft" })]) {
-    const lenient = node.group(strict.seed, LENIENT);
-    await rejects(strict.put("secret", "k", "refused"), Unverifiable);
-    equal((await lenient.put("secret", "k", "v")).verified, false);
-    equal((await strict.put(M, "k", "w")).verified, true);
-    await rejects(strict.get("secret", "k"), Unverifiable);
-    await rejects(all(strict.follow(ONCE)), Unverifiable);
-    await rejects(all(strict.watch("secret", ONCE)), Unverifiable);
-    const found = [await lenient.get("secret", "k"), ...(await all(lenient.watch("secret", ONCE)))];
-    deepEqual(values(found.filter(({ verified }) => !verified)), ["v", "v"]);
-    deepEqual(values(await all(strict.watch(M, ONCE))), ["w"]);
-  }
-  await rejects(hidden.post({ n: 0 }), Unverifiable);
-  const lenient = node.group(hidden.seed, LENIENT);
-  equal((await lenient.post({ n: 1 })).verified, false);
-  deepEqual(
-    (await all(lenient.posts(ONCE))).map(({ data, verified }) => [text(data), verified]),
-    [['{"n":1}', false]],
-  );
+forEach(["cft"], "what only nodes can decrypt is refused or marked", async (strict) => {
+  const lenient = node.group(strict.seed, LENIENT);
+  await rejects(strict.put("secret", "k", "refused"), Unverifiable);
+  equal((await lenient.put("secret", "k", "v")).verified, false);
+  equal((await strict.put(M, "k", "w")).verified, true);
+  await rejects(strict.get("secret", "k"), Unverifiable);
+  await rejects(all(strict.follow(ONCE)), Unverifiable);
+  await rejects(all(strict.watch("secret", ONCE)), Unverifiable);
+  const found = [await lenient.get("secret", "k"), ...(await all(lenient.watch("secret", ONCE)))];
+  deepEqual(values(found.filter(({ verified }) => !verified)), ["v", "v"]);
+  deepEqual(values(await all(strict.watch(M, ONCE))), ["w"]);
 });
 
 forEach(["cft"], "no proof of absence, and no posts", async (group) => {
@@ -169,14 +131,13 @@ test("the seed leads through recoveries", async () => {
   deepEqual(values(await all(group.watch(M, ONCE))), ["first", "second", "third"]);
 });
 
-forEach(["bft/4"], "a remote application needs the token of a member", async (group) => {
+forEach(["bft"], "a remote application needs a token", async (group) => {
   const { sender } = await group.post({});
   const remote = (name: string, ...more: string[]) => {
     const { token } = command("token", "create", "--name", name, "--role", "post", "--for-group", group.id, ...more);
     return new Client(`${setting("TEST_LIAR")}/remote`, { token: String(token) }).group(group.seed);
   };
   await rejects(new Client(`${setting("TEST_LIAR")}/remote`).group(group.seed).head(), { hint: /\{ token \}/ });
-  await rejects(remote("plain").put(M, "k", "refused"), /NodeError.*--member/);
   const application = remote("member", "--member", String(sender));
   await application.put(M, "k", "v");
   deepEqual(values([await application.get(M, "k"), ...(await all(application.watch(M, ONCE)))]), ["v", "v"]);

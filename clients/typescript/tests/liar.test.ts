@@ -3,12 +3,12 @@ import { deepEqual, equal, rejects } from "node:assert/strict";
 
 import { StaleAnswer, text, type Change } from "quorate";
 
-import { all, forEach, FORMAT_4, LENIENT, lying, M, node, ONCE, values } from "./servers.js";
+import { all, forEach, LENIENT, lying, M, node, ONCE, values } from "./servers.js";
 
 const failed = (message: RegExp) => ({ name: "VerificationFailed", message });
 
-forEach(["bft/4", "cft"], "lies about a value", async (group, protocol) => {
-  const twin = await node.createGroup("twin", { protocol, ...(protocol === "bft" && FORMAT_4) });
+forEach(["cft"], "lies about a value", async (group, protocol) => {
+  const twin = await node.createGroup("twin", { protocol });
   await twin.put(M, "k", "forged");
   await group.put(M, "decoy", "forged");
   await group.put("public:decoy", "k", "forged");
@@ -17,10 +17,10 @@ forEach(["bft/4", "cft"], "lies about a value", async (group, protocol) => {
   for (const [lie, why] of Object.entries({
     value: /differs from its proof/,
     absent: /differs from its proof/,
-    forge: /a different value for this key|for another entry/,
+    forge: /for another entry/,
     "key=decoy": /for another key/,
     "map=public:decoy": /for another key/,
-    [`group=${twin.id}`]: /the seed belongs to group|no chain of signatures/,
+    [`group=${twin.id}`]: /no chain of signatures/,
     bare: /no valid "proof"/,
     garbage: /not JSON/,
   })) {
@@ -29,13 +29,13 @@ forEach(["bft/4", "cft"], "lies about a value", async (group, protocol) => {
   await rejects(all(lying("prefix", group).entries(M, "k")), failed(/out of order/));
 });
 
-forEach(["bft/4", "cft"], "the lie that there is no proof", async (group, protocol) => {
-  const victim = lying(protocol === "bft" ? "refuse=409" : "refuse=404", group, LENIENT);
+forEach(["cft"], "the lie that there is no proof", async (group) => {
+  const victim = lying("refuse=404", group, LENIENT);
   await victim.put(M, "k", "v");
-  await rejects(victim.get(M, "k"), /withholds a proof|no record of a write/);
+  await rejects(victim.get(M, "k"), /no record of a write/);
 });
 
-forEach(["bft/4", "cft"], "an old value", async (group) => {
+forEach(["cft"], "an old value", async (group) => {
   const victim = lying("replay", group);
   await group.put(M, "k", "old");
   await victim.get(M, "k");
@@ -44,7 +44,7 @@ forEach(["bft/4", "cft"], "an old value", async (group) => {
   await rejects(lying("replay", group, { seen: victim.seen }).get(M, "k"), StaleAnswer);
 });
 
-forEach(["bft/4", "bft", "cft"], "lies about a write", async (group) => {
+forEach(["bft", "cft"], "lies about a write", async (group) => {
   await rejects(lying("alter", group).put(M, "k", "honest"), failed(/not match the writes/));
   const victim = lying("replay", group);
   await victim.put(M, "k", "v");
@@ -52,7 +52,7 @@ forEach(["bft/4", "bft", "cft"], "lies about a write", async (group) => {
   await rejects(victim.put(M, "k", "v", { idempotencyKey: "new" }), failed(/different idempotency key/));
 });
 
-forEach(["bft/4", "bft"], "lies about a post", async (group) => {
+forEach(["bft"], "lies about a post", async (group) => {
   await rejects(lying("alter", group).post({ text: "honest" }), failed(/not match the content/));
   const victim = lying("replay", group);
   const [first, second] = [await victim.post({ n: 1 }), await group.post({ n: 2 })];
@@ -60,18 +60,18 @@ forEach(["bft/4", "bft"], "lies about a post", async (group) => {
   await rejects(lying(`receipt=${second.trxId}`, group).getPost(first.trxId), failed(/for another transaction/));
 });
 
-forEach(["bft/4", "cft"], "lies in a stream", async (group, protocol) => {
+forEach(["cft"], "lies in a stream", async (group) => {
   const written = ["first", "honest", "last"];
   for (const value of written) await group.put(M, "k", value);
   deepEqual(values(await all(lying("invent", group, LENIENT).watch(M, ONCE))), written);
   const lies: [lie: string, error: object, delivered: number][] = [
     ["skip", failed(/belongs|does not follow/), 1],
     ["repeat", failed(/belongs|does not follow/), 2],
-    ["forge", failed(/was changed|for another entry|writes do not match/), 1],
-    ["signature", failed(/signature of producer|has not signed/), 1],
+    ["forge", failed(/for another entry/), 1],
+    ["signature", failed(/has not signed/), 1],
     ["truncate", StaleAnswer, 1],
     ["missing", { name: "MissingHistory" }, 1],
-    protocol === "cft" ? ["disguise", failed(/does not follow/), 1] : ["withhold", { name: "MissingHistory" }, 1],
+    ["disguise", failed(/does not follow/), 1],
   ];
   for (const [lie, error, delivered] of lies) {
     const got: Change[] = [];

@@ -8,7 +8,7 @@ import { after, test } from "node:test";
 import { AmbiguousGroup, Client, InvalidInput, StaleAnswer, UnknownGroup, Unverifiable } from "quorate";
 import type { Group, OpenOptions } from "quorate";
 
-import { FORMAT_4, M, otherNode as node } from "./servers.js";
+import { M, otherNode as node } from "./servers.js";
 import { json, proxy, refusal, withOwnNode } from "./stand-ins.js";
 
 const folder = mkdtempSync(`${tmpdir()}/quorate-anchors-`);
@@ -37,7 +37,7 @@ test("an anchor decides between names, and ends the trust in the node", async ()
   await rejects(open({ anchor: second.seen }), /AnchorFileError.*another group/);
   const runs = [await open(), await open({ anchor: first.seen }), await open()];
   deepEqual(await Promise.all(runs.map(trustsTheNode)), [true, false, false]);
-  await rejects(node.openGroup((await node.createGroup("a test", FORMAT_4)).id), Unverifiable);
+  await rejects(node.openGroup((await node.createGroup("a test", { protocol: "cft" })).id), Unverifiable);
 });
 
 test("a damaged file is never a fresh start", async () => {

@@ -93,10 +93,9 @@ test("a count is proved, and no page passes for a complete list", async () => {
   await rejects(all(victim.entries("orders", "", OPEN)), /another query/);
 });
 
-test("bad arguments and a node without pages are refused", async () => {
+test("bad arguments are refused", async () => {
   for (const options of [{ limit: 0 }, { sort: "" }, { descending: "no" }, { compare: [["a", "=", 1]] }])
     await rejects(group.page("orders", options as PageOptions), InvalidInput);
   for (const options of [{}, { prefix: "eu/1" }, { ...OPEN, prefix: "e" }])
     await rejects(group.count("orders", options), InvalidInput);
-  await rejects((await lying("/proof/page", "/proof/none")).page("orders"), /release 0.6.0/);
 });

@@ -4,7 +4,7 @@ import { test } from "node:test";
 
 import { checkProof, Client, InvalidInput, StaleAnswer, text, Unverifiable, type Group, type Receipt } from "quorate";
 
-import { all, anchorOf, command, forEach, LENIENT, M, node, values } from "./servers.js";
+import { all, anchorOf, forEach, LENIENT, M, node, values } from "./servers.js";
 import { counting, json, proxy, refusal } from "./stand-ins.js";
 
 const failed = (message: RegExp) => ({ name: "VerificationFailed", message });
@@ -144,29 +144,18 @@ test("a node can neither omit, swap nor cut the past", async () => {
   );
 });
 
-forEach(
-  ["bft/4", "cft"],
-  "without format 5 the past is the node's word, and never the present",
-  async (group, protocol) => {
-    const [receipts, lenient] = [await written(group, M), node.group(group.seed, LENIENT)];
-    const at = receipts[1].block;
-    await rejects(group.get(M, "k", { at }), Unverifiable);
-    await rejects(all(group.entries(M, "", { at })), Unverifiable);
-    for (const [place, { block }] of receipts.entries()) {
-      const found = await lenient.get(M, "k", { at: block });
-      deepEqual([text(found.value), found.block, found.verified], [OF_K[place], block, false]);
-      deepEqual(values(await all(lenient.entries(M, "", { at: block }))), STATES[place]);
-    }
-    equal(text((await lenient.get(M, "k", { at: new Date() })).value), "3");
-    const old = await swapping(group, /&at=[^&]*/, "");
-    await rejects(old.get(M, "k", { at }), /ignores `at`/);
-    await rejects(all(old.entries(M, "", { at })), /ignores `at`/);
-    if (protocol === "cft") return;
-    command("group", "upgrade", group.id);
-    const { block } = await group.put(M, "k", "4");
-    await group.put(M, "k", "5");
-    await rejects(group.get(M, "k", { at }), Unverifiable);
-    const [before, after] = [await lenient.get(M, "k", { at }), await lenient.get(M, "k", { at: block })];
-    deepEqual([values([before, after]), before.verified, after.verified], [["2", "4"], false, true]);
-  },
-);
+forEach(["cft"], "the past is the node's word, and never the present", async (group) => {
+  const [receipts, lenient] = [await written(group, M), node.group(group.seed, LENIENT)];
+  const at = receipts[1].block;
+  await rejects(group.get(M, "k", { at }), Unverifiable);
+  await rejects(all(group.entries(M, "", { at })), Unverifiable);
+  for (const [place, { block }] of receipts.entries()) {
+    const found = await lenient.get(M, "k", { at: block });
+    deepEqual([text(found.value), found.block, found.verified], [OF_K[place], block, false]);
+    deepEqual(values(await all(lenient.entries(M, "", { at: block }))), STATES[place]);
+  }
+  equal(text((await lenient.get(M, "k", { at: new Date() })).value), "3");
+  const old = await swapping(group, /&at=[^&]*/, "");
+  await rejects(old.get(M, "k", { at }), /does not name the block/);
+  await rejects(all(old.entries(M, "", { at })), /does not name the block/);
+});

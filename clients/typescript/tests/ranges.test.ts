@@ -8,7 +8,7 @@ import { checkProof, Client, Decimal, InvalidInput, text, Unverifiable, Verifica
 import type { Comparison, EntriesOptions, Group, OrderedIndexOptions, PageOptions, Value } from "quorate";
 
 import { all, lying, M, node, setting } from "./servers.js";
-import { json, proxy, refusal } from "./stand-ins.js";
+import { proxy } from "./stand-ins.js";
 
 const file = new URL(`${setting("TEST_REPOSITORY")}/clients/testbed/ranges.json`);
 const shared = JSON.parse(readFileSync(file, "utf8")) as {
@@ -172,19 +172,10 @@ test("ordered indexes are listed and removed, and a node cannot propose another"
   await rejects(new Client(url).group(group.seed).indexes.addOrdered("drafts", "totals", options), /does not match/);
 });
 
-test("a node of an earlier release gives a clear error", async () => {
-  const url = await proxy(({ path }, pass) => {
-    if (path.endsWith("/indexes")) return json({ indexes: [] });
-    const ofRange = "this path does not obey the parameter `descending`";
-    const message = path.includes("/page") ? "there is no parameter `index`; this path takes map" : ofRange;
-    return path.includes("index=") ? refusal(400, "invalid_input", { message }) : pass();
-  });
-  const old = new Client(url).group(group.seed);
-  deepEqual(await old.indexes.listOrdered(), []);
-  for (const victim of [old, lyingWith("answer", "index=&where=&descending=")]) {
-    await rejects(victim.page("orders", ALICE), /release 0.7.0/);
-    await rejects(victim.exportProof({ map: "orders", ...ALICE }), /release 0.7.0/);
-  }
+test("another kind of proof does not pass for a range", async () => {
+  const victim = lyingWith("answer", "index=&where=&descending=");
+  await rejects(victim.page("orders", ALICE), /VerificationFailed.*another query/);
+  await rejects(victim.exportProof({ map: "orders", ...ALICE }), /VerificationFailed.*another query/);
 });
 
 test("bad arguments and a cft group are refused", async () => {

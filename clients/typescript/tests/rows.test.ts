@@ -12,34 +12,32 @@ const db = new pg.Pool({ connectionString: DATABASE, allowExitOnIdle: true });
 
 const written = (events: (RowChange | RowGap)[]) => events.map(({ write }) => text(write.value));
 
-for (const blockFormat of [4, 5]) {
-  test(`format ${blockFormat}: changes come in the order of the database, from every position`, async () => {
-    const group = await node.createGroup("a test", { protocol: "bft", blockFormat });
-    await db.query("DROP TABLE IF EXISTS notes; CREATE TABLE notes (id int PRIMARY KEY, note text)");
-    await db.query("INSERT INTO notes VALUES (5, 'old')");
-    const source = ["source", "postgres", group.id, DATABASE, "--table", "notes", "--once"];
-    command(...source);
-    const [head, long] = [await group.head(), "é".repeat(200_000)];
-    await db.query("INSERT INTO notes VALUES (9, 'a'), (1, 'b'); UPDATE notes SET note = 'c' WHERE id = 9");
-    await db.query("INSERT INTO notes VALUES (2, $1)", [long]);
-    await db.query("DELETE FROM notes WHERE id = 5");
-    command(...source);
-    command("source", "remove", group.id, DATABASE);
+test("changes come in the order of the database, from every position", async () => {
+  const group = await node.createGroup("a test");
+  await db.query("DROP TABLE IF EXISTS notes; CREATE TABLE notes (id int PRIMARY KEY, note text)");
+  await db.query("INSERT INTO notes VALUES (5, 'old')");
+  const source = ["source", "postgres", group.id, DATABASE, "--table", "notes", "--once"];
+  command(...source);
+  const [head, long] = [await group.head(), "é".repeat(200_000)];
+  await db.query("INSERT INTO notes VALUES (9, 'a'), (1, 'b'); UPDATE notes SET note = 'c' WHERE id = 9");
+  await db.query("INSERT INTO notes VALUES (2, $1)", [long]);
+  await db.query("DELETE FROM notes WHERE id = 5");
+  command(...source);
+  command("source", "remove", group.id, DATABASE);
 
-    const events = await all(group.rows(ONCE));
-    deepEqual(
-      events.map((one) =>
-        one.kind === "gap" ? one.reason : [one.op, (one.after ?? one.before)?.["id"], one.after?.["note"]],
-      ),
-      [["r", 5, "old"], ["c", 9, "a"], ["c", 1, "b"], ["u", 9, "c"], ["c", 2, long], ["d", 5, undefined], "removed"],
-    );
-    ok(events.every(({ write }) => write.verified));
-    for (const [at, { position: after }] of events.entries())
-      deepEqual(written(await all(group.rows({ ...ONCE, after }))), written(events.slice(at + 1)));
-    deepEqual(written(await all(group.rows({ ...ONCE, after: head }))), written(events.slice(1)));
-    await rejects(all(group.rows({ after: events[0]?.write.position })), /inside a block/);
-  });
-}
+  const events = await all(group.rows(ONCE));
+  deepEqual(
+    events.map((one) =>
+      one.kind === "gap" ? one.reason : [one.op, (one.after ?? one.before)?.["id"], one.after?.["note"]],
+    ),
+    [["r", 5, "old"], ["c", 9, "a"], ["c", 1, "b"], ["u", 9, "c"], ["c", 2, long], ["d", 5, undefined], "removed"],
+  );
+  ok(events.every(({ write }) => write.verified));
+  for (const [at, { position: after }] of events.entries())
+    deepEqual(written(await all(group.rows({ ...ONCE, after }))), written(events.slice(at + 1)));
+  deepEqual(written(await all(group.rows({ ...ONCE, after: head }))), written(events.slice(1)));
+  await rejects(all(group.rows({ after: events[0]?.write.position })), /inside a block/);
+});
 
 test("a deleted row is read after the source has freed its keys", async () => {
   const group = await node.createConsortium("trade", "Alice");

@@ -16,7 +16,7 @@ import {
   type Group,
 } from "quorate";
 
-import { all, FORMAT_4, LENIENT, M, node, ONCE, values } from "./servers.js";
+import { all, LENIENT, M, node, ONCE, values } from "./servers.js";
 import { json, proxy, refusal } from "./stand-ins.js";
 
 const failed = (message: RegExp) => ({ name: "VerificationFailed", message });
@@ -173,14 +173,11 @@ forBoth("a node can change neither an amount, nor a version, nor a sum", async (
 });
 
 test("no write goes out without the condition or the number that its caller has meant", async () => {
-  const group = await node.createGroup("a test", FORMAT_4);
+  const group = await node.createGroup("a test");
   await group.put(M, "k", "1");
-  const { version } = await group.get(M, "k");
   for (const write of [
-    () => group.put(M, "k", "2", { expectedVersion: version }),
-    () => group.put(M, "k", "2", { expectedVersion: "1.0" }),
+    () => group.put(M, "k", "2", { expectedVersion: undefined }),
     () => group.put(M, "k", "2", { version: "1.0" } as object),
-    () => group.add(M, "k", 1),
     () => group.add(M, "k", 1.5),
     () => group.write([{ map: M, key: "k", add: 1, value: "2" }]),
   ])

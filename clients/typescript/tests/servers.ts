@@ -9,7 +9,6 @@ export const setting = (name: string): string => process.env[name] ?? assert.fai
 export const [node, otherNode] = [new Client(setting("TEST_NODE")), new Client(setting("TEST_OTHER_NODE"))];
 export const M = "public:m";
 export const ONCE = { live: false };
-export const FORMAT_4 = { blockFormat: 4 };
 export const LENIENT = { allowUnverified: true };
 
 // Each file of tests begins without the groups of the files before it, which would cost processor time even when idle.
@@ -31,17 +30,14 @@ export const lying = (lie: string, { seed }: Group, options?: GroupOptions): Gro
 
 type Protocol = "poa" | "bft" | "cft";
 
-/** Runs a test with a new group of each protocol. It has the default block format unless `/4` follows. */
+/** Runs a test with a new group of each protocol. */
 export function forEach(
-  kinds: (Protocol | `${Protocol}/4`)[],
+  protocols: Protocol[],
   name: string,
   run: (group: Group, protocol: Protocol) => Promise<void>,
 ): void {
-  for (const kind of kinds) {
-    const protocol = kind.slice(0, 3) as Protocol;
-    const options = { protocol, ...(kind !== protocol && FORMAT_4) };
-    test(`${kind}: ${name}`, async () => run(await node.createGroup("a test", options), protocol));
-  }
+  for (const protocol of protocols)
+    test(`${protocol}: ${name}`, async () => run(await node.createGroup("a test", { protocol }), protocol));
 }
 
 /** Results without what depends on the client's anchor, which moves with each answer in block format 5. */

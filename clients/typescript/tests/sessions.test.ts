@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { Client } from "quorate";
 
 import { all, ask, forEach, M, node, setting } from "./servers.js";
-import { json, proxy, serve } from "./stand-ins.js";
+import { serve } from "./stand-ins.js";
 
 forEach(["bft", "cft"], "each list names the session", async (group, protocol) => {
   await group.put(M, "k", "v");
@@ -27,13 +27,9 @@ forEach(["bft", "cft"], "each list names the session", async (group, protocol) =
 test("a new group has the newest revision unless it names another", async () => {
   const groups = [
     await node.createGroup("a test"),
-    await node.createGroup("a test", { revision: 0 }),
-    await node.createConsortium("trade", "Alice", { revision: 0 }),
+    await node.createGroup("a test", { revision: 3 }),
+    await node.createConsortium("trade", "Alice", { revision: 3 }),
   ];
-  deepEqual(await Promise.all(groups.map(async ({ id }) => (await ask(`group/${id}/status`))["revision"])), [3, 0, 0]);
-  await rejects(node.createGroup("a test", { revision: 4 }), /at most 3/);
-  const earlier = await proxy(async (_, pass) =>
-    json({ ...((await (await pass()).json()) as object), revision: undefined }),
-  );
-  await rejects(new Client(earlier).createGroup("a test", { revision: 1 }), /does not support revisions/);
+  deepEqual(await Promise.all(groups.map(async ({ id }) => (await ask(`group/${id}/status`))["revision"])), [4, 3, 3]);
+  for (const revision of [2, 5]) await rejects(node.createGroup("a test", { revision }), /NodeError.*revision/);
 });

@@ -142,13 +142,8 @@ test("a lying node gets no other reference written", async () => {
   }
 });
 
-test("an older node and another group are reported", async () => {
+test("a value of another group is refused", async () => {
   const alice = await found();
   const source = await keepPrivate(alice, "bill", "400 boxes");
-  for (const old of [refusal(400, "", { message: "there is no parameter `from_map`" }), refusal(404, "")]) {
-    const url = await proxy(({ path }, pass) => (path.includes("/app/resumable?") ? old : pass()));
-    const sharing = new Client(url).group(alice.seed).putDetached("files", "copy", source);
-    await rejects(sharing, /cannot share detached values.*update the node/);
-  }
   await rejects((await node.createConsortium("other", ALICE)).putDetached("files", "copy", source), /another group/);
 });

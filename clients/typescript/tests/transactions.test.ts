@@ -1,6 +1,5 @@
 /** Checks and `transact`, on honest nodes and behind one that lies. */
 import { deepEqual, equal, rejects, throws } from "node:assert/strict";
-import { test } from "node:test";
 
 import { Client, ConditionFailed, InvalidInput, NodeError, NotANumber, Signer, text } from "quorate";
 import type { Check, Group, Receipt, Transaction } from "quorate";
@@ -37,12 +36,6 @@ async function checksDecide(writer: Group, map: string): Promise<void> {
 forEach(["bft", "cft"], "a check decides and writes nothing", async (group, protocol) => {
   await checksDecide(group, M);
   if (protocol === "bft") await checksDecide(node.group(group.seed, { signer: await Signer.generate() }), "secret");
-});
-
-test("no check goes to a group that would ignore it", async () => {
-  const old = await node.createGroup("a test", { revision: 1 });
-  for (const writer of [old, node.group(old.seed, { signer: await Signer.generate() })])
-    await rejects(writer.transact(countUp), InvalidInput);
 });
 
 forEach(["bft", "cft"], "a dropped check is noticed", async ({ seed }) => {

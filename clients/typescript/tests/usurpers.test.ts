@@ -1,4 +1,4 @@
-/** Block format 5 against a node that lies, and all formats against an owner that goes back to an old backup. */
+/** Block format 5 against a node that lies, and against an owner that goes back to an old backup. */
 import { deepEqual, equal, match, rejects, throws } from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,7 +6,7 @@ import { test } from "node:test";
 
 import { checkProof, Client, text, VerificationFailed, type Change } from "quorate";
 
-import { all, anchorOf, ask, command, FORMAT_4, LENIENT, lying, M, node, ONCE, values } from "./servers.js";
+import { all, anchorOf, ask, command, LENIENT, lying, M, node, ONCE, values } from "./servers.js";
 import { json, proxy, refusal, withOwnNode } from "./stand-ins.js";
 
 const failed = (message: RegExp) => ({ name: "VerificationFailed", message });
@@ -65,64 +65,48 @@ test("format 5: lies in a stream", async () => {
   }
 });
 
-for (const blockFormat of [4, 5]) {
-  test(`format ${blockFormat}: the owner's old backup forges only for a client without a later anchor`, async (context) => {
-    const folder = mkdtempSync(`${tmpdir()}/quorate-backup-`);
-    context.after(() => rmSync(folder, { recursive: true }));
-    await withOwnNode(async (owner) => {
-      const group = await new Client(owner.url).createGroup("a test", { blockFormat });
-      await group.put(M, "k", "0");
-      owner.run("backup", `${folder}/first-day`);
-      const partner = await node.joinGroup(group.seed);
-      command("announce", group.id, "--as", "producer", "--wait");
-      owner.run(
-        "consensus",
-        "change",
-        group.id,
-        "--add",
-        String((await ask(`group/${group.id}`))["user_pubkey"]),
-        "--wait",
-      );
-      const { position, block } = await partner.put(M, "k", "100");
-      const [anchor, { seed }] = [await anchorOf(group), await ask(`group/${group.id}/seed`)];
-      command("group", "leave", group.id);
+test("the owner's old backup forges only for a client without a later anchor", async (context) => {
+  const folder = mkdtempSync(`${tmpdir()}/quorate-backup-`);
+  context.after(() => rmSync(folder, { recursive: true }));
+  await withOwnNode(async (owner) => {
+    const group = await new Client(owner.url).createGroup("a test");
+    await group.put(M, "k", "0");
+    owner.run("backup", `${folder}/first-day`);
+    const partner = await node.joinGroup(group.seed);
+    command("announce", group.id, "--as", "producer", "--wait");
+    owner.run(
+      "consensus",
+      "change",
+      group.id,
+      "--add",
+      String((await ask(`group/${group.id}`))["user_pubkey"]),
+      "--wait",
+    );
+    const { position, block } = await partner.put(M, "k", "100");
+    const [anchor, { seed }] = [await anchorOf(group), await ask(`group/${group.id}/seed`)];
+    command("group", "leave", group.id);
 
-      await withOwnNode(async (old) => {
-        const [client, bare] = [new Client(old.url), group.seed.replace(/&anchor=.*/, "")];
-        old.run("restore", "--resume", group.id);
-        old.run("consensus", "change", group.id, "--wait", "--epoch-tick", "500");
-        const forger = client.group(bare);
-        for (let head = 0; head < block + 2;) head = (await forger.put(M, "k", "1000000")).block;
-        const { value, basis } = await forger.get(M, "k");
-        deepEqual([text(value), basis?.level], ["1000000", "owner"]);
-        match(basis?.warnings[0] ?? "", /owner's key alone/);
-        for (const careful of [
-          client.group(String(seed)),
-          client.group(bare, { anchor }),
-          client.group(bare, { seen: partner.seen }),
-        ]) {
-          await rejects(careful.get(M, "k"), VerificationFailed);
-          await rejects(careful.put(M, "k", "refused"), VerificationFailed);
-        }
-        await rejects(all(client.group(bare).follow({ ...ONCE, after: position })), VerificationFailed);
-        const file =
-          blockFormat === 5 ? await forger.exportProof({ map: M, key: "k" }) : (await forger.get(M, "k")).proof;
-        equal(checkProof(file ?? {}, bare).basis.level, "owner");
-        throws(() => checkProof(file ?? {}, anchor), failed(/another history/));
-      }, `${folder}/first-day`);
-    });
+    await withOwnNode(async (old) => {
+      const [client, bare] = [new Client(old.url), group.seed.replace(/&anchor=.*/, "")];
+      old.run("restore", "--resume", group.id);
+      old.run("consensus", "change", group.id, "--wait", "--epoch-tick", "500");
+      const forger = client.group(bare);
+      for (let head = 0; head < block + 2;) head = (await forger.put(M, "k", "1000000")).block;
+      const { value, basis } = await forger.get(M, "k");
+      deepEqual([text(value), basis?.level], ["1000000", "owner"]);
+      match(basis?.warnings[0] ?? "", /owner's key alone/);
+      for (const careful of [
+        client.group(String(seed)),
+        client.group(bare, { anchor }),
+        client.group(bare, { seen: partner.seen }),
+      ]) {
+        await rejects(careful.get(M, "k"), VerificationFailed);
+        await rejects(careful.put(M, "k", "refused"), VerificationFailed);
+      }
+      await rejects(all(client.group(bare).follow({ ...ONCE, after: position })), VerificationFailed);
+      const file = await forger.exportProof({ map: M, key: "k" });
+      equal(checkProof(file, bare).basis.level, "owner");
+      throws(() => checkProof(file, anchor), failed(/another history/));
+    }, `${folder}/first-day`);
   });
-}
-
-test("an anchor from before the upgrade fixes no earlier block, so that keeps the warnings", async () => {
-  const group = await node.createGroup("a test", FORMAT_4);
-  const { trxId } = await group.put(M, "k", "0");
-  await group.put(M, "k", "1");
-  const anchor = await anchorOf(group);
-  command("group", "upgrade", group.id);
-  const client = node.group(group.seed, { anchor });
-  await client.put(M, "k", "2");
-  const { basis } = await client.wait(trxId);
-  equal(basis?.level, "fixed");
-  match(basis.warnings[0] ?? "", /one producer/);
 });

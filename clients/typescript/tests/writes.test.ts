@@ -2,7 +2,7 @@
 import { deepEqual, equal, notEqual, ok, rejects } from "node:assert/strict";
 import { test } from "node:test";
 
-import { Client, InvalidInput, type Group, type QuorateError, type Receipt } from "quorate";
+import { Client, type Group, type QuorateError, type Receipt } from "quorate";
 
 import { all, forEach, M, ONCE, values } from "./servers.js";
 import { json, proxy, refusal, withOwnNode } from "./stand-ins.js";
@@ -108,24 +108,12 @@ forEach(["cft"], "a write that an election has undone goes out again", async (gr
   await rejects(victim.wait("1.1"), { name: "Rejected", verified: false, trxId: "1.1" });
 });
 
-forEach(["bft"], "a node that ignores the keys of posts gets none twice", async (group) => {
-  const faults = [refusal(429, "pool_full")];
-  let [losesAnswer, isOld] = [false, false];
-  const victim = await through(group, async ({ body, path }, pass) => {
-    if (path === "/openapi.json" && isOld) return json({ paths: {} });
-    if (!body || !isOld) return pass();
-    const answer = faults.shift() ?? (await pass({ key: undefined }));
-    return losesAnswer ? undefined : answer;
-  });
-  ok((await victim.post({ n: 0 })).verified);
-  isOld = true;
-  const { verified, idempotencyKey } = await victim.post({ n: 1 });
-  deepEqual([verified, idempotencyKey], [false, undefined]);
-  await rejects(victim.post({ n: 2 }, { idempotencyKey: "mine" }), InvalidInput);
-  losesAnswer = true;
-  await rejects(victim.post({ n: 3 }), { name: "Unreachable", trxId: "", idempotencyKey: undefined });
-  await group.post({ n: 4 });
-  equal((await written(group)).length, 4);
+forEach(["bft"], "a post does not need the description of the API", async (group) => {
+  const behind = await through(group, ({ path }, pass) => (path === "/openapi.json" ? json("not found", 404) : pass()));
+  const post = () => behind.post({ n: 1 }, { idempotencyKey: "given" });
+  const first = await post();
+  deepEqual([first.verified, (await post()).trxId], [true, first.trxId]);
+  ok((await behind.post({ n: 2 })).verified);
 });
 
 test("writes and waits outlast a restart of the node", () =>

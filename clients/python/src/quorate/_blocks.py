@@ -1,4 +1,4 @@
-"""Verified answers of `poa` and `bft` groups. Proofs verify them in block format 5, and `_legacy` in formats 1 to 4."""
+"""Verified answers of `poa` and `bft` groups. `_legacy` verifies the streams of block formats 1 to 4."""
 
 import math
 import re
@@ -22,7 +22,7 @@ from ._prover import UPGRADE, Prover
 from ._sent import added_to, check_writes, read_sum
 from ._shared import Found, SharedProofs
 from ._waits import holding
-from .errors import InvalidInput, MissingHistory, NodeError, NotFinal, StaleAnswer
+from .errors import InvalidInput, MissingHistory, NodeError, NotFinal, StaleAnswer, Unverifiable
 from .results import Post, Receipt, Value
 from .signer import Signer
 from .verify.anchor import Anchor, Kind
@@ -40,6 +40,7 @@ from .verify.state import Stored
 from .verify.trust import Trust
 from .verify.version import Version
 
+_NO_PROOFS = "the group has a block format before 5, in which nodes prove no values or transactions"
 _HIDDEN_POSTS = (
     "before block format 5 only nodes can decrypt the posts of a private group, so their content has no proof"
 )
@@ -183,8 +184,9 @@ class BlockLedger(Ledger):
         return replace(event, sender_name=name) if name else event
 
     def anchor(self) -> None:
-        if prover := self.prover():
-            prover.prove({})
+        if not self.has_proofs():
+            raise InvalidInput("the group has a block format before 5, which accepts no posts or writes", UPGRADE)
+        self._upgraded().prove({})
 
     def check_genesis(self) -> None:
         """Checks the views that the node has so far, if the client relies on them."""
@@ -252,8 +254,9 @@ class BlockLedger(Ledger):
         return proof, self._noted(proof)
 
     def value(self, map: str, key: bytes) -> Value:
-        if not self.prover() and (found := _legacy.value(self, self._committees, map, key, self.prover)):
-            return found
+        if not self.has_proofs():
+            self.unverifiable(_NO_PROOFS, UPGRADE)
+            return self.claimed_value(map, key)
         proof, at = self.latest({"map": map, "key_hex": key.hex()})
         _require_key(proof, map, key)
         return values_of(proof, at)[0]
@@ -268,15 +271,6 @@ class BlockLedger(Ledger):
         secret = b"" if is_open(idempotency_key) and not self.signer else self.trust.cipher
         fields = [secret, idempotency_key.encode(), *([self.signer.public] if self.signer else [])]
         return str(UUID(bytes=hash_fields("quorate.idempotency.v1", *fields)[:16], version=4))
-
-    def require_kept(self, trx_id: str) -> None:
-        """Raises MissingHistory if the node has pruned a transaction. Older nodes say so only at this path."""
-        try:
-            self.http.get(f"{self.path}/app/tx", {"transaction_id": trx_id})
-        except NodeError as error:
-            if error.code != "ResourceNotFound":
-                raise
-            raise MissingHistory(error.message, error.hint) from None
 
     def is_known(self, trx_id: str) -> bool:
         """The node's word that a transaction waits or is final."""
@@ -296,8 +290,6 @@ class BlockLedger(Ledger):
         return proof, at
 
     def _receipt(self, trx_id: str) -> tuple[Receipt, Item] | None:
-        if not self.prover() and (found := _legacy.receipt(self, self._committees, trx_id)):
-            return found
         place = batch_and_index(trx_id)
         if place and (shared := self._shared.get(place[0])):
             proved = shared.proof(place[1], lambda: self._proof_of(trx_id))
@@ -311,10 +303,10 @@ class BlockLedger(Ledger):
 
     def final(self, trx_id: str, once: bool = False, meanwhile: Meanwhile = None) -> tuple[Receipt, Item]:
         """Waits until a transaction is in a certified block, or asks once. `meanwhile` runs while none has it."""
-        is_first = True
+        if not self.has_proofs():
+            raise Unverifiable(_NO_PROOFS, UPGRADE)
 
         def look(is_renewed: bool = False) -> tuple[Receipt, Item] | None:
-            nonlocal is_first
             try:
                 if found := self._receipt(trx_id):
                     return found
@@ -322,11 +314,7 @@ class BlockLedger(Ledger):
                 if error.code == "trx_dropped" and meanwhile and not is_renewed:
                     meanwhile(True)
                     return look(is_renewed=True)
-                if error.code != "not_found":
-                    raise
-            if is_first and not self._prover:
-                is_first = False
-                self.require_kept(trx_id)
+                raise
             if meanwhile:
                 meanwhile(False)
             return None
@@ -356,7 +344,8 @@ class BlockLedger(Ledger):
         receipt, item = self.own_final(trx_id, meanwhile=meanwhile)
         is_shown = check_writes(item, writes, self.is_hidden)
         if receipt.status is None and any(write.is_conditional for write in writes):
-            self._no_results()
+            # The idempotency key has found a write from before the group's upgrade.
+            self.unverifiable("blocks of format 1 do not prove whether a condition has held")
             status = self._status(trx_id)
             return replace(receipt, status="done" if status == "Committed" else "condition_failed", verified=False)
         if not is_shown:
@@ -374,8 +363,6 @@ class BlockLedger(Ledger):
         return read_sum(write.record.stored.value if write else None)
 
     def require_operations(self, writes: list[MapWrite]) -> None:
-        if not self.has_proofs():
-            raise InvalidInput("`add` and versions require block format 5", UPGRADE)
         for one in writes:
             if one.version is not None and not Version.parse(one.version):
                 raise InvalidInput(f"{one.version!r} is not a version of this group", "pass the `version` of a result")
@@ -386,20 +373,11 @@ class BlockLedger(Ledger):
 
     def require_key_checks(self) -> None:
         """Below revision 2 a receipt shows the checks and a success, whatever the keys had."""
-        if not self._has_key_checks and self.has_proofs():
+        if not self._has_key_checks:
             revision, _ = self.system_value("quorate.group", b"revision")
             self._has_key_checks |= int.from_bytes(revision or b"") >= 2
         if not self._has_key_checks:
             raise InvalidInput("a check requires revision 2, and this group would ignore it", UPGRADE)
-
-    def proves_conditions(self) -> bool:
-        if self.prover() or self._committees.records_results():
-            return True
-        self._no_results()
-        return False
-
-    def _no_results(self) -> None:
-        self.unverifiable("blocks of format 1 do not prove whether a condition has held", UPGRADE)
 
     def post(self, item: Item, receipt: Receipt) -> Post:
         """A final transaction as a post. Before format 5, that of a private group has no content."""

@@ -159,7 +159,7 @@ class Collector:
             raise
         except QuorateError as error:
             gathering.failure = error
-            if isinstance(error, NodeError) and (error.status == 404 or error.cause in ("not_a_batch", "other_sender")):
+            if isinstance(error, NodeError) and error.cause in ("not_a_batch", "other_sender"):
                 lane.paused_until = time.monotonic() + _PAUSE
                 self._ledger.forget_sender()
         finally:
@@ -185,7 +185,7 @@ class Collector:
         """Waits until the batch that the request's key names is final. False if it lacks the call, for ever."""
         ledger, named = self._ledger, ITEM_KEY.fullmatch(request.key)
         place = batch_and_index(own_id := str(UUID(named[1]))) if named else None
-        if not named or not place or not ledger.has_proofs():
+        if not named or not place:
             raise InvalidInput(
                 "the idempotency key does not identify an item of this group", "pass the key of an error unchanged"
             )

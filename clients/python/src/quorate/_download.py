@@ -44,7 +44,7 @@ class Download:
             self._rest += chunk
 
     def _request(self) -> Generator[bytes, None, None]:
-        """Asks for the bytes that have not arrived. A node of release 0.5.0 sends the others again."""
+        """Asks for the bytes that have not arrived. A proxy that ignores `Range` sends the others again."""
         with self._http.stream(self._path, self._query, {"Range": f"bytes={self._received}-"}) as (status, chunks):
             is_range = status == HTTPStatus.PARTIAL_CONTENT
             known = 0 if is_range else self._received

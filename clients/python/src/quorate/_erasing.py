@@ -8,7 +8,6 @@ from ._http import Query
 from ._ledger import Ledger
 from ._refusals import Objection, claimed_refusal, require_effect
 from ._request import Request, until_committed
-from .detached import copies
 from .errors import ConditionFailed, InvalidInput, NodeError, QuorateError, VersionsRemain
 from .results import Receipt
 from .verify.block import ENCODING
@@ -22,29 +21,23 @@ from .verify.version import Version
 
 _ERASE = 8
 """The kind of GOVERN payload that erases."""
-_NO_SUCH_PATH = 404
-"""What nodes of release 0.5.0 answer at `/app/erasures`."""
 
 
-def _check(ledger: Ledger, query: Query) -> bool:
-    """Raises the node's objection. False if the node has no such check."""
+def _check(ledger: Ledger, query: Query) -> None:
+    """Raises the node's objection."""
     try:
         with ledger.http.call():
             ledger.http.get(f"{ledger.path}/app/erasures", query)
     except NodeError as error:
         if error.code == "VersionsRemain":
             raise VersionsRemain(error.message) from None
-        if error.status != _NO_SUCH_PATH:
-            raise
-        return False
-    return True
+        raise
 
 
 def require_erased(ledger: Ledger, map: str, key: bytes, block: int | None) -> None:
     """Raises VersionsRemain if the key has detached values from this block or before that are not erased."""
     until: Query = {} if block is None else {"until": block}
-    if not _check(ledger, {"map": map, "key": key, **until}) and (kept := copies(ledger, map, key).kept):
-        raise VersionsRemain(f"the key still has detached values, {kept} in all")
+    _check(ledger, {"map": map, "key": key, **until})
 
 
 def _carries_out(item: Item, mark: MapWrite, version: Version | None) -> bool:
@@ -56,17 +49,15 @@ def _carries_out(item: Item, mark: MapWrite, version: Version | None) -> bool:
     return version is None and written == [mark]
 
 
-def _by_node(ledger: BlockLedger, request: Request, mark: MapWrite, version: Version | None) -> Receipt | None:
-    """The receipt of the transaction that the node has chosen; None if this node takes only the mark."""
+def _by_node(ledger: BlockLedger, request: Request, mark: MapWrite, version: Version | None) -> Receipt:
+    """The receipt of the transaction that the node has chosen."""
     query: Query = {"map": mark.map, "key": mark.key, **({"version": str(version)} if version else {})}
     ledger.before_write()
     try:
-        answer = request.send(f"{ledger.path}/app/erasures", b"", lambda: {**query, **until_committed()}, lambda: True)
+        answer = request.send(f"{ledger.path}/app/erasures", b"", lambda: {**query, **until_committed()})
         trx_id = request.answered_id(answer, "transaction_id")
         require(request.adopt(trx_id), "the transaction has a different idempotency key")
     except NodeError as error:
-        if error.status == _NO_SUCH_PATH and not version:
-            return None
         # If a block has refused the erasure, its receipt decides.
         if error.cause == "refused_by_rule":
             if not ledger.is_final(request.trx_id):
@@ -92,13 +83,12 @@ def erase(
     idempotency_key: str | None,
     put_mark: Callable[[], Receipt],
 ) -> Receipt:
-    """`put_mark` writes the mark, which is all that a signer or an earlier node can do."""
+    """`put_mark` writes the mark, which is all that a signer can do."""
     parsed = Version.parse(version) if isinstance(version, str) else None
     if version is not None and not parsed:
         raise InvalidInput(f"{version!r} is not a version", "pass a `version` that copies() lists")
     if not isinstance(ledger, BlockLedger):
         raise InvalidInput("a cft group has no detached values", "delete() removes an ordinary value")
-    receipt = None
     if not ledger.signer:
         request = Request(ledger, idempotency_key)
         with request.call():
@@ -107,7 +97,7 @@ def erase(
         raise InvalidInput("only a member's node erases one version", "open the group without a signer")
     else:
         _check(ledger, {"map": map, "key": key, "signer": ledger.signer.key})
-    receipt = receipt or put_mark()
+        receipt = put_mark()
     if not parsed:
         try:
             require_erased(ledger, map, key, receipt.block)

@@ -54,16 +54,11 @@ class GroupKeys:
         except NodeError as error:
             if error.status != 403 or not signer:
                 raise
-            refusal = error
         digest = hash_fields("quorate.keys-request.v1", self._group.encode(), http.token.encode())
         if (signed := self._signed)[0] != digest:
             self._signed = signed = digest, signer.sign(digest)
         body = {"member": signer.key, "signature": signed[1].hex()}
-        try:
-            return http.repeated(lambda: http.post(path, body))
-        except NodeError as error:
-            # Nodes before 0.5.0 take no signed request.
-            raise refusal if error.status in (404, 405) else error from None
+        return http.repeated(lambda: http.post(path, body))
 
     def refresh(self, max_age: float = 0) -> None:
         """Asks the node, unless the client has done so in the last `max_age` seconds."""

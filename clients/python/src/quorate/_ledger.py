@@ -187,8 +187,8 @@ class Ledger(ABC):
             if self.seen is old and not old.hash:
                 self.seen = found
 
-    def before_write(self) -> int:
-        """The newest verified block. A client that could not verify the write fails here, before it sends it."""
+    def before_write(self) -> None:
+        """A client that could not verify the write fails here, before it sends it."""
         if not self._is_anchored:
             with holding(self._asking()):
                 if not self._is_anchored:
@@ -198,7 +198,6 @@ class Ledger(ABC):
             self.trust.require_no_witnesses()
         for old in self.unmatched:
             self.match(old)
-        return self.seen.block
 
     def check_genesis(self) -> None:
         """Checks the beginning of a group that the node has just got."""
@@ -310,10 +309,6 @@ class Ledger(ABC):
     @abstractmethod
     def is_hidden(self, map: str) -> bool:
         """Whether nodes encrypt this map with a key that the seed lacks."""
-
-    @abstractmethod
-    def proves_conditions(self) -> bool:
-        """Whether a write whose condition fails gets a receipt that says so."""
 
     @abstractmethod
     def id_of(self, idempotency_key: str) -> str:

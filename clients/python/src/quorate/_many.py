@@ -7,7 +7,7 @@ from typing import NamedTuple
 from ._blocks import BlockLedger
 from ._open_keys import NEEDS_KEYS, OPEN, USED_WITH_KEYS, as_open, is_open
 from ._own_batch import OTHER_IDS, Line, OwnBatch
-from ._posts import PendingPost, PostKeys, confirmed, submit_alone
+from ._posts import PendingPost, confirmed, submit_alone
 from ._request import Request
 from .errors import InvalidInput, NodeError, QuorateError, Unverifiable
 from .results import Receipt
@@ -66,8 +66,8 @@ def _expected(ledger: BlockLedger, request: Request, ids: list[str], posts: Sequ
 class ManyPosts:
     """One call. Each request, and each receipt, has the client's timeout."""
 
-    def __init__(self, ledger: BlockLedger, key: str | None, post_keys: PostKeys) -> None:
-        self._ledger, self._post_keys, self._call = ledger, post_keys, Request(ledger, key)
+    def __init__(self, ledger: BlockLedger, key: str | None) -> None:
+        self._ledger, self._call = ledger, Request(ledger, key)
         self._trx_id = ""
         """The post that the client waits for, if its id is known."""
 
@@ -90,7 +90,7 @@ class ManyPosts:
                 error.message += f"; the first {len(receipts)} posts are final"
                 error.hint = "fix the reported problem, then retry the whole call with this error's idempotency_key"
             raise
-        return [replace(one, idempotency_key=one.idempotency_key and self._call.key) for one in receipts]
+        return [replace(one, idempotency_key=self._call.key) for one in receipts]
 
     def _keep_earlier_form(self) -> None:
         """A client with the group's keys sends a list in bulk, and one without them post by post, under other ids."""
@@ -103,22 +103,15 @@ class ManyPosts:
 
     def _is_used(self, keys: dict[str, object]) -> bool:
         """The node's word that it has a transaction of these idempotency keys."""
-        try:
-            with self._call.call():
-                return member(self._call.ask(f"{self._ledger.path}/idempotency", keys), "used", bool)
-        except NodeError as error:
-            # Nodes before 0.6.0 lack the path, and answer 403 to some tokens.
-            if error.status not in (403, 404, 405):
-                raise
-            return False
+        with self._call.call():
+            return member(self._call.ask(f"{self._ledger.path}/idempotency", keys), "used", bool)
 
     def _part(self, posts: Sequence[bytes], first: int) -> list[Receipt]:
         ledger, key, self._trx_id = self._ledger, self._call.key, ""
         request = Request(ledger, _derived(key, "request", first) if first else key)
         with ledger.http.call():
-            ledger.require_readable_posts()
             ledger.before_write()
-            # An earlier run may have sent single posts: before an upgrade of the node, or of the group.
+            # An earlier run may have sent single posts, before the group's upgrade to block format 5.
             was_single = self._call.is_key_given and ledger.is_known(ledger.id_of(_derived(key, "post", first)))
             expected = None if was_single else self._send(request, posts)
         if expected is None:
@@ -140,28 +133,26 @@ class ManyPosts:
             return None
         if not ledger.signer:
             ids = self._send_to_node(request, posts)
-        elif ledger.has_proofs() and not ledger.is_private:
+        elif not ledger.is_private:
             batch = OwnBatch(ledger, POST, ledger.signer.public, request.key)
             request.trx_id = self._trx_id = batch.id
             batch.send(request, [Line(post, post) for post in posts])
             ids = [item_id(batch.id, index) for index in range(len(posts))]
         else:
             return None
-        return None if ids is None else _expected(ledger, request, ids, posts)
+        return _expected(ledger, request, ids, posts)
 
-    def _send_to_node(self, request: Request, posts: Sequence[bytes]) -> list[str] | None:
-        """The ids that the node names; None if it lacks the path."""
+    def _send_to_node(self, request: Request, posts: Sequence[bytes]) -> list[str]:
+        """The ids that the node names."""
         ledger, failure = self._ledger, None
         for _ in ledger.http.attempts():
             # Another node behind the same address would make a second batch of a repetition.
-            sender = ledger.sender() if ledger.has_proofs() else None
+            sender = ledger.sender()
             try:
                 answer = request.send_lines(
                     f"{ledger.path}/posts", posts, {"sender": to_base64url(sender)} if sender else {}
                 )
             except NodeError as error:
-                if error.status == 404 and not request.is_in_doubt:
-                    return None
                 if error.cause != "other_sender" or request.is_in_doubt:
                     raise
                 failure = error
@@ -175,12 +166,11 @@ class ManyPosts:
         ledger, pending = self._ledger, list[PendingPost]()
         for index, post in enumerate(posts, first):
             request = Request(ledger, _derived(self._call.key, "post", index))
-            request.is_key_given = self._call.is_key_given
             try:
                 with request.call():
-                    pending.append(submit_alone(ledger, request, post, ledger.seen.block, self._post_keys))
+                    pending.append(submit_alone(ledger, request, post))
             finally:
-                self._trx_id, self._call.is_keyed = request.trx_id, self._call.is_keyed and request.is_keyed
+                self._trx_id = request.trx_id
         receipts = []
         for one in pending:
             self._trx_id = one.trx_id

@@ -92,9 +92,6 @@ def _by_index(ledger: BlockLedger, wanted: Filter) -> list[Value]:
         first, at = ledger.latest(query)
     wanted.warn_of_lists(first.list_fields, stacklevel=4)
     found, claim = values_of(first, at), first.claim
-    # A node of release 0.4.0 ignores the conditions.
-    if claim.whole_map == wanted.map:
-        return found
     require(claim.query in wanted.implied(), "the proof is for another query")
     while len(found) < claim.count:
         require(found, "the node returned none of the entries that it counted")

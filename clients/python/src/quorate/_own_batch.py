@@ -67,7 +67,7 @@ class OwnBatch:
         ledger, payloads = self._ledger, [line.payload for line in lines]
         if signer := ledger.signer:
             sign = partial(signed_batch, signer, ledger.trust.group, self._kind, self._tag, payloads)
-            Signed(ledger, request, self._kind, sign).submit()
+            Signed(ledger, request, sign).submit()
             return
         # Another node behind the same address would make a second batch of a repetition.
         texts, query = [line.text for line in lines], {"sender": to_base64url(self._sender)}

@@ -44,8 +44,8 @@ class Moment(NamedTuple):
 
     def named_by(self, said: object) -> int:
         """The block that an answer without proof names."""
-        if not (str(said).isascii() and str(said).isdigit() and len(str(said)) < 20):
-            raise NodeError("the node ignores `at`, and returned the current state", "upgrade it to 0.4.0 or later")
+        is_number = str(said).isascii() and str(said).isdigit() and len(str(said)) < 20
+        require(is_number, "the answer does not name the block that `at` has selected")
         require(self.block in (None, int(str(said))), f"the answer is for block {said}, not block {self.block}")
         return int(str(said))
 

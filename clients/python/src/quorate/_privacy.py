@@ -1,6 +1,6 @@
 """Keeps a signer from sending a clear value or condition for a detached map (docs/spec/detached.md).
 
-Its node may belong to a member that must not read the value, or may be of a release that puts the write into a block.
+Its node may belong to a member that must not read the value.
 """
 
 import math

@@ -1,6 +1,5 @@
 """Reads pages and ranges of an ordered index, and compares each proof with the request."""
 
-import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
@@ -13,7 +12,7 @@ from ._matching import Filter
 from ._order import Comparisons, Order, given_comparisons, given_limit
 from ._position import Position
 from ._proved import values_of
-from ._prover import SUBPATH
+from ._prover import SUBPATH, UPGRADE
 from .errors import InvalidInput, NodeError, Unverifiable
 from .results import Value
 from .verify.codec import require
@@ -22,22 +21,12 @@ from .verify.proof import Proof, require_next_page
 from .verify.range_query import MAX_ROWS, RangeQuery, cursor_of
 from .verify.ranges import ProvedRange
 
-_UNKNOWN_PARAMETER = re.compile("no parameter `index`|does not obey the parameter")
-"""What a node of release 0.6.0 says to the request for a page, and for a whole range."""
-
 
 def given_index_name(name: str) -> str:
     if not is_index_name(name):
         hint = "pass 1 to 64 letters, digits, `_` and `-`; indexes.list_ordered() shows the existing names"
         raise InvalidInput(f"{name!r} is not the name of an ordered index", hint)
     return name
-
-
-def _unsupported() -> Unverifiable:
-    return Unverifiable(
-        "ordered indexes need a poa or bft group of revision 3, and a node of release 0.7.0 or later",
-        "update the node, and ask the owners to run `quorate group upgrade GROUP`",
-    )
 
 
 @contextmanager
@@ -48,14 +37,12 @@ def asking_for_range() -> Iterator[None]:
     except NodeError as error:
         if error.code in ("no_index", "index_not_ready"):
             raise Unverifiable(error.message, error.hint) from None
-        if error.code == "no_such_path" or (error.status == 400 and _UNKNOWN_PARAMETER.search(error.message)):
-            raise _unsupported() from None
         raise
 
 
 def _with_ranges(ledger: Ledger) -> BlockLedger:
     if not isinstance(ledger, BlockLedger) or not ledger.has_proofs():
-        raise _unsupported()
+        raise Unverifiable("ordered indexes need a poa or bft group of revision 3 or later", UPGRADE)
     return ledger
 
 
@@ -114,10 +101,8 @@ class RangeRequest(NamedTuple):
 
     def answer_in(self, proof: Proof) -> ProvedRange:
         found = proof.claim.range
-        if found is None:
-            # A node of an earlier release ignores `index`, and proves something else.
-            raise _unsupported()
-        require(found.query == self.query, "the proof is for another query")
+        require(found and found.query == self.query, "the proof is for another query")
+        assert found
         require(self.sort is None or spells(self.sort, found.sort), "the index is sorted by another field")
         return found
 

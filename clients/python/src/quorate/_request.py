@@ -22,14 +22,12 @@ from ._waits import holding
 from .errors import InvalidInput, NodeError, QuorateError, Unreachable
 from .results import Receipt
 from .verify.codec import member, require
-from .verify.trx import MAP_WRITE, POST
+from .verify.trx import POST
 
 _SHORTEST_WAIT = 1.0
 """Seconds that a `wait` has at least, so that its first request can end."""
 _NODE_WAIT = 10.0
 """Most seconds for which the node holds back its answer to a write, well below the timeouts of proxies."""
-_KNOWN_ID = "trx is on the ledger already", "another trx has this id"
-"""The messages of the cause `trx_id_taken`. Nodes before 0.4.0 name no cause."""
 _KEY_CHECK = 1.0
 """Seconds between two questions whether the group's key has changed under a signed transaction that waits."""
 _SHARED_KEY = re.compile("shared:[0-9a-f]{32}")
@@ -64,8 +62,6 @@ class Request:
             self.key = as_open(self.key)
             self.plain_key = None if key == self.key else key
         self.is_key_given = key is not None
-        self.is_keyed = True
-        """False if the node ignores the key, and chooses the id."""
         self.trx_id = ledger.id_of(self.key)
         self.meanwhile: Meanwhile = None
         self.objection: Objection | None = None
@@ -85,9 +81,7 @@ class Request:
 
         It has the form that gives the transaction's id, because another node may not know that transaction yet.
         """
-        if self.is_id_claimed:
-            return self.plain_key
-        return self.key if self.is_keyed else None
+        return self.plain_key if self.is_id_claimed else self.key
 
     def adopt(self, trx_id: str) -> bool:
         """Takes the id that the node names if a form of the key can have it, and returns whether it has."""
@@ -101,7 +95,7 @@ class Request:
     def tied(self, receipt: Receipt) -> Receipt:
         """Adds the key to a receipt with the request's content. Under a claimed id it could be of an equal request."""
         if not self.is_id_claimed:
-            return replace(receipt, idempotency_key=self.key if self.is_keyed else None)
+            return replace(receipt, idempotency_key=self.key)
         why = f"{USED_WITH_KEYS} for transaction {receipt.trx_id}, which is final and has the same content"
         self.ledger.unverifiable(why, NEEDS_KEYS)
         return replace(receipt, verified=False, idempotency_key=self.plain_key)
@@ -116,35 +110,30 @@ class Request:
             error.trx_id, error.idempotency_key = self.trx_id, self.idempotency_key
             raise
 
-    def send(self, path: str, body: object, query: Callable[[], Query], is_safe: Callable[[], bool]) -> Any:
-        """Repeats the request until the node decides. `is_safe` must allow that once the node may have the write."""
+    def send(self, path: str, body: object, query: Callable[[], Query]) -> Any:
+        """Repeats the request until the node decides."""
         # A transaction that the client has signed has its id already, and that path refuses a key.
         is_signed = isinstance(self.ledger, BlockLedger) and self.ledger.signer
         headers = {} if is_signed else {"Idempotency-Key": self.key}
         if self.plain_key:
             headers["x-quorate-plain-key"] = self.plain_key
-        return self._repeat(lambda: self.ledger.http.post(path, body, query(), headers), is_safe)
+        return self._repeat(lambda: self.ledger.http.post(path, body, query(), headers))
 
     def ask(self, path: str, body: object) -> Any:
         """As `send`, for a question that changes nothing."""
-        return self._repeat(lambda: self.ledger.http.post(path, body, {}, {}), lambda: True)
+        return self._repeat(lambda: self.ledger.http.post(path, body, {}, {}))
 
     def send_lines(
         self, path: str, lines: Sequence[bytes], query: Query, read: Callable[[Any], Any] = lambda answer: answer
     ) -> Any:
         """As `send`, with a JSON object on each line. `read` can raise an error that the answer contains."""
         body, headers = b"\n".join(lines), {"Idempotency-Key": self.key, "Content-Type": "application/jsonl"}
-        return self._repeat(lambda: read(self.ledger.http.post(path, body, query, headers)), lambda: True)
+        return self._repeat(lambda: read(self.ledger.http.post(path, body, query, headers)))
 
-    def _repeat(self, attempt: Callable[[], Any], is_safe: Callable[[], bool]) -> Any:
+    def _repeat(self, attempt: Callable[[], Any]) -> Any:
         http, self.is_in_doubt = self.ledger.http, False
         failure: QuorateError | None = None
         for _ in http.attempts():
-            if failure and self.is_in_doubt and not is_safe():
-                failure.hint = (
-                    "this node ignores the idempotency keys of posts: look for the post before you send it again"
-                )
-                break
             try:
                 return attempt()
             except (NodeError, Unreachable) as error:
@@ -195,18 +184,15 @@ def readers_of(ledger: BlockLedger) -> list[str] | None:
 class Signed:
     """A transaction with the application's signature. No node can encrypt it again when the group's key changes."""
 
-    def __init__(
-        self, ledger: BlockLedger, request: Request, kind: int, sign: Callable[[int, bytes], dict[str, str]]
-    ) -> None:
+    def __init__(self, ledger: BlockLedger, request: Request, sign: Callable[[int, bytes], dict[str, str]]) -> None:
         """`sign` makes the body of the request under a generation and its key."""
-        self._ledger, self._kind, self._sign = ledger, kind, sign
+        self._ledger, self._sign = ledger, sign
         self._request, self._trx_id = request, request.trx_id
         self._accepted_under, self._sent_at = 0, 0.0
         self._renewing = PerProcess(ledger.http.waits.lock)
 
     def submit(self) -> None:
-        if self._ledger.prover():
-            self._ledger.keys.refresh(max_age=math.inf)
+        self._ledger.keys.refresh(max_age=math.inf)
         self._send()
         self._request.meanwhile = self._renew
 
@@ -215,17 +201,15 @@ class Signed:
         (generation, key), self._sent_at = ledger.keys.in_force(), time.monotonic()
         body = self._sign(generation, key)
         try:
-            answer = request.send(f"/api/v1/node/{group}/trx", body, dict, lambda: True)
+            answer = request.send(f"/api/v1/node/{group}/trx", body, dict)
         except NodeError as error:
-            if error.cause == "trx_id_taken" or (error.status == 400 and error.message.startswith(_KNOWN_ID)):
+            if error.cause == "trx_id_taken":
                 # This is a repetition, or another party has taken the id. The receipt tells which.
                 return None
             if error.cause == "old_key_generation":
                 ledger.keys.refresh()
                 if ledger.keys.generation > generation:
                     return self._send()
-            if self._kind == MAP_WRITE and error.status == 400 and "signature" in error.message:
-                error.hint = "nodes before 0.4.0 accept only posts from a signing application: update the node"
             raise
         require(
             request.answered_id(answer, "trx_id") == self._trx_id, "the transaction has a different idempotency key"
@@ -238,7 +222,7 @@ class Signed:
         A producer drops it with the block that changes the key, so a drop makes the client ask for the keys at once.
         """
         age = 0 if is_dropped else _KEY_CHECK
-        if not self._ledger.prover() or time.monotonic() - self._sent_at < age:
+        if time.monotonic() - self._sent_at < age:
             return
         with holding(self._renewing()):
             self._ledger.keys.refresh(max_age=age)
@@ -254,4 +238,4 @@ def submit_signed(ledger: BlockLedger, request: Request, kind: int, payload: byt
     def sign(_: int, key: bytes) -> dict[str, str]:
         return signed_request(signer, ledger.trust.group, key, request.trx_id, kind, payload, readers)
 
-    Signed(ledger, request, kind, sign).submit()
+    Signed(ledger, request, sign).submit()

@@ -7,7 +7,6 @@ from functools import partial
 from hashlib import sha256
 
 from ._http import Http, Query, parse
-from ._legacy.uploads import upload_in_one_request
 from ._source import Reader
 from ._transfer import step
 from .errors import NodeError, QuorateError, Unreachable
@@ -26,8 +25,6 @@ _ABANDON = 1.0
 _MAX_STARTS = 4
 """How often an upload begins with its first byte. Behind a proxy that alternates between nodes it would never end."""
 _SAME_NODE = "configure any proxy to send all requests of an upload to the same node"
-_UNKNOWN_SOURCE = re.compile("there is no parameter `from_")
-"""How a node of release 0.6.0 refuses to share."""
 
 
 class _Upload:
@@ -114,16 +111,11 @@ class _Upload:
             self._http.send("DELETE", self._path, None, _TUS)
 
 
-def _create(http: Http, path: str, query: Query, headers: dict[str, str], size: int | None) -> _Upload | None:
-    """None if the node has no resumable uploads."""
+def _create(http: Http, root: str, query: Query, headers: dict[str, str], size: int | None) -> _Upload:
+    path = f"{root}/app/resumable"
     length = {"Upload-Defer-Length": "1"} if size is None else {"Upload-Length": str(size)}
-    try:
-        with http.call():
-            answer = parse(http.repeated(lambda: http.send("POST", path, query, headers | _TUS | length)))
-    except NodeError as error:
-        if error.status in (404, 405):
-            return None
-        raise
+    with http.call():
+        answer = parse(http.repeated(lambda: http.send("POST", path, query, headers | _TUS | length)))
     name = member(answer, "id", str)
     require(re.fullmatch("[0-9a-f]{32}", name), 'the answer has no valid "id"')
     return _Upload(http, f"{path}/{name}")
@@ -132,7 +124,8 @@ def _create(http: Http, path: str, query: Query, headers: dict[str, str], size: 
 def upload_large(http: Http, root: str, query: Query, headers: dict[str, str], reader: Reader) -> object:
     """Returns the node's answer with the reference and the salt. `root` is the path of the group."""
     starts = 0
-    while upload := _create(http, f"{root}/app/resumable", query, headers, reader.size):
+    while True:
+        upload = _create(http, root, query, headers, reader.size)
         starts += 1
         try:
             upload.send(reader)
@@ -147,27 +140,13 @@ def upload_large(http: Http, root: str, query: Query, headers: dict[str, str], r
             if not reader.rewind():
                 error.hint = "open the stream again and retry the call, or pass a Path, which can be read again"
                 raise
-    return upload_in_one_request(http, root, query, headers, reader)
-
-
-def _create_copy(http: Http, root: str, query: Query, headers: dict[str, str], size: int) -> _Upload:
-    message, hint = "this node cannot share detached values", "update the node to release 0.7.0 or later"
-    try:
-        upload = _create(http, f"{root}/app/resumable", query, headers, size)
-    except NodeError as error:
-        if error.status != 400 or not _UNKNOWN_SOURCE.search(error.message):
-            raise
-        raise NodeError(message, hint, error.status, error.code) from error
-    if not upload:
-        raise NodeError(message, hint, 404)
-    return upload
 
 
 def upload_copy(http: Http, root: str, query: Query, headers: dict[str, str], size: int) -> object:
     """As `upload_large`, but the node reads the bytes from the value that `query` identifies."""
     starts = 0
     while True:
-        upload = _create_copy(http, root, query, headers, size)
+        upload = _create(http, root, query, headers, size)
         starts += 1
         try:
             return upload.complete(size, {})

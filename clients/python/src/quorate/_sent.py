@@ -54,18 +54,17 @@ def read_sum(value: bytes | None) -> int:
     return int(text)
 
 
-def payload_of(writes: list[MapWrite], cipher: bytes, readers: list[str] | None, *, nodes_seal: bool) -> bytes:
+def payload_of(writes: list[MapWrite], cipher: bytes, readers: list[str] | None) -> bytes:
     """`readers` are those of a private group.
 
-    From format 5 on nodes seal the values. They stay plain inside the transaction, so that a receipt discloses them.
+    Nodes seal the values. They stay plain inside the transaction, so that a receipt discloses them.
     """
 
     def sealed(write: MapWrite, value: bytes | None) -> bytes | None:
         if value is None:
             return None
         if readers is None:
-            stays_plain = nodes_seal and not looks_encrypted(value)
-            return value if stays_plain else seal_value(cipher, write.map, write.key, value)
+            return seal_value(cipher, write.map, write.key, value) if looks_encrypted(value) else value
         return seal_for_readers(readers, write.map, write.key, value)
 
     ordered = as_ordered(writes)

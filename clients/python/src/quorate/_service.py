@@ -242,9 +242,6 @@ class ServiceLedger(Ledger):
     def is_hidden(self, map: str) -> bool:
         return not map.startswith("public:")
 
-    def proves_conditions(self) -> bool:
-        return False
-
     def value(self, map: str, key: bytes) -> Value:
         if self.is_hidden(map):
             self.hidden_map()

@@ -19,8 +19,8 @@ def seconds_for(http: Http, size: int) -> float:
     return http.timeout + size / _SLOWEST
 
 
-def step(http: Http, size: int, attempt: Callable[[], T], rewind: Callable[[], bool] = lambda: True) -> T:
-    """Repeats such a request while `rewind` succeeds, for one timeout from the first failure on.
+def step(http: Http, size: int, attempt: Callable[[], T]) -> T:
+    """Repeats such a request for one timeout from the first failure on.
 
     A large value is no reason to wait longer for a node. A silent connection fails late, and is replaced all the same.
     """
@@ -32,7 +32,7 @@ def step(http: Http, size: int, attempt: Callable[[], T], rewind: Callable[[], b
             return True
         pause = error.retry_after if isinstance(error, NodeError) else 0
         end = min(end, time.monotonic() + http.timeout)
-        return time.monotonic() + pause < end and rewind()
+        return time.monotonic() + pause < end
 
     seconds = seconds_for(http, size)
     with http.call(seconds + http.timeout):

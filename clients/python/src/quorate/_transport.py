@@ -15,7 +15,7 @@ from contextlib import AbstractContextManager, nullcontext, suppress
 from importlib.util import find_spec
 from ipaddress import ip_address, ip_network
 from typing import Any
-from urllib.request import getproxies
+from urllib.request import getproxies, proxy_bypass
 from weakref import ref
 
 import httpcore
@@ -31,6 +31,7 @@ _WRITE = 16 * 1024
 """Bytes between two looks at the deadline while sending: one record of TLS."""
 _LOOK = 0.1
 """Seconds between two looks at whether the client was closed while it connects."""
+_DEFAULT_PORTS = {"http": 80, "https": 443}
 LATE = "the call timed out"
 
 
@@ -43,20 +44,20 @@ def _is_loopback(host: str) -> bool:
     return address.is_loopback or address.is_unspecified
 
 
-def _exempts(entry: str, url: httpx.URL) -> bool:
-    """Whether an entry of NO_PROXY covers the node: `*`, a network, or a domain with an optional scheme and port."""
+def _is_in_network(host: str, entry: str) -> bool:
+    """Whether an entry of NO_PROXY is a network that contains the host. The standard library matches only names."""
     with suppress(ValueError):
-        return ip_address(url.host) in ip_network(entry.strip("[]"), strict=False)
-    name = entry.removeprefix(f"{url.scheme}://").removeprefix("*")
-    name = name.removesuffix(f":{url.port or (443 if url.scheme == 'https' else 80)}").strip("[]")
-    return entry == "*" or bool(name) and f".{url.host}".endswith(f".{name.removeprefix('.')}")
+        return ip_address(host) in ip_network(entry.strip(" []"), strict=False)
+    return False
 
 
 def proxy_for(url: httpx.URL) -> httpx.Proxy | None:
     """The proxy that the environment names for a node on another machine."""
     settings = {} if _is_loopback(url.host) else getproxies()
     named = settings.get(url.scheme) or settings.get("all")
-    if not named or any(_exempts(entry.strip(), url) for entry in settings.get("no", "").lower().split(",")):
+    if not named or proxy_bypass(f"{url.host}:{url.port or _DEFAULT_PORTS[url.scheme]}"):
+        return None
+    if any(_is_in_network(url.host, entry) for entry in settings.get("no", "").split(",")):
         return None
     hint = f"correct it, or add {url.host} to NO_PROXY"
     try:

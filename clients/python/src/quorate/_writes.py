@@ -40,7 +40,6 @@ def _operation(write: MapWrite) -> Mapping[str, str | bool]:
         return {"op": "check", "absent": write.expected is None, **fields}
     if write.amount is not None:
         return {"op": "add", "amount": str(write.amount)} | fields
-    # Nodes before 0.4.0 refuse this operation, whereas they ignore If-Match and write.
     if write.version is not None:
         return {"op": "set_if_version", "version": write.version} | fields
     return {"op": "cas" if write.is_conditional else "delete" if write.value is None else "put"} | fields
@@ -67,7 +66,7 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
     ledger, known = request.ledger, request.ledger.id_of(request.key)
     request.trx_id = known
     if isinstance(ledger, BlockLedger) and ledger.signer:
-        payload = payload_of(writes, ledger.trust.cipher, readers_of(ledger), nodes_seal=bool(ledger.prover()))
+        payload = payload_of(writes, ledger.trust.cipher, readers_of(ledger))
         submit_signed(ledger, request, MAP_WRITE, payload)
         return None
     try:
@@ -75,12 +74,10 @@ def _submit_writes(request: Request, writes: list[MapWrite], by_receipt: bool) -
             terms = {**query(), "share": "true"}
             answer = request.send_lines(f"{ledger.path}/app/writes", [_body(writes)], terms, _only_line)
         else:
-            answer = request.send(f"{ledger.path}/app/batch", _body(writes), query, lambda: True)
+            answer = request.send(f"{ledger.path}/app/batch", _body(writes), query)
     except NodeError as error:
         if known and isinstance(error.details, dict) and "transaction_id" in error.details:
             request.adopt(request.answered_id(error.details, "transaction_id"))
-        if error.status == 409 and isinstance(ledger, BlockLedger):
-            ledger.require_kept(known)
         if error.cause == "refused_by_rule":
             # A node refuses early what no state lets pass. If a block has refused the write, the receipt decides.
             if not isinstance(ledger, BlockLedger) or not ledger.is_final(request.trx_id):
@@ -127,7 +124,7 @@ def _done(request: Request, writes: list[MapWrite], by_receipt: bool, collector:
     ledger = request.ledger
 
     def line() -> Line:
-        return Line(_body(writes), payload_of(writes, ledger.trust.cipher, None, nodes_seal=True))
+        return Line(_body(writes), payload_of(writes, ledger.trust.cipher, None))
 
     def is_own(item: Item) -> bool:
         with suppress(VerificationFailed):
@@ -156,7 +153,7 @@ def _ask_for_objection(request: Request, receipt: Receipt) -> None:
 def _require_privacy(request: Request, writes: list[MapWrite]) -> None:
     """Refuses a signer's clear value or condition for a detached map. A repetition still learns its first outcome."""
     ledger = request.ledger
-    if not isinstance(ledger, BlockLedger) or not ledger.signer or ledger.is_private or not ledger.prover():
+    if not isinstance(ledger, BlockLedger) or not ledger.signer or ledger.is_private:
         return
     # A call gets the key of an item only after this check.
     if ITEM_KEY.fullmatch(request.key):
@@ -178,8 +175,8 @@ def write(request: Request, writes: list[MapWrite], names_versions: bool, collec
             "only a node can compare a value of an encrypted map in a private group",
             "expect no value, use a map named public:..., or open the group without a signer",
         )
-    for one in hidden[:1]:
-        ledger.require_readable(one.map)
+    if hides and isinstance(ledger, ServiceLedger):
+        ledger.hidden_map()
     if compares_hidden:
         ledger.unverifiable(
             "only the node compares the expected value of an encrypted map", "use a map named public:..."
@@ -195,7 +192,8 @@ def write(request: Request, writes: list[MapWrite], names_versions: bool, collec
         ledger.require_key_checks()
     _require_privacy(request, writes)
     # The client takes the outcome of a condition from the receipt if it can, and not from the node's answer.
-    by_receipt = not hides and (adds or any(one.is_conditional for one in writes)) and ledger.proves_conditions()
+    may_fail = adds or any(one.is_conditional for one in writes)
+    by_receipt = may_fail and not hides and isinstance(ledger, BlockLedger)
     try:
         if collector:
             receipt, answer = _done(request, writes, by_receipt, collector), None

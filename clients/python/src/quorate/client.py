@@ -14,7 +14,6 @@ from ._ledger import Ledger
 from ._opening import opened
 from ._options import Demands, demanding, is_service, trust_in
 from ._position import Position, given_anchor
-from ._posts import PostKeys
 from ._service import ServiceLedger
 from ._transport import Network, ThreadNetwork
 from .errors import InvalidInput, NodeError, NotAdmitted
@@ -22,12 +21,8 @@ from .group import Group
 from .signer import Signer
 from .verify.anchor import PREFIX, Kind
 from .verify.codec import member, require
-from .verify.formats import NEWEST
 from .verify.seed import read_seed
 from .verify.trust import Trust
-
-_DEFAULT_FORMAT = NEWEST
-"""The client names it, because a node of 0.4.0 would take format 4."""
 
 
 def _check_signer(signer: Signer | None, is_service: bool) -> None:
@@ -40,7 +35,7 @@ def _check_signer(signer: Signer | None, is_service: bool) -> None:
 def _revision_field(revision: int | None, protocol: str) -> dict[str, int]:
     if revision is not None and (protocol == "cft" or type(revision) is not int):
         raise InvalidInput(
-            f"{revision!r} is not a revision of a {protocol} group", "leave it out, or pass 0 for poa and bft"
+            f"{revision!r} is not a revision of a {protocol} group", "leave it out, or pass 3 or later for poa and bft"
         )
     return {} if revision is None else {"revision": revision}
 
@@ -61,7 +56,6 @@ class Client:
     ) -> None:
         """`timeout` is in seconds. It bounds each call as a whole, and a stream's attempts to go on."""
         self._http = Http(url, token, timeout, tls, self._network)
-        self._post_keys = PostKeys(self._http)
 
     def close(self) -> None:
         """Closes the connections of this process. Running and later calls, and streams, raise ClientClosed."""
@@ -97,7 +91,7 @@ class Client:
         trust = replace(demanding(trust_in(seed, anchor), **demands), wants_parties=parties)
         position = Position.parse(seen) if seen else None
         ledger = self._ledger(trust, allow_unverified, signer, position, service_certificate)
-        return Group(ledger, seed, self._post_keys)
+        return Group(ledger, seed)
 
     def open_group(
         self,
@@ -128,7 +122,7 @@ class Client:
 
         with self._http.call():
             ledger, shown = opened(self._http, name, given, file, begin)
-        group = Group(ledger, "", self._post_keys)
+        group = Group(ledger, "")
         group.name = shown
         return group
 
@@ -139,24 +133,16 @@ class Client:
         *,
         private: bool = False,
         app_key: str = "quorate",
-        block_format: int | None = None,
         revision: int | None = None,
         signer: Signer | None = None,
         allow_unverified: bool = False,
         **demands: Unpack[Demands],
     ) -> Group:
-        """Creates a group that the node owns, by default with block format 5. Store its `seed`.
+        """Creates a group that the node owns. Store its `seed`.
 
-        Without `revision` the group has the newest that the node knows. Nodes of 0.4.0 can join only one of revision 0.
+        Without `revision` the group has the newest that the node knows. The lowest is 3.
         """
         fields: dict[str, str | int] = {"app_key": app_key, **_revision_field(revision, protocol)}
-        if block_format is not None and (protocol == "cft" or type(block_format) is not int):
-            raise InvalidInput(
-                f"{block_format!r} is not a block format of a {protocol} group",
-                "leave it out, or pass 5 for poa and bft",
-            )
-        if protocol != "cft":
-            fields["block_format"] = _DEFAULT_FORMAT if block_format is None else block_format
         return self._create((name, protocol, private), fields, signer, allow_unverified, demands)
 
     def create_consortium(
@@ -190,17 +176,12 @@ class Client:
         with self._http.call():
             answer = self._http.post("/api/v1/group", request)
             seed = read_seed(url := member(answer, "seed", str))
-            if fields.get("revision") and "revision" not in answer:
-                message = (
-                    f"the node's release does not support revisions, and created the group {seed.group} without one"
-                )
-                raise NodeError(message, "update the node, and run `quorate group upgrade GROUP`")
             same = (seed.name, seed.protocol, seed.is_private) == kind
             require(same and (not seed.anchor or seed.anchor.group == seed.group), "the seed is for another group")
             trust = replace(demanded, group=seed.group, seed=seed, anchor=seed.anchor)
             ledger = self._ledger(trust, allow_unverified, signer)
             ledger.check_genesis()
-        return Group(ledger, url, self._post_keys)
+        return Group(ledger, url)
 
     def join_group(
         self, seed: str, *, signer: Signer | None = None, allow_unverified: bool = False, **demands: Unpack[Demands]
@@ -225,7 +206,7 @@ class Client:
                 self._await_admission(ledger)
             if isinstance(ledger, BlockLedger):
                 ledger.check_genesis()
-        return Group(ledger, seed, self._post_keys)
+        return Group(ledger, seed)
 
     def _await_admission(self, ledger: Ledger) -> None:
         """Waits until the group's members serve the node, and it has the head of the seed's anchor."""

@@ -134,8 +134,8 @@ class Copies:
     """How many copies of present members are neither held nor confirmed as erased."""
     former: int
     """How many copies the nodes of removed or replaced keys may still have."""
-    left: int | None = None
-    """How many of the kept values an erasure of the whole key has left. Nodes of release 0.5.0 do not tell."""
+    left: int
+    """How many of the kept values an erasure of the whole key has left."""
 
 
 def _erasure(shown: object) -> Erasure:
@@ -160,5 +160,5 @@ def copies(ledger: Ledger, map: str, key: bytes) -> Copies:
     with ledger.http.call():
         answer = ledger.http.get(f"{ledger.path}/app/copies", {"map": map, "key": key})
     kept, erased, pending, former = (member(answer, name, int) for name in ("kept", "erased", "pending", "former"))
-    left = member(answer, "left", int) if "left" in answer else None
+    left = member(answer, "left", int)
     return Copies([_version(one) for one in member(answer, "versions", list)], kept, erased, pending, former, left)

@@ -60,8 +60,6 @@ def _sentences(answer: object, name: str) -> list[str]:
 
 def _proposal(answer: object) -> Proposal:
     words = _sentences(answer, "words")
-    # A node before release 0.6.0 tells only who has not voted.
-    awaited = "missing" if _optional(answer, "awaited", list) is None else "awaited"
     try:
         expiry = datetime.fromisoformat(member(answer, "expires_at", str))
     except ValueError:
@@ -77,8 +75,8 @@ def _proposal(answer: object) -> Proposal:
         [Vote(_named(vote), _one_of(Verdict, vote, "verdict")) for vote in member(answer, "votes", list)],
         member(answer, "threshold", int),
         [_named(owner) for owner in member(answer, "missing", list)],
-        awaited=[_named(one) for one in member(answer, awaited, list)],
-        warnings=_sentences(answer, "warnings") if _optional(answer, "warnings", list) else [],
+        awaited=[_named(one) for one in member(answer, "awaited", list)],
+        warnings=_sentences(answer, "warnings"),
     )
 
 

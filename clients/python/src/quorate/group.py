@@ -25,7 +25,7 @@ from ._matching import Filter, Where, complete_list
 from ._order import Comparisons, Order
 from ._past import Moment, proved_at, value_at, with_proofs
 from ._position import Position, given_anchor
-from ._posts import PendingPost, PostKeys
+from ._posts import PendingPost
 from ._ranges import RangeRequest
 from ._request import Request, waiting
 from ._shareable import Shareable
@@ -66,9 +66,8 @@ class Group:
     Every method can raise VerificationFailed, Unverifiable, NodeError, Unreachable and ClientClosed.
     """
 
-    def __init__(self, ledger: Ledger, seed: str, post_keys: PostKeys) -> None:
+    def __init__(self, ledger: Ledger, seed: str) -> None:
         self._ledger = ledger
-        self._post_keys = post_keys
         self._collectors: dict[int, Collector] = {}
         if isinstance(ledger, BlockLedger):
             self._collectors = {kind: Collector(ledger, kind) for kind in (POST, MAP_WRITE)}
@@ -106,13 +105,13 @@ class Group:
         """
         ledger, data, request = self._for_posts(), _json(content), Request(self._ledger, idempotency_key)
         with request.call():
-            return _posts.submit(ledger, request, data, self._post_keys, self._collectors[POST]).wait()
+            return _posts.submit(ledger, request, data, self._collectors[POST]).wait()
 
     def submit(self, content: Mapping[str, Any], *, idempotency_key: str | None = None) -> PendingPost:
         """As `post`, without waiting for the block."""
         ledger, data, request = self._for_posts(), _json(content), Request(self._ledger, idempotency_key)
         with request.call():
-            return _posts.submit(ledger, request, data, self._post_keys, self._collectors[POST])
+            return _posts.submit(ledger, request, data, self._collectors[POST])
 
     def post_many(self, contents: Iterable[Mapping[str, Any]], *, idempotency_key: str | None = None) -> list[Receipt]:
         """Posts JSON objects with few requests, waits until all are final, and returns their receipts in order.
@@ -124,7 +123,7 @@ class Group:
         if isinstance(contents, Mapping | str | bytes) or not isinstance(contents, Iterable):
             raise InvalidInput(f"the posts are of type {type(contents).__name__}", "pass a list of dicts")
         posts = [_json(content, f"post {index}") for index, content in enumerate(contents)]
-        return ManyPosts(ledger, idempotency_key, self._post_keys).post(posts)
+        return ManyPosts(ledger, idempotency_key).post(posts)
 
     def get_post(self, trx_id: str) -> Post:
         """Reads a final post. Its position is the end of its block.
@@ -133,7 +132,6 @@ class Group:
         """
         ledger = self._for_posts()
         with ledger.http.call():
-            ledger.require_readable_posts()
             receipt, item = ledger.final(self._given_id(trx_id), once=True)
             if item.trx.type != POST:
                 raise InvalidInput(

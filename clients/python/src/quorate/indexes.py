@@ -143,9 +143,7 @@ class Indexes:
         """The ordered indexes by map and name, without a proof."""
         with self._ledger.http.call():
             answer = self._ledger.read("indexes")
-        # Nodes before release 0.7.0 omit the member.
-        has_none = isinstance(answer, dict) and "ordered_indexes" not in answer
-        return [] if has_none else [_ordered_index(one) for one in member(answer, "ordered_indexes", list)]
+        return [_ordered_index(one) for one in member(answer, "ordered_indexes", list)]
 
     @annotated_now
     def list(self) -> list[Index]:

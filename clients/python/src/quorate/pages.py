@@ -11,7 +11,7 @@ from ._order import Comparisons as Comparisons
 from ._order import Order, given_comparisons, given_limit
 from ._position import Position
 from ._proved import values_of
-from ._prover import SUBPATH
+from ._prover import SUBPATH, UPGRADE
 from ._ranges import ProvedPage
 from .errors import InvalidInput, NodeError, Unverifiable
 from .results import Value
@@ -21,7 +21,7 @@ from .verify.claim import Claim
 from .verify.codec import require
 from .verify.proof import Proof
 
-_NEEDS = "pages and counts need a poa or bft group of block format 5, and a node of release 0.6.0 or later"
+_NEEDS = "pages and counts need a poa or bft group of block format 5"
 _UNSORTED = (
     "no row of this page has a string, a number or a boolean in the field of the order, so the keys alone order it"
 )
@@ -70,9 +70,8 @@ def _proved(ledger: Ledger, query: Query) -> tuple[Proof, Position]:
     except NodeError as error:
         if error.code in ("no_index", "index_not_ready"):
             raise Unverifiable(error.message, "retry when the index is ready") from None
-        if error.code != "no_such_path":
-            raise
-    raise Unverifiable(_NEEDS, "list the map with entries()")
+        raise
+    raise Unverifiable(_NEEDS, UPGRADE if isinstance(ledger, BlockLedger) else "list the map with entries()")
 
 
 def complete_page(page: ProvedPage) -> Page:

@@ -2,7 +2,7 @@
 import type { Anchor } from "#verify/anchor";
 import type { Header } from "#verify/block";
 import { fromBase64, same } from "#verify/bytes";
-import { withinView, type Votes } from "#verify/certificate";
+import { certifies, withinView, type Certificate } from "#verify/certificate";
 import { checkViews, passageOf, standingIn, type Passage, type Views } from "#verify/legacy/chained";
 import type { WholeView } from "#verify/legacy/view";
 import { anchorAt, checkAnchoredView, type Standing, type Trust } from "#verify/trust";
@@ -14,18 +14,16 @@ import { NodeError, StaleAnswer } from "../errors.js";
 const isSameView = (one: WholeView, other: WholeView): boolean =>
   same(one.parent.hash, other.parent.hash) && same(one.keyMaterial, other.keyMaterial);
 
-export interface Certified {
+interface Certified {
   header: Header;
-  certificate: Votes;
-  /** Checks the certificate. */
-  check: (view: WholeView) => void;
-  /** Whether the block is the last of its view; `undefined` if the answer does not show that. */
-  endsView: boolean | undefined;
+  certificate: Certificate;
+  /** Whether the block is the last of its view. */
+  endsView: boolean;
 }
 
 export class ViewChain {
   /** As the node has encoded it. */
-  encoded: string | undefined;
+  #encoded: string | undefined;
   #checked: Views | undefined;
   #passage: Passage | undefined;
   readonly #fetching = new Shared();
@@ -46,12 +44,12 @@ export class ViewChain {
     const answer = await call.get(`${this.path}/views`).catch(except(403));
     const hint = "verification requires a member's token: `quorate token create ... --member KEY`";
     if (!answer) throw new NodeError("the token may not read the group's view chain", hint, 403, "forbidden");
-    this.take(answer.text("encoded"));
+    this.#take(answer.text("encoded"));
   }
 
   /** Checks a chain that the node has sent, and keeps it unless it is shorter than the known one. */
-  take(encoded: string): void {
-    if (encoded === this.encoded) return;
+  #take(encoded: string): void {
+    if (encoded === this.#encoded) return;
     const checked = verifying(() => checkViews(fromBase64(encoded, "the view chain"), this.trust));
     const { views } = checked;
     ensure(
@@ -62,7 +60,8 @@ export class ViewChain {
       const view = views[Number(anchor.view)];
       if (view) verifying(() => checkAnchoredView(anchor, view));
     }
-    if (views.length >= this.views.length) [this.#checked, this.#passage, this.encoded] = [checked, undefined, encoded];
+    if (views.length >= this.views.length)
+      [this.#checked, this.#passage, this.#encoded] = [checked, undefined, encoded];
   }
 
   async #reach(call: Call, view: number): Promise<WholeView | undefined> {
@@ -83,13 +82,13 @@ export class ViewChain {
 
   /** Checks a block against the view that has made it, in a chain that has the view `newest`. Returns the block's anchor. */
   async certify(call: Call, certified: Certified, newest: number): Promise<{ anchor: Anchor; standing: Standing }> {
-    const { header, certificate, check, endsView } = certified;
+    const { header, certificate, endsView } = certified;
     const [number, block] = [Number(header.view), Number(header.id)];
     await this.require(call, newest);
     const view = await this.#reach(call, number);
     ensure(view, `the view chain has no view ${number}, which made the block`);
-    verifying(() => check(view));
-    const next = endsView === false ? this.views[number + 1] : await this.#reach(call, number + 1);
+    verifying(() => certifies(certificate, header, view));
+    const next = endsView ? await this.#reach(call, number + 1) : this.views[number + 1];
     const standing = verifying(() => {
       withinView(header, view, next);
       this.#passage ??= this.#checked && passageOf(this.#checked, this.trust);

@@ -16,38 +16,30 @@ export function fromHex(text: string, what: string): Uint8Array {
   }
 }
 
-/** Strict base64: exactly the text that the bytes encode to. */
-export function fromBase64(text: string, what: string): Uint8Array {
-  let letters: string;
-  try {
-    letters = atob(text);
-  } catch {
-    return refuse(`${what} is not base64`);
-  }
-  if (btoa(letters) !== text) refuse(`${what} is not base64`);
-  const bytes = new Uint8Array(letters.length);
-  for (let at = 0; at < bytes.length; at += 1) bytes[at] = letters.charCodeAt(at);
-  return bytes;
-}
-
-export function toBase64(bytes: Uint8Array): string {
-  const parts: string[] = [];
-  // In pieces, because a call takes a limited number of arguments.
-  for (let at = 0; at < bytes.length; at += 0x2000) {
-    parts.push(String.fromCharCode(...bytes.subarray(at, at + 0x2000)));
-  }
-  return btoa(parts.join(""));
-}
+export const toBase64 = (bytes: Uint8Array): string => bytes.toBase64();
 
 /** base64url without padding, as keys and seeds are written. */
-export function fromBase64Url(text: string, what: string): Uint8Array {
-  if (/[+/=]/.test(text)) return refuse(`${what} is not base64url without padding`);
-  const padded = text.replace(/-/g, "+").replace(/_/g, "/") + "=".repeat((4 - (text.length % 4)) % 4);
-  return fromBase64(padded, what);
+export const toBase64Url = (bytes: Uint8Array): string => bytes.toBase64({ alphabet: "base64url", omitPadding: true });
+
+/** The platform's decoder also accepts white space, missing padding and spare bits, which the callers refuse. */
+function decoded(text: string, alphabet: "base64" | "base64url"): Uint8Array | undefined {
+  try {
+    return Uint8Array.fromBase64(text, { alphabet });
+  } catch {
+    return undefined;
+  }
 }
 
-export function toBase64Url(bytes: Uint8Array): string {
-  return toBase64(bytes).replace(/\+/g, "-").replace(/\//g, "_").replace(/=+$/, "");
+/** Strict base64: exactly the text that the bytes encode to. */
+export function fromBase64(text: string, what: string): Uint8Array {
+  const bytes = decoded(text, "base64");
+  return bytes && toBase64(bytes) === text ? bytes : refuse(`${what} is not base64`);
+}
+
+/** As `fromBase64`, for the text of `toBase64Url`. */
+export function fromBase64Url(text: string, what: string): Uint8Array {
+  const bytes = decoded(text, "base64url");
+  return bytes && toBase64Url(bytes) === text ? bytes : refuse(`${what} is not base64url without padding`);
 }
 
 export function toText(bytes: Uint8Array, what: string): string {

@@ -13,7 +13,6 @@ from ..verify.anchor import Anchor
 from ..verify.basis import Basis, weaknesses
 from ..verify.block import Header
 from ..verify.codec import binary, member, require
-from ..verify.formats import has_results
 from ..verify.seed import Seed
 from ..verify.trx import Trx
 from ..verify.view import View
@@ -24,7 +23,7 @@ class Committees:
         self._http, self._seed, self._path = http, seed, f"/api/v1/group/{seed.group}"
         self.anchors = anchors
         """The caller's. The chain passes through each."""
-        self.encoded = ""
+        self._encoded = ""
         self._chain: views.Chain | None = None
         self._last_blocks: dict[int, int] = {}
         self._lock = PerProcess(threading.Lock)
@@ -34,9 +33,9 @@ class Committees:
         """Up to the first one of format 5."""
         return self._chain.views if self._chain else []
 
-    def take(self, encoded: str) -> None:
+    def _take(self, encoded: str) -> None:
         """Checks a chain that the node has sent, and keeps the longer one."""
-        if encoded == self.encoded and self._chain:
+        if encoded == self._encoded and self._chain:
             return
         chain = views.read_chain(binary({"views": encoded}, "views"), self._seed, self._chain)
         found = chain.views
@@ -46,8 +45,7 @@ class Committees:
         with self._lock():
             require(found[: len(self.views)] == self.views[: len(found)], "the view chain contradicts an earlier one")
             if len(found) >= len(self.views):
-                # In this order, a thread that has the new views also puts the new chain into its proofs.
-                self.encoded, self._chain = encoded, chain
+                self._encoded, self._chain = encoded, chain
 
     def fetch(self) -> None:
         try:
@@ -59,7 +57,7 @@ class Committees:
                     "KEY`; in format 5 pass an anchor"
                 )
             raise
-        self.take(member(answer, "encoded", str))
+        self._take(member(answer, "encoded", str))
 
     def reach(self, anchors: Sequence[Anchor]) -> None:
         """Waits until the chain has the anchors' views. A node that has just joined still lacks them."""
@@ -85,12 +83,6 @@ class Committees:
         first = max((anchor.view for anchor in self.anchors), default=0)
         warnings = weaknesses(known[first:-1] or known, known[-1].parent_signers, by_owner=not self.anchors)
         return known[-1].anchor(), Basis("signed", warnings=warnings)
-
-    def records_results(self) -> bool:
-        """Whether the group's blocks record results by now."""
-        if not has_results(self.views[-1].format):
-            self.fetch()
-        return has_results(self.views[-1].format)
 
     def pass_through(self, anchor: Anchor) -> None:
         self.reach([anchor])
