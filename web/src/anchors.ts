@@ -79,7 +79,7 @@ export const anchorOfNode = async (group: string): Promise<string> =>
 
 export const provesPast = (status: Status | undefined): boolean => provesHistory(status?.block_format ?? 0);
 
-/** The remembered anchor, or else the node's. Before block format 5 that would refuse the blocks of earlier views. */
+/** The remembered anchor, or else the node's if the group has block format 5. */
 export async function anchorFor(group: string, status: Status | undefined): Promise<Remembered | undefined> {
   if (!recall(group) && provesPast(status)) {
     const anchor = await anchorOfNode(group);

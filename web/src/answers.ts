@@ -153,8 +153,8 @@ export interface Status {
   stalled: string | null;
   waiting_for: WaitingFor | null;
   health: Judgement;
-  /** The proofs of forks that the node has found. Earlier releases do not look for any. */
-  forks?: { number: number; height: number; signed_both: string[] }[];
+  /** The proofs of forks that the node has found. */
+  forks: { number: number; height: number; signed_both: string[] }[];
   /** Only in a group that can have members and proposals. */
   membership?: Membership;
   /** Why this node's member does not take part. */

@@ -4,6 +4,7 @@ import { useContext } from "preact/hooks";
 
 import { token as current, type Holder } from "./token";
 import { useToken } from "./use";
+import { fromBase64Url, toText } from "#verify/bytes";
 
 /** The roles that have each right, the weakest first. */
 export const ROLES = {
@@ -21,8 +22,7 @@ export function holderOf(token: string): Holder | undefined {
   const person = current.personOf(token);
   if (person) return person;
   try {
-    const claims = atob((token.split(".")[1] ?? "").replaceAll("-", "+").replaceAll("_", "/"));
-    const text = new TextDecoder().decode(Uint8Array.from(claims, (letter) => letter.charCodeAt(0)));
+    const text = toText(fromBase64Url(token.split(".")[1] ?? "", "the token"), "the token");
     const { name = "", role, allowGroups: groups = [], exp } = JSON.parse(text) as Record<string, unknown>;
     if (typeof name !== "string" || typeof role !== "string" || !Array.isArray(groups)) return undefined;
     return { name, roles: [{ role, groups }], until: 1000 * Number(exp) };

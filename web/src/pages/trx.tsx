@@ -84,9 +84,12 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
   const { data: opened, problem: closed } = useContent(proof || unproved ? trx : undefined, group, block);
   const { content, stored } = opened ?? {};
   const refusal = content && refusalIn(result, content);
+  // Before block format 5 the node gives no receipts, so the status has to tell the block and the result.
+  const lacksReceipts = unproved?.code === "old_format";
   const { data: outcome } = useApi<TxStatus>(
-    refusal ? path`api/v1/group/${group.group_id}/app/tx?transaction_id=${id}` : undefined,
+    refusal || lacksReceipts ? path`api/v1/group/${group.group_id}/app/tx?transaction_id=${id}` : undefined,
   );
+  const blockId = header?.id ?? outcome?.block;
   const check = outcome?.refused?.check;
   const names = useContext(Names);
   return (
@@ -115,6 +118,11 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
           The transaction is in a block, but <Foreign>{describeResult(result, refusal)}</Foreign>.
         </p>
       )}
+      {lacksReceipts && outcome?.status === "Invalid" && (
+        <p class="banner bad strong">
+          The transaction is in a block, but has had no effect: <Foreign>{outcome.reason ?? ""}</Foreign>.
+        </p>
+      )}
       {trx && (
         <>
           <Facts
@@ -124,10 +132,10 @@ export function TrxPage({ group, id }: GroupProps & { id: string }): JSX.Element
               names.has(trx.SenderPubkey) && ["Member", <Key value={trx.SenderPubkey} />],
               ["Sender", <Whole key="sender" value={trx.SenderPubkey} />],
               ["Signed", <When key="at" at={milliseconds(trx.TimeStamp ?? 0)} />],
-              header && [
+              typeof blockId === "number" && [
                 "Block",
-                <a key="block" href={`#/group/${group.group_id}/block/${header.id}`}>
-                  {header.id}
+                <a key="block" href={`#/group/${group.group_id}/block/${blockId}`}>
+                  {blockId}
                 </a>,
               ],
               stored?.item && ["Batch", itemText(stored.item)],

@@ -39,7 +39,7 @@ export const worthOf = ({ source }: Remembered): string =>
 interface Props {
   group: Group;
   known: Known;
-  /** Before block format 5, only a check without an anchor reaches the blocks of earlier views. */
+  /** A `cft` group's proofs can also be checked against its service certificate alone. */
   isOptional: boolean;
 }
 

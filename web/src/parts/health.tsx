@@ -53,7 +53,7 @@ function Missing({ waiting }: { waiting: WaitingFor }): JSX.Element | null {
 function Forks({ forks }: { forks: Status["forks"] }): JSX.Element {
   return (
     <>
-      {forks?.map(({ number, height, signed_both }) => (
+      {forks.map(({ number, height, signed_both }) => (
         <div key={number}>
           <p>
             <Prose

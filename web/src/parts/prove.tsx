@@ -27,7 +27,7 @@ import { referenceIn } from "#verify/detached";
 import type { Report } from "#verify/file";
 import { refuse } from "#verify/refused";
 import { AnchorPanel } from "./anchor";
-import { Trouble } from "./basics";
+import { Prose, Trouble } from "./basics";
 import { Proved, Says } from "./report";
 
 /** What only block format 5 proves: a whole map after a block, and the latest writes to a key. */
@@ -38,10 +38,6 @@ const HISTORY_FILE = 1000;
 
 /** `value` is the one that the page shows. */
 type What = { block: number } | { trx: string } | { place: Place; value: Value } | Past | "views";
-
-interface Encoded {
-  encoded: string;
-}
 
 function claimOf(what: Exclude<What, "views">): [name: string, query: string] {
   if ("place" in what) {
@@ -66,29 +62,17 @@ async function anchored(
   return [`${name}.json`, await fetchProof(group, claim, anchor, signal)];
 }
 
-/** The file that the command line writes for the same thing in the other formats. */
-async function bundle(
-  { group_id: group, consensus_type: kind }: Group,
-  what: What,
-): Promise<[name: string, file: object]> {
-  const withViews = async (file: object): Promise<object> => {
-    const { encoded: views } = await get<Encoded>(path`api/v1/group/${group}/views`);
-    return { ...file, group_id: group, views };
-  };
-  if (what === "views") return ["views.json", await withViews({ kind: "quorate.views.v1" })];
-  if ("history" in what || "map" in what)
-    return refuse("Only groups of block format 5 can prove earlier states.");
+/** The file that the command line writes for the view chain, or for a value or transaction of a `cft` group. */
+async function bundle({ group_id: group }: Group, what: What): Promise<[name: string, file: object]> {
+  if (what === "views") {
+    const { encoded: views } = await get<{ encoded: string }>(path`api/v1/group/${group}/views`);
+    return ["views.json", { kind: "quorate.views.v1", group_id: group, views }];
+  }
   if ("place" in what)
     return ["value.json", (await get<{ proof: object }>(`${keyPath(what.place)}&prove=true`)).proof];
-  if ("block" in what) {
-    const parts = await get<object>(path`api/v1/group/${group}/certified/${what.block}`);
-    return [`block-${what.block}.json`, await withViews({ ...parts, kind: "quorate.block.v1" })];
-  }
-  const name = `receipt-${what.trx}.json`;
-  if (kind === "CFT")
-    return [name, await get<object>(path`api/v1/group/${group}/node/receipt?transaction_id=${what.trx}`)];
-  const { encoded: receipt } = await get<Encoded>(path`api/v1/group/${group}/receipt/${what.trx}`);
-  return [name, await withViews({ kind: "quorate.receipt.v1", trx_id: what.trx, receipt })];
+  if (!("trx" in what)) return refuse("A cft group proves only values and transactions.");
+  const receipt = await get<object>(path`api/v1/group/${group}/node/receipt?transaction_id=${what.trx}`);
+  return [`receipt-${what.trx}.json`, receipt];
 }
 
 async function certificateOf(group: Group): Promise<string> {
@@ -161,6 +145,15 @@ export function Prove({ group, what, fields }: Props): JSX.Element {
     (JSON.stringify(checking.result?.anchor) === JSON.stringify(known) ? checking.result : undefined) ?? {};
   const proved = report?.values?.[0]?.value;
   const differs = shown && proved !== undefined && !sameValue(proved, shown.value);
+  if (what !== "views" && !service && status && !hasHistory) {
+    return (
+      <p class="note">
+        <Prose
+          text={`Nodes give no proofs in this group's block format. Its owner can run \`quorate group upgrade ${id}\`.`}
+        />
+      </p>
+    );
+  }
   return (
     <div class="prove">
       <div class="row">
@@ -214,7 +207,7 @@ export function Prove({ group, what, fields }: Props): JSX.Element {
           {(differs || (what !== "views" && "map" in what)) && <Proved report={report} />}
         </Says>
       )}
-      {what !== "views" && status && <AnchorPanel group={group} known={known} isOptional={!hasHistory} />}
+      {what !== "views" && status && <AnchorPanel group={group} known={known} isOptional={service} />}
       {hasHistory && (
         <details>
           <summary>Saving it for an auditor</summary>

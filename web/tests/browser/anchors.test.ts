@@ -10,7 +10,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { endAll, quorate, startNode } from "../../../tests/harness/node.mjs";
 import { checkFile, checkPage, checkSizes, launch, look, PAGE } from "./browser";
-import { ask, create } from "./network";
+import { ask, startOld } from "./network";
 
 const folder = mkdtempSync(join(tmpdir(), "quorate-page-files-"));
 let browser: Browser;
@@ -25,14 +25,14 @@ afterAll(async () => {
 });
 
 test("a member saves a proof for an auditor, who checks it in a page without a node", async () => {
-  const node = await startNode();
-  const { group } = await create(node, "--consensus", "bft", "--block-format", "4");
+  const { node, first } = await startOld();
+  const group = first.id;
   const run = (...words: string[]): Promise<string> =>
     quorate(...words, "--output", "json", "--api", node.api);
   const post = async (): Promise<string> =>
     (JSON.parse(await run("trx", "post", group, '{"text":"shipped"}', "--wait")) as { trx_id: string })
       .trx_id;
-  const old = await post();
+  const old = first.trx_id;
   await run("group", "upgrade", group);
   await run("kv", "put", "salaries", "chief", "250000", "--group", group);
   await run("consensus", "change", group, "--wait", "--epoch-tick", "500");
@@ -49,9 +49,9 @@ test("a member saves a proof for an auditor, who checks it in a page without a n
   await run("kv", "put", "orders", "1001", "paid", "--group", group);
   await member.open(`group/${group}/changes`);
   await page.getByText("This browser has checked every proof.").waitFor();
-  expect(await page.getByRole("heading", { name: /^View/ }).count()).toBe(3);
+  expect(await page.getByRole("heading", { name: /^View/ }).count()).toBe(4);
   for (const [route, says, shows] of [
-    [`trx/${old}`, `Transaction ${old} is in block 1.`, "shipped"],
+    [`trx/${old}`, `Transaction ${old} is in block`, "secret"],
     [`trx/${trx}`, `Transaction ${trx} is in block ${head}.`, "shipped"],
     [`block/${head}`, `Block ${head} is in the group's ledger.`, "shipped"],
     [`block/${head + 1}`, `Block ${head + 1} is in the group's ledger.`, "paid"],

@@ -93,10 +93,10 @@ test("members, changes, epochs and parallel chains have their pages", async () =
   });
   await visit(`${group}/ordering`, async (view) => {
     const epochs = "**/epochs?*";
-    // What a node of an earlier release answers.
-    await view.page.route(epochs, (route) => route.fulfill({ status: 404, json: { code: "no_such_path" } }));
+    // What a node answers that has ordered no epoch.
+    await view.page.route(epochs, (route) => route.fulfill({ json: { epochs: [] } }));
     await view.page.reload();
-    await text(view, "This node runs an earlier release");
+    await text(view, "These are the blocks on the ledger");
     await text(view, /^Latest of \d+ blocks$/);
     await view.page
       .getByRole("cell", { name: /^\d+ producers?$/ })

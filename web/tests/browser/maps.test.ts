@@ -10,8 +10,6 @@ import { checkFile, checkPage, checkSizes, HOSTILE, launch, look, type Look } fr
 import { ask, create, share, whilePaused } from "./network";
 
 const MAP = "public:shop";
-/** Proofs and the history of a key have another form in groups that earlier releases have made. */
-const OLD_FORMAT = ["--block-format", "4"];
 
 let browser: Browser;
 let owner: Node;
@@ -71,7 +69,7 @@ describe.each(["poa", "bft", "cft"])("a %s group", (kind) => {
   let seed: string;
 
   beforeAll(async () => {
-    ({ group, seed } = await create(owner, "--consensus", kind, ...(kind === "poa" ? OLD_FORMAT : [])));
+    ({ group, seed } = await create(owner, "--consensus", kind));
     await quorate(
       "kv",
       "put",
@@ -153,11 +151,11 @@ describe.each(["poa", "bft", "cft"])("a %s group", (kind) => {
     await view.open(`group/${group}/maps/${MAP}/key/items/1007`);
     await shows("item 7");
     const ofValue = /\/proof\?.*key_hex=\w+&anchor/;
-    const checked = kind === "bft" ? view.page.waitForResponse(ofValue) : undefined;
+    const checked = service ? undefined : view.page.waitForResponse(ofValue);
     await button("Check its proof").click();
     await text("Checked in this browser");
     expect(await view.page.getByRole("alert").count()).toBe(0);
-    if (kind !== "bft") {
+    if (service) {
       await view.page.getByText("No anchor yet").click();
       await button("Use this node's current anchor").click();
       await text("now checks against the new anchor");
@@ -185,9 +183,9 @@ describe.each(["poa", "bft", "cft"])("a %s group", (kind) => {
 
     // A node that answers with this proof whatever it is asked.
     const proof = (
-      kind === "bft" ? await (await checked)?.json() : JSON.parse(readFileSync(file, "utf8"))
+      service ? JSON.parse(readFileSync(file, "utf8")) : await (await checked)?.json()
     ) as object;
-    const [path, json] = kind === "bft" ? [ofValue, proof] : [/prove=true/, { proof }];
+    const [path, json] = service ? [/prove=true/, { proof }] : [ofValue, proof];
     await view.page.route(path, (route) => route.fulfill({ json }), { times: 1 });
     await put(group, [["items/1007", "sold"]]);
     await text("This proof does not match the value above");
@@ -232,7 +230,7 @@ describe.each(["poa", "bft", "cft"])("a %s group", (kind) => {
 });
 
 test("proofs of an encrypted value and of absence; a write whose answer is lost happens once", async () => {
-  const { group, seed } = await create(owner, "--consensus", "bft", ...OLD_FORMAT);
+  const { group, seed } = await create(owner, "--consensus", "bft");
   for (let n = 0; n < 11; n += 1) await put(group, [["pin", `secret ${n}`]], "vault");
   await view.open(`group/${group}/maps/vault/key/pin`);
   await button("Older changes").click();
@@ -263,7 +261,7 @@ test("in a large map the search finds the beginning of any key, and says what it
 });
 
 test("another member sees who may write, what it cannot read, and a write that waits", async () => {
-  const { group, ownerKey } = await share(owner, other, "--consensus", "bft", "--private", ...OLD_FORMAT);
+  const { group, ownerKey } = await share(owner, other, "--consensus", "bft", "--private");
   await quorate(
     "kv",
     "writers",
@@ -282,7 +280,7 @@ test("another member sees who may write, what it cannot read, and a write that w
   await view.open(`group/${group}/maps/prices/key/net/tea`);
   await shows("3");
   await button("Check its proof").click();
-  await text("cannot compare it with the value above");
+  await text("Checked in this browser");
   await view.close();
 
   await signIn(other);

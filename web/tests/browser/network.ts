@@ -1,5 +1,10 @@
 /** The groups and networks that the tests of pages show. */
-import { Process, quorate, type Node } from "../../../tests/harness/node.mjs";
+import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { fileURLToPath } from "node:url";
+
+import { Node, Process, quorate } from "../../../tests/harness/node.mjs";
 
 /** A node that `quorate dev` has started. */
 type DevNode = Pick<Node, "api" | "pid">;
@@ -57,6 +62,29 @@ export async function create(owner: Node, ...options: string[]): Promise<{ group
   );
   const { group_id: group, seed } = JSON.parse(made) as { group_id: string; seed: string };
   return { group, seed };
+}
+
+type OldGroup = Record<"id" | "seed" | "trx_id", string>;
+
+export interface OldGroups {
+  node: Node;
+  /** It has their proof files. */
+  folder: string;
+  first: OldGroup;
+  fourth: OldGroup & Record<"failed" | "hostile", string>;
+  hidden: OldGroup;
+}
+
+/** Starts a node with the groups of clients/testbed/old_groups.py, which nodes can no longer create. */
+export async function startOld(): Promise<OldGroups> {
+  const node = new Node();
+  const folder = dirname(node.dir);
+  const archive = fileURLToPath(new URL("../../../clients/testbed/old-groups.tar.xz", import.meta.url));
+  execFileSync("tar", ["-C", folder, "-xJf", archive]);
+  type Stored = Pick<OldGroups, "first" | "fourth" | "hidden"> & { password: string };
+  const { password, ...groups } = JSON.parse(readFileSync(join(folder, "groups.json"), "utf8")) as Stored;
+  node.options = { variables: { QUORATE_KEYSTORE_PASSWORD: password } };
+  return { node: await node.start(), folder, ...groups };
 }
 
 export interface Shared {

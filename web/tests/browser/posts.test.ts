@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { endAll, quorate, startNode, type Node } from "../../../tests/harness/node.mjs";
 import { checkFile, checkSizes, HOSTILE, launch, look, type Look } from "./browser";
-import { ask, create, share, whilePaused, type Shared } from "./network";
+import { ask, share, startOld, whilePaused, type Shared } from "./network";
 
 let browser: Browser;
 let owner: Node;
@@ -107,27 +107,41 @@ test("hostile posts stay text in the feed, in the search and in checked files", 
   await checkSizes(view);
 });
 
-test("hostile posts stay text in the bundle of a block of format 4", async () => {
-  const { group, seed } = await create(owner, "--consensus", "bft", "--block-format", "4");
-  await post(owner, note(HOSTILE.written), group);
-  const { head } = await ask<{ head: number }>(owner.api, `api/v1/group/${group}/status`);
-  const bundle = join(owner.dir, "old-block.json");
-  await owner.run("block", "get", group, String(head), "--bundle", bundle);
-  expect(await checkFile(view, bundle, seed)).toContain(HOSTILE.shown);
-  await checkSizes(view);
-  await view.open(`group/${group}/block/${head}`);
-  await view.page.getByRole("button", { name: "Check its proof" }).click();
-  await text(`Block ${head} holds: 1 of 1 producers signed it.`);
+test("a group of block format 4 shows its data, and names the upgrade in place of writes and proofs", async () => {
+  const { node, fourth } = await startOld();
+  const old = await look(browser, node.api);
+  const shows = (wanted: string | RegExp): Promise<void> => old.page.getByText(wanted).first().waitFor();
+  await old.open(`group/${fourth.id}/trx/${fourth.failed}`);
+  await shows("has had no effect: condition_failed");
+  await old.page.getByRole("link", { name: /^\d+$/ }).click();
+  await shows("1 transaction");
+  await shows(`quorate group upgrade ${fourth.id}`);
+  await old.open(`group/${fourth.id}/maps/public:lies/key/k`);
+  await old.page.getByRole("list", { name: "History" }).getByText("honest").first().waitFor();
+  await shows("Nodes give no proofs");
+  await checkSizes(old);
+
+  await old.open(`group/${fourth.id}/posts`);
+  await shows(HOSTILE.shown);
+  await old.page.getByRole("button", { name: "Enter token" }).first().click();
+  const token = await quorate("token", "create", "--name", "clerk", "--api", node.api);
+  await old.page.getByRole("dialog").getByLabel("Token").fill(token);
+  await old.page.keyboard.press("Enter");
+  await old.page.getByLabel("Note").fill("refused");
+  await old.page.getByRole("button", { name: "Post", exact: true }).click();
+  await old.page.getByRole("alert").filter({ hasText: "quorate group upgrade" }).waitFor();
+  await old.close();
+  await node.stop();
 });
 
-test("in format 4 the receipt of a private post says who could read it, and not what it says", async () => {
-  const { group, seed } = await share(owner, other, "--consensus", "bft", "--private", "--block-format", "4");
-  const receipt = join(owner.dir, "private.json");
-  const trx = await post(other, note("secret"), group);
-  await quorate("trx", "get", group, trx, "--receipt", receipt, "--api", other.api);
-  const proved = await checkFile(view, receipt, seed);
-  expect(proved).toContain("encrypted to 2 keys");
-  expect(proved).not.toContain("secret");
+test("files of format 4 keep hostile posts text, and say who could read a private post", async () => {
+  const { node, folder, fourth, hidden } = await startOld();
+  await node.stop();
+  expect(await checkFile(view, join(folder, "hostile-block.json"), fourth.seed)).toContain(HOSTILE.shown);
+  await checkSizes(view);
+  const proved = await checkFile(view, join(folder, "private-post.json"), hidden.seed);
+  expect(proved).toContain("encrypted to 1 key");
+  expect(proved).not.toContain("confidential");
 });
 
 test("the search finds a dropped transaction, and its page gives the reason", async () => {

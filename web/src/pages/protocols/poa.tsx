@@ -24,18 +24,15 @@ function Epochs({ group, status, producers }: GroupProps & { producers: string[]
   const id = group.group_id;
   const { data, problem } = useApi<{ epochs: Epoch[] }>(path`api/v1/group/${id}/epochs?num=${ASKED}`, 2000);
   const { report } = useViews(group, status.view, status.ready);
-  const old = problem?.code === "no_such_path";
-  if (!data && !old) return <Asking problem={problem} />;
-  const epochs = data?.epochs ?? [];
+  if (!data) return <Asking problem={problem} />;
+  const { epochs } = data;
   if (epochs.length === 0) {
     return (
       <>
         <p>
-          {old
-            ? "This node runs an earlier release, which does not report whose proposals were included."
-            : status.producing
-              ? "This node has ordered no epoch since it was started."
-              : "Only producers know whose proposals were included: open this page on one of them."}{" "}
+          {status.producing
+            ? "This node has ordered no epoch since it was started."
+            : "Only producers know whose proposals were included: open this page on one of them."}{" "}
           These are the blocks on the ledger:
         </p>
         <LatestBlocks group={id} head={status.head} epoch={status.epoch} />
