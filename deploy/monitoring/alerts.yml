@@ -226,7 +226,7 @@ groups:
           description: >-
             Run `quorate group status {{ $labels.group }}`. If the group works, read the source's log for errors of
             the database.
-          manual: docs/operate/source.md#keep-it-running
+          manual: docs/start/postgres.md#keep-it-running
 
       - alert: QuorateSourceRetainsWal
         expr: quorate_source_retained_wal_bytes > 2e9
@@ -237,7 +237,7 @@ groups:
           description: >-
             Get the source and its group running before that disk is full. If the record has ended, run
             `quorate source remove`.
-          manual: docs/operate/source.md#keep-it-running
+          manual: docs/start/postgres.md#keep-it-running
 
       # A source mostly notices a gap right after its start, so Prometheus never sees the counter rise. Sources of
       # release 0.4.0 have only the counter, and for them a new series above 0 counts, too.
@@ -252,7 +252,7 @@ groups:
         annotations:
           summary: Source {{ $labels.source }} of group {{ $labels.group }} may have missed changes
           description: Run `quorate audit postgres`, which names the gap and the rows that differ.
-          manual: docs/apps/audit.md#after-a-finding
+          manual: docs/start/postgres.md#after-a-finding
 
       - alert: QuorateSourceGone
         expr: last_over_time(quorate_source_up[1d]) unless quorate_source_up
@@ -263,4 +263,4 @@ groups:
           description: >-
             Start it, because its slot fills the database's disk meanwhile. If the record has ended, run
             `quorate source remove`, and silence this alert for a day.
-          manual: docs/operate/source.md#keep-it-running
+          manual: docs/start/postgres.md#keep-it-running

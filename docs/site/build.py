@@ -37,18 +37,24 @@ def title(page: Path) -> str:
 
 
 def navigation() -> tuple[list[str], list[Path]]:
-    """The lines of SUMMARY.md, and their pages. A README.md in the index lists the pages of its own folder."""
+    """The lines of SUMMARY.md, and their pages.
+
+    In the index, a second-level heading starts a book, and a third-level heading one of its sections.
+    A README.md in the index lists the pages of its own directory.
+    """
     lines, pages = [f"[Overview]({FRONT})", f"[{title(INDEX)}]({INDEX})"], [FRONT, INDEX]
     for line in INDEX.read_text().splitlines():
         if line.startswith("## "):
             lines.append(line[1:])
+        elif line.startswith("### "):
+            lines.append(f"- [{line.removeprefix('### ')}]()")
         elif row := ROW.match(line):
             pages.append(page := resolve(INDEX, row["target"]))
-            lines.append(f"- [{row['title']}]({page})")
+            lines.append(f"  - [{row['title']}]({page})")
             if page.name == INDEX.name:
                 rows = filter(None, map(ROW.match, page.read_text().splitlines()))
                 below = sorted(resolve(page, row["target"]) for row in rows)
-                lines += [f"  - [{title(each)}]({each})" for each in below]
+                lines += [f"    - [{title(each)}]({each})" for each in below]
                 pages += below
     if unlisted := sorted(set(INDEX.parent.rglob("*.md")) - set(pages)):
         raise Broken(f"add a row to {INDEX} for: {', '.join(map(str, unlisted))}")

@@ -13,8 +13,8 @@ from cyclonedx.validation.json import JsonStrictValidator
 from dist.machine import (
     DIST,
     ENVIRONMENT,
+    INSTALL,
     PROVED,
-    QUICK_START,
     ROOT,
     Trial,
     block,
@@ -32,7 +32,7 @@ class Files(Trial):
 
     def test_the_archive_leads_to_a_proof_by_the_quick_start(self) -> None:
         self.fetch("*-linux-*.tar.gz")
-        self.assertIn(PROVED, isolated(block(QUICK_START, "tar -xzf") + consortium_and_proof(), self.here))
+        self.assertIn(PROVED, isolated(block(INSTALL, "export PATH") + consortium_and_proof(), self.here))
         self.assertEqual(len(list(self.here.glob("quorate-*/share/doc/quorate/docs/reference/http.md"))), 1)
 
     def test_archive_and_package_have_the_auditors_page_the_pictures_and_the_alert_rules(self) -> None:
@@ -52,14 +52,9 @@ class Files(Trial):
             self.assertIn(manual / "docs/operate/dashboard.png", pictures)
             self.assertEqual([picture for picture in pictures if not picture.is_file()], [])
 
-    def test_the_quick_start_shows_why_a_node_does_not_start(self) -> None:
-        start = block(QUICK_START, "group invite").partition("ALICE=")[0]
-        script = f"quorate() {{ echo 'no such address'; return 2; }}\n{start}"
-        self.assertEqual(isolated(script, self.here).count("no such address"), 3)
-
     def test_uvx_runs_the_program_of_the_wheel(self) -> None:
         self.fetch("quorate_cli-*.whl")
-        script = block("docs/start/install.md", "uvx").replace("quorate dev", "quorate --version")
+        script = block(INSTALL, "uvx").replace("quorate dev", "quorate --version")
         path = f"{Path(sys.executable).parent}:{ENVIRONMENT['PATH']}"
         printed = isolated(script, self.here, PATH=path, HOME=str(self.here))
         version = json.loads(file("*.cdx.json").read_text())["metadata"]["component"]["version"]

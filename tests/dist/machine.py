@@ -15,8 +15,9 @@ HUNG = 600
 ENVIRONMENT = {"PATH": "/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin", "HOME": "/tmp", "LC_ALL": "C.UTF-8"}
 # Makes pip install dependencies from the directory QUORATE_WHEELS.
 OFFLINE_PIP = {"PIP_NO_INDEX": "1", "PIP_FIND_LINKS": str(Path(os.environ["QUORATE_WHEELS"]).resolve())}
-QUICK_START = "docs/start/quickstart.md"
-PROVED = 'key "1001" of map "orders" has the value "shipped"'
+INSTALL = "docs/start/install.md"
+QUICK_START = "docs/start/database.md"
+PROVED = 'key "1001" of map "orders" has the value "paid"'
 
 
 def file(pattern: str) -> Path:
@@ -48,8 +49,14 @@ def block(page: str, containing: str) -> str:
 
 
 def consortium_and_proof() -> str:
-    """The commands of the quick start after the installation."""
-    script = "".join(block(QUICK_START, text) for text in ["group invite", "kv rules set", "verify order.json"])
+    """The commands of the quick start. Each node runs in the background instead of in a terminal of its own."""
+    script = ""
+    for commands in re.findall(r"(?ms)^```sh\n(.*?)^```", (ROOT / QUICK_START).read_text()):
+        if node := re.search(r"node run .*--api-listen (\S+)", commands):
+            is_up = f"quorate node status --api http://{node[1]} >/dev/null 2>&1"
+            script += f"{commands.rstrip()} &\nuntil {is_up}; do kill -0 $!; sleep 1; done\n"
+        else:
+            script += commands
     return script.replace("# fails", "&& exit 1")
 
 

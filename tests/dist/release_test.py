@@ -7,7 +7,7 @@ import time
 import unittest
 from pathlib import Path
 
-from dist.machine import PROVED, QUICK_START, ROOT, Trial, block, consortium_and_proof, file, isolated, run
+from dist.machine import INSTALL, PROVED, ROOT, Trial, block, consortium_and_proof, file, isolated, run
 
 MACHINE = platform.machine()
 # The mounts vanish with the namespace, and what the script writes stays out of the root.
@@ -48,12 +48,12 @@ class Debian12(Release):
 
     def test_archive(self) -> None:
         self.fetch("*-linux-*.tar.gz")
-        script = block(QUICK_START, "tar -xzf") + consortium_and_proof()
+        script = block(INSTALL, "export PATH") + consortium_and_proof()
         self.assertIn(PROVED, self.fresh(debian(self.suite), script))
 
     def test_wheel(self) -> None:
         self.fetch("quorate_cli-*.whl")
-        script = block(QUICK_START, "pip install") + consortium_and_proof()
+        script = block(INSTALL, "pip install") + consortium_and_proof()
         self.assertIn(PROVED, self.fresh(debian(self.suite), script))
 
     def test_package(self) -> None:
@@ -66,7 +66,7 @@ class Debian12(Release):
             setpriv --reuid quorate --regid quorate --init-groups $command &
             until quorate node status >/dev/null 2>&1; do kill -0 $!; sleep 1; done
             quorate group create --name trade --consortium --as Alice
-            quorate kv put orders 1001 shipped --group trade
+            quorate kv put orders 1001 paid --group trade
             anchor=$(quorate group anchor trade)
             quorate kv get orders 1001 --group trade --prove order.json --anchor $anchor
             kill $!
@@ -99,7 +99,7 @@ class OldMachines(Release):
         shutil.copy("/bin/busybox", root / "bin")
         run("chroot", root, "/bin/busybox", "--install", "/bin")
         self.fetch("*-linux-*.tar.gz")
-        printed = self.fresh(root, "/lib64/libc.so.6\n" + block(QUICK_START, "tar -xzf") + consortium_and_proof())
+        printed = self.fresh(root, "/lib64/libc.so.6\n" + block(INSTALL, "export PATH") + consortium_and_proof())
         self.assertIn("version 2.17", printed)
         self.assertIn(PROVED, printed)
 

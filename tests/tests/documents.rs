@@ -152,6 +152,7 @@ fn commands_of_the_readme_and_the_pages_for_users_are_commands() {
             "docs/operate",
             "docs/older",
             "docs/origins",
+            "docs/details",
         ],
         &["md"],
     ) {

@@ -18,7 +18,7 @@ fn text_of(net: &Net, node: &str, category: &str) -> String {
 
 /// The complete lines of one category. Each must have exactly the fields that the manual lists, and none may be nested.
 pub fn records(net: &Net, node: &str, category: &str) -> Vec<Value> {
-    let page = std::fs::read_to_string(root().join("docs/operate/access-log.md")).expect("a page");
+    let page = std::fs::read_to_string(root().join("docs/details/access-log.md")).expect("a page");
     let table = page.split("\n## ").find(|part| part.starts_with("Fields")).expect("a section");
     let rows = table.lines().filter_map(|row| row.strip_prefix("| `")?.split('`').next());
     let documented = BTreeSet::from_iter(rows);

@@ -3,13 +3,13 @@
 use quorate_tests::prelude::*;
 
 use super::firms::{Consortium, field};
-use super::rules::run_page;
+use super::rules::{run_text, section};
 
 #[tokio::test]
 #[ignore = "slow"]
 async fn the_page_reads_and_proves_the_past_and_a_file_proves_no_other_time() {
     let firms = Consortium::found(1, 1).await;
-    let printed = run_page(&firms, "docs/apps/past.md");
+    let printed = run_text(&firms, &section("docs/apps/past.md", "Read the past"));
     for text in ["map \"orders\" has exactly 2 keys", "has had exactly 3 writes"] {
         assert!(printed.contains(text), "{text}: {printed}");
     }

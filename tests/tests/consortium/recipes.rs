@@ -6,7 +6,7 @@ use quorate_tests::prelude::*;
 
 use super::firms::{Consortium, PATIENT, field, name_of};
 use super::indexes::keys;
-use super::rules::run_text;
+use super::rules::{run_text, section};
 
 /// The lines of a page, on which a reviewer sees all rules of a recipe with their comments.
 const PAGE_LINES: usize = 60;
@@ -192,11 +192,9 @@ async fn racing_members_break_neither_the_token_nor_the_auction() {
 
 /// Runs the commands of one section of the manual, and returns what they print.
 fn run_section(firms: &Consortium, title: &str) -> String {
-    let page = std::fs::read_to_string(root().join("docs/apps/recipes.md")).expect("the page");
-    let section = page.split("\n## ").find(|section| section.starts_with(title));
     std::os::unix::fs::symlink(root().join("examples"), firms.net.dir().join("examples"))
         .expect("a link");
-    run_text(firms, section.expect("the section"))
+    run_text(firms, &section("docs/details/recipes.md", title))
 }
 
 fn anchor_of(firms: &Consortium) -> String {

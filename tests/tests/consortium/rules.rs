@@ -1,4 +1,4 @@
-//! Runs the commands of docs/start/rules.md and docs/apps/changing-rules.md.
+//! Runs the commands of docs/start/rules.md, and the section of docs/apps/recipes.md that continues them.
 
 use quorate_client::group::{Error, Group, Options, Write};
 use quorate_tests::prelude::*;
@@ -44,13 +44,17 @@ fn script(page: &str) -> String {
 
 /// Runs a page with the partners as `ALICE`, `BOB` and `CAROL`, and returns what it prints.
 pub(super) fn run_page(firms: &Consortium, path: &str) -> String {
-    run_pages(firms, &[path])
+    run_text(firms, &read_page(path))
 }
 
-/// Runs pages that continue each other in one shell.
-fn run_pages(firms: &Consortium, paths: &[&str]) -> String {
-    let read = |path: &&str| std::fs::read_to_string(root().join(path)).expect("the page");
-    run_text(firms, &String::from_iter(paths.iter().map(read)))
+fn read_page(path: &str) -> String {
+    std::fs::read_to_string(root().join(path)).expect("the page")
+}
+
+/// The text under one second-level heading of a page, with its subsections.
+pub(super) fn section(path: &str, title: &str) -> String {
+    let page = read_page(path);
+    page.split("\n## ").find(|section| section.starts_with(title)).expect("the section").to_owned()
 }
 
 /// As [`run_page`], for a page or a part of one that is given as text.
@@ -70,7 +74,8 @@ pub(super) fn run_text(firms: &Consortium, page: &str) -> String {
 #[tokio::test]
 async fn no_firm_breaks_the_order_book_of_the_page() {
     let firms = Consortium::found(3, 3).await;
-    let printed = run_pages(&firms, &["docs/start/rules.md", "docs/apps/changing-rules.md"]);
+    let sequel = section("docs/apps/recipes.md", "Change rules on live data");
+    let printed = run_text(&firms, &(read_page("docs/start/rules.md") + &sequel));
     let shown = "      -   : changesOnly([\"state\"])\n      +   : changesOnly([\"state\", \"tracking\"])\n";
     assert!(printed.starts_with("false\n") && printed.contains(shown), "{printed}");
     assert!(printed.contains("\n    check count: The stock is a whole number"), "{printed}");

@@ -1,4 +1,4 @@
-//! Runs the commands of docs/start/database.md and the examples of the README and the quick start, on free ports.
+//! Runs the commands of docs/start/database.md and the example of the README, on free ports.
 
 use quorate_client::calls::ledger::{Claimed, ProofRequest};
 use quorate_crypto::cipher::SymmetricKey;
@@ -160,18 +160,17 @@ fn are_shown_as(printed: &[&str], shown: &[&str]) -> bool {
     }
 }
 
-/// Runs a page's `console` block in a consortium that has agreed on the rule of the quick start.
-async fn shows_what_its_commands_print(path: &str) {
-    let read = |path| std::fs::read_to_string(root().join(path)).expect("the page");
-    let quick_start = read("docs/start/quickstart.md");
-    let mut blocks = quick_start.split("```").filter_map(|block| block.strip_prefix("sh\n"));
-    let rule = blocks.find(|block| block.contains("kv rules set")).expect("the rule");
-    let page = read(path);
+/// Runs the README's `console` block in a consortium that has agreed on the rule of the tutorial.
+#[tokio::test]
+async fn the_readme_shows_what_its_commands_print() {
+    let page = std::fs::read_to_string(root().join("README.md")).expect("the page");
     let example = page.split("```").find_map(|block| block.strip_prefix("console\n"));
     let (commands, shown): (Vec<_>, Vec<_>) =
         example.expect("an example").lines().partition(|line| line.starts_with("$ "));
     let commands: Vec<_> = commands.iter().map(|line| &line[2..]).collect();
     let mut tutorial = Tutorial::start().await;
+    let rule = tutorial.blocks.iter().find(|block| block.contains("kv rules set"));
+    let rule = rule.expect("the rule");
     let script = format!(
         "export QUORATE_GROUP=trade\n{{ {}{rule} }} > /dev/null\nexec 2>&1\n{}",
         tutorial.blocks[..2].concat(),
@@ -182,15 +181,5 @@ async fn shows_what_its_commands_print(path: &str) {
     assert!(output.status.success(), "{output:?}");
     let printed = output.printed();
     let lines = Vec::from_iter(printed.lines());
-    assert!(are_shown_as(&lines, &shown), "{path} does not show this output:\n{printed}");
-}
-
-#[tokio::test]
-async fn the_readme_shows_what_its_commands_print() {
-    shows_what_its_commands_print("README.md").await;
-}
-
-#[tokio::test]
-async fn the_quick_start_shows_what_its_commands_print() {
-    shows_what_its_commands_print("docs/start/quickstart.md").await;
+    assert!(are_shown_as(&lines, &shown), "the README does not show this output:\n{printed}");
 }

@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn the_manual_names_every_parameter() {
-        let manual = include_str!("../../../../docs/apps/streams.md");
+        let manual = include_str!("../../../../docs/details/sinks.md");
         for name in TABLE.iter().map(|(name, ..)| *name).chain(HARMLESS) {
             let is_named = ["`", "="].iter().any(|end| manual.contains(&format!("`{name}{end}")));
             assert!(is_named, "{name}");

@@ -1,4 +1,4 @@
-//! One line of the access log. docs/operate/access-log.md describes its fields.
+//! One line of the access log. docs/details/access-log.md describes its fields.
 
 use std::net::IpAddr;
 

@@ -99,7 +99,7 @@ fn every_route_that_changes_something_or_returns_private_data_is_recorded() {
 
 #[test]
 fn the_manual_lists_every_download() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operate/access-log.md");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/details/access-log.md");
     let page = std::fs::read_to_string(page).expect("the page");
     for endpoint in routes::endpoints(NodeKind::Full) {
         if let Some(Recorded::Download(name)) = endpoint.recorded {

@@ -149,6 +149,7 @@ async fn an_import_reads_any_bytes_of_an_export_whose_pages_show_one_block() {
 #[ignore = "slow"]
 async fn the_commands_of_the_manual_work() {
     let firms = Consortium::found(3, 3).await;
-    let printed = super::super::rules::run_page(&firms, "docs/apps/export.md");
+    let commands = super::super::rules::section("docs/apps/past.md", "Export your data");
+    let printed = super::super::rules::run_text(&firms, &commands);
     assert!(printed.contains("since overwritten or deleted: 1"), "{printed}");
 }
