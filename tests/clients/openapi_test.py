@@ -69,8 +69,8 @@ class Document(unittest.TestCase):
             self.assertLessEqual(len({str(part["type"]) for part in parts if "type" in part}), 1, schema)
 
     def test_transactions_blocks_and_receipts(self):
-        for kind, block_format in (("poa", 1), ("bft", 4), ("bft", 5)):
-            self.create(kind, block_format=block_format)
+        for kind in ("poa", "bft"):
+            self.create(kind)
             self.names |= self.call(f"{GROUP}/content", {"data": {"n": 1}})
             self.call(f"{GROUP}/posts", {"n": 2})
             self.call(f"{GROUP}/idempotency", {"singles": ["unused"]})
@@ -95,8 +95,8 @@ class Document(unittest.TestCase):
         self.call("/api/v2/group/join", seed)
 
     def test_maps(self):
-        for kind, block_format in (("bft", 4), ("cft", None)):
-            self.create(kind, block_format=block_format)
+        for kind in ("bft", "cft"):
+            self.create(kind)
             key = {"map": "public:m", "key": "k"}
             path = f"{GROUP}/app/kv"
             wait_for("an open group", lambda: self.http.put(path.format(**self.names), params=key).is_success)
@@ -116,7 +116,7 @@ class Document(unittest.TestCase):
     def test_anchors_and_proofs(self):
         self.create("cft")
         self.call(f"{GROUP}/anchor")
-        self.create("bft", block_format=5)
+        self.create("bft")
         key = {"map": "m", "key": "k", "anchor": self.call(f"{GROUP}/anchor")["anchor"]}
         self.call(f"{GROUP}/proof", nonce="07" * 32, **key)
         self.call(f"{GROUP}/app/kv", prove=True, **key)

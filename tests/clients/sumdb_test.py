@@ -6,7 +6,7 @@ import subprocess
 import unittest
 
 from harness.network import Network
-from harness.node import ROOT
+from harness.node import RELEASED_REVISION, ROOT
 
 # Debian's package has the library, so Go fetches nothing.
 GO = {
@@ -28,7 +28,7 @@ class Sumdb(unittest.TestCase):
         def quorate(*arguments: str) -> str:
             return node.client.text(*arguments, "--output", "json")
 
-        made = node.run("group", "create", "--name", "books", "--consensus", "bft", "--block-format", "4")
+        made = node.run("group", "create", "--name", "books", "--consensus", "bft", "--revision", RELEASED_REVISION)
         group = made["group_id"]
         for number in range(8):
             if number == 3:

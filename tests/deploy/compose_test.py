@@ -160,7 +160,7 @@ class Compose(unittest.TestCase):
 
         boot(node)
         boot(owner)
-        node.quorate("group create --name shop --consensus bft --block-format 5")
+        node.quorate("group create --name shop --consensus bft")
         node.quorate("group create --name store --consensus cft")
         node.quorate("archive")
         node.quorate(f"backup {DATA}/first.backup")

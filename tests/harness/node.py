@@ -16,8 +16,10 @@ from .api import PATIENCE, Api, Failure, NotYet, wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
 TESTED = os.path.abspath(os.environ.get("QUORATE_BIN", ROOT / "target/debug/quorate"))
-NEWEST_REVISION = 3
+NEWEST_REVISION = 4
 """The revision that the tested program gives to new and upgraded groups."""
+RELEASED_REVISION = 3
+"""The newest revision that the last release executes."""
 _CHEAP_KEYSTORE = {"QUORATE_KEYSTORE_PASSWORD": "a password for tests", "QUORATE_KEYSTORE_WORK_FACTOR": "4"}
 
 

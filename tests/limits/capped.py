@@ -75,7 +75,7 @@ class Node(harness.node.Node):
 class Group:
     def __init__(self, node: Node, kind: str) -> None:
         request: dict[str, Any] = {"consensus_type": kind, "encryption_type": "public", "include_chain_url": False}
-        request |= {"group_name": "limits", "app_key": "limits"} | ({} if kind == "cft" else {"block_format": 4})
+        request |= {"group_name": "limits", "app_key": "limits"}
         made = node.api.post("/api/v1/group", request)
         self.api, self.id, self.seed = node.api, made["group_id"], made["seed"]
         self.path = f"/api/v1/group/{self.id}"

@@ -3,10 +3,12 @@
 import hashlib
 import json
 import struct
+import tarfile
 from base64 import b64decode, b64encode
 from itertools import islice
 
 from harness.api import PATIENCE, Refused, until
+from harness.node import ROOT
 from quorate.verify.hashes import hash_fields, path_root
 from torture.light import LightClient
 
@@ -189,14 +191,18 @@ class Files(Case):
 
     @tries("older-formats.md", "a list of at most 256 hashes")
     def test_path_of_a_proof(self, limit):
-        group = self.node.group()
-        group.put("key", b"the value")
-        file = self.api.get(f"{group.path}/app/kv/public:m/key?prove=true")["proof"]
-        before, value, _ = b64decode(file["proof"]).rpartition(b"the value")
+        """Nodes make no such proofs any more, so this one of block format 4 comes from the stored data."""
+        name = "maps-bft-plain.value"
+        with tarfile.open(ROOT / "tests/compat/data-38c8407.tar.xz") as stored:
+            file = json.load(stored.extractfile(f"38c8407/proofs/{name}"))
+            verdicts = json.load(stored.extractfile("38c8407/expected.json"))["verdicts"]
+        arguments = next(verdict["args"] for verdict in verdicts if name in verdict["args"])
+        seed = arguments[arguments.index("--seed") + 1]
+        before, value, _ = b64decode(file["proof"]).rpartition("7 Stück".encode())
         for count in (limit, limit + 1, 10 * limit):
             proof = before + value + struct.pack(">I", count) + bytes(32 * count)
             (self.folder / "proof").write_text(json.dumps(file | {"proof": b64encode(proof).decode()}))
-            result = self.command("verify", "value", self.folder / "proof", "--seed", group.seed)
+            result = self.command("verify", "value", self.folder / "proof", "--seed", seed)
             self.assert_refused(result)
             self.assertEqual("damaged" in result[1]["error"]["message"], count > limit, result)
 

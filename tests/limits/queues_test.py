@@ -16,7 +16,7 @@ from .documented import KIB, slow, tries
 from .peers_test import FAULTS, PACKET, PeerCase
 
 TRXS, HEAD, SEGMENT = 3, 5, 14
-FRAME_HEAD = 21
+FRAME_HEAD = 23
 DROPPED = "quorate_frames_dropped_total"
 
 

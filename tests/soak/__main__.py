@@ -46,7 +46,6 @@ class Soak:
             self._period()
             say("updating the nodes")
             firms.update()
-            orders.reads_pages = True
             self._period()
             self._backed_up = time.monotonic()
             firms.back_up(_LOST)

@@ -21,24 +21,22 @@ _SETTINGS = {"QUORATE_MEMORY_CACHE": "4MB"}
 """A node's memory grows with its state until the cache is full, which would take days with the default."""
 _NOTE_WRITERS = 4
 """With so many threads a firm nearly always has a write under way."""
-_OLD_RULES = ROOT / "crates/lab/src/bench/presets/purchasing/rules.toml"
 _RULES = ROOT / "examples/purchasing/rules.toml"
 
 
 class Firms:
-    """Alice and Bob have an open port, and Carol has none. Dave is behind a proxy, which release 0.5.0 cannot use."""
+    """Alice and Bob have an open port, and Carol has none. Dave is behind a proxy."""
 
     def __init__(self, lab: Lab, old: str, new: str) -> None:
         self._lab, self._new = lab, new
-        programs = {"alice": old, "bob": old, "carol": old, "dave": new}
-        self.machines = {name: lab.add(name, Program(path, _SETTINGS)) for name, path in programs.items()}
+        self.machines = {name: lab.add(name, Program(old, _SETTINGS)) for name in ("alice", "bob", "carol", "dave")}
         self._build_network()
         self._alice, *others = (machine.start().ready() for machine in self.machines.values())
-        self._consortium = Consortium(self._alice, has_old_revision=False)
+        self._consortium = Consortium(self._alice)
         self._group, self.anchor = self._consortium.ledger.group, self._consortium.ledger.anchor
         for machine in others:
             self._consortium.admit(machine, "partner")()
-        self._consortium.apply_rules(_OLD_RULES)
+        self._consortium.apply_rules(_RULES)
         self.desks = [self._open_desk(machine) for machine in self.machines.values()]
 
     def _build_network(self) -> None:
@@ -49,12 +47,7 @@ class Firms:
             machine.program = machine.program.having(QUORATE_API_PUBLIC_URL=f"https://{firewalls.host_of(machine)}")
             self._lab.cleanup.enter_context(distant(machine, _DELAY))
         for machine in (alice, bob):
-            address = firewalls.address_of(machine)
-            machine.program = machine.program.having(QUORATE_NETWORK_EXTERNAL=address, QUORATE_NETWORK_RELAY="true")
-            machine.start().ready()
-        # Release 0.5.0 finds no relay by itself.
-        relays = ",".join(f"{firewalls.address_of(relay)}/p2p/{relay.peer_id}" for relay in (alice, bob))
-        carol.program = carol.program.having(QUORATE_NETWORK_RELAYS=relays)
+            machine.program = machine.program.having(QUORATE_NETWORK_EXTERNAL=firewalls.address_of(machine))
 
     def _open_desk(self, machine: Machine) -> Desk:
         firm = Firm(self._lab, machine)
@@ -66,12 +59,11 @@ class Firms:
         machine.run("group", "status", self._group, "--strict")
 
     def update(self) -> None:
-        """Restarts one node after the other with the new program. Then the group gets its revision and its rules."""
+        """Restarts one node after the other with the new program. Then the owners upgrade the group."""
         for machine in self.machines.values():
             machine.restart(self._new)
             until(f"the strict status at {machine.name}", lambda: self._check_status(machine))
-        self._consortium.raise_revision()
-        self._consortium.apply_rules(_RULES)
+        self._consortium.upgrade()
 
     def _backup(self, name: str) -> Path:
         return self._lab.folder / f"{name}.backup"

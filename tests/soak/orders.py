@@ -56,8 +56,6 @@ class Orders:
         self.begun: list[Order] = []
         self.latencies: list[float] = []
         """The seconds that each step took, with its repetitions."""
-        self.reads_pages = False
-        """Release 0.5.0 proves no pages."""
         self._desks = {desk.name: desk for desk in desks}
         self._traders = list(self._desks)
         self._numbers, self._lock = itertools.count(1), threading.Lock()
@@ -108,7 +106,7 @@ class Orders:
         for earlier in rng.choices(self.begun, k=5):
             if earlier.ended < math.inf:
                 _read(buyer, earlier, "paid")
-        if self.reads_pages and order.number % 2:
+        if order.number % 2:
             buyer.call("a page", lambda group: group.page("orders", where={"buyer": order.buyer}, limit=20))
         order.ended = time.monotonic()
 

@@ -40,7 +40,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="stories", description=__doc__)
     parser.add_argument("subject", choices=["consortium", "source"])
     parser.add_argument("--program", default=TESTED)
-    parser.add_argument("--old", help="an earlier release, with which some stories begin")
+    parser.add_argument("--old", help="the last release, with which some stories begin")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--steps", type=int)
     parser.add_argument("--without", action="append", default=[], metavar="KIND", help="leaves these steps out")

@@ -70,8 +70,7 @@ def torture(
 ) -> dict[str, Counter[str]]:
     """Plays a seed and checks the outcome. Returns what has happened."""
     say("forming the groups")
-    # So the seeds take turns in which protocol goes from block format 4 to 5.
-    cluster.form((3, 4) if seed % 2 else (4, 3), has_old_revision=seed % 4 == 0)
+    cluster.form()
     clients, folder = Clients(cluster, seed, options.rate), cluster.lab.folder
     try:
         clients.start()
@@ -87,12 +86,10 @@ def torture(
             audit.check_logs(folder)
         say("checking histories and ledgers")
         audit.await_main_path(cluster)
-        if cluster.consortium.is_revised:
-            until("each kind of purchase", lambda: need(not clients.purchases.untried(), clients.purchases.done))
+        until("each kind of purchase", lambda: need(not clients.purchases.untried(), clients.purchases.done))
         clients.stop(readers=False)
         clients.progress()
-        if cluster.consortium.is_revised:
-            clients.purchases.check()
+        clients.purchases.check()
         audit.check_histories(cluster)
     finally:
         clients.stop(readers=True)
@@ -123,9 +120,7 @@ def run(options: argparse.Namespace, seed: int, totals: dict[str, Counter[str]])
     try:
         with Lab(folder) as lab:
             say(f"network: {network}")
-            # Release 0.5.0 uses no proxy, and finds no relay by itself.
-            has_firewalls = network == "firewalls"
-            cluster = Cluster(lab, options.program if has_firewalls else options.old, has_firewalls)
+            cluster = Cluster(lab, options.old, has_firewalls=network == "firewalls")
             try:
                 for name, counts in torture(options, seed, cluster, say).items():
                     totals.setdefault(name, Counter()).update(counts)

@@ -68,7 +68,7 @@ def check_histories(cluster: Cluster) -> None:
         whole, streamed = _agreed(cluster, ledger)
         violations = check(replace(ledger.history, streamed=streamed), whole)
         _fail_on([f"{rule}: {detail}" for rule, detail in violations], ledger.name)
-        if ledger.block_format >= 5:
+        if ledger.has_posts:
             for machine in cluster.machines.values():
                 with _verified(ledger, machine) as group:
                     values = list(group.entries(MAP, complete=True))
@@ -124,9 +124,9 @@ def await_main_path(cluster: Cluster) -> None:
     for name, machine in cluster.machines.items():
         until(f"a commit to the file of the state on {name}", lambda: need(commits(machine) - before[name], "none"))
         for group in cluster.of_kind("consortium", "blocks"):
-            found = machine.api.get(group.status_path)["block_format"]
-            if found != group.block_format:
-                raise Failure(f"{group.name} has block format {found} on {name}, not {group.block_format}")
+            found = machine.api.get(group.status_path)["revision"]
+            if found != group.revision:
+                raise Failure(f"{group.name} has revision {found} on {name}, not {group.revision}")
 
 
 def verify_offline(cluster: Cluster, folder: Path) -> None:

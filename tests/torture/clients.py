@@ -177,8 +177,7 @@ class Clients:
             elif kind == "application":
                 self._let_application_send(ledger, machines[0], rng.randint(3, 8), key if turn % 2 else None)
             elif kind == "purchases":
-                if self._cluster.consortium.is_revised:
-                    self.answers[f"purchases {self.purchases.act(rng)}"] += 1
+                self.answers[f"purchases {self.purchases.act(rng)}"] += 1
             elif kind == "write":
                 self.write(ledger, machines, key, conditional, repeat, _breach(ledger, turn))
             else:

@@ -7,7 +7,7 @@ from typing import Any
 from harness import firewalls
 from harness.api import need, until
 from harness.lab import PEER_PORT, Lab, Machine
-from harness.node import Program
+from harness.node import RELEASED_REVISION, Program
 
 from .consortium import Consortium
 from .ledger import CHAIN, Ledger
@@ -77,8 +77,7 @@ class Cluster:
     def of_kind(self, *kinds: str) -> list[Ledger]:
         return [ledger for ledger in self.ledgers if ledger.kind in kinds]
 
-    def form(self, formats: tuple[int, int], has_old_revision: bool) -> None:
-        """`formats` are the block formats with which the `poa` and the `bft` group begin."""
+    def form(self) -> None:
         self.owner.start().ready()
         others = [machine for machine in self.machines.values() if machine is not self.owner]
         by_name = f"{firewalls.address_of(self.owner)}/p2p/{self.owner.peer_id}"
@@ -86,19 +85,18 @@ class Cluster:
         for machine in others:
             machine.flags = ["--peer", peer]
             machine.start()
-        self.consortium = Consortium(self.owner, has_old_revision)
+        self.consortium = Consortium(self.owner)
         self.ledgers = [self.consortium.ledger]
         for machine in others:
             self.consortium.admit(machine.ready(), "partner" if machine.name in self.producers else "writer")()
         self.consortium.set_rule()
-        if self.consortium.revision():
-            self.consortium.prepare_purchases()
+        self.consortium.prepare_purchases()
         # So the state is larger than the cache from the first fault on.
         stock = [{"op": "put", "map": "stock", "key": str(key), "value": "x" * 1024} for key in range(CACHE >> 10)]
         until(
             "the first values", lambda: self.owner.api.post(f"{self.consortium.ledger.path}/app/batch", {"ops": stock})
         )
-        poa, bft, cft = self._create("poa", formats[0]), self._create("bft", formats[1]), self._create("cft")
+        poa, bft, cft = self._create("poa"), self._create("bft"), self._create("cft")
         self.ledgers += [poa, bft, cft]
         for ledger in (poa, bft):
             for machine in others:
@@ -108,12 +106,12 @@ class Cluster:
         self.admit()
         self.ledgers += [self._found_chain(bft), self._found_chain(cft)]
 
-    def _create(self, protocol: str, block_format: int = 0) -> Ledger:
+    def _create(self, protocol: str) -> Ledger:
         request = {"group_name": protocol, "consensus_type": protocol, "encryption_type": "public", "app_key": "test"}
-        blocks = {"block_format": block_format} if block_format else {}
+        blocks = {} if protocol == "cft" else {"revision": RELEASED_REVISION}
         made = self.owner.api.post("/api/v1/group", {**request, **blocks, "include_chain_url": False})
         ledger = Ledger(protocol, "cft" if protocol == "cft" else "blocks", made["group_id"], made["seed"])
-        ledger.protocol, ledger.block_format = protocol, block_format
+        ledger.protocol = protocol
         for name, machine in self.machines.items():
             if machine is not self.owner:
                 machine.api.post("/api/v2/group/join", {"seed": ledger.seed})
@@ -134,12 +132,12 @@ class Cluster:
         return chain
 
     def request_change(self, ledger: Ledger, seconds: int = 30) -> str:
-        """Asks for the wanted producers, protocol and format. The transaction exists if the change succeeds."""
+        """Asks for the wanted producers, protocol and revision. The transaction exists if the change succeeds."""
         request: dict[str, Any] = {
             "group_id": ledger.group,
             "producer_pubkey": [self._keys[ledger.group, name] for name in self.producers],
             "protocol": ledger.protocol,
-            "block_format": ledger.block_format,
+            "revision": ledger.revision,
             "start_from_epoch": 1,
             "trx_epoch_tick": 1000,
             "agreement_tick_length": 100 * seconds,
@@ -168,7 +166,7 @@ class Cluster:
                     trxs[ledger.group] = self.request_change(ledger)
                 self.owner.api.get(f"/api/v1/trx/{ledger.group}/{trxs[ledger.group]}")
                 status = self.owner.api.get(f"{ledger.path}/status")
-                need((status["protocol"], status["block_format"]) == (ledger.protocol, ledger.block_format), status)
+                need((status["protocol"], status["revision"]) == (ledger.protocol, ledger.revision), status)
 
             until(f"the consensus change of {ledger.name}", look)
 

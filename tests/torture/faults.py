@@ -32,9 +32,7 @@ class Faults:
 
     def play(self, step: Round) -> None:
         """Begins the faults, heals them, and waits until every ledger makes progress on every node."""
-        # With `--only` a run can lack the upgrade.
-        is_rushed = step.is_rushed and self._consortium.revision() == NEWEST_REVISION
-        with self._rush() if is_rushed else nullcontext():
+        with self._rush() if step.is_rushed else nullcontext():
             for fault in step.faults:
                 self._begin(fault, [self._cluster.machines[name] for name in fault.nodes])
         time.sleep(step.seconds)
@@ -89,7 +87,7 @@ class Faults:
                     if machine.program.path != self._new:
                         machine.restart(self._new)
                 for ledger in self._cluster.of_kind("blocks"):
-                    ledger.block_format += 1
+                    ledger.revision = NEWEST_REVISION
                 self._change()
                 self._repairs.append(self._consortium.upgrade)
             case "join" | "replacement" | "removal":
@@ -129,7 +127,7 @@ class Faults:
         joined = self._consortium.admit(guest, "partner" if self._guests % 3 else "writer")
         if struck == "join":
             self._repairs += [joined, lambda: self._consortium.remove(guest.name)()]
-        elif struck == "replacement" and self._consortium.is_revised:
+        elif struck == "replacement":
             joined()
             heir = self._cluster.add_machine(f"heir{self._guests}", self._new).start().ready()
             self._repairs += [self._consortium.replace(guest.name, heir), lambda: self._consortium.remove(guest.name)()]

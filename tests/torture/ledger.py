@@ -7,6 +7,7 @@ from typing import Literal
 
 from harness.api import NotYet, need
 from harness.lab import Machine
+from harness.node import RELEASED_REVISION
 
 from .history import Entry, History
 
@@ -28,8 +29,8 @@ class Ledger:
     """Of a consortium: the anchor from its founding, which is all that its auditor and its application trust."""
     protocol: str = ""
     """Of `blocks`: the protocol that the owner wants."""
-    block_format: int = 0
-    """Of groups with blocks: the format that they should have."""
+    revision: int = RELEASED_REVISION
+    """Of groups with blocks: the revision that they should have."""
 
     @property
     def path(self) -> str:

@@ -58,7 +58,7 @@ def _fault(kind: str, rng: random.Random) -> Fault:
 def plan(seed: int, passes: int) -> list[Round]:
     """Each pass has every kind of fault once. From the second on, rounds are longer and have a second fault.
 
-    In the middle, `upgrade` updates all nodes and raises the block formats and the consortium's revision.
+    In the middle, `upgrade` updates all nodes and raises the groups' revisions.
     A further `kill_all` ends the plan, so that each has one in a rush.
     """
     rng = random.Random(seed)

@@ -1,6 +1,5 @@
 /** @confio/ics23, unmodified, checks a node's proofs of values after the conversion in docs/spec/proofs.md. */
 import assert from "node:assert/strict";
-import { createHash } from "node:crypto";
 import { createRequire } from "node:module";
 import { after, before, it } from "node:test";
 
@@ -41,22 +40,8 @@ function reader(base64) {
   return { raw, count, string: () => raw(count()) };
 }
 
-/** The root, the stored value and the steps of a proof of block format 4. */
-function ofPath(proof, key) {
-  const { raw, count, string } = reader(proof);
-  const root = raw(1 + 165 + 3 * 32).subarray(-64, -32);
-  raw(48);
-  raw(66 * count() + 65);
-  assert.deepEqual([String(string()), String(string()), raw(1)[0]], [MAP, key, 1]);
-  const value = string();
-  const siblings = Array.from({ length: count() }, () => raw(32));
-  const hash = createHash("sha256").update(treeKey(key)).digest();
-  const bit = (depth) => (hash[depth >> 3] >> (7 - (depth & 7))) & 1;
-  return { root, value, path: siblings.map((sibling, at) => step(sibling, bit(siblings.length - 1 - at))) };
-}
-
-/** The same of format 5, for an anchor of the node's head. The stored value is the whole entry. */
-function ofPart(proof) {
+/** The root, the stored value and the steps of a proof for an anchor of the node's head. The value is the whole entry. */
+function convert(proof) {
   const { raw, count, string } = reader(proof);
   assert.deepEqual([...raw(2)], [5, 1]);
   raw(8 + 32);
@@ -89,27 +74,22 @@ async function ask(path, body) {
   return answer.json();
 }
 
-for (const [format, convert] of [
-  [4, ofPath],
-  [5, ofPart],
-]) {
-  it(`verifies values of block format ${format}, and no others`, async () => {
-    const kind = { consensus_type: "bft", encryption_type: "public", block_format: format };
-    const { group_id: id } = await ask("", { group_name: "stock", app_key: "testing", ...kind });
-    const ops = KEYS.map((key) => ({ op: "put", map: MAP, key, value: `stock of ${key}` }));
-    await waitFor("the write", () => ask(`/${id}/app/batch?wait=committed`, { ops }));
-    const anchor = format === 5 ? { anchor: (await ask(`/${id}/anchor`)).anchor } : {};
-    for (const key of KEYS) {
-      const { proof } = await ask(
-        `/${id}/app/kv?${new URLSearchParams({ map: MAP, key, prove: true, ...anchor })}`,
-      );
-      const { root, value, path } = convert(proof.proof, key);
-      assert.equal(String(value.subarray(format === 5 ? 49 : 0)), `stock of ${key}`);
-      const holds = (key, value) =>
-        verifyMembership({ exist: { key, value, leaf: SPEC.leafSpec, path } }, SPEC, root, key, value);
-      assert.ok(holds(treeKey(key), value));
-      assert.ok(!holds(treeKey(key), Buffer.concat([value, Buffer.from("0")])));
-      assert.ok(!holds(treeKey("another"), value));
-    }
-  });
-}
+it("verifies stored values, and no others", async () => {
+  const kind = { consensus_type: "bft", encryption_type: "public" };
+  const { group_id: id } = await ask("", { group_name: "stock", app_key: "testing", ...kind });
+  const ops = KEYS.map((key) => ({ op: "put", map: MAP, key, value: `stock of ${key}` }));
+  await waitFor("the write", () => ask(`/${id}/app/batch?wait=committed`, { ops }));
+  const { anchor } = await ask(`/${id}/anchor`);
+  for (const key of KEYS) {
+    const { proof } = await ask(
+      `/${id}/app/kv?${new URLSearchParams({ map: MAP, key, prove: true, anchor })}`,
+    );
+    const { root, value, path } = convert(proof.proof);
+    assert.equal(String(value.subarray(49)), `stock of ${key}`);
+    const holds = (key, value) =>
+      verifyMembership({ exist: { key, value, leaf: SPEC.leafSpec, path } }, SPEC, root, key, value);
+    assert.ok(holds(treeKey(key), value));
+    assert.ok(!holds(treeKey(key), Buffer.concat([value, Buffer.from("0")])));
+    assert.ok(!holds(treeKey("another"), value));
+  }
+});

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 from harness.api import need
 from harness.lab import Machine
+from harness.node import NEWEST_REVISION
 from quorate import Signer
 
 from ..broken import Broken
@@ -309,12 +310,13 @@ class Events(Detached, Transfers, Histories, Readmissions, Links, Races):
                 self.machines.start(node)
                 self.promises.check(self.random)
         self.owners.follow(["group", "upgrade", GROUP])
-        soon("the upgrade raises the revision", lambda: need(self._has_revision(), "it is 0"))
-        self.model.is_old = False
-        for firm in self.model.members[2:] if self.model.has_two_open_ports else []:
-            self.machines.stop(firm.node)
-            self.firewalls.set_up(firm.node)
-            self.machines.start(firm.node)
+        voter = self.model.voters[0].node
+
+        def is_upgraded() -> None:
+            revision = self.machines.look(voter, "consensus", "show", GROUP).get("revision")
+            need(revision == NEWEST_REVISION, f"it is {revision}")
+
+        soon("the upgrade raises the revision", is_upgraded)
 
     def _proposer(self) -> Firm:
         if len(self.model.voters) < self.model.needed:

@@ -106,7 +106,7 @@ class Files:
 
     def prepare(self) -> bool:
         """Whether the story can have detached values now."""
-        if not self.has_rule and not self.model.is_old and len(self.model.voters) >= self.model.needed:
+        if not self.has_rule and len(self.model.voters) >= self.model.needed:
             self.owners.decide(self.model.voters[0], "kv", "rules", "set", "erase:files", "true")
             self.has_rule = True
         return self.has_rule

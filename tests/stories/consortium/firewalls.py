@@ -20,7 +20,7 @@ class Firewalls:
     def set_up(self, node: Machine, replaces: Machine | None = None) -> None:
         """In a story with two open ports, closes this node's port if two other partners have open ones."""
         others = {firm.node for firm in self.model.partners} - self.closed - {node, replaces}
-        if self.model.has_two_open_ports and not self.model.is_old and len(others) >= 2:
+        if self.model.has_two_open_ports and len(others) >= 2:
             self.closed.add(node)
             self.apply()
 

@@ -21,18 +21,11 @@ class Joins(Scene):
         """Those that were used or revoked."""
         self.names_used = Counter[str]()
 
-    def _has_revision(self) -> bool:
-        """Whether the group has what release 0.4.0 lacks. The stories also run on that release, to show its faults."""
-        running = [firm.node for firm in self.model.voters if firm.node.process]
-        return bool(running and self.machines.look(running[0], "consensus", "show", GROUP).get("revision"))
-
     def _new_name(self, firm: Firm) -> str:
         name = NAMES[self.model.firms.index(firm)]
         # The two spellings of a firm look the same, so they share their numbers.
         self.names_used[name] += 1
         number = self.names_used[name]
-        if not self._has_revision():
-            name = "".join(letter for letter in name if letter.isascii() and letter not in "'()")
         return name if number == 1 else f"{name} {number}"
 
     def _key_for(self, node: Machine, invitation: str) -> str:
@@ -45,7 +38,7 @@ class Joins(Scene):
         name = self._new_name(firm)
         self.firewalls.set_up(firm.node)
         made = self.machines.do(by.node, "group", "invite", GROUP, "--name", name, "--role", role)
-        if made["status"] == "open" and self._has_revision() and self.random.random() < 0.7:
+        if made["status"] == "open" and self.random.random() < 0.7:
             key = self._key_for(firm.node, made["invitation"])
             self.machines.stop(firm.node)
             self.owners.carry(by, made["proposal_id"], self._others(by), "--key", key)

@@ -39,8 +39,6 @@ class Model:
     """The only name that the rule of the map `sales` admits."""
     anchor: str = ""
     """What the auditor and the application have. They get another one only after a warning."""
-    is_old: bool = False
-    """Whether the nodes still run the earlier release."""
     has_two_open_ports: bool = False
     """Whether the other firms accept no connections."""
     is_pruned: bool = False

@@ -54,8 +54,8 @@ WEIGHTS = {
 """How often each method of `Events` is drawn."""
 STEPS = 12
 """The default length of a story."""
-BEFORE_UPDATE = ["invite", "back_up", "rule", "move"]
-"""The events that keep all promises in release 0.4.0."""
+BEFORE_UPDATE = ["invite", "back_up", "rule", "move", "attach"]
+"""The events on the last release. They leave all nodes running, which the update requires."""
 IDLE = {0: 16, 3: 8, 20: 3, 70: 1}
 """How often a group is idle for so many seconds. The long times outlast the nodes' timers of 17 s and 60 s."""
 SIZES = [(5, 4), (3, 3), (4, 4), (4, 4), (5, 5), (2, 2), (4, 4), (7, 7), (4, 2), (5, 3), (3, 2), (7, 6), (4, 4)]

@@ -53,14 +53,12 @@ class Promises:
         self.follow_advice()
         self.backlog.await_ordered()
         self.renew_anchor()
-        if not self.model.is_old and self.stop_if_allowed(random.choice(self.model.voters)):
+        if self.stop_if_allowed(random.choice(self.model.voters)):
             self.follow_advice()
         self.write()
         self.await_orders()
         for firm in self.model.present:
             soon("members and owners are what the owners have decided", lambda: self.compare(firm))
-        if self.model.is_old:
-            return
         soon("the auditor's anchor works", lambda: self.audit(self.model.anchor))
         soon("the application works", self.use_application)
         self.files.check()

@@ -7,7 +7,7 @@ import quorate
 from harness.api import need
 
 from ..broken import Broken
-from .machines import GROUP, soon
+from .machines import soon
 from .model import Firm
 from .scene import Scene, patiently
 
@@ -22,8 +22,6 @@ class Races(Scene):
         if len(self.model.writers) < 2:
             return
         first, second = self.random.sample(self.model.writers, 2)
-        if self.machines.do(first.node, "consensus", "show", GROUP).get("revision", 0) < 2:
-            return
         self.machines.script.append(f"# {first.node.name} and {second.node.name} race with `kv batch` and a check")
         soon(PROMISE, lambda: self._race(first, second))
 

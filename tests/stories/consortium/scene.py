@@ -34,7 +34,7 @@ class Scene:
         firms = [Firm(machines.add()) for _ in range(setting.firms)]
         for firm, archive in zip(firms, setting.archives, strict=False):
             machines.set_archive(firm.node, machines.folder / archive if archive else None)
-        self.model = Model(firms, is_old=setting.begins_old, has_two_open_ports=setting.has_two_open_ports)
+        self.model = Model(firms, has_two_open_ports=setting.has_two_open_ports)
         self.owners = Owners(machines, self.model)
         self.promises = Promises(machines, self.model, self.owners)
         self.files = self.promises.files

@@ -77,11 +77,9 @@ class Play:
             options = [f"publish_via_partition_root = {self.setting.publication == 'root'}"]
             options += ["publish_generated_columns = stored"] * (self.setting.release >= 18)
             self.both(f"create publication given for table {', '.join(self.story.tables)} with ({', '.join(options)})")
-        if self.setting.begins_old:
-            self.sql("postgres", "grant select on all tables in schema public to ledger")
         if self.setting.hashes:
             self.sql("postgres", "grant create on database shop to ledger")
-        kind = "--consortium --as Alice" if self.setting.consortium else "--consensus bft --block-format 5"
+        kind = "--consortium --as Alice" if self.setting.consortium else "--consensus bft"
         self.quorate("group", "create", "--name", "shop", *kind.split())
         self.anchor = until("an anchor", lambda: self.node.client.text("group", "anchor", "shop")).strip()
         self.catch_up()
@@ -92,7 +90,7 @@ class Play:
 
     def guard(self) -> None:
         """Follows the source's advice to run it once as a superuser."""
-        if self.setting.guarded and self.program == self.node.client:
+        if self.setting.guarded:
             where = ["shop", self.server.url("postgres", "shop")]
             self.quorate("source", "postgres", *where, *self.flags, "--once", "--timeout", "60")
             self.stop()
@@ -197,10 +195,6 @@ class Play:
         elif step.kind == "update":
             self.stop()
             self.program = self.node.client
-            # The earlier release has not recorded which partitions belong to which table, nor let the owner read salts.
-            if "partition by" in self.story.schema or self.setting.hashes:
-                self.catch_up()
-            self.guard()
             self.start()
         else:
             {"stop": self.stop, "start": self.start, "catch_up": self.catch_up, "check": self.check}[step.kind]()
@@ -209,7 +203,7 @@ class Play:
         """Leaves out what the manual says that an audit cannot compare."""
         expected = []
         # Without the trigger, the first rows of a new partition without a key have no events.
-        publishes_late = self.setting.publication == "own" and (self.setting.begins_old or not self.setting.guarded)
+        publishes_late = self.setting.publication == "own" and not self.setting.guarded
         if publishes_late or sum(BROUGHT in it["text"] for it in findings) == self.filled_partitions:
             expected.append(BROUGHT)
         if self.setting.hashes and any(step.kind == "hand_over" for step in self.story.steps):
@@ -271,8 +265,7 @@ class Play:
             self.check()
             self.stop()
             self.quorate("source", "remove", *self.where)
-            if not self.setting.begins_old:
-                self.both(f"select string_agg(it::text, ' ') from ({IDENTITIES}) it")
+            self.both(f"select string_agg(it::text, ' ') from ({IDENTITIES}) it")
             self.both("select count(*) from pg_publication")
             if self.setting.superuser:
                 self.both("select count(*) from pg_event_trigger")

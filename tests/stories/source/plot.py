@@ -27,7 +27,7 @@ class Setting:
     consortium: bool
     """Whether the group is a consortium, in which the source has a quota."""
     begins_old: bool
-    """Whether an earlier release begins the record."""
+    """Whether the last release begins the record."""
 
 
 @dataclass(frozen=True)
@@ -108,14 +108,10 @@ class Author:
             guarded=self.chance(0.5),
             pooler=self.chance(0.4),
             consortium=seed % 2 == 0,
-            # Release 0.4.0 makes updates fail on PostgreSQL 18.
-            begins_old=self.chance(0.3) and has_old and release < 18,
+            begins_old=self.chance(0.3) and has_old,
         )
         guarded = self.setting.publication == "own" and (self.setting.superuser or self.setting.guarded)
         self.setting = replace(self.setting, guarded=guarded)
-        if self.setting.hashes and self.setting.publication != "own":
-            # For this it demands REPLICA IDENTITY FULL.
-            self.setting = replace(self.setting, begins_old=False)
         self.tables: list[Table] = []
 
     def chance(self, share: float) -> bool:
@@ -137,11 +133,7 @@ class Author:
 
     def create(self) -> str:
         is_partitioned, key = self.chance(0.45), self.random.choice(["id", "id", "id, code", "index", ""])
-        if key == "index" and self.setting.begins_old and self.setting.hashes:
-            # Release 0.4.0 replaces such an identity, and so leaves the table without a key.
-            key = "id"
-        # Release 0.4.0 publishes such a table as a whole, so only the trigger can prepare its next partition.
-        is_partitioned &= key != "index" and not (self.setting.begins_old and not key and not self.setting.guarded)
+        is_partitioned &= key != "index"
         table = Table(f"t{self.number()}", key, is_partitioned, key != "index" and self.chance(0.3))
         self.tables.append(table)
         name, month = table.name, ", month" if is_partitioned else ""
