@@ -39,8 +39,8 @@ NETWORK :=
 # Release 0.7.0.
 LAST_RELEASE := 6335162a
 OLD := target/release-$(LAST_RELEASE)/quorate
-# The clients of the releases that know block format 5.
-OLD_CLIENTS := $(foreach release,118f7181 95326ed1 $(LAST_RELEASE),target/clients-$(release)/index.mjs)
+# The clients of the last release.
+RELEASED_CLIENTS := target/released-clients/index.mjs
 ETCD := target/etcd/usr/bin/etcd
 # The optimised programs. The targets that use them build them, unless the command line names others.
 PROGRAM := target/release/quorate
@@ -302,15 +302,14 @@ $(HARNESS)/.installed: clients/python/pyproject.toml clients/python/requirements
 	    --requirement clients/python/requirements-dev.txt
 	touch $@
 
-test-compat: test-build npm-package $(OLD_CLIENTS) $(HARNESS)/.installed ## What earlier releases stored and offered.
+test-compat: test-build npm-package $(RELEASED_CLIENTS) $(HARNESS)/.installed ## What all releases stored, and what the last one offered.
 	QUORATE_BIN=$(TESTED) $(HARNESS_PYTHON) -m unittest discover -s tests/compat -p '*_test.py' -v
 
 # The Python client runs from its sources. The TypeScript client becomes one module, with today's dependencies.
-# Up to 0.6.0, its verifier is in web/.
-$(OLD_CLIENTS): target/clients-%/index.mjs: | $(TS_MODULES)
+$(RELEASED_CLIENTS): Makefile | $(TS_MODULES)
 	.ci/setup git
 	rm -rf $(@D) && mkdir -p $(@D)
-	git archive $* clients/python/src clients/typescript web | tar -x -C $(@D)
+	git archive $(LAST_RELEASE) clients/python/src clients/typescript | tar -x -C $(@D)
 	ln -s $(CURDIR)/clients/typescript/node_modules $(@D)/node_modules
 	cd $(@D) && node_modules/.bin/esbuild clients/typescript/src/index.ts --bundle --format=esm --target=es2022 \
 	    --keep-names --log-level=warning --outfile=$(@F)

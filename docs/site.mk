@@ -45,6 +45,6 @@ test-docs: docs test-build $(LINTERS)/.installed ## `make docs`; that broken lin
 	$(LINTERS)/bin/mypy --strict docs/site/build.py docs/site/routes.py docs/site/wording.py docs/site/quorum_api_test.py
 	QUORATE_BIN=$(TESTED) PYTHONPATH=tests $(DOCS_PYTHON) -m unittest discover -s docs/site -p '*_test.py' -v
 
-check-update: program $(OLD) $(OLD_CLIENTS) $(HARNESS)/.installed ## Update four nodes from OLD to PROGRAM under load, by the manual's steps; upgrades with OLD.
+check-update: program $(OLD) $(RELEASED_CLIENTS) $(HARNESS)/.installed ## Update four nodes from OLD to PROGRAM under load, by the manual's steps; upgrades with OLD.
 	$(HARNESS_PYTHON) tests/compat/update.py $(OLD) $(PROGRAM)
 	$(HARNESS_PYTHON) tests/compat/revised.py check $(PROGRAM) $(OLD)

@@ -21,6 +21,8 @@ SETTINGS = {
 if os.environ.get("QUORATE_TEST_FORM") == "long":
     # With so small a cache, each stored state moves into a file.
     SETTINGS["QUORATE_MEMORY_CACHE"] = "4KB"
+NO_RING: dict[str, Any] = {"QUORATE_INCIDENT_MAX_SIZE": "0"}
+"""The ring of incidents is encrypted, and would be most of a packed archive."""
 # The logs must not become part of the data that `fixture.py make` writes.
 _LOGS = tempfile.TemporaryDirectory(prefix="quorate-compat-")
 
@@ -57,6 +59,10 @@ class Node(harness.node.Node):
         """The HTTP status of the answer; 200 for any success."""
         status = self.api.status(method, path, body, headers=headers)
         return 200 if status < 300 else status
+
+
+def status(node: Node, group: str) -> Any:
+    return node.get(f"/api/v1/group/{group}/status")
 
 
 def until(look: Callable[[], Any]) -> Any:

@@ -14,9 +14,9 @@ import copies
 import cosigned
 import ledgers
 import maps
-from common import Node, difference, quorate, until
+import upgrades
+from common import NO_RING, Node, difference, quorate, status, until
 from maps import Ids
-from others import NO_RING, status
 
 PORTS = {"alice": (0, 26997), "bob": (26999, 26998)}
 """Of the API and for peers. The invitation and the witness's URL name them, so a check needs them, too."""
@@ -186,6 +186,7 @@ def check_alone(binary: str, folder: str, want: dict[str, Any]) -> str | None:
         draft = ("group", "quota", group, "2GB", "--out", os.path.join(folder, "new.proposal"))
         alice.run(*draft)
         quorate(binary, "proposal", "sign", "new.proposal", *OFFLINE, folder=folder)  # The offline key still opens.
+        upgrades.go_on(alice, bob)
     quorate(binary, "restore", "backup", "--data-dir", "restored", folder=folder)
     with start(binary, folder, "alice") as alice, start(binary, folder, "restored", "--peer", alice.address) as bob:
         level(group, alice, bob)

@@ -131,23 +131,20 @@ def check_returned(carol: Node, ids: Ids, name: str) -> str | None:
     return found or difference([200, 403], room, "the quota of detached values")
 
 
-def share(one: Node, other: Node, group: str) -> None:
-    """A node of 0.6.0 refuses to share, and keeps a copy that a later node shares, also after the source's erasure."""
-    probe = path(group, "copies", "none", "uploads") + "&from_map=sources&from_key=none"
-    old, new = sorted((one, other), key=lambda node: node.status("PUT", probe, b""))
-    assert [node.status("PUT", probe, b"") for node in (old, new)] == [400, 404]
+def share(writer: Node, sharer: Node, group: str) -> None:
+    """The writer's node keeps a copy that the other shares, also after the source's erasure."""
     for key in SIZES:
-        put(old, group, "sources", key)
-        settled(old, group, "sources", key)
-        new.call("PUT", path(group, "sources", key) + f"&from_map=sources&from_key={key}&wait=committed", b"")
-        settled(new, group, "sources", key)
-        old.call("POST", path(group, "sources", key, "erasures") + "&wait=committed", b"")
-        settled(old, group, "sources", key)
-    new.kill()
-    old.kill()
-    old.start().ready()
-    assert {read(old, group, "sources", key) for key in SIZES} == {"right"}
-    new.start().ready()
+        put(writer, group, "sources", key)
+        settled(writer, group, "sources", key)
+        sharer.call("PUT", path(group, "sources", key) + f"&from_map=sources&from_key={key}&wait=committed", b"")
+        settled(sharer, group, "sources", key)
+        writer.call("POST", path(group, "sources", key, "erasures") + "&wait=committed", b"")
+        settled(writer, group, "sources", key)
+    sharer.kill()
+    writer.kill()
+    writer.start().ready()
+    assert {read(writer, group, "sources", key) for key in SIZES} == {"right"}
+    sharer.start().ready()
 
 
 def exchange(writer: Node, reader: Node, group: str) -> None:

@@ -16,11 +16,11 @@ import detached
 import ledgers
 import maps
 import roles
-from common import Node, difference, quorate, until
+import upgrades
+from common import NO_RING, Node, difference, quorate, until
 from consortium import level, proposal, vote
 from harness.api import Failure
 from maps import Ids, Verdict
-from others import NO_RING
 
 MULLER = "Müller GmbH"
 RULES = """[map.orders]
@@ -298,4 +298,5 @@ def check(binary: str, folder: str, want: dict[str, Any]) -> str | None:
                 with start(binary, folder, name, alice, muller) as carol:
                     level(ids["group"], alice, carol)
                     found = found or detached.check_returned(carol, ids, name)
+            upgrades.go_on(alice, muller)
     return found

@@ -12,9 +12,9 @@ from typing import Any
 
 import ledgers
 import maps
-from common import Node, difference, until
+import upgrades
+from common import NO_RING, Node, difference, until
 from harness.api import Failure
-from others import NO_RING
 from partners import price, put, started, tried
 
 NODES = ("founder", "second", "third")
@@ -99,7 +99,8 @@ def check(binary: str, folder: str, want: dict[str, Any]) -> str | None:
         found = found or difference(
             len(stopped["entries"][1]) + 1, len(stock(node, stopped)[1]), "the index of the committed state"
         )
-    with started(binary, folder, *NODES[1:]) as (second, _):
+        upgrades.go_on(node)
+    with started(binary, folder, *NODES[1:]) as (second, third):
         until(lambda: tried(second, group, put("offers", "2", "10")) == 200)
         found = found or difference(want["answers"], owners(second, group), "heirs")
         have = [
@@ -121,4 +122,5 @@ def check(binary: str, folder: str, want: dict[str, Any]) -> str | None:
                 == 200
             )
         )
+        upgrades.go_on(second, third)
     return found or difference(["rises", 412, 200], have, "checks")

@@ -1,14 +1,13 @@
 """Do nodes of the last release and of this one work in one group while the nodes are being updated?
 
-  mixed.py OLD NEW     OLD is release 0.6.0, and NEW a later one; exit 1 and say what does not work
+  mixed.py OLD NEW     OLD is the last release, and NEW a later one; exit 1 and say what does not work
 
-Each release in turn founds these groups, with revision 2, and the other joins:
+Each release in turn founds these groups, at the last release's revision, and the other joins:
 
-1. A group with the default format. Both post and produce, and a consensus change keeps the format.
+1. A `poa` group. Both post and produce, and a consensus change keeps the revision.
 2. A consortium. The partners approve a rule, which binds both, and exchange and share small and large detached values.
 3. A `cft` group, with forwarded writes, a counter, a rule and shared entries.
 4. A long group, which the other joins with a state.
-5. A group of format 4, which only `quorate group upgrade` raises to format 5.
 
 Both releases must verify the proofs of both. All nodes listen on 127.0.0.1 alone.
 """
@@ -21,9 +20,8 @@ import tempfile
 import changes
 import detached
 from common import Node, quorate, until
+from harness.node import RELEASED_REVISION
 
-OLD_REVISION = 2
-"""The newest revision that the last release knows."""
 STOCK = "public:stock"
 REFUSED = 4
 """The exit code of a command that the node refuses."""
@@ -55,12 +53,8 @@ def key(node, group):
 
 
 def create(owner, others, name, protocol="poa", **more):
-    if "block_format" not in more:
-        more["revision"] = OLD_REVISION
-    made = owner.post(
-        "/api/v1/group",
-        {"group_name": name, "consensus_type": protocol, "encryption_type": "public", "app_key": "mixed", **more},
-    )
+    request = {"group_name": name, "consensus_type": protocol, "encryption_type": "public", "app_key": "mixed"}
+    made = owner.post("/api/v1/group", request | (more or {"revision": RELEASED_REVISION}))
     group = made["group_id"]
     for node in others:
         node.post("/api/v2/group/join", {"seed": made["seed"]})
@@ -69,8 +63,8 @@ def create(owner, others, name, protocol="poa", **more):
     return group
 
 
-def change(owner, producers, group):
-    """A change of the consensus to these nodes, which names no format."""
+def change(owner, producers, group, **more):
+    """A change of the consensus to these nodes."""
     for node in producers:
         if node is not owner:
             node.post("/api/v1/group/announce", {"group_id": group, "action": "add", "type": "producer", "memo": "m"})
@@ -81,7 +75,8 @@ def change(owner, producers, group):
 
     until(lambda: set(keys) <= announced() | {key(owner, group)})
     started = owner.post(
-        "/api/v1/group/updconsensus", {"group_id": group, "start_from_epoch": 100, "producer_pubkey": keys, **EPOCHS}
+        "/api/v1/group/updconsensus",
+        {"group_id": group, "start_from_epoch": 100, "producer_pubkey": keys, **EPOCHS, **more},
     )
     everywhere(producers, group, [started["trx_id"]])
 
@@ -95,8 +90,8 @@ def same_blocks(nodes, group):
     return min(heads)
 
 
-def formats(nodes, group):
-    return {node.get(f"/api/v1/group/{group}/status")["block_format"] for node in nodes}
+def revisions(nodes, group):
+    return {node.get(f"/api/v1/group/{group}/status")["revision"] for node in nodes}
 
 
 def verify_everywhere(nodes, kind, trust, *command):
@@ -116,7 +111,7 @@ def default_group(owner, other):
     last = [post(owner, group, "owner again"), post(other, group, "member again")]
     everywhere(nodes, group, last)
     blocks = same_blocks(nodes, group)
-    assert formats(nodes, group) == {5}, formats(nodes, group)
+    assert revisions(nodes, group) == {RELEASED_REVISION}, revisions(nodes, group)
     verify_everywhere(nodes, "receipt", seed, "trx", "get", group, last[1], "--receipt")
     print(f"  a default group has {blocks} equal blocks", flush=True)
 
@@ -135,7 +130,7 @@ def agreed(nodes, group, *command):
 
 def found_consortium(nodes):
     """All nodes are partners and producers. A rule keeps the counters of STOCK from falling below 0."""
-    founding = ("--name", "trade", "--consortium", "--as", "Firm A", "--revision", OLD_REVISION)
+    founding = ("--name", "trade", "--consortium", "--as", "Firm A", "--revision", RELEASED_REVISION)
     group = nodes[0].run("group", "create", *founding)["group_id"]
     for count, node in enumerate(nodes[1:], 1):
         invite = ("group", "invite", group, "--name", f"Firm {'ABCD'[count]}", "--role", "partner")
@@ -195,21 +190,6 @@ def joins_with_a_state(owner, late):
     print("  the other joins with the state of block 256, and posts", flush=True)
 
 
-def upgrade(owner, other):
-    nodes, group = [owner, other], create(owner, [other], "upgraded", "bft", block_format=4)
-    change(owner, nodes, group)
-    early = post(other, group, "before")
-    everywhere(nodes, group, [early])
-    assert formats(nodes, group) == {4}, "a change has raised the format unasked"
-    owner.run("group", "upgrade", group, "--revision", OLD_REVISION)
-    until(lambda: formats(nodes, group) == {5})
-    other.run("kv", "put", "orders", "1", "paid", "--group", group)
-    anchor = ("--anchor", other.run("group", "anchor", group)["anchor"])
-    verify_everywhere(nodes, "receipt", anchor, "trx", "get", group, early, *anchor, "--receipt")
-    verify_everywhere(nodes, "value", anchor, "kv", "get", "orders", "1", "--group", group, *anchor, "--prove")
-    print("  format 4 stays until the upgrade; both prove a post of before and a value of after it", flush=True)
-
-
 def main(old_binary, new_binary):
     with (
         tempfile.TemporaryDirectory() as scratch,
@@ -219,7 +199,7 @@ def main(old_binary, new_binary):
         connect(old, new)
         for name, founder, other in (("OLD", old, new), ("NEW", new, old)):
             print(f"{name} founds:", flush=True)
-            for story in (default_group, consortium, service, joins_with_a_state, upgrade):
+            for story in (default_group, consortium, service, joins_with_a_state):
                 story(founder, other)
 
 

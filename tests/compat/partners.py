@@ -1,4 +1,4 @@
-"""A consortium of four at revision 2, whose owners have taken over a dead view (since e131b022).
+"""A consortium of four at its release's newest revision, whose owners have taken over a dead view (since e131b022).
 
 Rules with named checks come from a file. Alice and Bob have kept their data; Carol and Dave are restored from backups.
 `papers.py` adds the detached values, the unfinished uploads and the export.
@@ -18,12 +18,12 @@ from typing import Any
 import ledgers
 import maps
 import papers
-from common import Node, difference, quorate, until
+import upgrades
+from common import NO_RING, Node, difference, quorate, status, until
 from consortium import level, proposal
 from firms import both_order
 from harness.api import Failure, Refused
 from maps import Ids, Verdict
-from others import NO_RING, status
 
 NAMES = {"alice": "Alice GmbH", "bob": "Bob Ltd", "carol": "Carol SA", "dave": "Dave Inc"}
 RULES = """members = ["Alice GmbH", "Bob Ltd", "Carol SA", "Dave Inc", "Alice GmbH/shop"]
@@ -394,6 +394,8 @@ def check(binary: str, folder: str, want: dict[str, Any]) -> str | None:
         shutil.rmtree(os.path.join(folder, "dave", "groups", group))
         with Node(binary, os.path.join(folder, "dave"), "--peer", alice.address, **NO_RING) as dave:
             level(group, alice, dave)
-            return found or difference(
+            found = found or difference(
                 want["answers"]["dave"]["stream"], ledgers.stream(dave, group), "the ledger, executed again"
             )
+            upgrades.go_on(*nodes[:3], dave)
+    return found

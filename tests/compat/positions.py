@@ -15,6 +15,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +24,7 @@ import detached
 import firms
 import maps
 import quorate
+import upgrades
 from common import Node, difference, until
 from harness.api import PATIENCE, NotYet
 
@@ -155,6 +157,11 @@ def main(verb: str, binary: str, source: str, module: str = "") -> bool:
             until(lambda: node.get(f"/api/v1/group/{ids['cft']}/app/kv/public:stamps/k", raw=True))
             if "five" in ids:
                 batches.wait_ready(node, ids)
+            if verb == "check":
+                # The clients verify no reads in formats 1 to 4. Each stored position must outlast the upgrade.
+                upgrades.for_each(
+                    [groups[name] for name in stored if name != "firms"], partial(upgrades.upgrade, [node])
+                )
             for name, (map, key) in (KEYS | (FIVE if "five" in ids else {})).items():
                 trust = groups["about"][name]["anchor"] if name in ("five-bft", "solo") else seed_of(node, groups[name])
                 seed = stored.setdefault(name, {}).setdefault("seed", ids["seeds"].get(name, trust))

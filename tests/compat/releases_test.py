@@ -1,4 +1,4 @@
-"""What earlier releases stored opens whole, and what they offered is still there."""
+"""What earlier releases stored opens whole, and what the last one offered is still there."""
 
 import subprocess
 import sys
@@ -12,9 +12,9 @@ from harness.node import ROOT, TESTED
 
 HERE = Path(__file__).resolve().parent
 TYPESCRIPT = ROOT / "clients/typescript/dist/index.js"
-RELEASES = ("e131b022", "95326ed1", "118f7181", "38c8407", "d69be59", "36f3996")
-"""The longest check comes first."""
-WITH_POSITIONS = RELEASES[:4]
+RELEASES = ("6335162a", "e131b022", "95326ed1", "118f7181", "38c8407", "d69be59", "36f3996")
+"""The newest comes first, because its check takes longest."""
+WITH_POSITIONS = RELEASES[:5]
 
 
 def check(script, *arguments):
@@ -27,14 +27,14 @@ class Releases(unittest.TestCase):
     def setUpClass(cls):
         """The checks mostly wait for timers, so they run side by side, and each test takes its results."""
         stored = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
-        for release in RELEASES:
-            with tarfile.open(HERE / f"data-{release}.tar.xz") as packed:
+        for archive in HERE.glob("*.tar.xz"):
+            with tarfile.open(archive) as packed:
                 packed.extractall(stored)
         start = cls.enterClassContext(ThreadPoolExecutor(4)).submit
-        cls.manuals = {"118f7181": start(check, "manuals.py", HERE / "manuals-118f7181.json")}
-        cls.surface = {"all": start(check, "surface.py", *(HERE / f"surface-{name}.json" for name in RELEASES))}
+        cls.surface = {"all": start(check, "surface.py")}
         cls.revised = {"all": start(check, "revised.py")}
         cls.data = {name: start(check, "fixture.py", stored / name) for name in RELEASES}
+        cls.data["formats"] = start(check, "formats.py", stored / "formats")
         cls.positions = {name: start(check, "positions.py", stored / name, TYPESCRIPT) for name in WITH_POSITIONS}
 
     def assert_pass(self, checks):
@@ -44,22 +44,17 @@ class Releases(unittest.TestCase):
                 self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
     def test_every_release_in_this_folder_is_checked(self):
-        for pattern in ("data-*.tar.xz", "surface-*.json"):
-            self.assertCountEqual(
-                [file.name for file in HERE.glob(pattern)], [pattern.replace("*", r) for r in RELEASES]
-            )
+        self.assertCountEqual(HERE.glob("data-*.tar.xz"), [HERE / f"data-{name}.tar.xz" for name in RELEASES])
+        self.assertEqual(list(HERE.glob("surface-*.json")), [HERE / f"surface-{RELEASES[0]}.json"])
 
-    def test_what_nodes_stored_opens_whole(self):
+    def test_what_nodes_stored_opens_whole_and_upgrades(self):
         self.assert_pass(self.data)
 
     def test_the_clients_go_on_from_what_applications_stored(self):
         self.assert_pass(self.positions)
 
-    def test_what_earlier_releases_offered_is_still_there(self):
+    def test_what_the_last_release_offered_is_still_there_or_in_the_changelog(self):
         self.assert_pass(self.surface)
 
-    def test_the_commands_of_earlier_manuals_work_on_a_default_group(self):
-        self.assert_pass(self.manuals)
-
-    def test_the_clients_of_earlier_releases_work_on_the_newest_revision(self):
+    def test_the_clients_of_the_last_release_work_and_report_nothing_wrong(self):
         self.assert_pass(self.revised)

@@ -16,9 +16,9 @@ from typing import Any
 
 import ledgers
 import maps
-from common import Node, difference, until
+import upgrades
+from common import NO_RING, Node, difference, until
 from harness.api import free_port
-from others import NO_RING
 
 TABLES = """create table orders (id int primary key, total numeric, note text);
 insert into orders values (1, 19.90, 'Grüße'), (2, 250, null); create table visits (page text);
@@ -122,7 +122,7 @@ def check(binary: str, folder: str, want: dict[str, Any]) -> str | None:
     ids, told = want["ids"], want["events"]["pg"]
     with Node(binary, os.path.join(folder, "data"), **NO_RING) as node:
         until(lambda: node.get(f"/api/v1/group/{ids['group']}/status")["ready"])
-        return (
+        found = (
             maps.check_verdicts(binary, want["verdicts"], folder)
             or difference(want["events"], {name: events(node, ids, name) for name in SOURCES}, "events")
             or difference(want.get("tables", {}), tables(node, ids["group"]), "tables")
@@ -133,3 +133,5 @@ def check(binary: str, folder: str, want: dict[str, Any]) -> str | None:
                 "row",
             )
         )
+        upgrades.go_on(node)
+        return found or difference(told, events(node, ids, "pg"), "events after the upgrade")

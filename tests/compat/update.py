@@ -1,6 +1,6 @@
 """Plays docs/operate/update.md: four nodes with a group of each kind go to another release while writers write.
 
-  update.py OLD NEW     OLD is release 0.6.0, and NEW a later one; exit 1 and say what has failed
+  update.py OLD NEW     OLD is the last release, and NEW a later one; exit 1 and say what has failed
 
 One group is a consortium with a rule, which must bind at each node after each step.
 The first node that is updated also takes the way back, and is updated again. No write may fail, and in the end the
@@ -23,8 +23,8 @@ from pathlib import Path
 from typing import Any
 
 from common import Node, quorate, until
-from harness.node import NEWEST_REVISION
-from mixed import OLD_REVISION, change, check_rule, connect, create, everywhere, found_consortium, post
+from harness.node import NEWEST_REVISION, RELEASED_REVISION
+from mixed import change, check_rule, connect, create, everywhere, found_consortium, post
 from quorate import Client, Post, Signer
 from torture.history import Entry, check
 from writers import MAP, PATIENCE, Group, Writers
@@ -83,7 +83,7 @@ class Operator:
         for group in self.groups:
             assert run(node, "quorate group status GROUP --check", GROUP=group.id)["unreachable"] == []
         run(node, "quorate backup FILE", FILE=backup)
-        self._stop(node)
+        node.stop()
         stopped = time.monotonic()
         # The others must go on without this node, and leave it something to catch up with.
         self.writers.progress(WRITES)
@@ -102,7 +102,7 @@ class Operator:
             for group in self.blocks:
                 until(lambda: not node.get(f"/api/v1/group/{group.id}/pubqueue?status=PENDING")["Data"])
             before = node_id(node, service)
-            self._stop(node)
+            node.stop()
             shutil.rmtree(node.data)
             node.program = replace(node.program, path=old)
             run(node, "quorate restore FILE --data-dir DIR", FILE=backup, DIR=str(node.data))
@@ -130,15 +130,9 @@ class Operator:
                 run(node, "quorate proposal approve GROUP ID", GROUP=group.id, ID=proposal["proposal_id"])
             renewal.result()
 
-    def _stop(self, node: Node) -> None:
-        members = run(node, "quorate member list --group GROUP", GROUP=self.service.id)["nodes"]
-        if any(member["leader"] and member["node_id"] == node_id(node, self.service.id) for member in members):
-            run(node, "quorate member nominate --group GROUP", GROUP=self.service.id)
-        node.stop()
-
     def upgrade(self) -> None:
         for group in self.blocks:
-            assert self._revisions(group) == {OLD_REVISION}, "the update has changed a revision"
+            assert self._revisions(group) == {RELEASED_REVISION}, "the update has changed a revision"
         for group in self.owned:
             run(self.nodes[0], "quorate group upgrade GROUP", GROUP=group.id)
         proposal = run(self.nodes[0], "quorate group upgrade GROUP", GROUP=self.consortium.id)["proposal_id"]
