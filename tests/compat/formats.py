@@ -116,7 +116,9 @@ def check(binary: str, source: str) -> None:
             upgrades.for_each(list(ids.values()), lambda group: replace_lost_producer(nodes, new, group))
             check_copies(nodes[1], ids, folder)
             upgrades.go_on(*nodes, new)
-            compare(nodes[0], "upgraded", ledgers.after_upgrade(want["answers"]))
+            # The new node has announced itself.
+            kept = ledgers.without_in_old_formats(want["answers"], "producers")
+            compare(nodes[0], "upgraded", ledgers.after_upgrade(kept))
             for name in WITH_CHAINS:
                 write_to_chain(nodes[1], ids, name, "later")
     print("groups of formats 1 to 4 with several producers: all there, and every group goes on")

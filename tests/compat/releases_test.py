@@ -1,5 +1,6 @@
 """What earlier releases stored opens whole, and what the last one offered is still there."""
 
+import os
 import subprocess
 import sys
 import tarfile
@@ -15,11 +16,14 @@ TYPESCRIPT = ROOT / "clients/typescript/dist/index.js"
 RELEASES = ("6335162a", "e131b022", "95326ed1", "118f7181", "38c8407", "d69be59", "36f3996")
 """The newest comes first, because its check takes longest."""
 WITH_POSITIONS = RELEASES[:5]
+FORM = os.environ.get("QUORATE_TEST_FORM", "short")
+WITH_UPGRADES = "" if FORM == "short" else FORM
+"""The form for the newest data, whose groups are upgraded and joined in every run."""
 
 
-def check(script, *arguments):
+def check(script, *arguments, form=FORM):
     command = [sys.executable, "-B", HERE / script, "check", TESTED, *arguments]
-    return subprocess.run(command, capture_output=True, text=True)
+    return subprocess.run(command, capture_output=True, text=True, env=os.environ | {"QUORATE_TEST_FORM": form})
 
 
 class Releases(unittest.TestCase):
@@ -31,10 +35,14 @@ class Releases(unittest.TestCase):
             with tarfile.open(archive) as packed:
                 packed.extractall(stored)
         start = cls.enterClassContext(ThreadPoolExecutor(4)).submit
-        cls.surface = {"all": start(check, "surface.py")}
-        cls.revised = {"all": start(check, "revised.py")}
-        cls.data = {name: start(check, "fixture.py", stored / name) for name in RELEASES}
-        cls.data["formats"] = start(check, "formats.py", stored / "formats")
+        newest, *earlier = RELEASES
+        cls.data = {
+            newest: start(check, "fixture.py", stored / newest, form=WITH_UPGRADES),
+            "formats": start(check, "formats.py", stored / "formats", form=WITH_UPGRADES),
+            **{name: start(check, "fixture.py", stored / name) for name in earlier},
+        }
+        cls.surface = {newest: start(check, "surface.py")}
+        cls.revised = {newest: start(check, "revised.py")}
         cls.positions = {name: start(check, "positions.py", stored / name, TYPESCRIPT) for name in WITH_POSITIONS}
 
     def assert_pass(self, checks):

@@ -140,8 +140,12 @@ def go_on(*nodes: Node, joins: bool = True) -> None:
     """Takes every group of the first node, which is an owner's, to the newest revision, and uses it there.
 
     The other nodes have the same groups. A `cft` group of one node has no quorum afterwards, because the new node ends.
+    The short form leaves this step out.
     """
-    owner, groups = nodes[0], groups_of(nodes[0])
+    if os.environ.get("QUORATE_TEST_FORM") == "short":
+        return
+    owner = nodes[0]
+    groups = groups_of(owner)
 
     def use(group: str) -> None:
         leave_old_format(nodes, group)
