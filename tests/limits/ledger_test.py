@@ -87,13 +87,16 @@ class Posts(Case):
     @slow
     @tries("http.md", "the latest 1,000 that it has")
     def test_dropped_transactions(self, listed):
-        """A denial that is ordered first makes the node drop the sender's posts that wait."""
+        """A denial that is ordered first makes the node drop the senders' posts that wait."""
         group, resume = self.stopped_group()
-        client = LightClient(group.seed)
-        denial = {"action": "add", "pubkey": client.key.text, "trx_type": ["POST"]}
-        request = {"group_id": group.id, "type": "upd_dny_list", "config": json.dumps(denial)}
-        self.api.post("/api/v1/group/chainconfig", request)
-        at_once(lambda _: self.api.post(client.path, client.sign(post_of(2 * KIB))), 10 * listed)
+        # Each key may use only an eighth of the pool.
+        clients = [LightClient(group.seed) for _ in range(10)]
+        for client in clients:
+            denial = {"action": "add", "pubkey": client.key.text, "trx_type": ["POST"]}
+            request = {"group_id": group.id, "type": "upd_dny_list", "config": json.dumps(denial)}
+            self.api.post("/api/v1/group/chainconfig", request)
+        for client in clients:
+            at_once(lambda _: self.api.post(client.path, client.sign(post_of(2 * KIB))), listed)
         resume()
         group.settle()
         self.assertEqual(len(self.api.get(f"{group.path}/pubqueue?status=FAIL")["Data"]), listed)
