@@ -34,14 +34,19 @@ class PeerCase(Case):
 
     def packets(self, peer):
         def open():
-            stream = peer.open("packets/1")
+            stream = peer.open("packets/3")
             need(stream.read(1) == b"\1", "the node drops new streams while others wait to be accepted")
             return stream
 
         return until("a stream", open)
 
     def head(self, kind, size):
-        return struct.pack(">IB", 17 + size, kind) + self.id
+        return struct.pack(">HIB", 0, 17 + size, kind) + self.id
+
+    def assert_ends(self, stream):
+        """The node may acknowledge what it has read before it closes the stream."""
+        while acknowledgement := stream.read(8):
+            self.assertEqual(len(acknowledgement), 8)
 
     def reaches(self, metric, value):
         until(f"{metric} to be {value}", lambda: need((now := self.node.metric(metric)) >= value, now))
@@ -69,7 +74,7 @@ class Peers(PeerCase):
     def assert_closes(self, stream, frame):
         before = self.node.metric(FAULTS)
         stream.send(frame)
-        self.assertEqual(stream.read(1), b"")
+        self.assert_ends(stream)
         self.reaches(FAULTS, before + 1)
 
     @tries("wire.md", "| payload of a frame | 16 MiB |")
@@ -111,7 +116,7 @@ class Peers(PeerCase):
         peer = self.peer()
         streams = []
         for _ in range(10 * limit):
-            streams.append(peer.open("packets/1"))
+            streams.append(peer.open("packets/3"))
             self.assertEqual(streams[-1].read(1), b"\1")
         self.assertEqual([stream.read(1) for stream in streams[:-limit]], [b""] * 9 * limit)
         streams[-limit].send(self.packet(KIB))
@@ -142,7 +147,7 @@ class Peers(PeerCase):
     def test_connections(self, limit):
         def connects(key):
             try:
-                return self.peer(key).open("packets/1").read(1) == b"\1"
+                return self.peer(key).open("packets/3").read(1) == b"\1"
             except ConnectionError:
                 return False
 
@@ -158,12 +163,12 @@ class Peers(PeerCase):
             self.assert_closes(self.packets(peer), self.head(0xFF, 0))
         with self.assertRaises(ConnectionError):
             for _ in range(10 * limit // points):
-                stream = peer.open("packets/1")
+                stream = peer.open("packets/3")
                 stream.send(self.head(0xFF, 0))
                 stream.read(2)
         self.reaches("quorate_peers_banned_total", 1)
         with self.assertRaises(ConnectionError):
-            self.peer(peer.key).open("packets/1")
+            self.peer(peer.key).open("packets/3")
 
     def subscribe(self, peer, others):
         """Subscribes to other topics and then to the group's, and publishes there, to see that all was read."""

@@ -37,10 +37,9 @@ pub enum FrameKind {
     Presence = 1,
     /// Asks the receiver for the presence item of its member.
     Ask = 2,
-    /// A message for all admitted peers. Only peers that have sent a proof of the key, or that acknowledge streams, get it:
-    /// earlier releases refuse it.
+    /// A message for all admitted peers.
     Gossip = 3,
-    /// A packet of the sender's member without its signature. Only a stream of `packets/3` carries it.
+    /// A packet of the sender's member without its signature.
     Unsigned = 4,
 }
 

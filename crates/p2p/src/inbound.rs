@@ -26,8 +26,8 @@ use tokio::time::{sleep, timeout};
 use crate::budget::{ByteBudget, Purpose, Share};
 use crate::frame::{FrameError, FrameKind, MAX_PAYLOAD, PART, READY, read_head, read_part};
 use crate::limits::{MAX_PEER_INBOUND_KIB, MAX_STREAMS, MAX_UNSIGNED_PACKET};
+use crate::links::Links;
 use crate::links::acks::{Acknowledging, Arriving};
-use crate::links::{Links, Version};
 use crate::presence::{Additions, MAX_ITEM, Presence};
 use crate::score::PeerFault;
 use crate::spread::{self, Message, Onward};
@@ -185,10 +185,9 @@ impl Budgets {
     }
 }
 
-/// Accepts the streams of one protocol until the network stops.
+/// Accepts the streams of packets until the network stops.
 pub async fn accept(
     mut incoming: IncomingStreams,
-    version: Version,
     shared: Arc<Shared>,
     links: Arc<Links>,
     commands: mpsc::Sender<SwarmCommand>,
@@ -203,8 +202,7 @@ pub async fn accept(
                 peer,
                 room,
                 shared: Arc::clone(&shared),
-                version,
-                arriving: (version >= Version::Acknowledged).then(|| links.arriving(peer)),
+                arriving: links.arriving(peer),
                 links,
                 commands,
                 received,
@@ -224,9 +222,7 @@ struct InboundReader {
     peer: PeerId,
     room: Arc<Semaphore>,
     shared: Arc<Shared>,
-    version: Version,
-    /// `None` if the stream is not acknowledged.
-    arriving: Option<Arc<Mutex<Arriving>>>,
+    arriving: Arc<Mutex<Arriving>>,
     links: Arc<Links>,
     commands: mpsc::Sender<SwarmCommand>,
     /// Counts the bytes of payloads.
@@ -242,7 +238,7 @@ impl InboundReader {
         if stream.write_all(&[READY]).await.is_err() || stream.flush().await.is_err() {
             return;
         }
-        let stream = Acknowledging::new(stream, self.arriving.clone());
+        let stream = Acknowledging::new(stream, Arc::clone(&self.arriving));
         let mut stream = BufReader::with_capacity(64 * 1024, stream);
         loop {
             match self.frame(&mut stream).await {
@@ -258,26 +254,23 @@ impl InboundReader {
     }
 
     async fn frame(&self, stream: &mut (impl AsyncRead + Unpin)) -> Result<(), FrameError> {
-        if let Some(arriving) = &self.arriving {
-            let mut prefix = [0; 2];
-            stream.read_exact(&mut prefix).await?;
-            arriving.lock().begin(Instant::now(), prefix);
-        }
+        let mut prefix = [0; 2];
+        stream.read_exact(&mut prefix).await?;
+        self.arriving.lock().begin(Instant::now(), prefix);
         let head = read_head(stream).await?;
         let limit = match head.kind {
             FrameKind::Packet => MAX_PAYLOAD,
             FrameKind::Presence => MAX_ITEM,
             FrameKind::Ask => 0,
             FrameKind::Gossip => spread::LONGEST,
-            FrameKind::Unsigned if self.version >= Version::Authenticated => MAX_UNSIGNED_PACKET,
-            FrameKind::Unsigned => return Err(FrameError::Malformed("unknown kind")),
+            FrameKind::Unsigned => MAX_UNSIGNED_PACKET,
         };
         if head.len > limit {
             return Err(FrameError::Malformed("too long for its kind"));
         }
         let (payload, budget) = self.shared.budgets.receive(stream, head.len, &self.room).await?;
         self.received.increment(payload.len() as u64);
-        self.arriving.iter().for_each(|arriving| arriving.lock().end());
+        self.arriving.lock().end();
         match head.kind {
             FrameKind::Presence => self.presence(head.group, &payload).await?,
             FrameKind::Ask => {

@@ -398,7 +398,7 @@ impl Network {
     ) -> Result<(Self, swarm::Task, watch::Sender<bool>), NetworkError> {
         let local = keypair.public().to_peer_id();
         let arrivals = Arc::<arrivals::Arrivals>::default();
-        let protocols = links::protocols(&settings.name);
+        let protocol = behaviour::protocol(&settings.name, links::PROTOCOL);
         let (commands, receiver) = mpsc::channel(MAX_COMMANDS);
         let budget = ByteBudget::default();
         let shared = Arc::new(Shared {
@@ -421,15 +421,17 @@ impl Network {
         swarm::listen(&mut swarm, &settings, LISTEN_TIMEOUT).await?;
 
         let mut control = swarm.behaviour().streams.new_control();
-        let links = Links::new(control.clone(), protocols.clone(), commands.clone(), budget);
+        let links = Links::new(control.clone(), protocol.clone(), commands.clone(), budget);
         let links = Arc::new(links);
-        for (version, protocol) in protocols {
-            let incoming = control.accept(protocol).map_err(|_| {
-                NetworkError::Setup("the stream protocol is already in use".to_owned())
-            })?;
-            let (shared, links) = (Arc::clone(&shared), Arc::clone(&links));
-            tokio::spawn(inbound::accept(incoming, version, shared, links, commands.clone()));
-        }
+        let incoming = control
+            .accept(protocol)
+            .map_err(|_| NetworkError::Setup("the stream protocol is already in use".to_owned()))?;
+        tokio::spawn(inbound::accept(
+            incoming,
+            Arc::clone(&shared),
+            Arc::clone(&links),
+            commands.clone(),
+        ));
 
         let control = swarm.behaviour().streams.new_control();
         let heartbeats = heartbeats::Heartbeats::start(control, &settings.name)?;

@@ -15,7 +15,6 @@ pub mod window;
 mod writer;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -25,7 +24,6 @@ use parking_lot::Mutex;
 use quorate_ledger::encoding::ids::GroupId;
 use tokio::sync::{Notify, mpsc, watch};
 
-use crate::behaviour::protocol;
 use crate::budget::{ByteBudget, Purpose, Share};
 use crate::flow::UnderWay;
 use crate::frame::{Frame, FrameKind};
@@ -49,26 +47,8 @@ const IDLE: Duration = Duration::from_secs(60);
 /// Bytes that have been under way for a shorter time are not reported. No timer is that short.
 const NEGLIGIBLE: Duration = Duration::from_millis(10);
 
-/// The versions of the stream protocol. Each has the features of the ones before it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Version {
-    /// Frames alone.
-    Plain = 1,
-    /// With the additions of [`acks`].
-    Acknowledged = 2,
-    /// The acceptor also takes [`unsigned`] packets.
-    Authenticated = 3,
-}
-
-/// The versions that a node speaks, newest first, with their names.
-pub type Protocols = Vec<(Version, StreamProtocol)>;
-
-/// All versions, in the network with this name.
-pub fn protocols(network: &str) -> Protocols {
-    let name = |version: Version| protocol(network, &format!("packets/{}", version as u8));
-    let versions = [Version::Authenticated, Version::Acknowledged, Version::Plain];
-    versions.map(|version| (version, name(version))).into()
-}
+/// The name of the stream protocol within a network.
+pub const PROTOCOL: &str = "packets/3";
 
 /// The queues of a link. The first lane has the first, the second lane the others.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -183,11 +163,7 @@ struct Link {
     lanes: [Lane; 2],
     state: watch::Sender<LinkState>,
     used: Mutex<Instant>,
-    /// Whether the last stream that was opened on the present connection is an acknowledged one.
-    acknowledges: AtomicBool,
-    /// Whether that stream takes [`unsigned`] packets.
-    authenticates: AtomicBool,
-    /// The peer's acknowledged streams to this node.
+    /// The peer's streams to this node.
     incoming: Mutex<Vec<Weak<Mutex<Arriving>>>>,
 }
 
@@ -198,8 +174,6 @@ impl Link {
             lanes: Default::default(),
             state: watch::Sender::new(LinkState::Down),
             used: Mutex::new(Instant::now()),
-            acknowledges: AtomicBool::new(false),
-            authenticates: AtomicBool::new(false),
             incoming: Mutex::default(),
         }
     }
@@ -218,9 +192,6 @@ impl Link {
         let mut all = UnderWay::default();
         for arriving in self.incoming.lock().iter().filter_map(Weak::upgrade) {
             all.arriving_ms = all.arriving_ms.max(ms(arriving.lock().age(now)));
-        }
-        if !self.acknowledges.load(Ordering::Relaxed) {
-            return all;
         }
         for (index, lane) in self.lanes.iter().enumerate() {
             let sending = lane.sending.lock();
@@ -245,7 +216,7 @@ pub struct Links {
     /// The last frame queued. A group sends a packet to its peers one after the other.
     latest: Mutex<Weak<Queued>>,
     control: Control,
-    protocols: Protocols,
+    protocol: StreamProtocol,
     commands: mpsc::Sender<SwarmCommand>,
     runtime: tokio::runtime::Handle,
 }
@@ -254,7 +225,7 @@ impl Links {
     /// Must be called in a runtime, on which the writers then run.
     pub fn new(
         control: Control,
-        protocols: Protocols,
+        protocol: StreamProtocol,
         commands: mpsc::Sender<SwarmCommand>,
         budget: ByteBudget,
     ) -> Self {
@@ -263,7 +234,7 @@ impl Links {
             budget,
             latest: Mutex::default(),
             control,
-            protocols,
+            protocol,
             commands,
             runtime: tokio::runtime::Handle::current(),
         }
@@ -284,16 +255,11 @@ impl Links {
         self.queue(peer, class, frame);
     }
 
-    /// Queues a packet, and signs it first unless the peer is known to accept it without a signature.
+    /// Queues a packet that the writer signs only if the peer needs the signature.
     pub fn send_unsigned(&self, peer: PeerId, group: GroupId, packet: Unsigned) {
         let Unsigned { bytes, signing } = packet;
-        let authenticates = |link: &Arc<Link>| link.authenticates.load(Ordering::Relaxed);
-        if self.map.lock().get(&peer).is_some_and(authenticates) {
-            let frame = Frame { kind: FrameKind::Unsigned, group, payload: bytes };
-            self.push(peer, Class::Small, frame, Some(signing));
-        } else {
-            self.send(peer, Frame { kind: FrameKind::Packet, group, payload: signing() });
-        }
+        let frame = Frame { kind: FrameKind::Unsigned, group, payload: bytes };
+        self.push(peer, Class::Small, frame, Some(signing));
     }
 
     /// Queues a frame with this class, whatever its size.
@@ -320,12 +286,7 @@ impl Links {
         }
     }
 
-    /// Whether a peer is known to acknowledge streams. Such a peer also takes gossip by streams.
-    pub fn acknowledges(&self, peer: &PeerId) -> bool {
-        self.map.lock().get(peer).is_some_and(|link| link.acknowledges.load(Ordering::Relaxed))
-    }
-
-    /// Begins the account of an acknowledged stream from a peer. It counts until the caller drops it.
+    /// Begins the account of a stream from a peer. It counts until the caller drops it.
     pub fn arriving(&self, peer: PeerId) -> Arc<Mutex<Arriving>> {
         let arriving = Arc::new(Mutex::new(Arriving::new(Instant::now())));
         if let Some(link) = self.link(peer) {
@@ -361,9 +322,6 @@ impl Links {
         let map = self.map.lock();
         if let Some(link) = map.get(&peer) {
             let state = if up { LinkState::Up } else { LinkState::Down };
-            // The peer may return with another release.
-            link.acknowledges.fetch_and(up, Ordering::Relaxed);
-            link.authenticates.fetch_and(up, Ordering::Relaxed);
             link.state.send_if_modified(|now| std::mem::replace(now, state) != state);
         } else if up {
             drop(map);
@@ -413,7 +371,7 @@ impl Links {
                 link: Arc::clone(&link),
                 index,
                 control: self.control.clone(),
-                protocols: self.protocols.clone(),
+                protocol: self.protocol.clone(),
                 commands: self.commands.clone(),
                 share: self.budget.share(Purpose::ToPeers),
                 batches: metrics::counter!("rex_success_total"),
@@ -426,18 +384,6 @@ impl Links {
     }
 }
 
-#[cfg(test)]
-impl Links {
-    pub fn control(&self) -> Control {
-        self.control.clone()
-    }
-
-    /// Puts a link into the state that it has after a stream of the newest version.
-    pub fn assume_authenticated(&self, peer: PeerId) {
-        self.map.lock()[&peer].authenticates.store(true, Ordering::Relaxed);
-    }
-}
-
 fn dropped(why: &'static str) {
     metrics::counter!("quorate_frames_dropped_total", "reason" => why).increment(1);
 }
@@ -445,6 +391,7 @@ fn dropped(why: &'static str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::behaviour::protocol;
     use crate::limits::{MAX_BUFFERED_BYTES, RESERVE_OF_PEERS};
 
     fn frame(byte: u8, size: usize) -> Arc<Queued> {
@@ -497,7 +444,7 @@ mod tests {
         let _clients = budget.forced(Purpose::Answers, MAX_BUFFERED_BYTES);
         let control = libp2p_stream::Behaviour::new().new_control();
         // The test never yields, so no writer empties a queue.
-        let links = Links::new(control, protocols("test"), commands, budget.clone());
+        let links = Links::new(control, protocol("test", PROTOCOL), commands, budget.clone());
         let peers = [(); 3].map(|()| PeerId::random());
         let proposal = plain(0, MIB);
         for peer in peers {

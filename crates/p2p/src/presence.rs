@@ -83,7 +83,7 @@ pub fn with_clock(item: &[u8], now_ms: u64) -> Vec<u8> {
     [item, &clock.encode_to_vec()].concat()
 }
 
-/// An item with this node's report and its proof of the key. Earlier releases skip these fields.
+/// An item with this node's report and its proof of the key.
 pub(super) fn with_report(item: &[u8], report: Option<Report>, proof: Option<[u8; 32]>) -> Vec<u8> {
     let key_proof = proof.map(Vec::from);
     [item, &Wire { report, key_proof, ..Wire::default() }.encode_to_vec()].concat()

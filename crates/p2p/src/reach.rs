@@ -38,6 +38,8 @@ pub enum Unreachable {
     WrongPeer(PeerId),
     /// It belongs to a network of another name (`network.name`).
     OtherNetwork(String),
+    /// It runs a release whose protocol this node does not speak. The text is the program that it names.
+    TooOld(String),
     /// This node banned it for breaking the protocol.
     Banned,
     /// The operator has told this node to refuse it.
@@ -63,6 +65,7 @@ impl Unreachable {
             Self::ProxyFailed(_) => "proxy_failed",
             Self::WrongPeer(_) => "wrong_peer_id",
             Self::OtherNetwork(_) => "other_network",
+            Self::TooOld(_) => "too_old",
             Self::Banned => "banned",
             Self::Forbidden => "forbidden",
             Self::Lost => "connection_lost",
@@ -123,6 +126,10 @@ impl Unreachable {
         }
     }
 
+    pub(crate) fn too_old(agent: &str) -> Self {
+        Self::TooOld(printable(agent))
+    }
+
     fn other(text: &str) -> Self {
         Self::Other(printable(text))
     }
@@ -165,6 +172,9 @@ impl fmt::Display for Unreachable {
             Self::NoSuchName => f.write_str("the host name of its address cannot be resolved"),
             Self::WrongPeer(peer) => write!(f, "a different peer answers at its address: {peer}"),
             Self::OtherNetwork(name) => write!(f, "it is in another network, named {name:?}"),
+            Self::TooOld(agent) => {
+                write!(f, "its release is too old ({agent}): update it to 0.7.0 or later")
+            }
             Self::Banned => f.write_str("this node banned it for breaking the protocol"),
             Self::Forbidden => f.write_str("this node's operator has blocked it"),
             Self::Lost => f.write_str("the connection was lost"),
@@ -221,16 +231,18 @@ impl Contacts {
 
     /// Records that a peer is connected, and forgets why the last attempt failed.
     ///
-    /// A peer of another network connects, too, and may end the connection before it has named its network
-    /// again. So that reason stays until [`Contacts::admitted`].
+    /// A peer of another network or of an old release connects, too, and may end the connection before it has
+    /// identified itself again. So these reasons stay until [`Contacts::admitted`].
     pub fn connected(&mut self, peer: &PeerId) {
         if let Some(contact) = self.0.get_mut(peer) {
             contact.tried = None;
-            contact.reason.take_if(|reason| !matches!(reason, Unreachable::OtherNetwork(_)));
+            contact.reason.take_if(|reason| {
+                !matches!(reason, Unreachable::OtherNetwork(_) | Unreachable::TooOld(_))
+            });
         }
     }
 
-    /// Records that a connected peer belongs to this node's network.
+    /// Records that a connected peer belongs to this node's network, and speaks its protocol.
     pub fn admitted(&mut self, peer: &PeerId) {
         if let Some(contact) = self.0.get_mut(peer) {
             contact.reason = None;

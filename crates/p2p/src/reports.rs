@@ -43,19 +43,19 @@ pub struct Report {
     /// The parallel chains of the group that fail on the node.
     #[prost(string, repeated, tag = "5")]
     pub failing_chains: Vec<String>,
-    /// Its links to the other voters. A node that is no voter sends none, and neither does release 0.5.0.
+    /// Its links to the other voters. A node that is no voter sends none.
     #[prost(message, optional, tag = "6")]
     pub hearing: Option<Hearing>,
-    /// The number of the view that is in force on the node. A `cft` node sends none, and neither does release 0.5.0.
+    /// The number of the view that is in force on the node. A `cft` node sends none.
     #[prost(uint64, optional, tag = "7")]
     pub view: Option<u64>,
     /// Whether it has begun with a stored state, and still lacks the trx ids of the blocks before that.
     #[prost(bool, tag = "8")]
     pub lacks_ids: bool,
-    /// Whether its disk is full, or about to be. Release 0.6.0 neither sends nor reads this.
+    /// Whether its disk is full, or about to be.
     #[prost(bool, tag = "9")]
     pub low_on_space: bool,
-    /// Whether the node still votes, and reports `obstacle` only so that release 0.6.0 does not count it as a spare.
+    /// Whether the node still votes despite `obstacle`. Only nodes of release 0.7.0 set it.
     #[prost(bool, tag = "10")]
     pub obstacle_is_forecast: bool,
 }
@@ -74,7 +74,7 @@ impl Report {
 /// What a peer has said in a group.
 #[derive(Clone, Debug, Default)]
 pub struct Said {
-    /// Its last report. Nodes of earlier releases send none.
+    /// Its last report.
     report: Option<(Report, Instant)>,
     /// The head that it has claimed last.
     head: Option<u64>,

@@ -182,7 +182,7 @@ async fn ask(
     if !response.status().is_success() {
         return Err(match response.status().as_u16() {
             401 | 403 => "it refuses the seed's token: ask for a new seed".to_owned(),
-            404 => "it is not in the group, or runs an older release".to_owned(),
+            404 => "it is not in the group".to_owned(),
             status => format!("it answered {status}"),
         });
     }

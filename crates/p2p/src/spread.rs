@@ -104,10 +104,10 @@ impl<'a> Message<&'a [u8]> {
 impl<C: AsRef<[u8]>> Message<C> {
     /// Sends the message to the admitted peers that it has not reached. Returns its length, if there are any.
     pub(crate) fn send(&self, shared: &Shared, links: &Links) -> Option<usize> {
-        self.send_to(&self.unreached(shared), shared, links)
+        self.send_to(&self.unreached(shared), links)
     }
 
-    fn send_to(&self, peers: &[PeerId], shared: &Shared, links: &Links) -> Option<usize> {
+    fn send_to(&self, peers: &[PeerId], links: &Links) -> Option<usize> {
         peers.first()?;
         let marks = self.reached.iter().copied().chain(peers.iter().map(mark));
         let marks: Vec<Mark> = marks.take(MAX_REACHED).collect();
@@ -115,14 +115,9 @@ impl<C: AsRef<[u8]>> Message<C> {
         let parts: [&[u8]; 5] =
             [&self.audience, &count, marks.as_flattened(), &kind, self.content.as_ref()];
         let payload: Arc<[u8]> = parts.concat().into();
-        let is_guarded = shared.groups.read().get(&self.group)?.door.is_guarded();
         for &peer in peers {
-            let (kind, payload) = if is_guarded || links.acknowledges(&peer) {
-                (FrameKind::Gossip, Arc::clone(&payload))
-            } else {
-                (FrameKind::Packet, self.content.as_ref().into())
-            };
-            links.send(peer, Frame { kind, group: self.group, payload });
+            let payload = Arc::clone(&payload);
+            links.send(peer, Frame { kind: FrameKind::Gossip, group: self.group, payload });
         }
         Some(payload.len())
     }
@@ -221,11 +216,11 @@ pub(crate) fn send_through_first(
     content: &[u8],
 ) -> bool {
     let message = Message::only_for((shared, local), group, peers, content);
-    message.is_some_and(|message| message.send_to(&peers[..1], shared, links).is_some())
+    message.is_some_and(|message| message.send_to(&peers[..1], links).is_some())
 }
 
 /// Publishes a packet of this node, `local`, to the producers. Returns false, and does nothing, if other members may have
-/// to pass it on. In a group that anybody may join, the connected producers must also acknowledge streams.
+/// to pass it on.
 pub(crate) fn publish_to_producers(
     (shared, links): (&Shared, &Links),
     local: &PeerId,
@@ -244,10 +239,7 @@ pub(crate) fn publish_to_producers(
     let open =
         |member: &crate::LocalMember| (!member.door.is_guarded()).then_some(member.door.rule.tag);
     let Some(audience) = shared.groups.read().get(&group).and_then(open) else { return false };
-    if missing == Missing::MaybeAllCorrect
-        || peers.is_empty()
-        || !peers.iter().all(|peer| links.acknowledges(peer))
-    {
+    if missing == Missing::MaybeAllCorrect || peers.is_empty() {
         return false;
     }
     let (reached, kind) = ([mark(local)].into(), FrameKind::Packet);

@@ -93,14 +93,7 @@ impl Observer {
 
     /// Updates what this node tells its peers about its own part in a group.
     pub(crate) fn report(&self, group: &Hosted) {
-        let Observed { facts, mut report, .. } = observe(self, group);
-        // Release 0.6.0 ignores `low_on_space`. In a group without a spare voter it would report a lost quorum.
-        let has_spare = can_spare_own_vote(facts.kind, &facts.voters);
-        if report.obstacle == 0 && has_spare && self.disk.headroom() == Headroom::Exhausted {
-            report.obstacle = Absence::Stalled.number();
-            report.obstacle_is_forecast = true;
-        }
-        self.network.report(group.id(), report);
+        self.network.report(group.id(), observe(self, group).report);
     }
 
     /// How far the clock of a member's node is ahead of this machine's, in milliseconds, if the two differ too much.
@@ -115,15 +108,6 @@ impl Observer {
             groups.all().iter().for_each(|group| self.report(group));
         }
     }
-}
-
-/// Whether the available voters exceed a quorum. Voters before this one that are low on space do not count, so that
-/// several full disks do not each claim the same spare.
-fn can_spare_own_vote(kind: Kind, voters: &[Voter]) -> bool {
-    let earlier = voters.iter().take_while(|voter| !voter.own);
-    let claimed = earlier.filter(|voter| voter.absence.is_none() && voter.low_on_space).count();
-    let available = voters.iter().filter(|voter| voter.absence.is_none()).count();
-    available - claimed > kind.needed(voters.len().max(1))
 }
 
 /// A voter, and the way to its node.
@@ -456,20 +440,8 @@ impl Peers {
 mod tests {
     use quorate_p2p::{Reachability, Report};
 
-    use super::{Kind, Seat, Voter, absence_in_group, can_spare_own_vote};
-    use crate::health::Absence::{Behind, HeldBack, NoKeys, Stalled, Unreachable};
-
-    #[test]
-    fn a_full_disk_is_forecast_only_while_a_quorum_remains_without_it() {
-        let up = Voter::default;
-        let own = || Voter { own: true, low_on_space: true, ..up() };
-        let full = || Voter { low_on_space: true, ..up() };
-        let down = Voter { absence: Some(Unreachable), ..up() };
-        assert!(can_spare_own_vote(Kind::Blocks, &[up(), own(), up(), up()]));
-        assert!(!can_spare_own_vote(Kind::Blocks, &[up(), own(), up(), down]));
-        assert!(can_spare_own_vote(Kind::Blocks, &[up(), own(), full(), up()]));
-        assert!(!can_spare_own_vote(Kind::Blocks, &[up(), full(), own(), up()]));
-    }
+    use super::{Seat, absence_in_group};
+    use crate::health::Absence::{Behind, HeldBack, NoKeys, Stalled};
 
     #[test]
     fn a_loss_in_an_earlier_view_is_no_loss_in_the_present_one() {

@@ -1,4 +1,4 @@
-//! What an acknowledged stream (`packets/2` and later) adds to its frames, and the receiver's side of it.
+//! What a stream of packets adds to its frames, and the receiver's side of it.
 //!
 //! ```text
 //! before each frame  2 bytes, big-endian: bit 15 is set if more frames wait; bits 14 to 0: how long this one has waited, in ms
@@ -95,8 +95,7 @@ impl Arriving {
 /// acknowledgements: a later one replaces those that it could not write.
 pub struct Acknowledging<S> {
     stream: S,
-    /// `None` on a stream without acknowledgements.
-    arriving: Option<Arc<Mutex<Arriving>>>,
+    arriving: Arc<Mutex<Arriving>>,
     opened: Instant,
     read: u64,
     acked: u64,
@@ -105,7 +104,7 @@ pub struct Acknowledging<S> {
 }
 
 impl<S: AsyncWrite + Unpin> Acknowledging<S> {
-    pub fn new(stream: S, arriving: Option<Arc<Mutex<Arriving>>>) -> Self {
+    pub fn new(stream: S, arriving: Arc<Mutex<Arriving>>) -> Self {
         let ack = ([0; Ack::LEN], Ack::LEN);
         Self { stream, arriving, opened: Instant::now(), read: 0, acked: 0, ack }
     }
@@ -138,13 +137,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Acknowledging<S> {
     ) -> Poll<io::Result<usize>> {
         let this = &mut *self;
         let result = Pin::new(&mut this.stream).poll_read(cx, buffer);
-        if let Some(arriving) = &this.arriving {
-            if let Poll::Ready(Ok(count @ 1..)) = result {
-                this.read += count as u64;
-                arriving.lock().read = Instant::now();
-            }
-            this.acknowledge(cx);
+        if let Poll::Ready(Ok(count @ 1..)) = result {
+            this.read += count as u64;
+            this.arriving.lock().read = Instant::now();
         }
+        this.acknowledge(cx);
         result
     }
 }

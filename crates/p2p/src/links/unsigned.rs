@@ -2,7 +2,7 @@
 //!
 //! The connection authenticates a peer, and the peer's presence item proves which member it is. A receiver that has
 //! this item therefore needs no signature on that member's own packets. The writer decides when it writes the packet,
-//! because a queue outlives a connection, and the peer may return with an earlier release or without the item.
+//! because a queue outlives a connection, and the peer may return without the item.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

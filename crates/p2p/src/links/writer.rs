@@ -4,13 +4,12 @@ use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use futures::{AsyncRead as _, AsyncReadExt as _, AsyncWrite as _};
-use libp2p::{PeerId, Stream};
-use libp2p_stream::{Control, OpenStreamError};
+use libp2p::{PeerId, Stream, StreamProtocol};
+use libp2p_stream::Control;
 use metrics::Counter;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -19,7 +18,7 @@ use tokio::time::timeout;
 use super::acks::{Ack, UNIT, frame_prefix};
 use super::unsigned::Introductions;
 use super::window::Window;
-use super::{Class, Link, LinkState, Protocols, Queued, Sending, Version, dropped};
+use super::{Class, Link, LinkState, Queued, Sending, dropped};
 use crate::budget::Share;
 use crate::frame::{Frame, FrameKind, READY};
 use crate::limits::{MAX_QUEUED_TIME, MAX_WINDOW};
@@ -44,14 +43,13 @@ const REOPEN: Duration = Duration::from_millis(10);
 
 /// Frames that leave in one write.
 struct Batch {
-    /// Each with the time at which it was queued. They are encoded when the kind of the stream is known.
+    /// Each with the time at which it was queued. They are encoded for the stream that carries them.
     frames: Vec<(Instant, Arc<Queued>)>,
     /// Their length without prefixes.
     size: usize,
     oldest: Instant,
     filled: Instant,
     bytes: Vec<u8>,
-    has_prefixes: bool,
 }
 
 impl Batch {
@@ -60,16 +58,13 @@ impl Batch {
     fn encode(&mut self, now: Instant, stream: &mut Outgoing, more_wait: bool) {
         let count = self.frames.len();
         let mut omits_signature = false;
-        self.has_prefixes = stream.is_acknowledged;
         self.bytes.clear();
         self.bytes.reserve_exact(self.size + 2 * count);
         for (place, (came, queued)) in self.frames.iter().enumerate() {
-            if self.has_prefixes {
-                let more = more_wait || place + 1 < count;
-                self.bytes.extend(frame_prefix(now.saturating_duration_since(*came), more));
-            }
+            let more = more_wait || place + 1 < count;
+            self.bytes.extend(frame_prefix(now.saturating_duration_since(*came), more));
             let Queued { frame, signing, .. } = &**queued;
-            let is_admitted = stream.introductions.as_mut().is_some_and(|it| it.admits(frame));
+            let is_admitted = stream.introductions.admits(frame);
             match signing {
                 Some(signing) if !is_admitted => {
                     let signed =
@@ -91,9 +86,7 @@ impl Batch {
 /// An open stream.
 struct Outgoing {
     stream: Stream,
-    is_acknowledged: bool,
-    /// `None` if the acceptor takes no packets without signatures.
-    introductions: Option<Introductions>,
+    introductions: Introductions,
     /// The beginning of the next acknowledgement.
     unread: Vec<u8>,
 }
@@ -102,7 +95,7 @@ impl Outgoing {
     /// Takes all acknowledgements that have arrived. Ends only with an error.
     fn poll_acks(&mut self, cx: &mut Context<'_>, sending: &Mutex<Sending>) -> Poll<io::Error> {
         let mut buffer = [0; 64 * Ack::LEN];
-        while self.is_acknowledged {
+        loop {
             match ready!(Pin::new(&mut self.stream).poll_read(cx, &mut buffer)) {
                 Ok(0) => return Poll::Ready(io::ErrorKind::UnexpectedEof.into()),
                 Ok(count) => self.unread.extend_from_slice(&buffer[..count]),
@@ -115,7 +108,6 @@ impl Outgoing {
             }
             self.unread.drain(..self.unread.len() / Ack::LEN * Ack::LEN);
         }
-        Poll::Pending
     }
 
     /// Writes `rest`, which was queued at `queued`; if `is_paced`, as the window allows.
@@ -130,14 +122,12 @@ impl Outgoing {
             return Poll::Ready(Err(error));
         }
         while !rest.is_empty() {
-            let room = match (self.is_acknowledged, is_paced) {
-                (false, _) => rest.len(),
-                // The window has a mark for each unit that a peer reads and does not acknowledge.
-                (true, false) => MAX_WINDOW
-                    .saturating_sub(sending.lock().window.unacknowledged())
-                    .min(rest.len()),
+            let room = if is_paced {
                 // Short writes give the window exact times.
-                (true, true) => sending.lock().window.room(rest.len().min(2 * UNIT)),
+                sending.lock().window.room(rest.len().min(2 * UNIT))
+            } else {
+                // The window has a mark for each unit that a peer reads and does not acknowledge.
+                MAX_WINDOW.saturating_sub(sending.lock().window.unacknowledged()).min(rest.len())
             };
             if room == 0 {
                 ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
@@ -148,11 +138,9 @@ impl Outgoing {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
             *rest = &rest[count..];
-            if self.is_acknowledged {
-                let mut sending = sending.lock();
-                sending.window.wrote(Instant::now(), count, queued);
-                sending.batch = Some((queued, rest.len()));
-            }
+            let mut sending = sending.lock();
+            sending.window.wrote(Instant::now(), count, queued);
+            sending.batch = Some((queued, rest.len()));
         }
         Pin::new(&mut self.stream).poll_flush(cx)
     }
@@ -164,7 +152,7 @@ pub(super) struct LinkWriter {
     /// The lane: 0 for small frames, 1 for the others.
     pub index: usize,
     pub control: Control,
-    pub protocols: Protocols,
+    pub protocol: StreamProtocol,
     pub commands: mpsc::Sender<SwarmCommand>,
     /// Counts the encoded batch against the budget.
     pub share: Share,
@@ -266,8 +254,7 @@ impl LinkWriter {
         let lane = &self.link.lanes[self.index];
         let mut sending = lane.sending.lock();
         // A frame's prefix does not count the time in its batch, so a batch takes a part of a round trip.
-        let is_paced = self.index > 0 && self.link.acknowledges.load(Ordering::Relaxed);
-        let most = if is_paced { sending.window.size() / 2 } else { BATCH };
+        let most = if self.index > 0 { sending.window.size() / 2 } else { BATCH };
         let (mut frames, mut size) = (Vec::new(), 0);
         for class in classes {
             let mut queue = self.link.queues[class as usize].lock();
@@ -280,7 +267,7 @@ impl LinkWriter {
         }
         sending.batch = frames.iter().map(|(came, _)| *came).min().map(|oldest| (oldest, size));
         let (oldest, filled) = (sending.batch?.0, Instant::now());
-        Some(Batch { frames, size, oldest, filled, bytes: Vec::new(), has_prefixes: false })
+        Some(Batch { frames, size, oldest, filled, bytes: Vec::new() })
     }
 
     async fn write(
@@ -297,15 +284,10 @@ impl LinkWriter {
         if !batch.frames.is_empty() {
             batch.encode(began, open, self.link.waiting(self.index).1 > 0);
             self.share.resize(batch.bytes.len());
-            for group in open.introductions.iter_mut().flat_map(|it| it.to_request.drain(..)) {
+            for group in open.introductions.to_request.drain(..) {
                 // If the command queue is full, this group's packets keep their signatures.
                 let _ = self.commands.try_send(SwarmCommand::Asked(group, self.peer));
             }
-        }
-        if batch.has_prefixes != open.is_acknowledged {
-            // The peer has returned with another release, and asks for what it has missed.
-            dropped("stream");
-            return Ok(());
         }
         let (mut rest, oldest, is_paced) = (batch.bytes.as_slice(), batch.oldest, self.index > 0);
         let mut send =
@@ -327,30 +309,14 @@ impl LinkWriter {
         Ok(())
     }
 
-    /// Opens a stream in the newest version that the peer speaks.
-    async fn negotiate(&mut self) -> Result<(Version, Stream), String> {
-        for (version, name) in &self.protocols {
-            match self.control.open_stream(self.peer, name.clone()).await {
-                Ok(stream) => return Ok((*version, stream)),
-                Err(OpenStreamError::UnsupportedProtocol(_)) => {}
-                Err(error) => return Err(error.to_string()),
-            }
-        }
-        Err("open: no common protocol".to_owned())
-    }
-
     async fn open(&mut self) -> Result<Outgoing, String> {
-        let (version, mut stream) = self.negotiate().await?;
-        let is_acknowledged = version >= Version::Acknowledged;
-        let authenticates = version >= Version::Authenticated;
+        let opened = self.control.open_stream(self.peer, self.protocol.clone()).await;
+        let mut stream = opened.map_err(|error| error.to_string())?;
         let mut ready = [0];
         stream.read_exact(&mut ready).await.map_err(|error| format!("open: {error}"))?;
         if ready[0] != READY {
             return Err("open: not ready".to_owned());
         }
-        self.link.acknowledges.store(is_acknowledged, Ordering::Relaxed);
-        self.link.authenticates.store(authenticates, Ordering::Relaxed);
-        let introductions = authenticates.then(Introductions::default);
-        Ok(Outgoing { stream, is_acknowledged, introductions, unread: Vec::new() })
+        Ok(Outgoing { stream, introductions: Introductions::default(), unread: Vec::new() })
     }
 }

@@ -1,6 +1,6 @@
 //! The part of a voter's report that says which other voters it hears, and by which way.
 //!
-//! A report names voters and relays by [`report_tag`], because it must fit into a frame that release 0.5.0 accepts.
+//! A report names voters and relays by [`report_tag`], because it must fit into the frame of a presence item.
 //! A tag does not depend on the view, so a report stays true while the committee changes.
 
 use std::collections::BTreeMap;

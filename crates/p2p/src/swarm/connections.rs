@@ -12,7 +12,7 @@
 //! * a peer that should be in a group and has not subscribed [`SETTLED`] after it connected is asked where
 //!   its member is. If it answers, its subscription was lost, and it is disconnected, a few times. If it does
 //!   not, it has left the group. This also repairs an announcement lost with one of several connections that
-//!   were made at once, and those of nodes of older releases.
+//!   were made at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

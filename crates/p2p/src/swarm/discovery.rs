@@ -38,6 +38,17 @@ fn network_of(protocols: &[StreamProtocol]) -> String {
     protocols.iter().find_map(name).unwrap_or_default()
 }
 
+/// Why this node cannot work with a peer that has identified itself.
+fn incompatibility(network: &str, info: &identify::Info) -> Option<Unreachable> {
+    let speaks = |name: &str| info.protocols.contains(&behaviour::protocol(network, name));
+    if !speaks("kad/1") {
+        return Some(Unreachable::OtherNetwork(network_of(&info.protocols)));
+    }
+    // A node that is starting lists no version of the stream protocol yet. Every old release lists the first.
+    let is_too_old = speaks("packets/1") && !speaks(crate::links::PROTOCOL);
+    is_too_old.then(|| Unreachable::too_old(&info.agent_version))
+}
+
 fn is_lonely(shared: &Shared, group: &GroupId) -> bool {
     shared.groups.read().get(group).is_none_or(|member| member.peers.is_empty())
 }
@@ -150,8 +161,7 @@ impl Task {
     }
 
     pub(super) fn identified(&mut self, peer: PeerId, info: identify::Info) {
-        let kad_protocol = behaviour::protocol(&self.settings.name, "kad/1");
-        let ours = info.protocols.contains(&kad_protocol);
+        let incompatibility = incompatibility(&self.settings.name, &info);
         tracing::debug!(%peer, agent = info.agent_version, "identified");
         let first;
         let near;
@@ -167,15 +177,17 @@ impl Task {
             near = known.address.as_ref().is_some_and(is_loopback);
             dialed = known.dialed.clone();
         }
-        if !ours {
-            let network = network_of(&info.protocols);
-            tracing::debug!(%peer, network, "a peer of another network");
-            let why = Unreachable::OtherNetwork(network);
+        if let Some(why) = incompatibility {
+            tracing::debug!(%peer, %why, "an incompatible peer");
             let node = self.bootstrap.iter_mut().find(|n| n.peer == Some(peer) && !n.reported);
             if let Some(node) = node {
                 node.reported = true;
                 let (address, own) = (&node.address, &self.settings.name);
-                tracing::warn!(%address, %why, own, "a bootstrap node is unusable: check network.name");
+                if matches!(why, Unreachable::OtherNetwork(_)) {
+                    tracing::warn!(%address, %why, own, "a bootstrap node is unusable: check network.name");
+                } else {
+                    tracing::warn!(%address, %why, "a bootstrap node is unusable");
+                }
             }
             self.shared.contacts.lock().failed(peer, why);
             let _ = self.swarm.disconnect_peer_id(peer);

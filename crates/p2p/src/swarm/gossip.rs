@@ -22,9 +22,8 @@ pub const GOSSIP_OVERHEAD: usize = 64;
 /// have connected since.
 const GOSSIP_SLOT_MS: u64 = 2_000;
 
-/// Set in a stamp that tells which peers have the message. Without it, the whole stamp is the slot,
-/// as older releases make it.
-const SAYS_WHO: u32 = 1 << 31;
+/// Set in every stamp. Nodes must stamp alike, or a block that all producers publish travels several times.
+const STAMP_MARK: u32 = 1 << 31;
 
 /// The node logs a warning when so many messages were not sent to peers within [`COUNTED_FOR`]. A few are
 /// normal when a machine is busy.
@@ -65,7 +64,7 @@ fn stamp(slot: u16, local: &PeerId, peers: &BTreeSet<PeerId>) -> u32 {
     let hasher = Hasher::new("quorate.gossip.heard.v1").u64(u64::from(slot));
     let digest = all.iter().fold(hasher, |hasher, peer| hasher.field(peer)).finish();
     let who = u16::from_be_bytes([digest.0[0], digest.0[1]]) >> 1;
-    SAYS_WHO | u32::from(who) << 16 | u32::from(slot)
+    STAMP_MARK | u32::from(who) << 16 | u32::from(slot)
 }
 
 impl Task {
@@ -269,8 +268,7 @@ mod tests {
         assert_ne!(of(7, 0, &[1, 2]), first, "the last did not hear it");
         assert_ne!(of(7, 1, &[0, 2]), of(7, 1, &[0, 3]));
         assert_ne!(of(8, 0, &[1, 2, 3]) >> 16, first >> 16, "chance does not last");
-        let of_older_nodes = (1_700_000_000_000_u64 / 2_000) as u32;
-        assert_eq!((of_older_nodes >> 31, first >> 31), (0, 1));
+        assert_eq!(first >> 31, 1);
         assert_eq!(first as u16, 7);
     }
 }

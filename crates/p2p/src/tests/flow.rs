@@ -27,11 +27,8 @@ async fn in_an_open_group_the_producers_get_trxs_by_stream() {
     let b = start(3, &[&a]).await;
     let (_at_a, mut at_b) = join_both(&a, &b).await;
     let producer = key(13).public();
-    until("the producer is known", || {
-        a.member_at(group(), &b.peer_id().to_bytes()).is_some()
-            && a.links.acknowledges(&b.peer_id())
-    })
-    .await;
+    until("the producer is known", || a.member_at(group(), &b.peer_id().to_bytes()).is_some())
+        .await;
     a.gossip_to_producers(group(), vec![1].into());
     assert!(
         packet(&mut at_b).await.1.gossip.is_some(),

@@ -4,8 +4,10 @@
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures::StreamExt as _;
 use libp2p::Multiaddr;
 use quorate_ledger::encoding::ids::GroupId;
 use tokio::io::AsyncReadExt as _;
@@ -300,4 +302,38 @@ async fn it_is_said_why_a_peer_cannot_be_reached() {
     for network in [here, foreign, stranger] {
         network.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_peer_that_speaks_only_old_stream_protocols_is_named_as_too_old() {
+    let here = super::start(1, &[]).await;
+    let old_settings = Settings { version: "0.6.0", ..settings(anywhere(), Vec::new()) };
+    let old_key = crate::keypair(&key(2)).expect("a key");
+    let mut old = crate::swarm::build(&old_key, &old_settings, Arc::default(), &here.shared)
+        .expect("a swarm");
+    let mut control = old.behaviour().streams.new_control();
+    let _accepted = ["packets/2", "packets/1"]
+        .map(|name| control.accept(crate::behaviour::protocol("test", name)).expect("not in use"));
+    let peer = old.local_peer_id().to_bytes();
+    old.dial(here.listen_addresses()[0].clone()).expect("an address");
+    let running = tokio::spawn(old.count());
+
+    let is_named = || {
+        let reach = here.reachability_of(&peer);
+        !reach.connected && reach.reason == Some(Unreachable::TooOld("quorate/0.6.0".to_owned()))
+    };
+    until("the peer is disconnected and named", is_named).await;
+    let reason = here.reachability_of(&peer).reason.expect("a reason");
+    assert_eq!(reason.code(), "too_old");
+    assert!(reason.to_string().contains("(quorate/0.6.0): update it"), "{reason}");
+
+    running.abort();
+    let updated = super::start(2, &[&here]).await;
+    until("the updated peer stays", || {
+        let is_identified = here.peers().values().any(|info| !info.agent.is_empty());
+        is_identified && here.reachability_of(&peer).reason.is_none()
+    })
+    .await;
+    updated.stop().await;
+    here.stop().await;
 }

@@ -57,7 +57,7 @@ async fn a_stream_lasts_until_one_side_drops_it() {
     let second = exchange(&a, 3, b"next").await;
     assert_ne!(second, 0);
 
-    // A node of release 0.5.0 so ends a stream that has been idle for 30 s.
+    // A peer may end a stream that is idle.
     let mut ended = open(&a, 3).await;
     ended.send(b"").await.expect("sent");
     assert!(ended.await_message().await.is_err());

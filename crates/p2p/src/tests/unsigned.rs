@@ -1,13 +1,10 @@
 //! Packets that travel without their signatures.
 
-use futures::{AsyncReadExt as _, AsyncWriteExt as _, StreamExt as _};
 use quorate_ledger::governance::audience::Audience;
 
 use super::audience::{CIPHER_KEY, join_with, members};
 use super::*;
-use crate::frame::{FrameKind, READY, read_head};
-use crate::links::{Links, Version, protocols};
-use crate::{Unsigned, behaviour};
+use crate::Unsigned;
 
 fn vote() -> Unsigned {
     Unsigned { bytes: b"vote"[..].into(), signing: Arc::new(|| b"vote, signed"[..].into()) }
@@ -70,35 +67,6 @@ async fn a_group_without_credentials_keeps_its_signatures() {
         let (bytes, source) = packet(&mut inbox).await;
         assert_eq!((&bytes[..], source.is_unsigned()), (&b"vote, signed"[..], false));
     }
-    sender.stop().await;
-    receiver.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_packet_that_was_queued_without_its_signature_is_signed_for_an_earlier_release() {
-    let (sender, receiver, _inbox) = pair(members(&[2, 3])).await;
-    // Under another network name, these links meet a peer that accepts only `packets/2`.
-    let earlier =
-        behaviour::protocol("earlier", &format!("packets/{}", Version::Acknowledged as u8));
-    let mut streams = receiver.links.control().accept(earlier).expect("not in use");
-    let (commands, _requests) = mpsc::channel(8);
-    let links = Links::new(sender.links.control(), protocols("earlier"), commands, sender.budget());
-    links.set_connected(receiver.peer_id(), true);
-    links.assume_authenticated(receiver.peer_id());
-    links.send_unsigned(receiver.peer_id(), group(), vote());
-    let read = async {
-        let (_, mut stream) = streams.next().await.expect("a stream");
-        stream.write_all(&[READY]).await.expect("written");
-        stream.flush().await.expect("written");
-        stream.read_exact(&mut [0; 2]).await.expect("a prefix");
-        let head = read_head(&mut stream).await.expect("a frame");
-        let mut payload = vec![0; head.len];
-        stream.read_exact(&mut payload).await.expect("a payload");
-        (head.kind, payload)
-    };
-    let frame = timeout(DEADLINE, read).await.expect("the frame arrives");
-    assert_eq!(frame, (FrameKind::Packet, b"vote, signed".to_vec()));
-    links.close();
     sender.stop().await;
     receiver.stop().await;
 }
