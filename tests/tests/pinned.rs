@@ -1,7 +1,7 @@
-//! The texts that released clients, commands, dashboards, nodes and scripts match, and that must not be reworded.
+//! The texts that clients, commands, nodes and scripts of the last release match, and that must not be reworded.
 //!
 //! Each text comes from a real node, command or error type. The expected words are literals on purpose: a constant
-//! that the product shares would change together with the message. A release without an upper bound still matches it.
+//! that the product shares would change together with the message.
 
 use quorate_cli::output::text;
 use quorate_client::answers::error::see;
@@ -9,7 +9,7 @@ use quorate_ledger::chain::result::BreachCause;
 use quorate_ledger::governance::{Coverage, RuleRefusal};
 use quorate_node::NodeError;
 use quorate_replica::blocks::api::CommandError;
-use quorate_replica::{executor, kv};
+use quorate_replica::executor;
 use quorate_tests::prelude::*;
 use reqwest::Method;
 
@@ -23,7 +23,6 @@ message = "Stock is never negative."
 [map.notes.prefix."a/"]
 rule = "key == 'a/0'"
 "#;
-const DETACHED_MAP: &str = "[map.files]\ndetached = true\n";
 /// A well-formed id that no group has.
 const NO_GROUP: &str = "00000000-0000-4000-8000-000000000000";
 
@@ -82,7 +81,6 @@ impl Scene {
         let consortium = create("trade --consortium --as Alice");
         let open = create("open --consensus bft");
         let cft = create("service --consensus cft");
-        create("old --block-format 2");
         create("private --private");
         let outsider = text(&object(&api, "group members trade")["members"][0], "key").to_owned();
         let leads = async || get(&api, "/node/primary").await.0;
@@ -138,15 +136,8 @@ async fn node_with_keys_of_quorum() -> Net {
 #[ignore = "slow"]
 async fn texts_that_released_programs_match_keep_their_words() {
     let mut pins = Pins::default();
-    let net = node_with_keys_of_quorum().await;
-    let error = refusal(&net.api("p1"), "GET /app/kv/m/k", "").await;
-    pins.pin(OLD_HINTS, text(&error, "message"), Contains("no main service"));
-
-    let mut scene = Scene::new(net).await;
-    retries(&mut pins, &scene);
+    let mut scene = Scene::new(node_with_keys_of_quorum().await).await;
     rule_refusals(&mut pins, &scene).await;
-    refusals_of_a_cft_leader(&mut pins);
-    absent_keys(&mut pins, &scene).await;
     places_and_names(&mut pins, &scene).await;
     choice_of_hints(&mut pins, &scene).await;
     messages_of_quorum(&mut pins, &scene).await;
@@ -155,25 +146,9 @@ async fn texts_that_released_programs_match_keep_their_words() {
     assert!(pins.broken.is_empty(), "restore these texts:\n{}", pins.broken.join("\n"));
 }
 
-fn retries(pins: &mut Pins, scene: &Scene) {
-    let by = "clients from 0.4, which take it for a retry of their own transaction if the error has no cause";
-    let ordered = Whole("trx is on the ledger already");
-    pins.pin(by, &CommandError::IdTaken { is_ordered: true }.to_string(), ordered);
-    pins.pin(by, &executor::Refusal::Duplicate.to_string(), ordered);
-    let waiting = CommandError::IdTaken { is_ordered: false }.to_string();
-    pins.pin(by, &waiting, Whole("another trx has this id"));
-
-    let key = &scene.outsider;
-    pins.pin(
-        "`consensus change` of 0.2 and 0.3, which retries on it; programs for Quorum",
-        &scene.message(&format!("consensus change old --producer {key}")),
-        Whole(&format!("producer <{key}> is not announced")),
-    );
-}
-
 async fn rule_refusals(pins: &mut Pins, scene: &Scene) {
-    let by = "all clients from 0.5, which cut the explanation from it; from 0.6 they and cft followers read the check";
-    scene.apply_rules(&scene.consortium, &format!("{RULES}{DETACHED_MAP}"));
+    let by = "all clients, which cut the explanation from it; they and cft followers also read the check";
+    scene.apply_rules(&scene.consortium, RULES);
     scene.apply_rules(&scene.cft, RULES);
     for group in [&scene.consortium, &scene.cft] {
         let error = scene.refusal_in(group, "PUT /app/kv/stock/bolts", "-1").await;
@@ -185,7 +160,7 @@ async fn rule_refusals(pins: &mut Pins, scene: &Scene) {
             r#"the rule for map "notes" and prefix "a/" refuses key "a/1" of map "notes" "#;
         pins.pin(by, text(&error, "message"), Starts(sentence));
         pins.pin(
-            "`refused = \"...\"` in the examples of users' rules files, from 0.5",
+            "`refused = \"...\"` in the examples of users' rules files",
             text(&error, "message"),
             Ends(r#"at "key == 'a/0'" (line 1, column 1): it is false, because `key` is "a/1""#),
         );
@@ -195,53 +170,17 @@ async fn rule_refusals(pins: &mut Pins, scene: &Scene) {
     pins.pin(by, &of_all_maps(BreachCause::False), Whole(sentence));
     let sentence = r#"the rules exhaust the transaction's budget at key "k" of map "m""#;
     pins.pin(by, &of_all_maps(BreachCause::Budget), Whole(sentence));
-
-    let error = scene.refusal_in(&scene.consortium, "PUT /app/kv/files/a", "clear").await;
-    pins.pin(
-        "nodes from 0.6, which choose their hint by it",
-        text(&error, "message"),
-        Ends("because the map takes only detached values, and conditions on their versions or references"),
-    );
-}
-
-/// A follower wraps an operation that its leader may not know in a write to a reserved map.
-fn refusals_of_a_cft_leader(pins: &mut Pins) {
-    for (by, map) in [
-        ("cft followers from 0.4", "public:quorate.later_operation"),
-        ("cft followers from 0.6", "public:quorate.later_check"),
-    ] {
-        let wrapped =
-            kv::Op::CompareAndSet { map: map.into(), key: vec![1], expected: None, value: None };
-        let error = kv::check_ops(&[wrapped], false, None).expect_err("the map is reserved");
-        assert_eq!(error.code, kv::Code::InvalidInput, "{by}");
-        pins.pin(by, &error.message, Contains(map));
-        pins.pin(OLD_HINTS, &error.message, Contains("written by the service itself"));
-    }
-}
-
-async fn absent_keys(pins: &mut Pins, scene: &Scene) {
-    let by = "commands of 0.2 and 0.3 and the Rust client of 0.4, which report the key as absent";
-    for group in [&scene.consortium, &scene.cft] {
-        let error = scene.refusal_in(group, "GET /app/kv/m/none", "").await;
-        pins.pin(by, text(&error, "message"), Whole("the map has no such key"));
-    }
-
-    shown(&scene.api, "para create open store --wait");
-    let read =
-        async || scene.refusal_in(&scene.open, "GET /parallel/store/value?map=m&key=k", "").await;
-    let error = wait_for("the chain runs", read, |error| error["code"] == "not_found").await;
-    pins.pin("`para get` of 0.4", text(&error, "message"), Whole("the key has no value"));
 }
 
 async fn places_and_names(pins: &mut Pins, scene: &Scene) {
-    let by = "bulk writes of commands from 0.4, which replace it by the line in their file";
+    let by = "bulk writes of commands, which replace it by the line in their file";
     let error = scene.refusal_in(&scene.open, "POST /app/writes", "nonsense").await;
     pins.pin(by, text(&error, "message"), Starts("line 1: "));
 
     let rule = json!({ "action": "set", "map": "m", "expression": "new > unknown" }).to_string();
     let error = scene.refusal_in(&scene.open, "POST /rules", &rule).await;
     pins.pin(
-        "dashboards from 0.4, which mark that place in the rule",
+        "commands and dashboards, which mark that place in the rule",
         text(&error, "message"),
         Contains(r#"at "unknown" (line 1, column 7)"#),
     );
@@ -249,30 +188,14 @@ async fn places_and_names(pins: &mut Pins, scene: &Scene) {
     shown(&scene.api, "kv writers set locked --read-only --group trade --wait");
     let error = scene.refusal_in(&scene.consortium, "PUT /app/kv/locked/a", "x").await;
     pins.pin(
-        "commands from 0.4, which shorten it to the name",
+        "commands, which shorten it to the name",
         text(&error, "message"),
         Contains(&format!("Alice ({})", scene.outsider)),
     );
 }
 
-const OLD_HINTS: &str = "commands of 0.1 and 0.2, which choose their hint by it";
-
 async fn choice_of_hints(pins: &mut Pins, scene: &Scene) {
-    for (line, fragment) in [
-        ("kv put public:quorate.m k v --group service", "written by the service itself"),
-        ("token revoke nobody", "has the name or id"),
-        ("member plan --group service", "names no node"),
-        ("member abort --group service", "no change of the members"),
-        ("tx status nonsense --group service", "is no transaction id"),
-        ("para create old store", "a change of the consensus raises it"),
-        ("group create --name secret --consensus cft --private", "cft groups have no users"),
-    ] {
-        pins.pin(OLD_HINTS, &scene.message(line), Contains(fragment));
-    }
-    let error = refusal(&scene.api, "POST /api/v1/group", &" ".repeat((1 << 20) + 1)).await;
-    pins.pin(OLD_HINTS, text(&error, "message"), Contains("the body is over"));
-
-    let by = "commands from 0.4, which hide this hint";
+    let by = "commands, which hide this hint";
     let fields = "GET /openapi.json describes the fields of this path, and docs/reference/http.md their values";
     pins.pin(
         by,
@@ -281,15 +204,10 @@ async fn choice_of_hints(pins: &mut Pins, scene: &Scene) {
     );
     pins.pin(by, see::INSTEAD, Whole("docs/reference/http.md says what there is instead"));
     pins.pin(by, see::CODE, Whole("docs/reference/http.md explains this code"));
-    let by = "commands of 0.2 and 0.3, which hide this hint";
-    for request in ["GET /nothing", "GET /app/nothing", "DELETE /api/v1/groups"] {
-        let error = refusal(&scene.api, request, "").await;
-        pins.pin(by, text(&error, "hint"), Contains("/openapi.json"));
-    }
 }
 
 async fn messages_of_quorum(pins: &mut Pins, scene: &Scene) {
-    let by = "programs for Quorum, and commands of 0.1 and 0.2";
+    let by = "programs for Quorum";
     let Scene { api, open, outsider: key, .. } = scene;
     let not_owner = Whole("Only group owner can do this");
     pins.pin(by, &CommandError::NotOwner.to_string(), not_owner);
@@ -303,6 +221,10 @@ async fn messages_of_quorum(pins: &mut Pins, scene: &Scene) {
             format!("group with group_id <{open}> already exist"),
         ),
         (format!("group seed {NO_GROUP}"), "Group not found".to_owned()),
+        (
+            format!("consensus change open --producer {key}"),
+            format!("producer <{key}> is not announced"),
+        ),
         (format!("group user add private {key}"), format!("user <{key}> is not announced")),
         (format!("group user remove private {key}"), format!("user <{key}> is not approved")),
     ] {
@@ -330,12 +252,12 @@ async fn messages_of_quorum(pins: &mut Pins, scene: &Scene) {
         ),
     ] {
         let error = refusal(api, &request, &body.to_string()).await;
-        pins.pin("programs for Quorum", text(&error, "message"), Whole(message));
+        pins.pin(by, text(&error, "message"), Whole(message));
     }
 }
 
 fn output_for_scripts(pins: &mut Pins, scene: &Scene) {
-    let by = "scripts from the manuals of all releases";
+    let by = "scripts from the manual";
     let api = &scene.api;
     for (name, flags) in
         [("one", ""), ("two", " --consensus cft"), ("three", " --consortium --as Bob")]
@@ -344,7 +266,7 @@ fn output_for_scripts(pins: &mut Pins, scene: &Scene) {
         let status = object(api, &format!("group status {name}"));
         pins.pin(by, &printed, Starts(&format!("created group {}\n", text(&status, "group_id"))));
         if !flags.contains("--consortium") {
-            let by = "`group join FILE` from 0.5, which reads the only seed in single quotes";
+            let by = "`group join FILE`, which reads the only seed in single quotes";
             assert_eq!(printed.matches("'rum://").count(), 1, "{by}: {printed}");
         }
     }

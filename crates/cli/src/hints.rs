@@ -81,6 +81,7 @@ impl From<ApiError> for CliError {
             ApiError::Unexpected { .. } => {
                 Self::failed(message).hint("is this the API of a quorate node?")
             }
+            ApiError::Signer(_) => Self::failed(message),
         }
     }
 }

@@ -225,7 +225,7 @@ impl Group {
     }
 
     /// Lets reads of values, maps and histories also prove their writers, and [`Standing::parties`]. That costs some
-    /// kilobytes, and a signature for each write. It needs block format 5, and a node after release 0.4.0.
+    /// kilobytes, and a signature for each write. It needs block format 5.
     #[must_use]
     pub const fn with_parties(mut self) -> Self {
         self.trail.wants_parties = true;

@@ -56,12 +56,21 @@ pub enum ApiError {
         /// What is wrong with it.
         reason: String,
     },
+    /// The callback of a [`Signer`](crate::group::Signer) has failed, or has returned an invalid signature.
+    #[error("the signer's callback has failed: {0}")]
+    Signer(String),
 }
 
 impl ApiError {
     /// A connection that has ended or is silent, and may work again.
     pub(crate) fn lost(url: &str, reason: impl Into<String>) -> Self {
         Self::Unreachable { url: url.to_owned(), reason: reason.into(), tls: None }
+    }
+
+    /// A response without a field that its request has asked for.
+    #[must_use]
+    pub fn missing_field(path: &str, field: &str) -> Self {
+        Self::Unexpected { path: path.to_owned(), reason: format!("it lacks the field `{field}`") }
     }
 
     pub(crate) fn of_body(status: u16, body: ErrorBody) -> Self {
@@ -170,7 +179,7 @@ pub struct RawResponse {
     pub replayed: bool,
     /// The version of the value that it has read or written, if the group has versions.
     pub version: Option<String>,
-    /// The block after which it has read, if the request has `at` and the node obeys that.
+    /// The block after which it has read, if the request has `at`.
     pub at: Option<u64>,
     /// Its body.
     pub body: Vec<u8>,
@@ -425,23 +434,6 @@ impl Api {
         let part = self.within(limit, response.chunk()).await?;
         let part = part.map_err(|error| self.unreachable(&error))?;
         part.ok_or_else(|| ApiError::lost(&self.base, "the answer is truncated"))
-    }
-
-    /// Sends a PUT request whose body streams, and returns the body of the answer. `limit` is for its headers.
-    pub(crate) async fn put_stream(
-        &self,
-        path: &str,
-        body: reqwest::Body,
-        headers: &[(&str, &str)],
-        limit: Duration,
-    ) -> Result<Vec<u8>, ApiError> {
-        let request =
-            self.http.put(format!("{}{path}", self.base)).body(body).timeout(Duration::MAX);
-        let request =
-            headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
-        let response = self.within(limit, self.open(request)).await??;
-        let (status, body) = (response.status(), self.body(response).await?);
-        if status.is_success() { Ok(body) } else { Err(refusal(path, status, &body)) }
     }
 
     /// Reads a response body. The timeout applies to each part, because a block may take minutes

@@ -13,7 +13,7 @@ fn blocks() -> Selection {
     Selection { kinds: vec![EventKind::Block], once: true, ..Selection::default() }
 }
 
-/// The heartbeat that opens a stream; `None` from nodes of releases that send none.
+/// The heartbeat that opens a stream; `None` if the stream begins otherwise.
 async fn opening(job: &Job<'_>, from: String) -> Result<Option<Event>, FollowError> {
     let first = Follower::new(job.api, &job.group, from, &blocks()).await?.next().await?;
     Ok(first.filter(|event| event.kind == EventKind::Heartbeat))

@@ -31,37 +31,16 @@ pub mod state;
 #[cfg(test)]
 mod forged;
 
-// The paths that the manuals of earlier releases give, and those of the arguments of `proofs::Trust`. They are for
-// other people's programs: this workspace names an item by its floor.
-
-/// The stable path of [`chain::anchor::Anchor`].
-pub mod anchor {
-    pub use crate::chain::anchor::Anchor;
-}
-
-/// The stable path of [`service::ccf::Validator`].
-pub mod ccf {
-    pub use crate::service::ccf::Validator;
-}
+// The paths that the manual gives. They are for other people's programs: this workspace names an item by its layer.
 
 /// The stable path of [`encoding::format::Format`].
 pub mod format {
     pub use crate::encoding::format::Format;
 }
 
-/// The stable path of [`chain::group::Encryption`] and [`chain::group::GroupDescriptor`].
+/// The stable path of [`chain::group::Encryption`].
 pub mod group {
-    pub use crate::chain::group::{Encryption, GroupDescriptor};
-}
-
-/// The stable path of [`chain::seed::Seed`].
-pub mod seed {
-    pub use crate::chain::seed::Seed;
-}
-
-/// The stable path of [`proofs::tlog::WitnessPolicy`].
-pub mod tlog {
-    pub use crate::proofs::tlog::WitnessPolicy;
+    pub use crate::chain::group::Encryption;
 }
 
 /// The stable path of [`chain::view::Protocol`].

@@ -548,7 +548,7 @@ fn settings(config: &NodeConfig, kind: NodeKind) -> Settings {
             NodeKind::Bootstrap => network.max_peers.max(MIN_BOOTSTRAP_PEERS),
         },
         mdns: network.mdns && !network.listen.is_empty(),
-        relay: match network.relaying.or(network.relay.then_some(true)) {
+        relay: match network.relaying {
             None => Relaying::Members,
             Some(true) => Relaying::Anybody,
             Some(false) => Relaying::Off,

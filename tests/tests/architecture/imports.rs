@@ -28,7 +28,7 @@ const RULES: &[(&str, Code, Rule)] = &[
             "service",
             "proofs",
             // The stable paths for other people's programs.
-            "anchor ccf format group seed tlog view",
+            "format group view",
         ]),
     ),
     ("ledger/src/encoding", Product, NoCircle),

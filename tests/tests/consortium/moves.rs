@@ -688,24 +688,3 @@ async fn only_a_caller_that_may_vote_moves_a_node() {
     assert!(matches!(refused, Err(ApiError::Refused { status: 403, .. })), "{refused:?}");
     firms.net.stop().await;
 }
-
-/// A node of release 0.6.0 would treat the POST request as a plain resume.
-#[tokio::test]
-async fn an_earlier_release_gets_no_request_that_it_could_misread() {
-    let mut firms = Consortium::found(1, 1).await;
-    let anchor = firms.anchor("p1").parse().expect("an anchor");
-    firms.net.stop().await;
-    let (listener, port) = listener();
-    let node = std::thread::spawn(move || {
-        let (mut stream, _) = listener.accept().expect("a connection");
-        let head = request_head(&stream);
-        let answer = b"HTTP/1.1 405 Method Not Allowed\r\ncontent-length: 0\r\n\r\n";
-        std::io::Write::write_all(&mut stream, answer).expect("written");
-        head
-    });
-    let api = Api::new(&format!("http://127.0.0.1:{port}"), None);
-    let refused = api.move_to_history(&firms.id, &anchor).await.map(drop);
-    assert_eq!(refused.map_err(|error| error.status()), Err(Some(405)));
-    let head = node.join().expect("it has answered");
-    assert!(head[0].to_uppercase().starts_with("GET "), "{head:?}");
-}

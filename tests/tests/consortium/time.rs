@@ -21,9 +21,8 @@ pub(super) fn set_clock(firms: &Consortium, node: &str, ahead: i64) {
 async fn names(firms: &Consortium, node: &str, members: &[Option<String>]) {
     let api = firms.net.api(node);
     let named = async || {
-        let findings = |status: quorate_client::answers::own::GroupStatus| {
-            status.health.into_iter().flat_map(|it| it.findings)
-        };
+        let findings =
+            |status: quorate_client::answers::own::GroupStatus| status.health.findings.into_iter();
         let status = api.status(&firms.id).await;
         status.map(|it| {
             Vec::from_iter(

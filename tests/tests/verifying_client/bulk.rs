@@ -70,9 +70,6 @@ fn a_node_cannot_pass_off_other_items_as_those_of_a_request() {
             );
             let changed = Lie::Request(r#"{"n":1}"#.to_owned(), r#"{"n":2}"#.to_owned());
             assert_eq!(lies(changed, "third").await, [true, true], "other content");
-            // A node of an earlier release lacks the path.
-            let missing = Lie::Request("/posts HTTP".to_owned(), "/lost HTTP".to_owned());
-            assert_eq!(lies(missing, "fourth").await, [false, false]);
         });
     }
 }

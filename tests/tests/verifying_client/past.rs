@@ -105,7 +105,7 @@ async fn no_answer_to_another_question_is_believed() {
     world.tell(newest);
     is_refused(auditor.history(MAP, "a", None, 9).await, "without the newest write");
 
-    // A node of an earlier release ignores the parameter.
+    // A proxy drops the parameter.
     world.tell(Lie::Request("at=".to_owned(), "x=".to_owned()));
     let (kv, at) = (KvApi::new(world.proxy.clone(), Some(&id)), At::Block(block));
     let listed = kv.list_at(MAP, KeyRange::default(), 9, (at, None)).await.err();

@@ -5,9 +5,9 @@ use std::io::{self, BufReader, BufWriter, IsTerminal as _, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use quorate_client::Api;
 use quorate_client::answers::detached::{HeldValues, UnsavedValues};
 use quorate_client::answers::operations::{BackupOmission, ConfirmedBackup};
-use quorate_client::{Api, ApiError};
 use quorate_node::archive::place::ArchiveStore;
 use quorate_node::archive::{self, ArchiveError, RestoreError};
 use quorate_node::backup::last::{Missing, Written};
@@ -86,8 +86,6 @@ impl Origin {
             }
             Self::Running { ticket } => match api.confirm_backup(ticket).await {
                 Ok(ConfirmedBackup { unsaved, omissions, .. }) => Missing { unsaved, omissions },
-                // A node of release 0.5.0 lacks the path, and counts each backup that it has sent.
-                Err(ApiError::Refused { status: 404 | 405, .. }) => Missing::default(),
                 Err(error) => {
                     print_note(&format!(
                         "warning: the backup was saved, but the node has not recorded it, so it is not known \

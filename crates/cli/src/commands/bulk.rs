@@ -58,12 +58,7 @@ fn stopped(error: CliError, (first, last): (u64, u64), resume: &str) -> CliError
     let counted = error.message.strip_prefix("line ").and_then(|rest| rest.split_once(": "));
     let message =
         format!("stopped at {lines}: {}", counted.map_or(&*error.message, |(_, what)| what));
-    let is_older = Detail::Status(404).is_in(&error);
-    let first_step = if is_older {
-        Some("update the node: its release does not support bulk requests")
-    } else {
-        error.hint.as_deref()
-    };
-    let hint = first_step.map_or(resume.to_owned(), |step| format!("{step}; then {resume}"));
+    let hint =
+        error.hint.as_deref().map_or(resume.to_owned(), |step| format!("{step}; then {resume}"));
     CliError { message, ..error }.hint(hint).with(Detail::Line(first))
 }

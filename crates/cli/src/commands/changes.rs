@@ -15,8 +15,8 @@ const PAGE: u64 = 1000;
 /// What a command says while it repeats a request.
 pub const WAITING: &str = "this node is still indexing the keys of its ledger; waiting";
 
-/// Prints the writes to a map that the node's stream has.
-async fn follow(api: &Api, args: &WatchArgs, without_state: bool, format: Format) -> Result<()> {
+/// `quorate kv watch`.
+pub async fn watch(api: &Api, args: &WatchArgs, format: Format) -> Result<()> {
     let group = match &args.target.group {
         Some(group) => group.clone(),
         None => service_group(api, None).await?,
@@ -26,7 +26,6 @@ async fn follow(api: &Api, args: &WatchArgs, without_state: bool, format: Format
         prefix: args.key.clone().or_else(|| args.prefix.clone()),
         kinds: vec![EventKind::Write],
         once: args.once,
-        without_state,
         ..Selection::default()
     };
     let follower = Follower::new(api, &group, args.from.clone(), &selection).await?;
@@ -40,11 +39,6 @@ async fn follow(api: &Api, args: &WatchArgs, without_state: bool, format: Format
         }
     })
     .await
-}
-
-/// `quorate kv watch`.
-pub async fn watch(api: &Api, args: &WatchArgs, format: Format) -> Result<()> {
-    follow(api, args, false, format).await
 }
 
 /// Repeats a request while the node builds its index of keys.
@@ -78,24 +72,7 @@ pub async fn history(api: &Api, args: &HistoryArgs, format: Format) -> Result<()
             print_note(&format!("more: --from {next}"));
             return Ok(());
         }
-        let page = match indexed(|| kv.history((map, key), *reverse, left, &next)).await {
-            // A node of a release without this path has the history in its stream.
-            Err(ApiError::Refused { status: 404, .. })
-                if next.is_empty() && !reverse && limit.is_none() =>
-            {
-                let (map, key, target) = (map.clone(), Some(key.clone()), args.target.clone());
-                let all = WatchArgs {
-                    map,
-                    key,
-                    prefix: None,
-                    from: "genesis".to_owned(),
-                    once: true,
-                    target,
-                };
-                return follow(api, &all, true, format).await;
-            }
-            page => page?,
-        };
+        let page = indexed(|| kv.history((map, key), *reverse, left, &next)).await?;
         if let Some(last) = page.missing.map(|blocks| blocks.last).filter(|last| *last > missing) {
             missing = last;
             let gap = Gap { first: 1, last };

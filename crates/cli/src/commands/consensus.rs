@@ -83,7 +83,7 @@ pub async fn run(api: &Api, command: ConsensusCommand) -> Result<Report> {
         ConsensusCommand::Change(args) => change(api, args, None).await,
         ConsensusCommand::Renew { group, agreement_tick, owners } => {
             renewal::warn_of_takeover(api, &group).await;
-            // A later format would cut off members that run an earlier release.
+            // Only `group upgrade` changes the format.
             let format = block_format(api, &group).await?;
             keep_committee(api, &group, (format, None), agreement_tick, owners).await
         }
@@ -124,7 +124,6 @@ async fn show_current(api: &Api, group: &str) -> Result<Report> {
         now.curr_block_id,
         inline(&now.proof_req_id),
     );
-    // Nodes of earlier releases do not report the protocol.
     if let Some(blocks) = status.blocks() {
         let (format, regency) = (or_blank(blocks.block_format), or_blank(blocks.regency));
         let protocol = blocks.protocol.as_ref();
@@ -136,17 +135,13 @@ async fn show_current(api: &Api, group: &str) -> Result<Report> {
     if !last.is_success() {
         human += &format!("\nthe last change ended with {}{}", last.result, unanswered(&last));
     }
-    human.push_str(&standing::findings(
-        Some(&standing::health(&status)),
-        status.waiting_for.as_ref(),
-        &[],
-    ));
+    human.push_str(&standing::findings(&status.health, status.waiting_for.as_ref(), &[]));
     let human = names::in_text(&status.names, &human);
     let status = StatusPart::deserialize(&status.json).unwrap_or_default();
     Ok(Report::of(&Current { now, status, last_change: last }, human))
 }
 
-/// The format of the group's blocks. A node that does not report it knows only the first.
+/// The format of the group's blocks. It is the first while the node lacks the genesis.
 async fn block_format(api: &Api, group: &str) -> Result<u8> {
     let status = api.status(group).await?;
     Ok(status.blocks().and_then(|blocks| blocks.block_format).unwrap_or(Format::FIRST.0))
@@ -238,7 +233,7 @@ async fn change(api: &Api, args: ChangeArgs, upgrade: Option<Upgrade>) -> Result
         agreement_tick: args.agreement_tick,
         agreement_count: renewal::rounds(api, &args.group, args.agreement_count).await,
     };
-    // The node may be of a release that has no committees.
+    // Only a `bft` group has a committee.
     let roster = api.committee(&args.group).await.ok();
     let format = block_format(api, &args.group).await.unwrap_or_default();
     let stays_bft = terms.protocol.as_deref().is_none_or(|protocol| protocol == "bft");

@@ -222,7 +222,7 @@ fn state_of(Holder { former, state, .. }: &Holder) -> String {
 
 /// [`kept_values`], if an erasure of the whole key has left some of them.
 fn left_by_erasure(copies: &Copies) -> Option<String> {
-    kept_values(copies).filter(|_| copies.left != Some(0))
+    kept_values(copies).filter(|_| copies.left > 0)
 }
 
 /// Says which members have values of a key that are not erased.
@@ -263,8 +263,7 @@ pub async fn copies(kv: &KvApi, (map, key): (&str, &str), strict: bool) -> Resul
     if former > 0 {
         human += &format!("\ncopies that removed or replaced nodes may still have: {former}");
     }
-    // A node that does not count them cannot tell such values from later ones.
-    if let Some(left) = copies.left.and_then(|_| left_by_erasure(&copies)) {
+    if let Some(left) = left_by_erasure(&copies) {
         let message = format!("the erasure is incomplete: {left}");
         if strict {
             crate::output::print_for_people(&human);

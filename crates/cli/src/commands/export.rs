@@ -5,10 +5,10 @@ pub mod omissions;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
+use quorate_client::Api;
 use quorate_client::at::format_time;
 use quorate_client::export::{self, Checked, ExportError, NodeReport, Origin, Summary};
 use quorate_client::group::takeover_warnings;
-use quorate_client::{Api, ApiError};
 use quorate_ledger::chain::anchor::Anchor;
 use quorate_ledger::encoding::ids::{BlockId, GroupId};
 use quorate_ledger::proofs::TakenOver;
@@ -59,7 +59,7 @@ struct Exported<'a> {
     next_anchor: Option<Anchor>,
     takeovers: &'a [TakenOver],
     omissions: &'a [Omission],
-    node_report: Option<&'a NodeReport>,
+    node_report: &'a NodeReport,
 }
 
 /// Runs `quorate kv export`.
@@ -75,8 +75,7 @@ pub async fn run(api: &Api, args: KvExportArgs) -> Result<Report> {
     }
     let name = inline(&dir.display().to_string());
     let verify = super::advice::with_file(&["verify"], &dir);
-    let answer = api.export_with_report(&group, &map, anchor, holder.as_deref()).await;
-    let answer = answer.map_err(refused)?;
+    let answer = api.export_with_report(&group, &map, anchor, holder.as_deref()).await?;
     let Checked { claim, summary, report: node_report } =
         saving(answer, move |answer| export::save(answer, &dir, &verified::trust(anchor))).await?;
     let block = &claim.block;
@@ -92,17 +91,18 @@ pub async fn run(api: &Api, args: KvExportArgs) -> Result<Report> {
     if let Some(holder) = holder.as_ref().filter(|holder| **holder != summary.holder) {
         let message =
             format!("the node has exported the files of {:?}, not {holder:?}", summary.holder);
-        return Err(CliError::failed(message)
-            .hint("--holder requires a node of release 0.7.0 or later: update the node"));
+        return Err(CliError::failed(message));
     }
-    let node_report = node_report.as_ref();
+    let node_report = node_report
+        .as_ref()
+        .ok_or_else(|| CliError::failed("the node has not reported what the export leaves out"))?;
     let omissions = omissions::all(&summary, block.id, node_report);
     let takeovers = &claim.standing.takeovers;
     let time = format_time(block.timestamp);
     let mut lines = vec![format!("wrote {name} with the data after block {} of {time}", block.id)];
     lines.extend(takeover_lines(takeovers));
     lines.extend(describe(&summary, &omissions));
-    if let Some(removal) = node_report.and_then(|it| it.removed_in).filter(|it| *it <= block.id) {
+    if let Some(removal) = node_report.removed_in.filter(|it| *it <= block.id) {
         lines.push(format!("the group removed this node's member in block {removal}"));
     }
     lines.push(format!("check it with `{verify} --anchor ANCHOR`"));
@@ -129,7 +129,7 @@ pub async fn run(api: &Api, args: KvExportArgs) -> Result<Report> {
              them",
         ));
     }
-    let mut others = node_report.iter().flat_map(|it| &it.other_holders);
+    let mut others = node_report.other_holders.iter();
     if holder.is_none() && others.any(|other| other.files > 0) {
         let message = "the export leaves out files that this node holds for an earlier account (a member that it \
              acted for before)";
@@ -173,7 +173,7 @@ pub fn import_notes(file: &Path) -> Vec<String> {
 }
 
 async fn without_proofs(api: &Api, group: &str, dir: &Path, allow_gaps: bool) -> Result<Report> {
-    let answer = api.export_unproved(group).await.map_err(refused)?;
+    let answer = api.export_unproved(group).await?;
     let folder = dir.to_owned();
     let counts = saving(answer, move |answer| export::save_unproved(answer, &folder)).await?;
     let text = format!(
@@ -188,14 +188,6 @@ async fn without_proofs(api: &Api, group: &str, dir: &Path, allow_gaps: bool) ->
         return Err(incomplete(&report, GAPS).hint("the directory contains all other files"));
     }
     Ok(report)
-}
-
-fn refused(error: ApiError) -> CliError {
-    if error.status() == Some(404) {
-        return CliError::from(error)
-            .hint("exports require a full node of release 0.6.0 or later: update the node");
-    }
-    error.into()
 }
 
 /// The node's answer, whose progress a terminal shows.

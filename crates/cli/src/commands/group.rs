@@ -4,7 +4,7 @@ use quorate_client::Api;
 use quorate_client::answers::Received;
 use quorate_client::answers::consortium::NamedKey;
 use quorate_client::answers::operations::KnownMember;
-use quorate_client::answers::own::{AdmissionState, GroupStatus, Health};
+use quorate_client::answers::own::{AdmissionState, GroupStatus};
 use quorate_client::answers::quorum::{CreatedGroup, GroupInfo, UnopenedGroup};
 use quorate_client::calls::quorum::NewGroup;
 use quorate_ledger::encoding::format::Format;
@@ -45,7 +45,7 @@ pub async fn run(api: &Api, command: GroupCommand, format: args::Format) -> Resu
             let created = api.create_at(&new, revision).await?;
             consensus::upgrade::require_revision(&created, revision)?;
             if let Some(founder) = founder {
-                return founded(created, &founder).map(Some);
+                return Ok(Some(founded(&created, &founder)));
             }
             let CreatedGroup { group_id: group, seed, .. } = &created;
             let mut human = format!(
@@ -111,21 +111,13 @@ fn kind_and_alternatives(consensus: &str) -> String {
 }
 
 /// The report of `group create --consortium`.
-fn founded(created: CreatedGroup, founder: &str) -> Result<Report> {
+fn founded(created: &CreatedGroup, founder: &str) -> Report {
     let group = &created.group_id;
-    if created.proposed.proposal_id.is_none() {
-        return Err(CliError::failed(format!(
-            "the node's release does not support consortiums, and created the open group {group}"
-        ))
-        .hint(format!(
-            "remove the open group with `quorate group leave {group} --clear --keep-detached`, then update the node"
-        )));
-    }
     let human = format!(
         "created group {group}\nit is closed, and {founder} is its only partner so far; invite each additional \
          partner with\n  quorate group invite {group} --name NAME --role partner"
     );
-    Ok(Report::of(&created, human))
+    Report::of(created, human)
 }
 
 #[derive(Serialize)]
@@ -135,10 +127,7 @@ struct OwnerAlone {
 
 /// Prints only the anchor on standard output, so that scripts can take it.
 async fn anchor(api: &Api, group: &str) -> Result<Report> {
-    let found = api.anchor(group).await.map_err(|error| match error.status() {
-        Some(404) => CliError::from(error).hint("anchors require a node of release 0.4 or later"),
-        _ => error.into(),
-    })?;
+    let found = api.anchor(group).await?;
     match found.format.map(Format) {
         Some(_) if found.producers == 1 => print_note(
             "warning: the group has one producer, which can sign any later history on its own, and this anchor \
@@ -168,27 +157,19 @@ struct Status<'a> {
     status: &'a Received<GroupStatus>,
     works: bool,
     unreachable: Option<Vec<KnownMember>>,
-    /// This program's judgement, if the node has sent none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    health: Option<&'a Health>,
 }
 
 async fn status(api: &Api, group: &str, check: bool, strict: bool) -> Result<Report> {
     let status = api.status(group).await?;
-    let health = standing::health(&status);
+    let health = &status.health;
     let mut absent = peer::absent(api).await;
     if let Some(absent) = &mut absent {
         absent.retain(|member| member.group_id == status.group_id);
     }
-    let human = standing::status(&status, &health, absent.as_deref().unwrap_or_default());
+    let human = standing::status(&status, absent.as_deref().unwrap_or_default());
     let human = names::in_text(&status.names, &human);
     let fails = (check && !health.works) || (strict && health.state != "ok");
-    let shown = Status {
-        status: &status,
-        works: health.works,
-        unreachable: absent,
-        health: status.health.is_none().then_some(&health),
-    };
+    let shown = Status { status: &status, works: health.works, unreachable: absent };
     if fails {
         return Err(CliError::failed(human).with(shown));
     }

@@ -29,10 +29,10 @@ struct ImportedGroup {
 
 async fn group(api: &Api, seed: &str) -> Result<Report> {
     let seed = input::seed(seed)?;
-    // Quorum and earlier releases would join the group instead.
+    // Quorum would join the group instead.
     if api.node().await?.release.is_none() {
         return Err(CliError::usage(format!("the node at {} cannot import groups", api.url()))
-            .hint("specify a quorate node of this release with --api URL"));
+            .hint("specify a quorate node with --api URL"));
     }
     let group = api.import_group(&seed).await?.group_id;
     let seed = api.seed(&group, true).await?.seed;

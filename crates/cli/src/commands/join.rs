@@ -84,7 +84,7 @@ pub async fn run(
         joined.hint = Some(HINT);
         human.push_str("\n\n");
         human.push_str(HINT);
-        // Older releases do not have this path.
+        // The node has joined, so a failure of this request only shortens the report.
         if let Ok(mut found) = api.peers().await.map(|found| found.answer) {
             found.members.retain(|known| known.group_id == group);
             found.seeds.retain(|asked| asked.group_id == group);
@@ -115,7 +115,7 @@ async fn warn_of_takeover(api: &Api, group: &str, seed: &str) {
 
 /// The first finding of a status that has one of these codes.
 fn finding<'a>(status: &'a GroupStatus, codes: &[&str]) -> Option<&'a Finding> {
-    status.health.as_ref()?.findings.iter().find(|finding| codes.contains(&&*finding.code))
+    status.health.findings.iter().find(|finding| codes.contains(&&*finding.code))
 }
 
 /// A finding with its remedy.

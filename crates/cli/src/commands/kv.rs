@@ -494,10 +494,8 @@ async fn get(
             .hint(format!("`quorate kv list {map}` shows the keys"))
     })?;
     if show_version && found.version.is_none() {
-        return Err(CliError::failed("the node returned no version for the value").hint(
-            "versions require nodes of release 0.4.0, and in a poa or bft group block format 5: `quorate group \
-             upgrade GROUP`",
-        ));
+        return Err(CliError::failed("the node returned no version for the value")
+            .hint("versions require block format 5: `quorate group upgrade GROUP`"));
     }
     if let Some(version) =
         found.version.as_ref().filter(|_| show_version && format == Format::Human)
@@ -583,8 +581,7 @@ fn proven(
     format: Format,
 ) -> Result<Option<Report>> {
     if !answer.proof.is_object() {
-        return Err(CliError::failed("the node returned no proof")
-            .hint("update the node to a newer release"));
+        return Err(CliError::failed("the node returned no proof"));
     }
     super::proof_file::write(file, &answer.proof)?;
     let value = answer.value.as_ref().and_then(|text| STANDARD.decode(text).ok());

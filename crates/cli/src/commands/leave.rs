@@ -52,9 +52,7 @@ pub async fn run(api: &Api, group: &str, data: Data, yes: bool) -> Result<Report
         warnings.extend(consequence(api, status, clear).await);
     }
     match data {
-        Data::Stay => {}
-        // A node of release 0.5.0 fails here, before it has left.
-        Data::DetachedStay => api.inventory(group).await.map(drop)?,
+        Data::Stay | Data::DetachedStay => {}
         Data::Go => warnings.extend(destroyed_values(api, group).await),
     }
     if is_retired && data != Data::Go {
@@ -139,7 +137,7 @@ async fn destroyed_values(api: &Api, group: &str) -> Option<String> {
 
 /// Whether the node itself advises to leave.
 fn is_let_go(status: &GroupStatus) -> bool {
-    let mut findings = status.health.iter().flat_map(|health| &health.findings);
+    let mut findings = status.health.findings.iter();
     findings.any(|finding| finding.code == "retired" && finding.command.is_some())
 }
 
@@ -157,10 +155,9 @@ struct Seats {
 impl Seats {
     /// `None` if the node counts no voters.
     fn of(status: &GroupStatus) -> Option<Self> {
-        let health = status.health.as_ref()?;
-        let Voters { total, available, own, .. } = health.voters?;
+        let health = &status.health;
+        let Voters { total, available, own: votes, .. } = health.voters?;
         let must_not_stop = health.connectivity.as_ref().is_some_and(Connectivity::needs_this_node);
-        let votes = own.unwrap_or(status.producing);
         let others = available.saturating_sub(votes.into()) as u64;
         Some(Self { total: total as u64, others, votes, must_not_stop })
     }
@@ -189,7 +186,7 @@ fn stops_consortium(status: &GroupStatus) -> bool {
 async fn holdings(api: &Api, status: &GroupStatus) -> Vec<String> {
     match api.holdings(&status.group_id).await {
         Ok(answer) => answer.holdings.iter().map(holding).collect(),
-        // A node of release 0.5.0 lacks the path, and one without a state cannot answer.
+        // A node without a state cannot answer.
         Err(_) => Vec::from_iter(status.owner.then(|| {
             "warning: this node's key is an owner of the group: keep the keystore, \
              or transfer the ownership first"

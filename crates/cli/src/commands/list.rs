@@ -22,16 +22,14 @@ use crate::args::ChoiceFlags;
 use crate::error::{CliError, Result};
 use crate::output::{Report, print_note};
 
-/// The hints for a group or a node that lacks a kind of query.
+/// The hint for a group that lacks a kind of query.
 struct Feature {
     other_group: &'static str,
-    older_node: &'static str,
 }
 
 const PAGES: Feature = Feature {
     other_group: "pagination and counts require a poa or bft group, selected with --group. In a cft group, use \
         --where FIELD=VALUE, --from and --limit without --anchor, or copy the data with `quorate sink`",
-    older_node: "pages and counts require a node of release 0.6.0 or later that is in the group",
 };
 
 /// The fields of a page beside its entries.
@@ -226,8 +224,6 @@ impl Feature {
     fn of_node(&self, error: ApiError) -> CliError {
         if matches!(&error, ApiError::Refused { code, .. } if code == "wrong_protocol") {
             CliError::from(error).hint(self.other_group)
-        } else if error.status() == Some(404) {
-            CliError::from(error).hint(self.older_node)
         } else {
             error.into()
         }

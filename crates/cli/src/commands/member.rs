@@ -113,7 +113,7 @@ async fn list(kv: &KvApi) -> Result<Report> {
     );
     let mut absent = peer::absent(kv.api()).await.unwrap_or_default();
     absent.retain(|one| members.of("Trusted").any(|node| node.node_id == one.member));
-    human.push_str(&standing::findings(members.health.as_ref(), None, &absent));
+    human.push_str(&standing::findings(&members.health, None, &absent));
     if let Some(change) = &members.change {
         human.push_str(&format!("\nlast change: {}", change_text(change)));
     }
@@ -355,8 +355,7 @@ async fn nominate(kv: &KvApi, group: Option<&str>, limit: Duration) -> Result<Re
     bar.finish_and_clear();
     let hint = if is_bft {
         "the leader's request to step down remains in effect, so leadership moves as soon as enough producers act \
-         on it. Producers of release 0.5.0 act on it only at the next write. `quorate group status` shows who can \
-         vote"
+         on it. `quorate group status` shows who can vote"
     } else {
         "the other nodes must be caught up to take over: `quorate member list` shows who is behind"
     };
@@ -367,10 +366,6 @@ async fn nominate(kv: &KvApi, group: Option<&str>, limit: Duration) -> Result<Re
 
 fn explain_nomination(error: ApiError, leader: Option<&Leader>) -> CliError {
     match (&error, leader.filter(|leader| leader.is_bft)) {
-        (ApiError::Refused { code, .. }, Some(_)) if code == "wrong_protocol" => CliError {
-            message: "this node's release cannot transfer leadership in a bft group".to_owned(),
-            ..CliError::from(error).hint("update the node")
-        },
         (ApiError::Refused { status: 400, .. }, Some(leader)) => CliError::from(error).hint(
             format!("{} is the leader, and only its node can transfer leadership", leader.name),
         ),

@@ -9,7 +9,7 @@ use quorate_client::at::format_time;
 use quorate_client::calls::kv::{Consistency, KeyRange};
 use quorate_client::calls::ledger::Claimed;
 use quorate_client::group::{self, Anchor, Group, Options, Standing};
-use quorate_client::{Api, ApiError, At, KvApi};
+use quorate_client::{Api, At, KvApi};
 use quorate_ledger::chain::anchor::AnchorKind;
 use quorate_ledger::chain::map_write::Version;
 use quorate_ledger::encoding::ids::TrxId;
@@ -404,8 +404,7 @@ impl Reader<'_> {
                      and `tx receipt --with-writes` proves it")
         })?;
         let request = proof_file::request(claim, self.flags.proof());
-        let Received { answer, json } =
-            indexed(|| self.api.prove(&group, &request)).await.map_err(of_proof)?;
+        let Received { answer, json } = indexed(|| self.api.prove(&group, &request)).await?;
         let list_fields = answer.list_fields;
         let Some(anchor) = self.flags.anchor else {
             let block = answer.file.proof.decode("proof")?.basis.block().id.0;
@@ -570,17 +569,9 @@ pub(super) fn revisions(
     Report::of(&Revisions { changes, next: next.map(|next| next.to_string()) }, human).with(&source)
 }
 
-fn of_proof(error: ApiError) -> CliError {
-    match error.status() {
-        Some(404) => CliError::from(error)
-            .hint("proofs of the past require a node of release 0.4.0 or later"),
-        _ => error.into(),
-    }
-}
-
 pub(super) fn unverified(error: group::Error) -> CliError {
     match error {
-        group::Error::Node(error) => of_proof(error),
+        group::Error::Node(error) => error.into(),
         group::Error::Proof(error) => error.into(),
         group::Error::Unverifiable(why) => CliError::failed(why).hint(
             "without --anchor the command trusts the node. To enable proofs in an older poa or bft group, run \

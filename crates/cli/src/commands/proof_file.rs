@@ -28,7 +28,7 @@ pub fn request(claim: Claimed<'_>, flags: ProofFlags) -> ProofRequest<'_> {
     }
 }
 
-/// The proof of a claim, not verified. A group or a node without block format 5 gives the file of `older` instead.
+/// The proof of a claim, not verified. A group without block format 5 gives the file of `older` instead.
 pub async fn fetch<T: Serialize>(
     api: &Api,
     group: &str,
@@ -44,9 +44,8 @@ pub async fn fetch<T: Serialize>(
     })
 }
 
-fn is_older(error: &ApiError) -> bool {
+const fn is_older(error: &ApiError) -> bool {
     matches!(error, ApiError::Refused { cause: Some(Cause::OldBlockFormat), .. })
-        || error.status() == Some(404)
 }
 
 /// What the files of block formats 1 to 4 have in common. The view chain contains the group's key.

@@ -219,8 +219,8 @@ async fn follow(
         error.hint(hint).with(&answer)
     })?;
     now.take_file();
-    // A node of release 0.4.0 has no outlook, and empty lists would claim that all is well.
-    let outlook = told.as_ref().filter(|told| !told.consequences.is_empty());
+    let outlook =
+        told.as_ref().filter(|told| !told.consequences.is_empty() || !told.warnings.is_empty());
     let answer = Followed { status: Some(now.status), proposal: Some(&now), outlook, ..answer };
     let outcome = Outcome {
         report: Report::of(&answer, text::whole(&now, group)),

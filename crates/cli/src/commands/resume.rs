@@ -79,14 +79,7 @@ fn warn(history: &HistoryMove) {
 }
 
 fn history_in(answer: std::result::Result<ResumedGroup, ApiError>) -> Result<HistoryMove> {
-    match answer {
-        Ok(ResumedGroup { history: Some(history), .. }) => Ok(history),
-        Ok(_) | Err(ApiError::Refused { status: 405, .. }) => {
-            Err(CliError::failed("this node's release cannot move to another history")
-                .hint("update the node to 0.7.0 or later, and run the command again"))
-        }
-        Err(error) => Err(error.into()),
-    }
+    answer?.history.ok_or_else(|| ApiError::missing_field("resume", "history").into())
 }
 
 /// Waits until the node's ledger passes through the anchor. Returns whether that has happened in time.

@@ -5,7 +5,6 @@ use quorate_client::answers::operations::KnownMember;
 use quorate_client::answers::own::{
     Connectivity, GroupStatus, Health, KindStatus, Level, LinkState, SlowLeader, Standstill, Voters,
 };
-use quorate_node::health::{Facts, Kind, Wait, judge};
 
 use super::{consortium, peer};
 use crate::output::{count, inline, or_blank, plain};
@@ -23,26 +22,6 @@ pub fn duration(seconds: u64) -> String {
 /// How many producers may fail in a committee of `n`.
 pub const fn tolerated(n: u64) -> u64 {
     n.saturating_sub(1) / 3
-}
-
-/// The `health` of a status. A node of an earlier release sends none; then this program judges what the status
-/// has.
-pub fn health(status: &GroupStatus) -> Health {
-    status.health.clone().unwrap_or_else(|| {
-        judge(&Facts {
-            group: status.group_id.clone(),
-            kind: if status.cft().is_some() { Kind::Cft } else { Kind::Blocks },
-            forked: !status.forks.is_empty(),
-            stopped: status.cft().and_then(|cft| cft.stopped.clone()),
-            stalled: status.stalled.clone(),
-            joining: !status.ready || status.syncing,
-            refused: status.blocks().is_some_and(|blocks| blocks.refused.is_some()),
-            silent: status.blocks().and_then(|blocks| blocks.silent.clone()),
-            clock: status.clock.as_ref().and_then(|clock| clock.wrong.clone()),
-            waiting: status.waiting_for.as_ref().and_then(Wait::of),
-            ..Facts::default()
-        })
-    })
 }
 
 /// The members for which the group waits. Each line begins with a line break.
@@ -79,8 +58,7 @@ fn links(graph: &Connectivity) -> String {
         let silent = graph.ids(|node| node.voter && node.running && !node.reports);
         if !silent.is_empty() {
             lines += &format!(
-                "\n  no report of links from {}; a node reports its links only if it is connected and runs a \
-                 release after 0.5.0",
+                "\n  no report of links from {}; a node reports its links only if it is connected",
                 silent.join(", ")
             );
         }
@@ -90,15 +68,9 @@ fn links(graph: &Connectivity) -> String {
 
 /// The count of the voters and all findings with their remedies. Each line begins with a line break. `absent` is
 /// what [`peer::absent`] knows about the group's voters.
-pub fn findings(
-    health: Option<&Health>,
-    waiting: Option<&Standstill>,
-    absent: &[KnownMember],
-) -> String {
+pub fn findings(health: &Health, waiting: Option<&Standstill>, absent: &[KnownMember]) -> String {
     let mut lines = String::new();
-    if let Some(Voters { total, available, unknown, needed, spare, .. }) =
-        health.and_then(|of| of.voters)
-    {
+    if let Some(Voters { total, available, unknown, needed, spare, .. }) = health.voters {
         lines += &format!("\ncan vote now: {available} of {total}, needed: {needed}");
         if spare >= 0 {
             lines += &format!("; {spare} more may fail");
@@ -106,13 +78,12 @@ pub fn findings(
         if unknown > 0 {
             lines += &format!(" (this node is not connected to {unknown} of them)");
         }
-        lines.extend(health.and_then(|of| of.connectivity.as_ref()).map(links));
+        lines.extend(health.connectivity.as_ref().map(links));
     } else if waiting.is_none() {
-        // A node of an earlier release counts no voters.
+        // The node does not know the voters yet.
         lines.extend(absent.iter().map(peer::warning));
     }
-    for finding in health.iter().flat_map(|health| health.findings.iter().chain(&health.reminders))
-    {
+    for finding in health.findings.iter().chain(&health.reminders) {
         let label = if finding.level == Level::Warning { "warning" } else { "fault" };
         lines += &format!("\n\n{label}: {}", finding.message);
         if matches!(&*finding.code, "stands_still" | "waits_to_join" | "change_waits") {
@@ -182,8 +153,8 @@ fn slow_leader(slow: &SlowLeader) -> String {
 }
 
 /// The text of `group status`.
-pub fn status(status: &GroupStatus, health: &Health, absent: &[KnownMember]) -> String {
-    let GroupStatus { group_id, head, view, peers, .. } = status;
+pub fn status(status: &GroupStatus, absent: &[KnownMember]) -> String {
+    let GroupStatus { group_id, head, view, peers, health, .. } = status;
     let place = match &status.kind {
         KindStatus::Cft(cft) => {
             format!(
@@ -226,19 +197,31 @@ pub fn status(status: &GroupStatus, health: &Health, absent: &[KnownMember]) -> 
     lines.extend(status.membership.as_ref().map(|own| membership(own, group_id)));
     lines
         + &ages(health)
-        + &findings(Some(health), status.waiting_for.as_ref(), absent)
+        + &findings(health, status.waiting_for.as_ref(), absent)
         + &super::witness::status_lines(status)
 }
 
 #[cfg(test)]
 mod tests {
+    use quorate_client::answers::own::Standstill;
+    use quorate_node::health::{Facts, Kind, Wait, judge};
     use serde_json::{Value, json};
 
-    /// A status of release 0.1.0 with these further fields.
+    /// The status of a producer, with these further fields.
     fn read(more: &Value) -> super::GroupStatus {
+        let waiting: Option<Standstill> =
+            serde_json::from_value(more["waiting_for"].clone()).expect("a standstill");
+        let health = judge(&Facts {
+            group: "G".to_owned(),
+            kind: Kind::Blocks,
+            waiting: waiting.as_ref().and_then(Wait::of),
+            ..Facts::default()
+        });
         let mut status = json!({ "group_id": "G", "owner": true, "peers": 0, "head": 3, "head_hash": "00",
             "epoch": 9, "view": 1, "producing": true, "syncing": false, "ready": true, "last_update": 1,
-            "pool": 0, "stalled": null });
+            "pool": 0, "stalled": null, "clock": { "compared_with": 0, "behind_last_block_ms": 0 },
+            "health": health, "witnesses": [], "forks": [], "leader_pending": false, "first": 0,
+            "lacks_ids": 0, "lacks_hashes": 0 });
         more.as_object()
             .into_iter()
             .flatten()
@@ -247,8 +230,7 @@ mod tests {
     }
 
     fn shown(more: &Value) -> String {
-        let status = read(more);
-        super::status(&status, &super::health(&status), &[])
+        super::status(&read(more), &[])
     }
 
     #[test]
@@ -291,21 +273,5 @@ mod tests {
         let text = super::links(&serde_json::from_value(graph).expect("a graph"));
         assert!(text.starts_with("\n1 link between voters not known"), "{text}");
         assert!(text.contains("no report of links from old, older;"), "{text}");
-    }
-
-    #[test]
-    fn the_status_of_an_earlier_release_is_judged_here() {
-        let mut status = json!({ "silent": "it waits for its operator",
-            "clock": { "compared_with": 0, "behind_last_block_ms": 0, "wrong": null } });
-        let text = shown(&status);
-        assert!(text.starts_with("group G orders nothing on this node\n"), "{text}");
-        assert!(text.ends_with("\nfault: it waits for its operator"), "{text}");
-        status["silent"] = json!(null);
-        status["refused"] = json!("the owner allows nothing");
-        assert!(!super::health(&read(&status)).works);
-        status["refused"] = json!(null);
-        status["clock"]["wrong"] = json!("this machine's clock is 3 h behind");
-        assert!(super::health(&read(&status)).works);
-        assert!(shown(&status).ends_with("\nwarning: this machine's clock is 3 h behind"));
     }
 }

@@ -102,15 +102,7 @@ async fn create(api: &Api, args: CreateTokenArgs) -> Result<Report> {
         path.insert_str(0, api.url());
         made.json = to_json(&made.answer);
     }
-    let ListedToken { id, role, expires_at, made_by, member, .. } = &made.listed;
-    if args.member.is_some() && member.is_none() {
-        return Err(CliError::failed("the node's release cannot bind tokens to members")
-            .hint(format!("update it, and revoke the unbound token {id}")));
-    }
-    if args.link && made.link.is_none() {
-        return Err(CliError::failed("the node's release does not support links")
-            .hint(format!("update it, and revoke the token {id}")));
-    }
+    let ListedToken { id, role, expires_at, made_by, .. } = &made.listed;
     // Standard output has the token alone, for `TOKEN=$(quorate token create ...)`.
     let end = or_blank(expires_at.as_ref());
     print_note(&format!(

@@ -64,13 +64,9 @@ struct Readers<'a> {
 
 async fn list(api: &Api, group: &str) -> Result<Report> {
     let users = api.users(group).await?;
-    let (names, founder) = (names::fetch(api, group).await, api.group(group).await?.owner_pubkey);
-    // A node of an earlier release lacks this path, and there the founder is the only owner.
-    let owners = api
-        .owners(group)
-        .await
-        .map(|now| Vec::from_iter(now.answer.owners.into_iter().map(|owner| owner.key)));
-    let owners = owners.unwrap_or_else(|_| vec![founder]);
+    let names = names::fetch(api, group).await;
+    let owners = api.owners(group).await?.answer.owners;
+    let owners = Vec::from_iter(owners.into_iter().map(|owner| owner.key));
     let announced = api.announced_users(group).await?;
     let asking: Vec<String> = announced
         .into_iter()

@@ -81,8 +81,7 @@ async fn log_key(api: &Api, group: &str) -> Result<String> {
 }
 
 async fn own_key(api: &Api) -> Result<String> {
-    let key = api.witnesses().await?.answer.key;
-    key.ok_or_else(|| CliError::failed("this node cosigns no checkpoints").hint("update the node"))
+    Ok(api.witnesses().await?.answer.key)
 }
 
 async fn add(api: &Api, pair: &WitnessPair, url: Option<String>, every: u64) -> Result<Report> {

@@ -59,7 +59,7 @@ pub struct Members {
     pub tolerates: u64,
     /// The change under way, or the last one.
     pub change: Option<MemberChange>,
-    pub health: Option<Health>,
+    pub health: Health,
 }
 
 impl Members {

@@ -40,10 +40,8 @@ pub struct MemberNames {
 
 /// A key, with the name of its member.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[serde(default)]
 pub struct NamedKey {
     /// In a `cft` group also a node's id.
-    #[schema(required)]
     pub key: String,
     /// Null if the group has no member with this key.
     pub name: Option<String>,
@@ -67,13 +65,10 @@ pub struct Owners {
     /// Whether this node's member is an owner.
     pub own: bool,
     /// The threshold that they have chosen, while they are too few to reach it. It returns when further owners come.
-    #[serde(default)]
     pub chosen_threshold: Option<usize>,
     /// Whether each invitation must be bound to a key.
-    #[serde(default)]
     pub bound_invitations: bool,
     /// What the open invitations would do to the owners' protection, in sentences.
-    #[serde(default)]
     pub warnings: Vec<String>,
 }
 

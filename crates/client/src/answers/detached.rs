@@ -100,7 +100,6 @@ pub struct UnsavedValues {
     /// Those that the node did not have when the backup began.
     pub missing: u64,
     /// How many of the missing ones have no other current member as a reader, so that no peer can send them.
-    #[serde(default)]
     pub sole: u64,
     /// Those whose files the node could not read.
     pub damaged: u64,
@@ -256,10 +255,8 @@ pub struct Copies {
     pub versions: Vec<VersionCopies>,
     /// How many are not erased.
     pub kept: u64,
-    /// How many of those an erasure of the whole key has left, because other members have written them. Nodes of release
-    /// 0.5.0 do not tell.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub left: Option<u64>,
+    /// How many of those an erasure of the whole key has left, because other members have written them.
+    pub left: u64,
     /// How many are erased.
     pub erased: u64,
     /// How many copies of present members are neither held nor confirmed as erased.

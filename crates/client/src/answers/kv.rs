@@ -216,8 +216,7 @@ pub struct ProvedValue {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     /// A `ProofFile`, `ValueFile` or `WriteFile` of `quorate_ledger::proofs`, which a client stores as it is.
-    #[serde(default)]
-    #[schema(required, value_type = ValueProof)]
+    #[schema(value_type = ValueProof)]
     pub proof: Value,
 }
 
@@ -351,11 +350,9 @@ pub enum FoundBy {
 }
 
 impl Entries {
-    /// Refuses the answer of a node that has ignored `where`.
+    /// How the node has found the entries for a request with `where`.
     pub fn require_filtered(&self, path: &str) -> Result<FoundBy, ApiError> {
-        let reason =
-            "the node has ignored `where`; update the node to a release after 0.4.0".to_owned();
-        self.found_by.ok_or_else(|| ApiError::Unexpected { path: path.to_owned(), reason })
+        self.found_by.ok_or_else(|| ApiError::missing_field(path, "found_by"))
     }
 
     /// Decodes the answer to `path`, which is in base64.

@@ -126,9 +126,7 @@ pub struct Views {
 pub struct ShownView {
     pub number: u64,
     pub protocol: String,
-    /// Release 0.1.0 does not report it, and has format 1.
-    #[schema(value_type = u8)]
-    pub block_format: Option<u8>,
+    pub block_format: u8,
     pub producers: Vec<Producer>,
     #[schema(value_type = Base64)]
     pub key_material: String,

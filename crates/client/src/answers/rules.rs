@@ -113,10 +113,8 @@ pub struct ValueRules {
     #[schema(value_type = Vec<ListedRule>)]
     pub rules: Vec<ValueRule>,
     /// Whether the rules for the group's own maps keep all digits of numbers, and have the functions of revision 1.
-    #[serde(default)]
     pub exact: bool,
     /// Whether these rules call a field unchanged only if indexes and clients do, as from revision 2 on.
-    #[serde(default)]
     pub strict: bool,
 }
 
@@ -211,7 +209,6 @@ pub struct Indexes {
     /// By map and field.
     pub indexes: Vec<ShownIndex>,
     /// By map and name.
-    #[serde(default)]
     pub ordered_indexes: Vec<ShownOrderedIndex>,
 }
 

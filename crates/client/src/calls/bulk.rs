@@ -63,24 +63,22 @@ pub struct KeysOfList {
 }
 
 impl Api {
-    /// Whether the node says that it has a transaction of any of these keys. Nodes before release 0.6 never do.
+    /// Whether the node says that it has a transaction of any of these keys.
     pub(crate) async fn is_any_used(
         &self,
         group: &str,
         keys: &KeysOfList,
     ) -> Result<bool, ApiError> {
-        match self.post_patiently(&format!("/api/v1/group/{group}/idempotency"), keys, &[]).await {
+        let path = format!("/api/v1/group/{group}/idempotency");
+        match self.post_patiently(&path, keys, &[]).await {
             Ok(UsedKeys { used }) => Ok(used),
-            // A node that lacks the path answers 403 to some tokens.
-            Err(error) if matches!(error.status(), Some(403..=405)) => Ok(false),
+            // A delegated token may not ask.
+            Err(error) if error.status() == Some(403) => Ok(false),
             Err(error) => Err(error),
         }
     }
 
     /// Posts JSON objects, all or none, and returns when they are durable on the node. No text may have a line break.
-    ///
-    /// # Errors
-    /// [`ApiError`]; status 404 from a node of an earlier release.
     pub async fn post_all(
         &self,
         group: &str,
@@ -115,7 +113,7 @@ impl KvApi {
     /// `cft` group they may share entries, and so transaction ids.
     ///
     /// # Errors
-    /// [`ApiError`] of the request as a whole; status 404 from a node of an earlier release.
+    /// [`ApiError`] of the request as a whole.
     pub async fn write_all(
         &self,
         lines: &[impl AsRef<str>],

@@ -236,7 +236,7 @@ impl Api {
         self.get(&format!("/api/v1/group/{group}/applications?member={member}&after={after}")).await
     }
 
-    /// The names of a group's members. It is empty for a group without names, and on a node of a release without them.
+    /// The names of a group's members. It is empty for a group without names.
     pub async fn names(&self, group: &str) -> Result<Names, ApiError> {
         self.names_at(&format!("/api/v1/group/{group}/names")).await
     }
@@ -247,10 +247,7 @@ impl Api {
     }
 
     async fn names_at(&self, path: &str) -> Result<Names, ApiError> {
-        match self.get::<MemberNames>(path).await {
-            Err(error) if error.status() == Some(404) => Ok(Names::new()),
-            answer => Ok(answer?.names),
-        }
+        Ok(self.get::<MemberNames>(path).await?.names)
     }
 
     /// Proposes an invitation, which expires with the proposal. With `key` it admits only that key.
@@ -306,14 +303,8 @@ impl Api {
         members: &[String],
         options: &ProposalOptions,
     ) -> Result<Received<OwnersAct>, ApiError> {
-        match members {
-            // Nodes of release 0.4.0 know only this form.
-            [member] => self.remove_member(group, member, options).await,
-            _ => {
-                let body = json!({ "action": "remove", "members": members });
-                self.act((group, "members"), body, options).await
-            }
-        }
+        self.act((group, "members"), json!({ "action": "remove", "members": members }), options)
+            .await
     }
 
     /// Proposes to end the approved invitation with this name.

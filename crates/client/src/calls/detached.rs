@@ -3,14 +3,13 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | `upload` | sends small values together, chooses the way for a large one, and shares values |
-//! | `resumable`, `legacy` | send a large value in parts, or in one request to a node of release 0.5.0 |
+//! | `upload` | sends small values together and large ones alone, and shares values |
+//! | `resumable` | sends a large value in parts |
 //! | `source`, `file` | read the caller's bytes |
 //! | `download` | receives a value, and resumes by ranges |
 
 mod download;
 mod file;
-mod legacy;
 mod resumable;
 mod source;
 mod upload;
@@ -208,11 +207,11 @@ impl KvApi {
         self.get(format!("/app/copies?{}", named(map, key))).await
     }
 
-    /// The node's values whose writes were dropped by a takeover or a restore; `None` from a node of release 0.6.0. It
-    /// requires the operator's right.
-    pub async fn dropped(&self, of: Dropped<'_>) -> Result<Option<DroppedValues>, ApiError> {
-        let inventory: Inventory = self.get(of.path()).await?;
-        Ok(inventory.dropped)
+    /// The node's values whose writes were dropped by a takeover or a restore. It requires the operator's right.
+    pub async fn dropped(&self, of: Dropped<'_>) -> Result<DroppedValues, ApiError> {
+        let path = of.path();
+        let inventory: Inventory = self.get(&path).await?;
+        inventory.dropped.ok_or_else(|| ApiError::missing_field(&path, "dropped"))
     }
 
     /// Destroys these values on this node only. Without `force`, the node keeps those whose references a block can still

@@ -139,7 +139,7 @@ impl Api {
     }
 
     /// As [`Self::export`], with the node's [report](crate::export::NodeReport). `holder` selects one of the members
-    /// that the node has been, by name. A node of release 0.6.0 sends no report and ignores `holder`.
+    /// that the node has been, by name.
     pub async fn export_with_report(
         &self,
         group: &str,

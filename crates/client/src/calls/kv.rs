@@ -196,8 +196,7 @@ impl KvApi {
             .await
     }
 
-    /// Writes a value, or without one removes the key. A long condition travels in a batch. So does a version, because
-    /// nodes before release 0.4.0 ignore `If-Match`.
+    /// Writes a value, or without one removes the key. A condition that a URL cannot carry travels in a batch.
     async fn write_key(
         &self,
         map: &str,

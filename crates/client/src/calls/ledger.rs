@@ -131,7 +131,7 @@ pub struct ProofRequest<'a> {
     pub checkpoint: bool,
     /// With `checkpoint`, the node refuses the request if it has fewer cosignatures.
     pub min_cosignatures: Cosignatures,
-    /// Whether the file also proves who has written, who has signed and who owns. Nodes of release 0.4.0 ignore it.
+    /// Whether the file also proves who has written, who has signed and who owns.
     pub parties: bool,
 }
 
@@ -189,12 +189,10 @@ impl fmt::Display for ProofRequest<'_> {
         self.links.iter().try_for_each(|links| write!(f, "&links={links}"))?;
         self.nonce.iter().try_for_each(|nonce| write!(f, "&nonce={}", digits(nonce)))?;
         f.write_str(if self.parties { "&parties=true" } else { "" })?;
-        match (self.checkpoint, self.min_cosignatures) {
-            (false, _) => Ok(()),
-            // Nodes of release 0.4.0 refuse the second parameter.
-            (true, Cosignatures::ANY) => f.write_str("&checkpoint=true"),
-            (true, count) => write!(f, "&checkpoint=true&min_cosignatures={count}"),
+        if self.checkpoint {
+            write!(f, "&checkpoint=true&min_cosignatures={}", self.min_cosignatures)?;
         }
+        Ok(())
     }
 }
 

@@ -111,8 +111,7 @@ impl Api {
         self.post(&format!("/api/v1/group/{group}/resume"), &json!({})).await
     }
 
-    /// Reports what [`Self::move_to_history`] would do. It changes nothing. A node of release 0.6.0 or earlier refuses
-    /// it with status 405.
+    /// Reports what [`Self::move_to_history`] would do. It changes nothing.
     pub async fn plan_move(&self, group: &str, anchor: &Anchor) -> Result<ResumedGroup, ApiError> {
         self.get(&format!("/api/v1/group/{group}/resume?anchor={anchor}")).await
     }
@@ -123,8 +122,6 @@ impl Api {
         group: &str,
         anchor: &Anchor,
     ) -> Result<ResumedGroup, ApiError> {
-        // An earlier release would ignore the anchor, and treat the request as `Self::resume`.
-        self.plan_move(group, anchor).await?;
         self.post(&format!("/api/v1/group/{group}/resume"), &json!({ "anchor": anchor })).await
     }
 }

@@ -142,16 +142,9 @@ impl Api {
     ) -> Result<ChainValue, ApiError> {
         let query = format!("map={}&key={}{}", escaped(map), escaped(key), at_of(at));
         let path = format!("{}/{title}/value?{query}", chains(group));
-        let found = self.get::<ChainValue>(&path).await;
-        match &found {
-            Ok(found) => require_past(&path, at, found.at)?,
-            // A node that ignores `at` refuses an absent key without a cause. Its list of keys shows whether it does.
-            Err(ApiError::Refused { status: 404, cause: None, .. }) if at.is_some() => {
-                self.chain_keys(group, title, [map, "", ""], 1, at).await?;
-            }
-            Err(_) => {}
-        }
-        found
+        let found: ChainValue = self.get(&path).await?;
+        require_past(&path, at, found.at)?;
+        Ok(found)
     }
 
     /// A page of a chain's map, and its height if the node names that. An empty `from` or `to` is no bound.

@@ -23,16 +23,12 @@ pub struct Past<T> {
 impl<T> Past<T> {
     /// Takes the answer to `path` only if it names the block that was asked for.
     pub fn of(path: &str, at: At, block: Option<u64>, found: T) -> Result<Self, ApiError> {
-        let reason = match (block, at) {
-            (Some(block), At::Block(asked)) if block != asked => {
-                "it is about a different block than the requested one"
-            }
-            (Some(block), _) => return Ok(Self { block, found }),
-            (None, _) => {
-                "the node has ignored `at` and returned current data; update the node to release 0.4.0 or later"
-            }
-        };
-        Err(ApiError::Unexpected { path: path.to_owned(), reason: reason.to_owned() })
+        let block = block.ok_or_else(|| ApiError::missing_field(path, "at"))?;
+        if matches!(at, At::Block(asked) if block != asked) {
+            let reason = "it is about a different block than the requested one".to_owned();
+            return Err(ApiError::Unexpected { path: path.to_owned(), reason });
+        }
+        Ok(Self { block, found })
     }
 }
 

@@ -149,10 +149,8 @@ impl Api {
         self.get(&format!("/api/v1/group/{group}/inventory")).await
     }
 
-    /// As [`Self::clear_group`], but the detached values stay. A node that lacks [`Self::inventory`] would destroy
-    /// them, so this call asks for that first.
+    /// As [`Self::clear_group`], but the detached values stay.
     pub async fn clear_ledger(&self, group: &str) -> Result<LeftGroup, ApiError> {
-        self.inventory(group).await?;
         self.post("/api/v1/group/clear", &json!({ "group_id": group, "keep_detached": true })).await
     }
 

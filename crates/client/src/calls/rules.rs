@@ -41,8 +41,7 @@ pub struct RuleChanges {
     pub writers: Vec<WritersEdit>,
     /// The equality indexes to add or remove.
     pub indexes: Vec<IndexChange>,
-    /// The ordered indexes to add or remove. Older nodes refuse the field, so it is sent only if needed.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// The ordered indexes to add or remove.
     pub ordered_indexes: Vec<OrderedIndexChange>,
 }
 

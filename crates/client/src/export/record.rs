@@ -45,8 +45,8 @@ pub enum Record {
     Piece(usize),
     /// Ends a file.
     File(Outcome),
-    /// Precedes the last record if the caller has asked for it. `proofs.jsonl` does not contain it, because verifiers
-    /// of release 0.6.0 reject unknown records.
+    /// Precedes the last record if the caller has asked for it. `proofs.jsonl` does not contain it, because no proof
+    /// covers it.
     Report(NodeReport),
     /// The last record.
     End {

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 
 /// The node's report on one export. Later releases may add fields.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct NodeReport {
     /// Whether the producers have confirmed that the export contains every block that was final when it was requested.
     pub current: bool,
@@ -23,7 +22,6 @@ pub struct NodeReport {
 
 /// Another account of the exporting node, with the files in the exported maps that it can read and the holder cannot.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
 pub struct OtherHolder {
     /// The member's name, which selects its export.
     pub name: String,

@@ -73,9 +73,9 @@ impl Request {
     }
 }
 
-/// Whether the node has done nothing, and may take the lines one by one. An earlier release lacks the path.
+/// Whether the node has done nothing, and may take the lines one by one.
 pub(super) fn goes_alone(error: &Error) -> bool {
-    matches!(error, Error::Node(error) if matches!(error.status(), Some(400 | 404 | 413)))
+    matches!(error, Error::Node(error) if matches!(error.status(), Some(400 | 413)))
 }
 
 impl Group {

@@ -16,11 +16,6 @@ use super::trxs::outcome;
 use super::{Committed, Error, Group, OTHER_REQUEST, Signer, Write, require};
 use crate::calls::detached::named;
 
-/// Whether the node lacks `/app/erasures`, as those of release 0.5.0 do.
-fn lacks_path(error: &Error) -> bool {
-    matches!(error, Error::Node(error) if error.status() == Some(404))
-}
-
 /// Whether a trx is this request. For a whole key the node may write the mark instead, under a condition of its own.
 fn carries_out(item: &ProvedItem, request: &Erase) -> bool {
     let Some(payload) = &item.plaintext else { return false };
@@ -42,17 +37,13 @@ impl Group {
     /// Also after the erasure, if the node says that values of other members remain: see [`Error::is_versions_remain`].
     pub async fn erase(&mut self, map: &str, key: impl AsRef<[u8]>) -> Result<Committed, Error> {
         let request = Erase { map: map.to_owned(), key: key.as_ref().to_vec(), version: None };
-        let erased = match self.signer.as_ref().map(Signer::public) {
+        let committed = match self.signer.as_ref().map(Signer::public) {
             Some(signer) => {
-                let query = format!("{}&signer={signer}", named(map, &request.key));
-                self.check_erasure(&query).await.map(|()| None)
+                self.check_erasure(&format!("{}&signer={signer}", named(map, &request.key)))
+                    .await?;
+                self.put(map, &request.key, ERASED).await?
             }
-            None => self.erase_by_node(&request).await.map(Some),
-        };
-        let committed = match erased {
-            Ok(Some(committed)) => committed,
-            Err(error) if !lacks_path(&error) => return Err(error),
-            _ => self.put(map, &request.key, ERASED).await?,
+            None => self.erase_by_node(&request).await?,
         };
         self.require_erased(map, &request.key, committed.position.block).await?;
         Ok(committed)
@@ -129,12 +120,6 @@ impl Group {
         key: &[u8],
         block: u64,
     ) -> Result<(), Error> {
-        match self.check_erasure(&format!("{}&until={block}", named(map, key))).await {
-            Err(error) if lacks_path(&error) => match self.copies(map, key).await?.kept {
-                0 => Ok(()),
-                _ => Err(Error::Unverifiable(super::error::VERSIONS_REMAIN)),
-            },
-            checked => checked,
-        }
+        self.check_erasure(&format!("{}&until={block}", named(map, key))).await
     }
 }

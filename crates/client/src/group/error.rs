@@ -6,12 +6,8 @@ use quorate_ledger::governance::FailedCheck;
 use quorate_ledger::proofs::ProofError;
 
 use super::RefusedByRule;
-use super::signer::CALLBACK;
 use crate::ApiError;
 use crate::answers::error::Cause;
-
-/// The client's own words for what a node of release 0.5.0 only counts.
-pub(super) const VERSIONS_REMAIN: &str = "the node says that the key still has detached values";
 
 /// A transaction has read a key after an add that the group would refuse.
 pub(super) const NO_SUM: &str =
@@ -65,8 +61,8 @@ impl Error {
     /// Why the signer's callback has produced no signature for a request.
     #[must_use]
     pub fn signer_error(&self) -> Option<&str> {
-        let Self::Node(ApiError::Unexpected { path, reason }) = self else { return None };
-        (path == CALLBACK).then_some(reason.as_str())
+        let Self::Node(ApiError::Signer(reason)) = self else { return None };
+        Some(reason)
     }
 
     /// Whether a write would take its member above its quota of the state.
@@ -105,8 +101,7 @@ impl Error {
     /// Whether an erasure has left detached values of other members. This is the node's word.
     #[must_use]
     pub fn is_versions_remain(&self) -> bool {
-        matches!(self, Self::Unverifiable(VERSIONS_REMAIN))
-            || matches!(self, Self::Node(ApiError::Refused { code, .. }) if code == "VersionsRemain")
+        matches!(self, Self::Node(ApiError::Refused { code, .. }) if code == "VersionsRemain")
     }
 
     /// Whether an add has found a value that is no number, or would overflow. A `cft` group has no proof of that.

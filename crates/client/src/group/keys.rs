@@ -153,16 +153,13 @@ impl Keys {
     async fn ask(&mut self, api: &Api, trail: &Trail) -> Result<GroupKeys, ApiError> {
         match (api.group_keys(&trail.group().to_string()).await, &self.signer) {
             (Err(refusal), Some(signer)) if refusal.status() == Some(403) => {
-                // Nodes before release 0.5 take no signed request.
-                let lacks_path = |error: &ApiError| matches!(error.status(), Some(404 | 405));
                 let digest = api.keys_request(trail.group());
                 let signature = match self.request {
                     Some((known, signature)) if known == digest => signature,
                     _ => signer.sign(digest).await?,
                 };
                 self.request = Some((digest, signature));
-                let signed = api.group_keys_signed(trail.group(), signer.public(), signature).await;
-                signed.map_err(|error| if lacks_path(&error) { refusal } else { error })
+                api.group_keys_signed(trail.group(), signer.public(), signature).await
             }
             (answer, _) => answer,
         }
@@ -221,7 +218,7 @@ fn offers_open_keys(error: &ApiError) -> bool {
     matches!(error, ApiError::Refused { details: Some(details), .. } if details["open_keys"] == true)
 }
 
-/// Whether the node has refused for good: the token may not have the keys, or the node or the group has no such path.
+/// Whether the node has refused for good: the token may not have the keys, or the group has none.
 fn is_final(error: &ApiError) -> bool {
     matches!(error.status(), Some(400 | 403 | 404 | 409))
 }

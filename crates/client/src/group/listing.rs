@@ -44,14 +44,8 @@ impl Group {
         let (ProvedClaim { block, facts, standing, .. }, position, mut proof) =
             self.state(Claimed::Listing(map, filter, first)).await?;
         let list_warnings = std::mem::take(&mut self.trail.list_warnings);
-        let QueryFacts { query, count, entries } = match facts {
-            Facts::Query(found) => *found,
-            // A node of release 0.4.0 ignores the conditions.
-            Facts::Map { map: proved, entries } if proved == map => {
-                return Ok(Entries::of(entries, position, standing, proof)?.filtered(filter));
-            }
-            _ => return Err(Error::False(OTHER_QUERY)),
-        };
+        let Facts::Query(found) = facts else { return Err(Error::False(OTHER_QUERY)) };
+        let QueryFacts { query, count, entries } = *found;
         require(
             query.map == map && filter.implied().any(|it| it == query.condition()),
             OTHER_QUERY,

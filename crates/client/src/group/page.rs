@@ -41,8 +41,7 @@ impl Group {
     /// Reads one page of a map after the last block. It needs no index.
     ///
     /// # Errors
-    /// [`Error`]. A node that would have to read too many entries refuses with the code `page_over_budget`, and one
-    /// before release 0.6.0 lacks the path.
+    /// [`Error`]. A node that would have to read too many entries refuses with the code `page_over_budget`.
     pub async fn page(&mut self, map: &str, query: &PageQuery) -> Result<Page, Error> {
         query.validate().map_err(Error::Invalid)?;
         if self.is_service {

@@ -1,5 +1,5 @@
 //! Keeps a signer from sending a clear value or condition for a detached map. Its node may belong to a member that must
-//! not read the value, or may be of a release that puts the refused write into a block.
+//! not read the value.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -11,9 +11,6 @@ use super::{Error, Group, Keys, Signer, require};
 use crate::ApiError;
 use crate::answers::error::Cause;
 
-/// The messages of [`Cause::TrxIdTaken`]. Nodes before release 0.4 name no cause.
-const ID_TAKEN: [&str; 2] = ["trx is on the ledger already", "another trx has this id"];
-
 /// A trx of the application on its way to a block.
 #[derive(Debug)]
 pub(super) struct Signed {
@@ -58,11 +55,7 @@ impl Group {
                     return Ok(());
                 }
                 // A repetition has other bytes than the trx that the node has under this id. The receipt decides.
-                Err(ApiError::Refused { cause, message, .. })
-                    if cause == Some(Cause::TrxIdTaken) || ID_TAKEN.contains(&message.as_str()) =>
-                {
-                    return Ok(());
-                }
+                Err(ApiError::Refused { cause: Some(Cause::TrxIdTaken), .. }) => return Ok(()),
                 Err(error @ ApiError::Refused { cause: Some(Cause::OldKeyGeneration), .. }) => {
                     self.keys.refresh(&self.api, &mut self.trail).await?;
                     if self.keys.in_force()?.0 == generation {

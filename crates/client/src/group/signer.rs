@@ -14,10 +14,6 @@ use quorate_crypto::member::{MemberKey, MemberPublicKey, MemberSignature};
 use super::Error;
 use crate::ApiError;
 
-/// The `path` of the [`ApiError::Unexpected`] that reports a failed callback. A variant of its own would break programs
-/// that match on every variant.
-pub(super) const CALLBACK: &str = "the signer's callback";
-
 type CallbackError = Box<dyn std::error::Error + Send + Sync>;
 type Signing = Pin<Box<dyn Future<Output = Result<Vec<u8>, CallbackError>> + Send>>;
 
@@ -78,10 +74,10 @@ impl Signer {
         match &self.0 {
             Key::Local(key) => Ok(key.sign(&digest)),
             Key::External(key, sign) => {
-                let failed = |reason| ApiError::Unexpected { path: CALLBACK.to_owned(), reason };
-                let bytes = sign(digest.0).await.map_err(|error| failed(error.to_string()))?;
+                let bytes =
+                    sign(digest.0).await.map_err(|error| ApiError::Signer(error.to_string()))?;
                 MemberSignature::from_external(key, &digest, &bytes)
-                    .map_err(|error| failed(error.to_string()))
+                    .map_err(|error| ApiError::Signer(error.to_string()))
             }
         }
     }

@@ -290,7 +290,7 @@ impl<'a> Follower<'a> {
                 let error = if retry { FollowError::Interrupted } else { FollowError::Failed };
                 return Err(error(format!("the node cannot continue: {message}")));
             }
-            // Nodes that send no hashes do not say where a stream ends.
+            // Only a position with its hash can be the end of the stream.
             EventKind::Heartbeat
                 if event.hash.is_some() || event.offset == Some(Offset::default()) =>
             {

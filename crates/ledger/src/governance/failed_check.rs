@@ -12,8 +12,8 @@ pub struct FailedCheck {
 }
 
 impl FailedCheck {
-    /// What follows the words of a [`RuleRefusal`](super::RuleRefusal) in a node's sentence. Clients of earlier releases
-    /// show it, and the leader of a `cft` group can tell its followers nothing but that sentence.
+    /// What follows the words of a [`RuleRefusal`](super::RuleRefusal) in a node's sentence. The leader
+    /// of a `cft` group can tell its followers nothing but that sentence.
     #[must_use]
     pub fn clause(&self) -> String {
         format!("by check \"{}\" ({})", self.name, serde_json::Value::from(self.message.as_str()))

@@ -139,9 +139,6 @@ settings! {
         /// Whether the node passes on connections for anybody, or for nobody. By default it does for the members of its
         /// groups.
         relaying: Option<bool> = None => ("network.relay", some(flag), Plain, incidents);
-        /// Has the effect of `relaying = Some(true)` while that is not set. Programs that embed a node rely on this
-        /// field's type, which cannot tell "for nobody" from the default.
-        relay: bool = false;
         /// Relays at which the node reserves a place, so that others reach it through them.
         relays: Vec<Multiaddr> = Vec::new() => ("network.relays", relays, Plain);
     }

@@ -189,7 +189,7 @@ impl Governance {
             missing_acceptances: next
                 .map_or_else(Vec::new, |next| missing(next.keys(), Verdict::Accept)),
             votes_needed: if is_open { votes_needed(record) } else { 0 },
-            awaited: Some(if is_open { self.awaited(record) } else { Vec::new() }),
+            awaited: if is_open { self.awaited(record) } else { Vec::new() },
             own_verdicts: self.own_verdicts(record).filter(|_| is_open).map(Into::into).collect(),
             outlook: if is_open { self.outlook(proposal) } else { self.ended_outlook(proposal) },
             invites: proposal.invitations().map(|(_, it)| it.name.to_string()).collect(),

@@ -86,7 +86,7 @@ fn count(facts: &Facts) -> Option<Voters> {
     let available = facts.voters.iter().filter(|voter| voter.absence.is_none()).count();
     let unknown = facts.voters.iter().filter(|voter| voter.unknown).count();
     let needed = facts.kind.needed(total);
-    let own = Some(facts.voters.iter().any(|voter| voter.own && voter.absence.is_none()));
+    let own = facts.voters.iter().any(|voter| voter.own && voter.absence.is_none());
     let spare = super::space::spare(facts, available, needed);
     Some(Voters { total, available, unknown, needed, spare, own })
 }

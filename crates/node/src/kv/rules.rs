@@ -59,12 +59,21 @@ pub struct Refused {
     pub chain: Option<Title>,
     /// The trx and its block; `None` if this node has not sent it.
     pub ordered: Option<(TrxId, BlockId)>,
+    /// Whether the write has a clear value or condition for a detached map.
+    pub is_of_detached_map: bool,
 }
 
 impl Refused {
     /// What the leader of a `cft` group has answered.
     pub(super) fn by_leader(message: String, BrokenRule { map, key, breach }: BrokenRule) -> Self {
-        Self { message, breach, write: (map, key), chain: None, ordered: None }
+        Self {
+            message,
+            breach,
+            write: (map, key),
+            chain: None,
+            ordered: None,
+            is_of_detached_map: false,
+        }
     }
 
     /// The refusal of the entry at `place`, which has a clear value or condition for a detached map.
@@ -72,7 +81,11 @@ impl Refused {
         let write = u16::try_from(place).unwrap_or_default();
         let breach = Breach { write, cause: BreachCause::False, scope: 0 };
         let refused = Self::new(None, breach, entries, None);
-        Self { message: format!("{} {}", refused.message, privacy::OBJECTION), ..refused }
+        Self {
+            message: format!("{} {}", refused.message, privacy::OBJECTION),
+            is_of_detached_map: true,
+            ..refused
+        }
     }
 
     /// The rule, the key and the check, with the names that the group has for their maps.
@@ -93,7 +106,8 @@ impl Refused {
         let write = entries.get(usize::from(breach.write));
         let write = write.map(|write| (write.map.clone(), write.key.clone())).unwrap_or_default();
         let (message, chain) = (String::new(), chain.cloned());
-        let refused = Self { message, breach, write, chain, ordered: None };
+        let is_of_detached_map = objection.is_some_and(Objection::is_of_detached_map);
+        let refused = Self { message, breach, write, chain, ordered: None, is_of_detached_map };
         Self { message: refused.names().to_string() + &part.unwrap_or_default(), ..refused }
     }
 }

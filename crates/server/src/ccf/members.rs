@@ -109,7 +109,7 @@ pub async fn list(target: CftTarget) -> Typed<Members> {
         quorum: trusted / 2 + 1,
         tolerates: trusted.saturating_sub(1) / 2,
         change: current(cft).await?.map(|(_, change)| change),
-        health: Some(target.health()),
+        health: target.health(),
     }))
 }
 
@@ -373,7 +373,7 @@ async fn name_joiners(cft: &CftGroup, add: &[NodeId], remove: &[NodeId]) -> Resu
     if add.is_empty() || cft.read(move |ledger| ledger.plan(&change)).await?.refused.is_some() {
         return Ok(false);
     }
-    // A leader of release 0.5.0 knows no heirs, and must still add nodes.
+    // The nodes join even if they cannot be named, and the response says so.
     let named = cft.name_heirs(add).await;
     if let Err(error) = &named {
         tracing::warn!(group = %cft.id(), why = %error.message, "a new node cannot be an heir");

@@ -10,7 +10,6 @@ use quorate_client::answers::error::{Cause, ErrorBody, NestedError};
 use quorate_client::answers::kv::{StreamError, StreamRefusal};
 use quorate_ledger::chain::result::Reason;
 use quorate_ledger::encoding::ids::BlockId;
-use quorate_ledger::governance::privacy;
 use quorate_node::groups::AskError;
 use quorate_node::kv::past::Unread;
 use quorate_node::kv::prover::Unproved;
@@ -271,7 +270,7 @@ impl From<Error> for Refusal {
             }
             Error::Rule(refused) => {
                 let mut refusal = Self::of(Code::RefusedByRule, message).cause(Cause::RefusedByRule);
-                if refused.message.ends_with(privacy::OBJECTION) {
+                if refused.is_of_detached_map {
                     refusal = refusal.hint(WRITE_DETACHED);
                 }
                 if let Some((id, block)) = refused.ordered {

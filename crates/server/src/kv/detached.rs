@@ -1,7 +1,4 @@
 //! Detached values: `/app/detached`, `/app/uploads`, `/app/resumable` and `/app/copies`.
-//!
-//! They have paths of their own, because a node of an earlier release would ignore a parameter of `/app/kv`, and write
-//! the bytes to the ledger.
 
 mod erasing;
 mod reading;

@@ -80,7 +80,7 @@ pub async fn views(PathGroup(group): PathGroup) -> Result<Json<Views>, ApiError>
     let current = ShownView {
         number: view.number.0,
         protocol: view.protocol.name().into(),
-        block_format: Some(view.format.0),
+        block_format: view.format.0,
         producers: producers.collect(),
         key_material: STANDARD.encode(&view.key_material),
         interval_ms: view.interval_ms,

@@ -459,7 +459,6 @@ fn entries(input: &JsonInput, name: &str) -> Result<Option<MapWriteBatch>, ApiEr
         };
         let map = text("map")?.ok_or_else(|| wrong("an entry has no map"))?;
         let key = text("key")?.ok_or_else(|| wrong("an entry has no key"))?;
-        // Release 0.3.0 would ignore a new field and delete the key. It refuses this form.
         if let Some(fields) = entry["value"].as_object() {
             let is_alone = fields.len() == 1
                 && ["expected", "absent"].iter().all(|it| entry.get(it).is_none());

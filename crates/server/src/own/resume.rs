@@ -30,8 +30,7 @@ pub fn endpoints() -> Vec<Endpoint> {
              without blocks that no peer has any more. With an anchor, moves the node to that anchor's history",
             [may("anchor", Text)];
             act("resume group")
-            .note("without an anchor, only if nothing newer than the current ledger exists anywhere. Release 0.6.0 \
-                ignores the anchor, so send the GET request first, which it refuses")),
+            .note("without an anchor, only if nothing newer than the current ledger exists anywhere")),
     ]
 }
 

@@ -29,13 +29,13 @@ pub async fn status(
     let (group_id, owner) = (id.to_string(), governance.is_owner());
     let peers = node.network().group_peers(id).len();
     let waiting_for = waiting::of(&group, node.network());
-    let health = Some(node.health().of(&group));
+    let health = node.health().of(&group);
     let mut witnesses =
         node.witnesses().list(|pair| pair.group_id == id && pass.sees(pair.witness_id));
     let servers = node.witnesses().servers().list(|group| group == id);
     witnesses.extend(servers.into_iter().map(|server| Witness { url: None, ..server }));
     let awaited = waiting_for.iter().flat_map(|waiting| &waiting.members).map(|member| &member.key);
-    let graph = health.as_ref().and_then(|health| health.connectivity.as_ref());
+    let graph = health.connectivity.as_ref();
     let relays = graph.map(|graph| graph.ids(|linked| !linked.voter)).unwrap_or_default();
     let (membership, names) = (governance.membership(), governance.names(awaited.chain(&relays)));
     let forks = node.forks().list(id);
@@ -71,7 +71,7 @@ pub async fn status(
                 last_update: status.last_update,
                 pool: status.pool,
                 stalled: live.stalled.clone(),
-                clock: Some(clock(status.last_update)),
+                clock: clock(status.last_update),
                 group_id,
                 owner,
                 peers,
@@ -105,7 +105,7 @@ pub async fn status(
                 last_update: live.updated_ns,
                 pool: 0,
                 stalled: live.stalled.clone(),
-                clock: Some(clock(live.updated_ns)),
+                clock: clock(live.updated_ns),
                 group_id,
                 owner,
                 peers,

@@ -93,11 +93,7 @@ async fn list(State(ctx): State<Context>) -> Result<Json<WitnessList>, ApiError>
     let mut witnesses = ctx.node.witnesses().list(|_| true);
     witnesses.extend(ctx.node.witnesses().servers().list(|_| true));
     let cosigner = ctx.node.cosigner();
-    Ok(Json(WitnessList {
-        witnesses,
-        key: Some(cosigner.key().to_string()),
-        logs: cosigner.list(),
-    }))
+    Ok(Json(WitnessList { witnesses, key: cosigner.key().to_string(), logs: cosigner.list() }))
 }
 
 /// `POST /api/v1/witnesses`

@@ -312,7 +312,7 @@ async fn a_refused_peer_stays_away_until_it_is_admitted() {
 async fn a_node_has_an_address_at_a_relay() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut serves = config(&dir, &[]);
-    serves.network.relay = true;
+    serves.network.relaying = Some(true);
     let relay = TestNode::with(dir, serves, NodeKind::Bootstrap).await;
     let node = TestNode::start(&[]).await;
     let path = "/api/v1/network/relay";

@@ -113,7 +113,7 @@ async fn a_readmitted_firm_exports_the_files_of_each_of_its_accounts() {
     assert_eq!(saved(&firms, "old"), ["common paper", "old paper"]);
     firms.at("p2", &format!("verify old --anchor {anchor} --holder 'Bob Ltd'"));
     let records = std::fs::read_to_string(firms.net.file("old/proofs.jsonl")).expect("the records");
-    assert!(!records.contains("{\"report\""), "release 0.6.0 would reject it");
+    assert!(!records.contains("{\"report\""), "no proof covers the report");
 
     firms.at("p2", &format!("kv put orders 1 open {PATIENT}"));
     assert!(codes(&firms.at("p2", "kv export orders --map orders")).is_empty());

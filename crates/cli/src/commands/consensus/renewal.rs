@@ -13,7 +13,7 @@ const ROUNDS_IN_DEAD_VIEW: u64 = 3_600;
 /// How many rounds a change gets for which the caller has `asked` so many.
 pub(super) async fn rounds(api: &Api, group: &str, asked: u64) -> u64 {
     let Ok(status) = api.status(group).await else { return asked };
-    let mut findings = status.health.iter().flat_map(|health| &health.findings);
+    let mut findings = status.health.findings.iter();
     let is_dead = findings.any(|finding| finding.code == "view_dead");
     if is_dead { asked.max(ROUNDS_IN_DEAD_VIEW) } else { asked }
 }
@@ -23,7 +23,7 @@ pub(super) async fn warn_of_takeover(api: &Api, group: &str) {
     // The change itself reports why the node does not answer.
     let Ok(status) = api.status(group).await else { return };
     let format = status.blocks().and_then(|blocks| blocks.block_format).map(Format);
-    let voters = status.health.as_ref().and_then(|health| health.voters);
+    let voters = status.health.voters;
     if format.is_some_and(Format::has_full_quorum)
         && voters.is_some_and(|voters| voters.spare < 0 && Takeover::is_possible(voters.total))
     {

@@ -1,8 +1,8 @@
 //! `kv copies --dropped` and `kv erase --dropped`: a node's detached values whose writes a takeover or a restore has dropped.
 
+use quorate_client::KvApi;
 use quorate_client::answers::detached::{DestroyedValues, DroppedValue, DroppedValues};
 use quorate_client::calls::detached::Dropped;
-use quorate_client::{ApiError, KvApi};
 
 use crate::error::{CliError, Result};
 use crate::output::{Report, count, inline, print_for_people, table};
@@ -10,11 +10,6 @@ use crate::output::{Report, count, inline, print_for_people, table};
 /// The values that a command's arguments select.
 pub fn selection<'a>(map: Option<&'a str>, key: Option<&'a str>) -> Dropped<'a> {
     map.zip(key).map_or(Dropped::All, |(map, key)| Dropped::Key { map, key: key.as_bytes() })
-}
-
-fn older_node() -> CliError {
-    CliError::failed("this node's release cannot list or destroy dropped values")
-        .hint("update the node to release 0.7.0 or later")
 }
 
 /// Without a group, the path would address the node's main `cft` group.
@@ -41,7 +36,7 @@ fn state_of(value: &DroppedValue) -> String {
 /// `quorate kv copies --dropped`.
 pub async fn list(kv: &KvApi, selection: Dropped<'_>, strict: bool) -> Result<Report> {
     require_group(kv)?;
-    let dropped = kv.dropped(selection).await?.ok_or_else(older_node)?;
+    let dropped = kv.dropped(selection).await?;
     let summary = format!("this node holds {}", total(&dropped));
     if dropped.count == 0 {
         return Ok(Report::of(&dropped, "this node holds no such dropped value"));
@@ -71,10 +66,7 @@ pub async fn list(kv: &KvApi, selection: Dropped<'_>, strict: bool) -> Result<Re
 /// `quorate kv erase --dropped`.
 pub async fn destroy(kv: &KvApi, selection: Dropped<'_>, force: bool) -> Result<Report> {
     require_group(kv)?;
-    let outcome = match kv.destroy_dropped(selection, force).await {
-        Err(ApiError::Refused { status: 405, .. }) => return Err(older_node()),
-        outcome => outcome?,
-    };
+    let outcome = kv.destroy_dropped(selection, force).await?;
     let DestroyedValues { destroyed, kept } = &outcome;
     let done = format!("destroyed {} on this node", total(destroyed));
     if kept.count == 0 {

@@ -21,17 +21,9 @@ impl Omission {
     }
 }
 
-/// All omissions of an export of the state after `block`. A node of release 0.6.0 sends no report.
-pub fn all(summary: &Summary, block: BlockId, report: Option<&NodeReport>) -> Vec<Omission> {
+/// All omissions of an export of the state after `block`.
+pub fn all(summary: &Summary, block: BlockId, report: &NodeReport) -> Vec<Omission> {
     let mut all = in_directory(summary);
-    let Some(report) = report else {
-        all.push(Omission::new(
-            "unreported",
-            "the node's release is too old to report what the export leaves out (later blocks, or files of a \
-             member that the node acted for earlier); check `quorate group status`, or update the node",
-        ));
-        return all;
-    };
     all.extend(later_blocks(block, report));
     if report.other_history {
         all.push(Omission::new(
@@ -121,7 +113,7 @@ mod tests {
     use super::*;
 
     fn codes(report: &NodeReport) -> Vec<&'static str> {
-        all(&Summary::default(), BlockId(7), Some(report)).iter().map(|it| it.code).collect()
+        all(&Summary::default(), BlockId(7), report).iter().map(|it| it.code).collect()
     }
 
     #[test]
@@ -133,7 +125,6 @@ mod tests {
         assert_eq!(codes(&removed_in(8)), ["removed"]);
         assert_eq!(codes(&unconfirmed()), ["unconfirmed"]);
         assert_eq!(codes(&NodeReport { behind: 3, ..unconfirmed() }), ["behind"]);
-        assert_eq!(all(&Summary::default(), BlockId(7), None)[0].code, "unreported");
     }
 
     #[test]
@@ -147,7 +138,7 @@ mod tests {
             ..NodeReport::default()
         };
         assert_eq!(codes(&report), ["other_history", "other_holder", "parallel_chains"]);
-        let omissions = all(&Summary::default(), BlockId(7), Some(&report));
+        let omissions = all(&Summary::default(), BlockId(7), &report);
         assert!(omissions.iter().all(|it| !it.message.contains('\n')));
     }
 }

@@ -39,7 +39,7 @@ struct Admitted<'a> {
 
 /// What is wrong with the group's time. A newcomer must know it before it relies on deadlines.
 fn clock_warnings(status: &GroupStatus) -> Vec<String> {
-    let findings = status.health.iter().flat_map(|health| &health.findings);
+    let findings = status.health.findings.iter();
     let text = |found: &Finding| match &found.remedy {
         Some(remedy) => inline(&format!("{}; {remedy}", found.message)),
         None => inline(&found.message),

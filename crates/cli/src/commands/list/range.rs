@@ -18,11 +18,7 @@ use crate::output::{Report, print_note};
 
 const ORDERED: Feature = Feature {
     other_group: "ordered indexes require a poa or bft group of revision 3 or later, selected with --group",
-    older_node: "ordered indexes require a node of release 0.7.0 or later that is in the group",
 };
-
-/// What a node of release 0.6.0 says to the request for a page, and for a whole range.
-const UNKNOWN_PARAMETER: [&str; 2] = ["no parameter `index`", "does not obey the parameter"];
 
 /// The rows that the node has returned.
 struct Rows {
@@ -65,12 +61,11 @@ struct Described<'a> {
 pub(super) async fn run(reader: &Reader<'_>, map: &str, query: &RangeQuery) -> Result<Report> {
     query.validate().map_err(CliError::usage)?;
     kv::catch_up(&reader.kv(), map, reader.consistency).await?;
-    let found = match &reader.file {
+    let Rows { rows, next, unplaced, caveats, block, standing } = match &reader.file {
         Some(file) => saved(reader, map, query, file).await,
         None if reader.flags.anchor.is_some() => verified(reader, map, query).await,
         None => unverified(reader, map, query).await,
-    };
-    let Rows { rows, next, unplaced, caveats, block, standing } = found.map_err(advise_update)?;
+    }?;
     let verified = standing.map(|standing| Verified::of(block, standing));
     for caveat in &caveats {
         print_note(&format!("warning: {caveat}"));
@@ -98,14 +93,6 @@ pub(super) async fn run(reader: &Reader<'_>, map: &str, query: &RangeQuery) -> R
         caveats,
         file: reader.file.as_deref(),
     }))
-}
-
-fn advise_update(error: CliError) -> CliError {
-    if UNKNOWN_PARAMETER.iter().any(|text| error.message.contains(text)) {
-        error.hint(format!("update the node: {}", ORDERED.older_node))
-    } else {
-        error
-    }
 }
 
 async fn verified(reader: &Reader<'_>, map: &str, query: &RangeQuery) -> Result<Rows> {
@@ -145,24 +132,4 @@ async fn unverified(reader: &Reader<'_>, map: &str, query: &RangeQuery) -> Resul
         all.extend(further);
     }
     Ok(Rows::of(all, block, None))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::error::ErrorKind;
-
-    #[test]
-    fn only_the_refusals_of_an_older_node_get_the_advice_to_update_it() {
-        let hint = |message: &str| {
-            advise_update(CliError::new(ErrorKind::Refused, message).hint("its own")).hint.unwrap()
-        };
-        for message in [
-            "there is no parameter `index`; this path takes map",
-            "this path does not obey the parameter `descending`",
-        ] {
-            assert!(hint(message).starts_with("update the node"), "{message}");
-        }
-        assert_eq!(hint("the map has no ordered index with this name"), "its own");
-    }
 }

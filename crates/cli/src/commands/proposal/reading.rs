@@ -20,8 +20,8 @@ pub fn warn(warnings: &[String]) {
     warnings.iter().for_each(|warning| print_for_people(&format!("warning: {}", inline(warning))));
 }
 
-/// Lets the first digits of a printed proposal stand for it. A node of release 0.4.0 refuses that, and an approval
-/// there needs the whole id or a confirmation.
+/// Lets the first digits of a printed proposal stand for it. If the node does not record that, an approval needs
+/// the whole id or a confirmation.
 pub async fn note_shown(api: &Api, group: &str, proposal: &Proposal) {
     if proposal.waits_for_this_node() {
         let _ = api.note_shown(group, &proposal.proposal_id).await;

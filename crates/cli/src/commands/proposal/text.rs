@@ -12,15 +12,9 @@ fn listed<'a>(keys: impl IntoIterator<Item = &'a NamedKey>) -> String {
     inline(&Vec::from_iter(keys.into_iter().map(ToString::to_string)).join(", "))
 }
 
-/// Those for whom an open proposal waits. If an older node does not tell them, all that have not voted.
-fn awaited(proposal: &Proposal) -> Vec<NamedKey> {
-    let not_voted = || [&proposal.missing[..], &proposal.missing_acceptances[..]].concat();
-    proposal.awaited.clone().unwrap_or_else(not_voted)
-}
-
 fn open_status(proposal: &Proposal) -> String {
     let Proposal { approvals, threshold, votes_needed, .. } = *proposal;
-    let names = listed(&awaited(proposal));
+    let names = listed(&proposal.awaited);
     if votes_needed > threshold.saturating_sub(approvals) {
         let votes = count(votes_needed as u64, "more vote");
         format!(
@@ -145,14 +139,14 @@ pub fn whole(proposal: &Proposal, group: &str) -> String {
     let can_vote = |key: &NamedKey| {
         proposal.missing.contains(key) || proposal.missing_acceptances.contains(key)
     };
-    if awaited(proposal).iter().any(can_vote) {
+    if proposal.awaited.iter().any(can_vote) {
         let until = inline(&proposal.expires_at);
         text += &format!(
             "\nuntil {until}, each of them can approve it on its own node:\n  quorate proposal approve {group} \
              {id}"
         );
         text += &newcomer::approval_flag(proposal);
-        if awaited(proposal).iter().any(|key| can_vote(key) && key.name.is_none()) {
+        if proposal.awaited.iter().any(|key| can_vote(key) && key.name.is_none()) {
             text += &format!(
                 "\nan offline key votes with `quorate proposal sign` instead, in a file from:\n  quorate proposal \
                  show {group} {id} --out FILE"

@@ -262,7 +262,7 @@ pub async fn run_any(AnyFile { mut paths, flags }: AnyFile) -> Result<Report> {
 
 /// Runs `quorate verify proof`, which checks a consensus change or a file that `--prove` has written.
 ///
-/// It accepts no further kinds, because scripts of earlier releases take its success for a valid change. It would
+/// It accepts no further kinds, because scripts take its success for a valid change. It would
 /// mislead them most if the proof of a fork passed.
 pub(super) fn run_proof(args: &VerifyArgs) -> Result<Report> {
     let name = inline(&input::name(&args.file));

@@ -80,15 +80,13 @@ async fn heads(nodes: &[Api], group: &str, least: u64) -> Result<u64> {
     let mut highest = least;
     for node in nodes {
         let head = async || match node.status(group).await {
-            Ok(status) => match &status.health {
-                Some(health) if !health.works || !health.ready => {
-                    Polled::NotYet(format!("the group {}", inline(&health.summary)))
-                }
-                Some(_) if status.ready && !status.syncing && status.head >= least => {
-                    Polled::Done(status.head)
-                }
-                _ => Polled::NotYet(format!("{} is catching up", node.url())),
-            },
+            Ok(status) if !status.health.works || !status.health.ready => {
+                Polled::NotYet(format!("the group {}", inline(&status.health.summary)))
+            }
+            Ok(status) if status.ready && !status.syncing && status.head >= least => {
+                Polled::Done(status.head)
+            }
+            Ok(_) => Polled::NotYet(format!("{} is catching up", node.url())),
             Err(error) => Polled::NotYet(error.to_string()),
         };
         highest = highest.max(until("the restart of the group", RESUME_LIMIT, head).await?);

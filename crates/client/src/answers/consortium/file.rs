@@ -16,8 +16,7 @@ pub struct ProposalFile {
     pub proposal: String,
     /// The members' names by key. No signature covers them.
     pub names: BTreeMap<String, String>,
-    /// The stored rules that it replaces, in base64. Clients of release 0.4.0 refuse a file with this field, so answers
-    /// have it beside the file.
+    /// The stored rules that it replaces, in base64. Responses have it beside the file.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaced: Vec<String>,
 }

@@ -43,16 +43,13 @@ pub struct Membership {
     /// The limit of `usage`; null: none.
     pub quota: Option<u64>,
     /// Bytes of the keys that it has deleted. Null in revision 0, where `usage` includes them.
-    #[serde(default)]
     pub deleted: Option<u64>,
     /// `usage` includes only the part of `deleted` that exceeds this; null: no limit.
-    #[serde(default)]
     pub deleted_allowance: Option<u64>,
     pub proposals_open: usize,
     /// The open proposals that wait for its vote.
     pub proposals_waiting: usize,
     /// The members whose consent an open proposal is waiting for.
-    #[serde(default)]
     pub awaited: Vec<NamedKey>,
 }
 
@@ -93,13 +90,10 @@ pub struct Member {
     /// The limit of `usage`; null: none.
     pub quota: Option<u64>,
     /// Bytes of the keys that it has deleted. Null in revision 0, where `usage` includes them.
-    #[serde(default)]
     pub deleted: Option<u64>,
     /// `usage` includes only the part of `deleted` that exceeds this; null: no limit.
-    #[serde(default)]
     pub deleted_allowance: Option<u64>,
     /// How many applications it has, including removed ones.
-    #[serde(default)]
     pub applications: u64,
     /// The block that has removed it, or has replaced this key.
     pub removed: Option<u64>,
@@ -129,7 +123,6 @@ pub struct OpenInvitation {
     /// The only key that it admits; null: any node that has its text can join.
     pub key: Option<String>,
     /// Whether it has expired by this node's clock. It admits its holder until a block has a later time.
-    #[serde(default)]
     pub overdue: bool,
 }
 

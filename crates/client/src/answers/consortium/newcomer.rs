@@ -13,10 +13,8 @@ pub struct Newcomer {
     /// Whether an approval can name the key.
     pub takes_key: bool,
     /// Whether each approver is to name the key: for a replacement, and while the owners require bound invitations.
-    #[serde(default)]
     pub needs_key: bool,
     /// Whether the proposer has bound the invitation to `key`. The node then refuses an approval for another key.
-    #[serde(default)]
     pub bound: bool,
     /// The key that the proposer or most approvals name. An approver asks the newcomer, and does not copy this one.
     pub key: Option<String>,

@@ -10,22 +10,16 @@ use super::Holding;
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Outlook {
     /// Names or keys of those who can act alone once it has taken effect, and the partners that it invites have joined.
-    #[serde(default)]
     pub alone: Vec<String>,
     /// If it changes members or producers: those that order blocks afterwards, and that this node cannot reach.
-    #[serde(default)]
     pub unreachable: Vec<String>,
     /// Whether it can only take effect by a takeover, after which verifiers and applications need a new anchor.
-    #[serde(default)]
     pub needs_new_anchor: bool,
     /// Whether something stops or is lost with a key that it removes. The warnings say what.
-    #[serde(default)]
     pub loses_holdings: bool,
     /// Who can act alone, and whether this node reaches the others, in sentences.
-    #[serde(default)]
     pub consequences: Vec<String>,
     /// Its obstacles and costs, in sentences.
-    #[serde(default)]
     pub warnings: Vec<String>,
 }
 

@@ -110,7 +110,6 @@ pub struct Proposal {
     /// What it does: one sentence for each act, computed from the acts.
     pub words: Vec<String>,
     /// For each act about a rule or about writers: the same line by line, beside what it replaces.
-    #[serde(default)]
     pub differences: Vec<Difference>,
     /// The proposer's own text. Nodes show it, and do not act on it.
     pub memo: String,
@@ -126,28 +125,21 @@ pub struct Proposal {
     /// While it is open, and too few of the owners that it names have agreed: the new ones that have not accepted.
     pub missing_acceptances: Vec<NamedKey>,
     /// While it is open: the fewest further votes of present or future owners that it needs.
-    #[serde(default)]
     pub votes_needed: usize,
     /// While it is open: the members whose consent it is waiting for. They are current or future owners, or finally
-    /// the new key of a replacement. Empty if it is only waiting for a block. Nodes before release 0.6.0 do not report
-    /// it.
-    #[serde(default)]
-    pub awaited: Option<Vec<NamedKey>>,
+    /// the new key of a replacement. Empty if it is only waiting for a block.
+    pub awaited: Vec<NamedKey>,
     /// The votes that this node's member can cast now.
     pub own_verdicts: Vec<Verdict>,
     #[serde(flatten)]
     pub outlook: Outlook,
     /// The names that it invites.
-    #[serde(default)]
     pub invites: Vec<String>,
     /// If it is done: the consequences that have not taken effect yet.
-    #[serde(default)]
     pub effect_waits: Option<String>,
     /// If it is done: the consequences that will never take effect.
-    #[serde(default)]
     pub effect_lost: Option<String>,
     /// If it has failed, or has lost its effect: the command that proposes the rest again, if the node can tell it.
-    #[serde(default)]
     pub repeat: Option<String>,
     /// Only if the request names the proposal, and this node has shown it to its operator: the shortest prefix of its
     /// id that matches no other shown proposal.

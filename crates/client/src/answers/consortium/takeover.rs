@@ -16,7 +16,7 @@ pub struct Takeovers {
     pub group_id: String,
     /// Null if none waits on this node.
     pub takeover: Option<WaitingTakeover>,
-    /// The latest takeover in this node's ledger. Absent if there is none, and up to release 0.6.0.
+    /// The latest takeover in this node's ledger. Absent if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last: Option<PastTakeover>,
 }
@@ -71,14 +71,11 @@ pub struct WaitingTakeover {
     /// How many must sign.
     pub threshold: usize,
     /// Whether a later block may be final elsewhere. Each owner then signs only after `accept_lost_writes`.
-    #[serde(default)]
     pub may_lose_writes: bool,
     /// Whether this node's owner has rejected the proposal, and therefore signs only after `sign_as_owner` or
     /// `accept_lost_writes`.
-    #[serde(default)]
     pub rejected: bool,
     /// The awaited members whose clocks may keep them from accepting the block.
-    #[serde(default)]
     pub differing_clocks: Vec<DifferingClock>,
     /// What a signature does. Empty without `file`.
     pub words: Vec<String>,

@@ -18,13 +18,10 @@ pub struct HistoryMove {
     /// Everything that the node derives from the ledger.
     pub stores: Vec<StoreChange>,
     /// The last block that the node had seen as final and has lost, if the move gives it up.
-    #[serde(default)]
     pub given_up: Option<u64>,
     /// Risks that the operator must know about, for people.
-    #[serde(default)]
     pub warnings: Vec<String>,
     /// Why the archive could not be checked or moved. The move handles all other stores regardless.
-    #[serde(default)]
     pub archive_error: Option<String>,
 }
 

@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 use super::UnreachableMember;
 use crate::answers::schemas;
 
-/// A node. Quorum and earlier releases omit some of the fields.
+/// A node. Quorum omits some of the fields.
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct NodeInfo {
@@ -26,7 +26,6 @@ pub struct NodeInfo {
     /// Set while the disk is nearly full.
     pub disk_warning: Option<String>,
     /// Set while memory is low.
-    #[serde(default)]
     pub memory_warning: Option<String>,
     /// The connected peers that support each protocol.
     pub peers: BTreeMap<String, BTreeSet<String>>,
@@ -45,7 +44,6 @@ pub struct NetworkInfo {
     pub nat_enabled: bool,
     pub addrs: Vec<String>,
     pub groups: Vec<GroupPeers>,
-    #[serde(default)]
     pub unreachable: Vec<UnreachableMember>,
     pub node: NetworkSummary,
 }

@@ -18,10 +18,8 @@ pub struct ListedToken {
     pub expires_at: Option<String>,
     pub revoked_at: Option<String>,
     /// Whether the node refuses it after a restore, until its operator resumes it.
-    #[serde(default)]
     pub suspended: bool,
     /// Whether its link can still sign a browser in.
-    #[serde(default)]
     pub unused_link: bool,
     /// The id of the token with which it was made.
     pub made_by: Option<String>,

@@ -14,7 +14,7 @@ pub struct LinkedNode {
     pub own: bool,
     /// False for a voter that neither this node nor another voter hears. It has no links then.
     pub running: bool,
-    /// Whether this node has its report about links. Release 0.5.0 sends none.
+    /// Whether this node has its report about links.
     pub reports: bool,
     /// Whether it reports that its operator has turned relaying off.
     pub relaying_off: bool,

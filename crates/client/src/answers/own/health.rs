@@ -102,9 +102,8 @@ pub struct Voters {
     /// How many more nodes may fail, whichever they are, so that enough voters still reach each other. Negative if
     /// too few do. A voter whose disk is nearly full does not count as a spare.
     pub spare: i64,
-    /// Whether this node is among the available ones. Release 0.4.0 does not tell.
-    #[serde(default)]
-    pub own: Option<bool>,
+    /// Whether this node is among the available ones.
+    pub own: bool,
 }
 
 /// The age of a node's last backup, or of its archive of a group.
@@ -133,7 +132,7 @@ pub struct Health {
     pub behind: u64,
     /// Null while this node does not know the voters.
     pub voters: Option<Voters>,
-    /// Who reaches whom. Absent for a parallel chain, for more than 50 voters, and up to release 0.5.0.
+    /// Who reaches whom. Absent for a parallel chain, and for more than 50 voters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connectivity: Option<Connectivity>,
     /// What is wrong. The first finding gives the state.
@@ -141,7 +140,7 @@ pub struct Health {
     /// Warnings about what the loss of a machine would cost. They leave `state` alone, because a node may still stop.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reminders: Vec<Finding>,
-    /// The node's last backup. Absent for a chain, and up to release 0.5.0.
+    /// The node's last backup. Absent for a chain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<CopyAge>,
     /// The group's copy in the node's archive. Absent if the node has no archive.

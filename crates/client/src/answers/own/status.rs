@@ -36,13 +36,9 @@ pub struct GroupStatus {
     pub stalled: Option<String>,
     /// Null while the group makes progress.
     pub waiting_for: Option<Standstill>,
-    /// Absent before release 0.2.0.
-    pub clock: Option<Clock>,
-    /// Absent before release 0.3.0.
-    pub health: Option<Health>,
-    #[serde(default)]
+    pub clock: Clock,
+    pub health: Health,
     pub witnesses: Vec<Witness>,
-    #[serde(default)]
     pub forks: Vec<FoundFork>,
     /// Only in a group that can have members and proposals.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -83,36 +79,28 @@ pub struct BlocksStatus {
     /// The protocol in force; null until the genesis is known.
     pub protocol: Option<String>,
     pub block_format: Option<u8>,
-    /// The revision by which nodes execute the blocks; null until the genesis is known. Absent before release 0.5.0.
-    #[serde(default)]
+    /// The revision by which nodes execute the blocks; null until the genesis is known.
     pub revision: Option<u8>,
     /// Why the group has stopped on this node: it has a revision of a later release.
-    #[serde(default)]
     pub stopped: Option<String>,
     /// How many leaders the view has had before the current one.
     pub regency: Option<u64>,
     /// Whether this producer still waits for the leader of that regency to take over.
-    #[serde(default)]
     pub leader_pending: bool,
     /// The leader if this producer finds it slow, or else the last such leader since the view and the node began.
-    #[serde(default)]
     pub slow_leader: Option<SlowLeader>,
     /// The first block that this node has.
-    #[serde(default)]
     pub first: u64,
     /// The number of earlier blocks whose transaction ids are missing on this node. It cannot order without them.
-    #[serde(default)]
     pub lacks_ids: u64,
     /// An upper bound on the number of blocks whose hashes are missing on this node. Proofs of block format 5, and the
     /// upgrade to it, require them.
-    #[serde(default)]
     pub lacks_hashes: u64,
     /// Why this producer sends no protocol messages.
     pub silent: Option<String>,
     /// Why peers refuse this node the blocks.
     pub refused: Option<String>,
     /// Why this node's member does not take part in a group of block format 5; null if it does.
-    #[serde(default)]
     pub admission: Option<Admission>,
 }
 

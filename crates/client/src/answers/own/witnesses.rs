@@ -9,9 +9,8 @@ use utoipa::ToSchema;
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct WitnessList {
     pub witnesses: Vec<Witness>,
-    /// The verifier key of this node's cosignatures. Absent before release 0.5.0.
-    pub key: Option<String>,
-    #[serde(default)]
+    /// The verifier key of this node's cosignatures.
+    pub key: String,
     pub logs: Vec<WitnessedLog>,
 }
 

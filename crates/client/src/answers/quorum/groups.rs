@@ -19,7 +19,7 @@ pub struct CreatedGroup {
     pub title: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub trx_id: String,
-    /// Only for a `poa` or `bft` group. Absent before release 0.5.0, whose groups have revision 0.
+    /// Only for a `poa` or `bft` group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<u8>,
     /// Only for a consortium: the anchor after the block that has closed it.

@@ -120,7 +120,7 @@ impl Body {
             let response =
                 self.api.download_from(&self.path, Some(self.received), self.limit).await?;
             self.api = self.api.in_transfer();
-            // A node of release 0.5.0 ignores the range. Bytes of another range would fail the check of their piece.
+            // A proxy may ignore the range. Bytes of another range would fail the check of their piece.
             let is_range = response.status() == StatusCode::PARTIAL_CONTENT;
             (response, if is_range { self.received } else { 0 })
         };

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::source::{Part, Source};
 use super::upload::{Observer, UploadProgress};
-use super::{Destination, TransferError, time_for};
+use super::{TransferError, time_for};
 use crate::answers::detached::{Completion, OpenUpload, Progress, Upload, tus};
 use crate::calls::kv::escape;
 use crate::http::parse;
@@ -20,7 +20,7 @@ use crate::{Api, ApiError, KvApi};
 /// The code with which a node says that it has forgotten an upload.
 pub(super) const NO_SUCH_UPLOAD: &str = "NoSuchUpload";
 /// The code with which a node says that it has waited in vain for a second reader.
-pub(super) const NOT_COPIED: &str = "NotCopied";
+const NOT_COPIED: &str = "NotCopied";
 /// The code with which a node says that no reader has sent the value that it should share.
 const NOT_HELD: &str = "NotHeld";
 const PROTOCOL: (&str, &str) = (tus::RESUMABLE, tus::VERSION);
@@ -75,19 +75,6 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Opens an upload; `None` if the node is of release 0.5.0.
-    pub async fn create(
-        kv: &KvApi,
-        to: Destination<'_>,
-        size: Option<u64>,
-        idempotency_key: &str,
-    ) -> Result<Option<Self>, ApiError> {
-        match Self::open(kv, &to.query(), size, idempotency_key).await {
-            Err(error) if matches!(error.status(), Some(404 | 405)) => Ok(None),
-            opened => opened.map(Some),
-        }
-    }
-
     /// Opens the upload that a query describes.
     pub async fn open(
         kv: &KvApi,

@@ -15,7 +15,7 @@ use super::TransferError;
 use super::file::FileReader;
 use crate::limits::{MAX_KEPT_UPLOAD, MAX_UPLOAD_PART};
 
-/// How long a part waits for a slow source. A node of release 0.5.0 ends an upload after 25 s without a byte.
+/// How long a part waits for a slow source. An empty part then keeps the upload from expiring.
 const LINGER: Duration = Duration::from_secs(3);
 /// The most bytes of one read: the capacity of a pipe.
 const CHUNK: usize = 64 * 1024;

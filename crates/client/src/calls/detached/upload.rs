@@ -11,12 +11,12 @@ use serde_json::{Value, json};
 
 use super::resumable::{NO_SUCH_UPLOAD, Session};
 use super::source::Source;
-use super::{Destination, OTHER_REFERENCE, Reference, TransferError, legacy};
+use super::{Destination, OTHER_REFERENCE, Reference, TransferError};
+use crate::KvApi;
 use crate::answers::detached::{Upload, Uploads};
 use crate::calls::kv::escape;
 use crate::http::key_or_random;
 use crate::limits::{MAX_SMALL_UPLOAD_BYTES, MAX_SMALL_UPLOADS, MAX_UPLOAD_RESTARTS};
-use crate::{ApiError, KvApi};
 
 /// How far the upload of a large value has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,7 +130,7 @@ impl Uploader {
     /// byte passes the client. The copy is a value of the node's member, with the commitment of its source.
     ///
     /// # Errors
-    /// Those of an upload and of a download. A node of release 0.6.0 or earlier refuses the request.
+    /// Those of an upload and of a download.
     pub async fn share(
         &self,
         to: Destination<'_>,
@@ -149,8 +149,8 @@ impl Uploader {
         let mut restarts_left = self.restarts();
         let mut kv = self.kv.clone();
         loop {
-            let opened = Session::open(&kv, &query, Some(source.size), &idempotency_key).await;
-            match opened.map_err(explain_old_node)?.share(source.size, &*self.observer).await {
+            let session = Session::open(&kv, &query, Some(source.size), &idempotency_key).await?;
+            match session.share(source.size, &*self.observer).await {
                 Err(TransferError::Node(error))
                     if error.code() == Some(NO_SUCH_UPLOAD) && restarts_left > 0 =>
                 {
@@ -206,9 +206,7 @@ impl Uploader {
         let mut restarts_left = self.restarts();
         let mut kv = self.kv.clone();
         loop {
-            let Some(session) = Session::create(&kv, to, source.size(), &key).await? else {
-                return legacy::upload(&kv, to, source, &key, &*self.observer).await;
-            };
+            let session = Session::open(&kv, &to.query(), source.size(), &key).await?;
             match session.run(source, &*self.observer).await {
                 Err(TransferError::Node(error))
                     if error.code() == Some(NO_SUCH_UPLOAD)
@@ -222,17 +220,6 @@ impl Uploader {
             }
         }
     }
-}
-
-/// A node of release 0.6.0 does not know the parameters of a source.
-fn explain_old_node(mut error: ApiError) -> ApiError {
-    if let ApiError::Refused { message, hint, .. } = &mut error
-        && message.contains("no parameter `from_map`")
-    {
-        "this node's release cannot share detached values".clone_into(message);
-        "update the node to release 0.7.0 or later".clone_into(hint);
-    }
-    error
 }
 
 /// Encodes as many of the first values as one request takes, and at least one.

@@ -104,7 +104,7 @@ async fn held(
 }
 
 fn shown(context: &Context, found: &Found, held: &BTreeMap<(Address, Row), bool>) -> Copies {
-    let mut copies = Copies { left: Some(found.left), ..Copies::default() };
+    let mut copies = Copies { left: found.left, ..Copies::default() };
     for (entry, erasure) in &found.versions {
         let may_have = |node: &&Node| {
             entry.is_for(&node.account)

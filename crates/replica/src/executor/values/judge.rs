@@ -189,14 +189,22 @@ impl Objection {
         self.part_citing(&|_| None)
     }
 
+    /// Whether the write has a clear value or condition for a detached map.
+    #[must_use]
+    pub fn is_of_detached_map(&self) -> bool {
+        self.failed.as_ref().is_some_and(|(parsed, error)| {
+            parsed.rule.source().starts_with(privacy::GUARD)
+                && error.span.end <= privacy::GUARD.len()
+                && error.fault == Fault::False
+        })
+    }
+
     /// As [`Self::part`], with the caller's positions for the spans of [`Self::rule`], where it knows one.
     #[must_use]
     pub fn part_citing(&self, cite: &dyn Fn(Span) -> Option<Citation>) -> Option<String> {
         let (parsed, error) = self.failed.as_ref()?;
         let source = parsed.rule.source();
-        let is_of_guard =
-            source.starts_with(privacy::GUARD) && error.span.end <= privacy::GUARD.len();
-        if is_of_guard && error.fault == Fault::False {
+        if self.is_of_detached_map() {
             let at = cite(error.span).map(|at| format!(" ({})", at.text));
             return Some(format!("{}{}", privacy::OBJECTION, at.unwrap_or_default()));
         }

@@ -1,5 +1,4 @@
-//! Erasures of detached values. Only `/app/erasures` takes a version, because a node of release 0.5.0 would ignore that
-//! parameter of `DELETE /app/detached`, and erase all versions.
+//! Erasures of detached values.
 
 use std::str::FromStr;
 

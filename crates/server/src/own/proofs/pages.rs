@@ -1,5 +1,4 @@
-//! The proofs of a page, a count and a whole range. The first two have paths of their own, because nodes of release 0.5.0 ignore unknown
-//! parameters of `/proof`, and would answer another question.
+//! The proofs of a page, a count and a whole range.
 
 use std::fmt::Display;
 use std::str::FromStr;

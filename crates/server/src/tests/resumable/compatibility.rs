@@ -1,4 +1,4 @@
-//! The guards against wrong bytes let the correct requests of programs for release 0.5.0 pass.
+//! The guards against wrong bytes let correct uploads in a single request pass.
 
 use serde_json::json;
 
